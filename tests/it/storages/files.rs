@@ -1,6 +1,7 @@
 //! The storage in files: with each durability, and with segments so small that all of them are used many times.
 
 use std::{
+    io::ErrorKind,
     path::PathBuf,
     sync::atomic::{AtomicU32, Ordering},
     time::Duration,
@@ -39,7 +40,10 @@ impl Place for Directory {
 
 impl Drop for Directory {
     fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.path);
+        // The thread of a log that was dropped may still prepare a file in it.
+        while std::fs::remove_dir_all(&self.path)
+            .is_err_and(|error| error.kind() == ErrorKind::DirectoryNotEmpty)
+        {}
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::common::{Ask, Journal, add, read};
 use std::{
+    io::ErrorKind,
     path::{Path, PathBuf},
     sync::atomic::{AtomicU32, Ordering},
 };
@@ -33,7 +34,10 @@ impl Directory {
 
 impl Drop for Directory {
     fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
+        // The thread of a log that was dropped may still prepare a file in it.
+        while std::fs::remove_dir_all(&self.0)
+            .is_err_and(|error| error.kind() == ErrorKind::DirectoryNotEmpty)
+        {}
     }
 }
 
