@@ -409,14 +409,7 @@ impl<M: StateMachine> Slot<M> {
 /// ```
 /// use vsr_actor::{ClusterBuilder, Config, observe::Record, prelude::*};
 ///
-/// # #[derive(Default, Serialize, Deserialize)]
-/// # struct Counter { total: i64 }
-/// # impl StateMachine for Counter {
-/// #     type Operation = i64;
-/// #     type Reply = i64;
-/// #     fn handle_commit(&mut self, _commit: &Commit, add: i64) -> i64 { self.total += add; self.total }
-/// # }
-/// # impl VsrServer for Counter {}
+/// # use vsr_actor::doc_example::Counter;
 /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let builder: ClusterBuilder<Counter> = Cluster::server_builder(3, Counter::default); // `builder`, for a plain state machine

@@ -183,14 +183,7 @@ impl<M: StateMachine> Handle<M> {
     ///
     /// ```
     /// # use vsr_actor::{CallError, prelude::*};
-    /// # #[derive(Default, Serialize, Deserialize)]
-    /// # struct Counter { total: i64 }
-    /// # impl StateMachine for Counter {
-    /// #     type Operation = i64;
-    /// #     type Reply = i64;
-    /// #     fn handle_commit(&mut self, _commit: &Commit, add: i64) -> i64 { self.total += add; self.total }
-    /// # }
-    /// # impl VsrServer for Counter {}
+    /// # use vsr_actor::doc_example::Counter;
     /// # struct Get;
     /// # impl HandleCall<Get> for Counter {
     /// #     type Answer = i64;

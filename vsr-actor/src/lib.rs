@@ -99,7 +99,7 @@ pub mod prelude {
 /// The state machine of the examples in this documentation.
 #[doc(hidden)]
 pub mod doc_example {
-    use crate::{Commit, StateMachine};
+    use crate::{Commit, StateMachine, VsrServer};
     use serde::{Deserialize, Serialize};
 
     #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -116,4 +116,6 @@ pub mod doc_example {
             self.total
         }
     }
+
+    impl VsrServer for Counter {}
 }

@@ -166,7 +166,7 @@ pub(super) fn account(
         account.surplus += there.saturating_sub(acknowledged + unknown);
     }
     for (key, tokens) in texts {
-        debug_assert_eq!(key.kind, Kind::Text);
+        assert_eq!(key.kind, Kind::Text);
         let strange = tokens.iter().filter(|token| !asked.contains(&(*key, **token))).count();
         account.surplus += strange as u64;
     }

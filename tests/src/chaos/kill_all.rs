@@ -63,7 +63,7 @@ pub(super) async fn run(
             problems.push(format!("after kill {round}: {problem}"));
             break;
         }
-        debug_assert!(shared.history.acknowledged() > before);
+        assert!(shared.history.acknowledged() > before);
         served.push(began.elapsed());
     }
     clients.stop().await;

@@ -17,13 +17,7 @@ use std::{
 /// ```
 /// use vsr_actor::{Cluster, Handle, Registry, RegistryError, prelude::*};
 ///
-/// # #[derive(Default, Serialize, Deserialize)]
-/// # struct Bank(i64);
-/// # impl StateMachine for Bank {
-/// #     type Operation = i64;
-/// #     type Reply = i64;
-/// #     fn handle_commit(&mut self, _commit: &Commit, add: i64) -> i64 { self.0 += add; self.0 }
-/// # }
+/// # use vsr_actor::doc_example::Counter as Bank;
 /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let registry = Registry::default();

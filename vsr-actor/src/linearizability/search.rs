@@ -88,7 +88,7 @@ fn prepare<O, R>(calls: &[Numbered<'_, O, R>]) -> Prepared {
         }
         open.push(now.clone());
         unknown_before.push(unknown.partition_point(|call| invoked(*call) <= at));
-        debug_assert_eq!(now.first().map(|first| *first as usize), Some(*call));
+        assert_eq!(now.first().map(|first| *first as usize), Some(*call));
         now.remove(0);
         free.push(slot[*call]);
     }

@@ -20,14 +20,7 @@ use tokio::{
 /// use std::time::Duration;
 /// use vsr_actor::{CallError, ServerRef, prelude::*};
 ///
-/// # #[derive(Default, Serialize, Deserialize)]
-/// # struct Counter { total: i64 }
-/// # impl StateMachine for Counter {
-/// #     type Operation = i64;
-/// #     type Reply = i64;
-/// #     fn handle_commit(&mut self, _commit: &Commit, add: i64) -> i64 { self.total += add; self.total }
-/// # }
-/// # impl VsrServer for Counter {}
+/// # use vsr_actor::doc_example::Counter;
 /// struct Add(i64);
 /// impl HandleCall<Add> for Counter {
 ///     type Answer = i64;
