@@ -374,10 +374,17 @@ impl Host {
         if let Some(core) = &mut self.core {
             core.set_writes_at_once(self.storage == Storage::AtOnce);
         }
-        for input in inputs.drain(..) {
-            let Some(core) = &mut self.core else { break };
+        let (mut inputs, mut requests) = (inputs.drain(..).peekable(), Vec::new());
+        while let (Some(input), Some(core)) = (inputs.next(), &mut self.core) {
             *watch.steps += 1;
-            core.step(now, input, &mut effects);
+            match input {
+                Input::Request(request) => requests.push(request),
+                input => core.step(now, input, &mut effects),
+            }
+            // Together, as the runtime hands them in.
+            if !requests.is_empty() && !matches!(inputs.peek(), Some(Input::Request(_))) {
+                core.step_requests(now, &mem::take(&mut requests), &mut effects);
+            }
         }
         let mut is_done = false;
         for round in 0.. {

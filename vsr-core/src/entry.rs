@@ -29,8 +29,8 @@ struct Link {
     proven: Proven,
 }
 
-/// Whether the hash is known to be that of the rest, because this process computed it. It says nothing about what the entry is, and
-/// does not travel with it: what was decoded is not proven.
+/// Whether the run is known to be well formed and the hash to be that of the rest, because this process made them. It says nothing about
+/// what the entry is, and does not travel with it: what was decoded is not proven.
 #[derive(Clone, Copy, Debug, Default)]
 struct Proven(bool);
 
@@ -45,7 +45,7 @@ impl Eq for Proven {}
 impl Entry {
     /// Links `run` to the entry whose hash is `parent`. Operation i of the run has op-number `first + i` and time `timestamp + i`.
     pub(crate) fn new(first: OpNumber, view: ViewNumber, timestamp: u64, parent: Hash, run: Run) -> Self {
-        let (hash, proven) = (Hash::default(), Proven(true));
+        let (hash, proven) = (Hash::default(), Proven(run.is_well_formed()));
         let mut link = Link { first, view, timestamp, parent, hash, run, proven };
         link.hash = link.compute_hash();
         Self(Arc::new(link))
@@ -59,6 +59,7 @@ impl Entry {
 
     /// Op-number of its last operation.
     #[must_use]
+    #[inline]
     pub fn last(&self) -> OpNumber {
         OpNumber(self.0.first.0 + self.0.run.len() as u64 - 1)
     }
@@ -120,12 +121,14 @@ impl Entry {
 
     /// Op-number of the operation at `index`.
     #[must_use]
+    #[inline]
     pub fn op(&self, index: usize) -> OpNumber {
         OpNumber(self.0.first.0 + index as u64)
     }
 
     /// Where the operation at `index` comes from.
     #[must_use]
+    #[inline]
     pub fn origin(&self, index: usize) -> Origin {
         self.0.run.heads()[index].origin
     }
@@ -166,7 +169,7 @@ impl Entry {
     #[must_use]
     pub fn is_intact(&self) -> bool {
         let link = &*self.0;
-        link.run.is_well_formed()
+        (link.proven.0 || link.run.is_well_formed())
             && link.first.0 > 0
             && link.first.0.checked_add(link.run.len() as u64).is_some()
             && (link.proven.0 || link.hash == link.compute_hash())

@@ -46,6 +46,8 @@ impl hash::Hash for GivenUp {
 const FREED_PER_TURN: usize = 4096;
 /// So few are freed at once.
 const FEW: usize = 64;
+/// What is acknowledged and committed is nearly always among so many of the last entries.
+const RECENT: usize = 4;
 
 impl Log {
     pub(crate) fn starting_at(base: Point) -> Self {
@@ -219,6 +221,11 @@ impl Log {
         // Every entry holds at least one operation: that leaves few places near the ends of the log, where most are looked for.
         let mut low = self.entries.len().saturating_sub((end.0 - op.0) as usize + 1);
         let mut high = (self.entries.len() - 1).min((op.0 - self.base.op.0 - 1) as usize);
+        // Entries of many operations leave more places, and each look at an old one waits for memory.
+        if let Some(recent) = high.checked_sub(RECENT).filter(|at| *at > low && self.entries[*at].last() < op)
+        {
+            low = recent + 1;
+        }
         while low < high {
             let middle = low.midpoint(high);
             if self.entries[middle].last() < op {

@@ -17,6 +17,7 @@ mod observing;
 mod pace;
 mod peers;
 mod proposal;
+mod queue;
 mod readiness;
 mod reads;
 mod recovery;
@@ -53,6 +54,7 @@ use crate::{
     mutation::Mutation,
     quorum::{logs_needed, quorum},
     rng::Rng,
+    run::Request,
     session::{Lookup, Sessions},
     snapshot::{Arrived, Snapshot},
     stop::{StartError, StopReason},
@@ -326,6 +328,14 @@ impl Replica {
                 }
             }
         });
+    }
+
+    /// [`step`](Self::step) with [`Input::Request`] for each of `requests`, in their order: cheaper where several of one session follow each other.
+    ///
+    /// # Panics
+    /// As [`step`](Self::step).
+    pub fn step_requests(&mut self, now: Now, requests: &[Request], effects: &mut Vec<Effect>) {
+        self.within(now, effects, |replica| replica.on_requests(requests));
     }
 
     /// Ends a turn: all requests of the turn become one entry, all acknowledgements one message, all writes one write, and what is

@@ -3,6 +3,7 @@
 use crate::{
     config::ReplicatedLimits,
     id::{ClientId, OpNumber, RequestNumber, SessionId},
+    run::{Head, Origin},
     shared::Shared,
 };
 use alloc::{collections::VecDeque, vec::Vec};
@@ -175,12 +176,47 @@ impl Sessions {
         found.last = request;
         found.last_op = op;
         found.kept.push_back(Kept { checksum, reply: Stored::Pending });
-        let not_acked = request.0 + 1 - acked_below.min(request).0;
-        let kept_max = not_acked.min(window) as usize;
-        while found.kept.len() > kept_max {
+        while found.kept.len() > kept_max(request, acked_below, window) {
             found.forget_oldest();
         }
         Begin::Execute
+    }
+
+    /// [`begin`](Self::begin) for the first of `heads`, from `first` on, as far as they are the next requests of one session: all of those are
+    /// to be executed. How many they are.
+    #[inline]
+    pub(crate) fn begin_consecutive(&mut self, heads: &[Head], first: OpNumber) -> usize {
+        let window = u64::from(self.limits.window);
+        let [Head { origin: Origin::Request { session: id, .. }, .. }, _, ..] = *heads else { return 0 };
+        let Some(found) = self.get_mut(id) else { return 0 };
+        let (mut count, mut kept) = (0, found.kept.len());
+        for (head, next) in heads.iter().zip(found.last.0 + 1..) {
+            match head.origin {
+                Origin::Request { session, request, acked_below, .. }
+                    if session == id && request.0 == next =>
+                {
+                    kept = kept_max(request, acked_below, window).min(kept + 1);
+                    count += 1;
+                }
+                _ => break,
+            }
+        }
+        if count == 0 {
+            return 0;
+        }
+        let new = kept.min(count);
+        let forgotten = found.kept.len() - (kept - new);
+        found.kept_bytes -= found.kept.range(..forgotten).map(Kept::bytes).sum::<u64>();
+        found.kept.drain(..forgotten);
+        found.kept.extend(heads[count - new..count].iter().map(|head| {
+            let Origin::Request { checksum, .. } = head.origin else {
+                unreachable!("only requests were counted")
+            };
+            Kept { checksum, reply: Stored::Pending }
+        }));
+        found.last.0 += count as u64;
+        found.last_op = OpNumber(first.0 + count as u64 - 1);
+        count
     }
 
     /// Stores the reply of a request, unless its session or its place in the window is gone.
@@ -194,7 +230,7 @@ impl Sessions {
             found.kept[index].reply = Stored::Gone;
             return;
         }
-        found.kept[index].reply = Stored::Here(Reply::new(reply));
+        found.kept[index].reply.set(reply);
         found.kept_bytes += reply.len() as u64;
         while found.kept_bytes > bytes_max {
             found.forget_oldest();
@@ -272,8 +308,34 @@ impl Session {
     }
 
     fn forget_oldest(&mut self) {
-        if let Some(Kept { reply: Stored::Here(reply), .. }) = self.kept.pop_front() {
-            self.kept_bytes -= reply.len() as u64;
+        self.kept_bytes -= self.kept.pop_front().map_or(0, |kept| kept.bytes());
+    }
+}
+
+/// How many replies a session keeps when `request` is its latest.
+#[inline]
+fn kept_max(request: RequestNumber, acked_below: RequestNumber, window: u64) -> usize {
+    (request.0.saturating_sub(acked_below.0) + 1).min(window) as usize
+}
+
+impl Kept {
+    #[inline]
+    fn bytes(&self) -> u64 {
+        if let Stored::Here(reply) = &self.reply { reply.len() as u64 } else { 0 }
+    }
+}
+
+impl Stored {
+    /// A short reply is copied straight into the table: to move bytes that were just written in other pieces stalls the processor.
+    #[inline]
+    fn set(&mut self, reply: &[u8]) {
+        if reply.len() > Reply::SHORT_MAX {
+            *self = Self::Here(Reply::new(reply));
+            return;
+        }
+        *self = Self::Here(Reply::Short { len: reply.len() as u8, bytes: [0; Reply::SHORT_MAX] });
+        if let Self::Here(Reply::Short { bytes, .. }) = self {
+            bytes[..reply.len()].copy_from_slice(reply);
         }
     }
 }

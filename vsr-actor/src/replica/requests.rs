@@ -11,7 +11,7 @@ use crate::{
     replica::task::ReplicaTask,
     server::Host,
 };
-use vsr_core::{Answer, Asked, Entry, Input, Now, OpNumber, Origin, Refusal, Request};
+use vsr_core::{Answer, Asked, Entry, Now, OpNumber, Origin, Refusal, Request};
 
 impl<M: StateMachine> ReplicaTask<M> {
     /// Takes requests from the sessions that have some, as many as the protocol has room for. How many there were.
@@ -29,7 +29,7 @@ impl<M: StateMachine> ReplicaTask<M> {
             let mut requests = std::mem::take(&mut self.requests);
             let Some(session_ref) = session.take(room, &mut requests) else { return false };
             room -= requests.len();
-            result = self.hand_in(now, session_ref, &mut requests);
+            result = self.hand_in(now, session_ref, &requests);
             requests.clear();
             self.requests = requests;
             session.has_more()
@@ -47,7 +47,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         &mut self,
         now: Now,
         session_ref: SessionRef<M::Reply>,
-        requests: &mut Vec<Request>,
+        requests: &[Request],
     ) -> Result<(), ReplicaError> {
         match requests.first().map(|request| request.origin) {
             Some(Origin::Register { client }) => {
@@ -78,7 +78,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         }
         let watched = self.telemetry.is_watched();
         let mut count = 0;
-        for request in requests.iter() {
+        for request in requests {
             let Origin::Request { session, request: number, checksum, .. } = request.origin else { continue };
             self.pending.insert(session, PendingRequest { request: number, checksum, since: now.monotonic });
             count += 1;
@@ -92,7 +92,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         if !watched {
             self.telemetry.requests_started(count);
         }
-        self.core.step_all(now, requests.drain(..).map(Input::Request), &mut self.effects);
+        self.core.step_requests(now, requests, &mut self.effects);
         Ok(())
     }
 

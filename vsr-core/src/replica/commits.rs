@@ -165,15 +165,25 @@ impl Replica {
         let mut digest_at = entry.first().0.next_multiple_of(interval);
         // Where the operations begin that the host was not given yet.
         let mut begin = 0;
-        for (index, head) in entry.run().heads().iter().enumerate() {
-            let op = OpNumber(entry.first().0 + index as u64);
-            if !self.commit_operation(op, entry.timestamp(index), head.origin) {
-                self.emit_run(entry, begin..index);
-                begin = index + 1;
+        let (heads, mut done) = (entry.run().heads(), 0);
+        while done < heads.len() {
+            let next = entry.op(done);
+            let until = done + ((heads.len() - done - 1) as u64).min(digest_at - next.0) as usize;
+            // Credits are given back one by one.
+            let consecutive = if self.credits.are_used() {
+                0
+            } else {
+                self.sessions.begin_consecutive(&heads[done..=until], next)
+            };
+            if consecutive == 0 && !self.commit_operation(next, entry.timestamp(done), heads[done].origin) {
+                self.emit_run(entry, begin..done);
+                begin = done + 1;
             }
+            done += consecutive.max(1);
+            let op = entry.op(done - 1);
             if op.0 == digest_at {
-                self.emit_run(entry, begin..index + 1);
-                begin = index + 1;
+                self.emit_run(entry, begin..done);
+                begin = done;
                 self.digests.expect(op);
                 self.out.push(Effect::TakeDigest { op });
                 digest_at = digest_at.saturating_add(interval);

@@ -1,6 +1,6 @@
 //! Normal operation: prepare, prepare-ok, commit (rules B1–B13).
 
-use super::{Mode, Replica, pace::Pace, reads::Probes, requests::Queue, rollback::WRITING};
+use super::{Mode, Replica, pace::Pace, queue::Queue, reads::Probes, rollback::WRITING};
 use crate::{
     entry::Entry,
     event::{Event, Ignored},

@@ -1,23 +1,19 @@
 //! From a client to the queue of the primary: admission, holding, forwarding (rules P6, P7, P8 and P17).
 
-use super::{Mode, Replica, normal::Primary};
+use super::{
+    Mode, Replica,
+    queue::{Held, Queue, is_in_window},
+};
 use crate::{
     config::Limits,
     effect::{Answer, Asked, Refusal},
     event::{Event, Ignored},
-    id::{ClientId, RequestNumber, SessionId, Time, ViewNumber},
+    id::{Time, ViewNumber},
     message::Body,
     mutation::Mutation,
     run::{Origin, Request, Run, RunBuilder},
-    trace_context::TraceContext,
 };
-use alloc::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
-    sync::Arc,
-    vec,
-    vec::Vec,
-};
-use bytes::{Buf, Bytes, BytesMut};
+use alloc::{collections::BTreeMap, vec::Vec};
 
 /// A backup's right to forward: as much as the primary is sure to have room for.
 #[derive(Clone, Debug, Default, Hash)]
@@ -48,41 +44,6 @@ impl Credits {
     }
 }
 
-/// Requests that wait at the primary.
-#[derive(Clone, Debug, Hash)]
-pub(crate) struct Queue {
-    /// Admitted: they will be proposed in this order.
-    ready: VecDeque<Ready>,
-    /// Their operations, one behind the other, as they will lie in an entry.
-    operations: BytesMut,
-    /// Too early: a lower number of their session is missing.
-    held: BTreeMap<(SessionId, RequestNumber), Held>,
-    /// What each replica's clients have waiting here.
-    waiting: Vec<Waiting>,
-    /// The highest number admitted in each session, by slot; sessions that have admitted none since the view started are missing.
-    admitted: Vec<Option<(SessionId, RequestNumber)>>,
-    /// Clients whose registration is under way.
-    registering: BTreeSet<ClientId>,
-}
-
-/// A request that was admitted.
-#[derive(Clone, Debug, Hash)]
-pub(crate) struct Ready {
-    pub(crate) origin: Origin,
-    /// How long its operation is.
-    pub(crate) bytes: usize,
-    pub(crate) trace: Option<Arc<TraceContext>>,
-    /// The replica whose client it is.
-    pub(crate) from: usize,
-}
-
-#[derive(Clone, Debug, Hash)]
-struct Held {
-    request: Request,
-    from: usize,
-    since: Time,
-}
-
 /// Where a request belongs in the queue.
 enum Place {
     /// It is the next one of its session, or a registration.
@@ -91,188 +52,6 @@ enum Place {
     Held,
     /// It is under way already.
     Nowhere,
-}
-
-#[derive(Clone, Copy, Debug, Default, Hash)]
-struct Waiting {
-    ops: usize,
-    bytes: usize,
-}
-
-impl Waiting {
-    fn add(&mut self, bytes: usize) {
-        self.ops += 1;
-        self.bytes += bytes;
-    }
-
-    fn remove(&mut self, bytes: usize) {
-        self.ops -= 1;
-        self.bytes -= bytes;
-    }
-}
-
-/// A buffer for operations that is larger than this was needed once, and is not kept when it is empty.
-const BUFFER_KEPT_MAX: usize = 64 << 10;
-
-impl Queue {
-    pub(crate) fn new(replicas: usize) -> Self {
-        Self {
-            ready: VecDeque::new(),
-            operations: BytesMut::new(),
-            held: BTreeMap::new(),
-            waiting: vec![Waiting::default(); replicas],
-            admitted: Vec::new(),
-            registering: BTreeSet::new(),
-        }
-    }
-
-    /// Counts what an entry of the log holds as admitted: "table or log" (P6).
-    pub(crate) fn note_logged(&mut self, origin: Origin, sessions_max: u32) {
-        match origin {
-            Origin::Register { client } => {
-                self.registering.insert(client);
-            }
-            Origin::Request { session, request, .. } if session.slot < sessions_max => {
-                self.note_admitted(session, request);
-            }
-            Origin::Request { .. } | Origin::Tick | Origin::Change => {}
-        }
-    }
-
-    fn note_admitted(&mut self, session: SessionId, request: RequestNumber) {
-        let slot = session.slot as usize;
-        if self.admitted.len() <= slot {
-            self.admitted.resize(slot + 1, None);
-        }
-        let known = self.admitted[slot].filter(|(found, _)| *found == session).map(|(_, known)| known);
-        self.admitted[slot] = Some((session, known.map_or(request, |known| known.max(request))));
-    }
-
-    /// The highest number of a session in the table (`last`), the log or this queue.
-    fn highest(&self, session: SessionId, last: RequestNumber) -> RequestNumber {
-        match self.admitted.get(session.slot as usize) {
-            Some(Some((found, admitted))) if *found == session => last.max(*admitted),
-            _ => last,
-        }
-    }
-
-    /// Admits a request, behind all others.
-    #[inline]
-    fn admit(&mut self, request: &Request, from: usize) {
-        self.waiting[from].add(request.operation.len());
-        self.line_up(request, from);
-    }
-
-    #[inline]
-    fn line_up(&mut self, request: &Request, from: usize) {
-        let Request { origin, operation, trace } = request;
-        if self.operations.capacity() - self.operations.len() < operation.len() {
-            self.operations.reserve(operation.len());
-        }
-        self.operations.extend_from_slice(operation);
-        let ready = Ready { origin: *origin, bytes: operation.len(), trace: trace.clone(), from };
-        self.ready.push_back(ready);
-    }
-
-    fn hold(&mut self, session: SessionId, request: RequestNumber, held: Held) {
-        self.waiting[held.from].add(held.request.operation.len());
-        self.held.insert((session, request), held);
-    }
-
-    /// Admits the next request of a session, and those that were held because it was missing.
-    #[inline]
-    fn admit_next(&mut self, session: SessionId, number: RequestNumber, request: &Request, from: usize) {
-        self.admit(request, from);
-        let last = if self.held.is_empty() { number } else { self.admit_held(session, number) };
-        self.note_admitted(session, last);
-    }
-
-    /// Admits what was held because `request` was missing. The highest number that is admitted now.
-    fn admit_held(&mut self, session: SessionId, request: RequestNumber) -> RequestNumber {
-        if let Some(earlier) = self.held.remove(&(session, request)) {
-            self.waiting[earlier.from].remove(earlier.request.operation.len());
-        }
-        let mut last = request;
-        while let Some(next) = self.held.remove(&(session, RequestNumber(last.0 + 1))) {
-            self.line_up(&next.request, next.from);
-            last.0 += 1;
-        }
-        last
-    }
-
-    #[inline]
-    fn has_room(&self, from: usize, bytes: usize, own: bool, limits: &Limits) -> bool {
-        let waiting = self.waiting[from];
-        let (ops_max, bytes_max) = if own {
-            (limits.queue_ops_max, limits.queue_bytes_max)
-        } else {
-            // One operation more than the credits in bytes: the last one a backup sends may pass its bound.
-            (limits.forward_ops_max, limits.forward_bytes_max.saturating_add(limits.operation_bytes_max))
-        };
-        waiting.ops < ops_max && (waiting.bytes == 0 || waiting.bytes + bytes <= bytes_max)
-    }
-
-    /// What was admitted, in the order in which it will be proposed.
-    pub(crate) fn ready(&self) -> impl Iterator<Item = &Ready> {
-        self.ready.iter()
-    }
-
-    /// Takes out the first ones, which have so many bytes: their operations, and what else there is of each.
-    pub(crate) fn take(&mut self, ops: usize, bytes: usize) -> (Bytes, impl Iterator<Item = Ready>) {
-        let Self { ready, operations, waiting, .. } = self;
-        let taken = ready.drain(..ops).inspect(|ready| {
-            if !matches!(ready.origin, Origin::Tick) {
-                waiting[ready.from].remove(ready.bytes);
-            }
-        });
-        // As much as they need: an entry is kept for long, and the buffer is used again.
-        let body = Bytes::copy_from_slice(&operations[..bytes]);
-        if bytes == operations.len() && operations.capacity() > BUFFER_KEPT_MAX {
-            *operations = BytesMut::new();
-        } else {
-            operations.advance(bytes);
-        }
-        (body, taken)
-    }
-
-    /// A tick goes first and takes nobody's room.
-    pub(crate) fn push_tick(&mut self, from: usize) {
-        self.ready.push_front(Ready { origin: Origin::Tick, bytes: 0, trace: None, from });
-    }
-
-    pub(crate) fn len(&self) -> usize {
-        self.ready.len() + self.held.len()
-    }
-
-    /// What the clients of one replica have waiting here, in their order.
-    fn requests_of(mut self, replica: usize) -> Vec<Request> {
-        let mut requests = Vec::new();
-        for Ready { origin, bytes, trace, from } in self.ready {
-            let operation = self.operations.split_to(bytes).freeze();
-            if from == replica && origin != Origin::Tick {
-                requests.push(Request { origin, operation, trace });
-            }
-        }
-        let held = self.held.into_values().filter(|held| held.from == replica);
-        requests.extend(held.map(|held| held.request));
-        requests
-    }
-
-    /// Where all that waits comes from, and through which replica.
-    fn origins(&self) -> impl Iterator<Item = (Origin, usize)> {
-        let ready = self.ready.iter().map(|ready| (ready.origin, ready.from));
-        ready.chain(self.held.values().map(|held| (held.request.origin, held.from)))
-    }
-}
-
-impl Primary {
-    pub(crate) fn room(&self, limits: &Limits) -> usize {
-        let waiting = self.queue.waiting[self.me];
-        if waiting.bytes >= limits.queue_bytes_max {
-            return 0;
-        }
-        limits.queue_ops_max.saturating_sub(waiting.ops)
-    }
 }
 
 /// What to call a request by; a tick has no name.
@@ -285,6 +64,35 @@ fn asked(origin: Origin) -> Option<Asked> {
 }
 
 impl Replica {
+    /// [`on_request`](Self::on_request) for each of them.
+    pub(super) fn on_requests(&mut self, mut requests: &[Request]) {
+        while let Some(first) = requests.first() {
+            self.rest_if_idle();
+            let admitted = self.admit_consecutive(requests);
+            if admitted == 0 {
+                self.on_request(first);
+            }
+            requests = &requests[admitted.max(1)..];
+        }
+    }
+
+    /// The usual case: new requests of one session, in order, at a primary that holds none back. How many of the first ones are such, and admitted.
+    fn admit_consecutive(&mut self, requests: &[Request]) -> usize {
+        #[cfg(feature = "inject")]
+        if !self.appended.is_empty() {
+            return 0;
+        }
+        let [Request { origin: Origin::Request { session, .. }, .. }, ..] = *requests else { return 0 };
+        let (Mode::Primary(primary), Some(last)) = (&mut self.mode, self.sessions.last(session)) else {
+            return 0;
+        };
+        if primary.abdicated || !primary.queue.held.is_empty() {
+            return 0;
+        }
+        let highest = primary.queue.highest(session, last);
+        primary.queue.admit_consecutive((session, highest), requests, self.seats.me, &self.config)
+    }
+
     /// A request of one of this replica's own clients.
     pub(super) fn on_request(&mut self, request: &Request) {
         let Some(of) = asked(request.origin) else { return };
@@ -415,7 +223,7 @@ impl Replica {
         let Some(last) = self.sessions.last(session) else { return Err(Refusal::NoPrimary) };
         #[cfg(feature = "inject")]
         let last = self.appended.get(&session).map_or(last, |appended| last.max(*appended));
-        if acked_below > request || request.0 - acked_below.0 >= window {
+        if !is_in_window(request, acked_below, window) {
             return Err(Refusal::OutsideWindow);
         }
         let highest = queue.highest(session, last);
@@ -525,19 +333,7 @@ impl Replica {
     pub(super) fn expire_held(&mut self) {
         let (now, timeout, me) = (self.now.monotonic, self.config.heartbeat_timeout, self.seats.me);
         let Mode::Primary(primary) = &mut self.mode else { return };
-        let Queue { held, waiting, .. } = &mut primary.queue;
-        let mut given_up = Vec::new();
-        held.retain(|(session, request), held| {
-            let keep = now < held.since.after(timeout);
-            if !keep {
-                waiting[held.from].remove(held.request.operation.len());
-                if held.from == me {
-                    given_up.push(Asked::Request(*session, *request));
-                }
-            }
-            keep
-        });
-        for of in given_up {
+        for of in primary.queue.expire_held(|since| now >= since.after(timeout), me) {
             self.refuse(of, Refusal::Overloaded);
         }
     }
@@ -545,29 +341,5 @@ impl Replica {
     fn refuse(&mut self, of: Asked, reason: Refusal) {
         self.observe(Event::Refused { of, reason });
         self.answer(of, Answer::Refused(reason));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// An entry is kept for long, and a state machine may keep a slice of it for longer.
-    #[test]
-    fn what_is_taken_shares_no_memory_with_what_waits() {
-        let mut queue = Queue::new(1);
-        for byte in 1..=3 {
-            let origin = Origin::Register { client: ClientId(byte.into()) };
-            queue.admit(&Request::new(origin, Bytes::from(vec![byte; 100])), 0);
-        }
-        queue.push_tick(0);
-        let (first, taken) = queue.take(3, 200);
-        assert_eq!(taken.map(|ready| ready.bytes).collect::<Vec<_>>(), [0, 100, 100]);
-        assert_eq!(first, [[1; 100], [2; 100]].concat());
-        let (second, taken) = queue.take(1, 100);
-        assert_eq!(taken.count(), 1);
-        assert_eq!(second, [3; 100].as_slice());
-        assert!(first.is_unique() && second.is_unique());
-        assert_eq!(queue.len(), 0);
     }
 }

@@ -1,3 +1,4 @@
+mod batches;
 pub(super) mod divergence;
 
 use super::*;

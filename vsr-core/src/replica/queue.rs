@@ -1,0 +1,333 @@
+//! The requests that wait at the primary: those that will be proposed, and those that came too early (rules B12 and P6).
+
+use super::normal::Primary;
+use crate::{
+    config::{Config, Limits},
+    effect::Asked,
+    id::{ClientId, RequestNumber, SessionId, Time},
+    run::{Origin, Request},
+    trace_context::TraceContext,
+};
+use alloc::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::Arc,
+    vec,
+    vec::Vec,
+};
+use bytes::{Buf, Bytes, BytesMut};
+
+/// Requests that wait at the primary.
+#[derive(Clone, Debug, Hash)]
+pub(crate) struct Queue {
+    /// Admitted: they will be proposed in this order.
+    ready: VecDeque<Ready>,
+    /// Their operations, one behind the other, as they will lie in an entry.
+    operations: BytesMut,
+    /// Too early: a lower number of their session is missing.
+    pub(super) held: BTreeMap<(SessionId, RequestNumber), Held>,
+    /// What each replica's clients have waiting here.
+    waiting: Vec<Waiting>,
+    /// The highest number admitted in each session, by slot; sessions that have admitted none since the view started are missing.
+    admitted: Vec<Option<(SessionId, RequestNumber)>>,
+    /// Clients whose registration is under way.
+    pub(super) registering: BTreeSet<ClientId>,
+}
+
+/// A request that was admitted.
+#[derive(Clone, Debug, Hash)]
+pub(crate) struct Ready {
+    pub(crate) origin: Origin,
+    /// How long its operation is.
+    pub(crate) bytes: usize,
+    pub(crate) trace: Option<Arc<TraceContext>>,
+    /// The replica whose client it is.
+    pub(crate) from: usize,
+}
+
+#[derive(Clone, Debug, Hash)]
+pub(super) struct Held {
+    pub(super) request: Request,
+    pub(super) from: usize,
+    pub(super) since: Time,
+}
+
+#[derive(Clone, Copy, Debug, Default, Hash)]
+struct Waiting {
+    ops: usize,
+    bytes: usize,
+}
+
+impl Ready {
+    #[inline]
+    fn of(request: &Request, from: usize) -> Self {
+        Self { origin: request.origin, bytes: request.operation.len(), trace: request.trace.clone(), from }
+    }
+}
+
+#[inline]
+pub(super) fn is_in_window(request: RequestNumber, acked_below: RequestNumber, window: u64) -> bool {
+    acked_below <= request && request.0 - acked_below.0 < window
+}
+
+impl Waiting {
+    #[inline]
+    pub(super) fn has_room(self, bytes: usize, ops_max: usize, bytes_max: usize) -> bool {
+        self.ops < ops_max && (self.bytes == 0 || self.bytes + bytes <= bytes_max)
+    }
+
+    fn add(&mut self, bytes: usize) {
+        self.ops += 1;
+        self.bytes += bytes;
+    }
+
+    fn remove(&mut self, bytes: usize) {
+        self.ops -= 1;
+        self.bytes -= bytes;
+    }
+}
+
+/// A buffer for operations that is larger than this was needed once, and is not kept when it is empty.
+const BUFFER_KEPT_MAX: usize = 64 << 10;
+
+impl Queue {
+    pub(crate) fn new(replicas: usize) -> Self {
+        Self {
+            ready: VecDeque::new(),
+            operations: BytesMut::new(),
+            held: BTreeMap::new(),
+            waiting: vec![Waiting::default(); replicas],
+            admitted: Vec::new(),
+            registering: BTreeSet::new(),
+        }
+    }
+
+    /// Counts what an entry of the log holds as admitted: "table or log" (P6).
+    pub(crate) fn note_logged(&mut self, origin: Origin, sessions_max: u32) {
+        match origin {
+            Origin::Register { client } => {
+                self.registering.insert(client);
+            }
+            Origin::Request { session, request, .. } if session.slot < sessions_max => {
+                self.note_admitted(session, request);
+            }
+            Origin::Request { .. } | Origin::Tick | Origin::Change => {}
+        }
+    }
+
+    fn note_admitted(&mut self, session: SessionId, request: RequestNumber) {
+        let slot = session.slot as usize;
+        if self.admitted.len() <= slot {
+            self.admitted.resize(slot + 1, None);
+        }
+        let known = self.admitted[slot].filter(|(found, _)| *found == session).map(|(_, known)| known);
+        self.admitted[slot] = Some((session, known.map_or(request, |known| known.max(request))));
+    }
+
+    /// The highest number of a session in the table (`last`), the log or this queue.
+    pub(super) fn highest(&self, session: SessionId, last: RequestNumber) -> RequestNumber {
+        match self.admitted.get(session.slot as usize) {
+            Some(Some((found, admitted))) if *found == session => last.max(*admitted),
+            _ => last,
+        }
+    }
+
+    /// Admits a request, behind all others.
+    #[inline]
+    pub(super) fn admit(&mut self, request: &Request, from: usize) {
+        self.waiting[from].add(request.operation.len());
+        self.line_up(request, from);
+    }
+
+    #[inline]
+    fn line_up(&mut self, request: &Request, from: usize) {
+        let operation = &request.operation;
+        if self.operations.capacity() - self.operations.len() < operation.len() {
+            self.operations.reserve(operation.len());
+        }
+        self.operations.extend_from_slice(operation);
+        self.ready.push_back(Ready::of(request, from));
+    }
+
+    pub(super) fn hold(&mut self, session: SessionId, request: RequestNumber, held: Held) {
+        self.waiting[held.from].add(held.request.operation.len());
+        self.held.insert((session, request), held);
+    }
+
+    /// Admits the next request of a session, and those that were held because it was missing.
+    #[inline]
+    pub(super) fn admit_next(
+        &mut self,
+        session: SessionId,
+        number: RequestNumber,
+        request: &Request,
+        from: usize,
+    ) {
+        self.admit(request, from);
+        let last = if self.held.is_empty() { number } else { self.admit_held(session, number) };
+        self.note_admitted(session, last);
+    }
+
+    /// Admits the first of `requests` as far as they continue `session`, whose highest number is `highest`, within the window and the limits of
+    /// this replica's own clients. How many those were.
+    pub(super) fn admit_consecutive(
+        &mut self,
+        (session, highest): (SessionId, RequestNumber),
+        requests: &[Request],
+        me: usize,
+        config: &Config,
+    ) -> usize {
+        let (limits, window) = (&config.limits, u64::from(config.replicated.window));
+        let (mut waiting, mut last) = (self.waiting[me], highest);
+        for Request { origin, operation, .. } in requests {
+            let Origin::Request { session: of, request, acked_below, .. } = *origin else { break };
+            let fits = operation.len() <= limits.operation_bytes_max
+                && waiting.has_room(operation.len(), limits.queue_ops_max, limits.queue_bytes_max);
+            if of != session
+                || request.0 != last.0 + 1
+                || !is_in_window(request, acked_below, window)
+                || !fits
+            {
+                break;
+            }
+            waiting.add(operation.len());
+            last = request;
+        }
+        let admitted = &requests[..waiting.ops - self.waiting[me].ops];
+        if admitted.is_empty() {
+            return 0;
+        }
+        self.operations.reserve(waiting.bytes - self.waiting[me].bytes);
+        admitted.iter().for_each(|request| self.operations.extend_from_slice(&request.operation));
+        self.ready.extend(admitted.iter().map(|request| Ready::of(request, me)));
+        self.waiting[me] = waiting;
+        self.note_admitted(session, last);
+        admitted.len()
+    }
+
+    /// Admits what was held because `request` was missing. The highest number that is admitted now.
+    fn admit_held(&mut self, session: SessionId, request: RequestNumber) -> RequestNumber {
+        if let Some(earlier) = self.held.remove(&(session, request)) {
+            self.waiting[earlier.from].remove(earlier.request.operation.len());
+        }
+        let mut last = request;
+        while let Some(next) = self.held.remove(&(session, RequestNumber(last.0 + 1))) {
+            self.line_up(&next.request, next.from);
+            last.0 += 1;
+        }
+        last
+    }
+
+    #[inline]
+    pub(super) fn has_room(&self, from: usize, bytes: usize, own: bool, limits: &Limits) -> bool {
+        let waiting = self.waiting[from];
+        let (ops_max, bytes_max) = if own {
+            (limits.queue_ops_max, limits.queue_bytes_max)
+        } else {
+            // One operation more than the credits in bytes: the last one a backup sends may pass its bound.
+            (limits.forward_ops_max, limits.forward_bytes_max.saturating_add(limits.operation_bytes_max))
+        };
+        waiting.has_room(bytes, ops_max, bytes_max)
+    }
+
+    /// What was admitted, in the order in which it will be proposed.
+    pub(crate) fn ready(&self) -> impl Iterator<Item = &Ready> {
+        self.ready.iter()
+    }
+
+    /// Takes out the first ones, which have so many bytes: their operations, and what else there is of each.
+    pub(crate) fn take(&mut self, ops: usize, bytes: usize) -> (Bytes, impl Iterator<Item = Ready>) {
+        let Self { ready, operations, waiting, .. } = self;
+        let taken = ready.drain(..ops).inspect(|ready| {
+            if !matches!(ready.origin, Origin::Tick) {
+                waiting[ready.from].remove(ready.bytes);
+            }
+        });
+        // As much as they need: an entry is kept for long, and the buffer is used again.
+        let body = Bytes::copy_from_slice(&operations[..bytes]);
+        if bytes == operations.len() && operations.capacity() > BUFFER_KEPT_MAX {
+            *operations = BytesMut::new();
+        } else {
+            operations.advance(bytes);
+        }
+        (body, taken)
+    }
+
+    /// Gives up what is held since too long. Those of the replica `me` are returned.
+    pub(super) fn expire_held(&mut self, is_too_long: impl Fn(Time) -> bool, me: usize) -> Vec<Asked> {
+        let mut given_up = Vec::new();
+        self.held.retain(|(session, request), held| {
+            let keep = !is_too_long(held.since);
+            if !keep {
+                self.waiting[held.from].remove(held.request.operation.len());
+                if held.from == me {
+                    given_up.push(Asked::Request(*session, *request));
+                }
+            }
+            keep
+        });
+        given_up
+    }
+
+    /// A tick goes first and takes nobody's room.
+    pub(crate) fn push_tick(&mut self, from: usize) {
+        self.ready.push_front(Ready { origin: Origin::Tick, bytes: 0, trace: None, from });
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.ready.len() + self.held.len()
+    }
+
+    /// What the clients of one replica have waiting here, in their order.
+    pub(super) fn requests_of(mut self, replica: usize) -> Vec<Request> {
+        let mut requests = Vec::new();
+        for Ready { origin, bytes, trace, from } in self.ready {
+            let operation = self.operations.split_to(bytes).freeze();
+            if from == replica && origin != Origin::Tick {
+                requests.push(Request { origin, operation, trace });
+            }
+        }
+        let held = self.held.into_values().filter(|held| held.from == replica);
+        requests.extend(held.map(|held| held.request));
+        requests
+    }
+
+    /// Where all that waits comes from, and through which replica.
+    pub(super) fn origins(&self) -> impl Iterator<Item = (Origin, usize)> {
+        let ready = self.ready.iter().map(|ready| (ready.origin, ready.from));
+        ready.chain(self.held.values().map(|held| (held.request.origin, held.from)))
+    }
+}
+
+impl Primary {
+    pub(crate) fn room(&self, limits: &Limits) -> usize {
+        let waiting = self.queue.waiting[self.me];
+        if waiting.bytes >= limits.queue_bytes_max {
+            return 0;
+        }
+        limits.queue_ops_max.saturating_sub(waiting.ops)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// An entry is kept for long, and a state machine may keep a slice of it for longer.
+    #[test]
+    fn what_is_taken_shares_no_memory_with_what_waits() {
+        let mut queue = Queue::new(1);
+        for byte in 1..=3 {
+            let origin = Origin::Register { client: ClientId(byte.into()) };
+            queue.admit(&Request::new(origin, Bytes::from(vec![byte; 100])), 0);
+        }
+        queue.push_tick(0);
+        let (first, taken) = queue.take(3, 200);
+        assert_eq!(taken.map(|ready| ready.bytes).collect::<Vec<_>>(), [0, 100, 100]);
+        assert_eq!(first, [[1; 100], [2; 100]].concat());
+        let (second, taken) = queue.take(1, 100);
+        assert_eq!(taken.count(), 1);
+        assert_eq!(second, [3; 100].as_slice());
+        assert!(first.is_unique() && second.is_unique());
+        assert_eq!(queue.len(), 0);
+    }
+}
