@@ -34,6 +34,7 @@ impl Commit {
     /// # Panics
     /// When the entry has no such operation.
     #[must_use]
+    #[inline]
     pub fn of(entry: &Entry, index: usize) -> Self {
         let op = OpNumber(entry.first().0 + index as u64);
         let timestamp = entry.timestamp(index);

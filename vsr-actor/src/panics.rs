@@ -10,11 +10,13 @@ use std::{
 };
 
 /// Calls user code that must not fail.
+#[inline]
 pub(crate) fn called<T>(callback: &'static str, code: impl FnOnce() -> T) -> Result<T, ReplicaError> {
     caught(code).map_err(|reason| ReplicaError::Callback { callback, reason })
 }
 
 /// Runs code and turns a panic into its message. Whatever the code touched must not be used after that.
+#[inline]
 pub(crate) fn caught<T>(code: impl FnOnce() -> T) -> Result<T, String> {
     catch_unwind(AssertUnwindSafe(code)).map_err(message)
 }

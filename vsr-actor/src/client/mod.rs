@@ -264,7 +264,8 @@ impl<M: StateMachine> Client<M> {
         if let Ok(permit) = room.try_acquire() {
             return Ok((permit, now));
         }
-        match timeout_at(queue::after(now, self.deadline), room.acquire()).await {
+        // Behind a pointer: the futures of all other requests are smaller for it.
+        match Box::pin(timeout_at(queue::after(now, self.deadline), room.acquire())).await {
             Ok(Ok(permit)) => Ok((permit, now)),
             Ok(Err(_closed)) => Err(RequestError::Stopped { outcome: Outcome::NotExecuted }),
             Err(_elapsed) => Err(RequestError::Overloaded { waited: self.deadline }),

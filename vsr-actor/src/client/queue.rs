@@ -5,7 +5,7 @@ use super::{
     late_replies::{Kept, Late},
 };
 use crate::{Outcome, PrimaryHint, ReplyTo, RequestError, replies::Waiting};
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 use tokio::time::Instant;
 use vsr_core::{Refusal, ReplicaId, TraceContext};
@@ -22,7 +22,6 @@ pub(super) struct Queue<R> {
     pub(super) kept: Kept<R>,
     /// No deadline of anyone who waits is before this.
     earliest_deadline: Option<Instant>,
-    arena: BytesMut,
 }
 
 /// One request.
@@ -83,9 +82,6 @@ impl Excuse {
     }
 }
 
-/// Operations are collected in blocks of this size, so that a small one needs no allocation of its own.
-const ARENA_BYTES: usize = 64 << 10;
-
 /// `now` plus `wait`, or so late that nobody will see it.
 pub(super) fn after(now: Instant, wait: Duration) -> Instant {
     const NEVER: Duration = Duration::from_secs(30 * 365 * 86_400);
@@ -116,7 +112,6 @@ impl<R> Queue<R> {
             items: VecDeque::new(),
             kept: Kept::new(window),
             earliest_deadline: None,
-            arena: BytesMut::new(),
         }
     }
 
@@ -150,21 +145,20 @@ impl<R> Queue<R> {
         self.earliest_deadline
     }
 
-    /// Adds a request; returns its name and its deadline.
+    /// Adds a request; returns its name.
     #[inline]
     pub(super) fn push(
         &mut self,
-        operation: &[u8],
+        operation: Bytes,
         checksum: u64,
         to: ReplyTo<R>,
         now: Instant,
-        deadline: Duration,
+        deadline: Instant,
         trace: Option<Arc<TraceContext>>,
-    ) -> (RequestId, Instant) {
-        let operation = self.store(operation);
-        let deadline = after(now, deadline);
-        self.earliest_deadline =
-            Some(self.earliest_deadline.map_or(deadline, |earliest| earliest.min(deadline)));
+    ) -> RequestId {
+        if self.earliest_deadline.is_none_or(|earliest| deadline < earliest) {
+            self.earliest_deadline = Some(deadline);
+        }
         self.last_serial += 1;
         self.items.push_back(Item {
             serial: self.last_serial,
@@ -180,18 +174,7 @@ impl<R> Queue<R> {
             given_to: GivenTo::Nobody,
             refusal: None,
         });
-        (RequestId::new(self.client, self.last_serial), deadline)
-    }
-
-    fn store(&mut self, operation: &[u8]) -> Bytes {
-        if operation.len() > ARENA_BYTES / 8 {
-            return Bytes::copy_from_slice(operation);
-        }
-        if self.arena.capacity() - self.arena.len() < operation.len() {
-            self.arena.reserve(ARENA_BYTES);
-        }
-        self.arena.extend_from_slice(operation);
-        self.arena.split().freeze()
+        RequestId::new(self.client, self.last_serial)
     }
 
     fn index(&self, number: u64) -> Option<usize> {

@@ -6,7 +6,8 @@
 use super::{
     RequestId,
     late_replies::Late,
-    queue::{Deferred, Excuse, Queue},
+    queue::{Deferred, Excuse, Queue, after},
+    scratch::store,
 };
 use crate::{Outcome, PrimaryHint, ReplyTo, RequestError, random::entropy};
 use bytes::Bytes;
@@ -136,13 +137,14 @@ impl<R> Session<R> {
         deadline: Duration,
         trace: Option<Arc<TraceContext>>,
     ) -> Result<RequestId, (ReplyTo<R>, RequestError)> {
-        let checksum = checksum(operation);
+        // Before the lock, for which callers on other threads wait.
+        let (checksum, operation, deadline) = (checksum(operation), store(operation), after(now, deadline));
         let (id, nudge) = {
             let mut state = self.state();
             if state.closed {
                 return Err((to, RequestError::Stopped { outcome: Outcome::NotExecuted }));
             }
-            let (id, deadline) = state.queue.push(operation, checksum, to, now, deadline, trace);
+            let id = state.queue.push(operation, checksum, to, now, deadline, trace);
             let pumped = state.pump(self, None);
             let late = state.wake_at.is_none_or(|at| deadline < at);
             (id, late || pumped == Pumped::Full || (state.id.is_none() && !state.registering))

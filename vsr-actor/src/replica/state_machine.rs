@@ -43,6 +43,7 @@ impl<R> Applied<R> {
         self.ends.clear();
     }
 
+    #[inline]
     fn push(&mut self, reply: Option<R>) {
         self.replies.push(reply);
         self.ends.push(self.bytes.len());
@@ -139,6 +140,7 @@ pub(crate) fn restore(
     restored.map_err(|error| ReplicaError::Callback { callback: "restore", reason: error.to_string() })
 }
 
+#[inline]
 fn apply_one<M: StateMachine>(
     machine: &mut M,
     entry: &Entry,

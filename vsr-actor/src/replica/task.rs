@@ -566,6 +566,7 @@ fn is_ready_to_send(effect: &Effect) -> bool {
     matches!(effect, Effect::Send { message, .. } if message.is_loaded())
 }
 
+#[inline]
 fn next_to_send(left: &mut Drain<'_, Effect>) -> Option<(ReplicaId, Message)> {
     left.as_slice().first().filter(|effect| is_ready_to_send(effect))?;
     match left.next() {
