@@ -10,6 +10,9 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed, xxh3_128_with_seed};
 /// With two million keys a shard has about 120: copied in a few microseconds. All together are pointers of 128 KiB.
 pub(super) const SHARDS: usize = 1 << 14;
 
+/// A larger shard is searched without its tags: whoever chooses keys can make one as large as they like.
+const TAGS_SCANNED_MAX: usize = 1024;
+
 /// A map with so many entries is freed where it is dropped: a thread for it would cost more.
 const FREED_AT_ONCE: usize = 256;
 
@@ -42,6 +45,9 @@ impl Entry {
 
     /// Puts another value in the place of this one: into the same memory, if it is as long and nobody else looks at it.
     pub(super) fn replace(&mut self, key: &[u8], value: &[u8], expires: Option<u64>, changed: u64) {
+        (self.expires, self.changed) = (expires, changed);
+        // Of the bytes that are at hand: their new place may still be on its way from memory.
+        self.digest = self.digest_of(key, value);
         self.value = match mem::take(&mut self.value).try_into_mut() {
             Ok(mut old) if old.len() == value.len() => {
                 old.copy_from_slice(value);
@@ -49,8 +55,6 @@ impl Entry {
             }
             _ => own(value),
         };
-        (self.expires, self.changed) = (expires, changed);
-        self.seal(key);
     }
 
     /// To be called after each change.
@@ -65,11 +69,15 @@ impl Entry {
 
     /// Depends on every byte, and on where key and value meet.
     pub(super) fn digest_under(&self, key: &[u8]) -> u128 {
+        self.digest_of(key, &self.value)
+    }
+
+    fn digest_of(&self, key: &[u8], value: &[u8]) -> u128 {
         let mut times = [0; 17];
         times[..8].copy_from_slice(&self.changed.to_le_bytes());
         times[8..16].copy_from_slice(&self.expires.unwrap_or(0).to_le_bytes());
         times[16] = self.expires.is_some().into();
-        xxh3_128_with_seed(&self.value, xxh3_64_with_seed(&times, xxh3_64(key)))
+        xxh3_128_with_seed(value, xxh3_64_with_seed(&times, xxh3_64(key)))
     }
 }
 
@@ -78,27 +86,55 @@ pub(super) struct Shard {
     /// In the order of the keys, side by side; one or two, as most are until there are many keys, are in the shard itself. To find a
     /// key is to wait for memory: each step from one place to another costs as much as all that is done with what lies there.
     entries: SmallVec<[(Key, Entry); 2]>,
+    /// The [tag](Hashed::tag) of each entry, in the same order. With a million keys a binary search of the entries waits for memory six times, and a
+    /// look at these twice.
+    tags: SmallVec<[u16; 8]>,
     /// The latest change of a key that is gone: see [`Version`](super::Version).
     pub(super) gone: u64,
 }
 
+/// A key, and what follows from its hash.
+#[derive(Clone, Copy)]
+struct Hashed<'a> {
+    key: &'a [u8],
+    shard: usize,
+    /// Other bits than those that chose the shard.
+    tag: u16,
+}
+
+impl<'a> Hashed<'a> {
+    fn new(key: &'a [u8]) -> Self {
+        let hash = checksum(key);
+        Self { key, shard: hash as usize % SHARDS, tag: (hash >> 48) as u16 }
+    }
+}
+
 impl Shard {
     /// Where a key is, or would be.
-    fn find(&self, key: &[u8]) -> Result<usize, usize> {
+    fn search(&self, key: &[u8]) -> Result<usize, usize> {
         self.entries.binary_search_by(|(own, _)| own.as_slice().cmp(key))
     }
 
-    fn get_mut(&mut self, key: &[u8]) -> Option<&mut Entry> {
-        let at = self.find(key).ok()?;
-        Some(&mut self.entries[at].1)
+    /// Where a key is.
+    fn find(&self, Hashed { key, tag, .. }: Hashed<'_>) -> Option<usize> {
+        if self.tags.len() <= TAGS_SCANNED_MAX {
+            let at = self.tags.iter().position(|own| *own == tag)?;
+            if self.entries[at].0.as_slice() == key {
+                return Some(at);
+            }
+        }
+        self.search(key).ok()
     }
 
     /// False if the key was there.
-    fn insert(&mut self, key: &[u8], entry: Entry) -> bool {
-        let found = self.find(key);
+    fn insert(&mut self, Hashed { key, tag, .. }: Hashed<'_>, entry: Entry) -> bool {
+        let found = self.search(key);
         match found {
             Ok(at) => self.entries[at].1 = entry,
-            Err(at) => self.entries.insert(at, (Key::from_slice(key), entry)),
+            Err(at) => {
+                self.entries.insert(at, (Key::from_slice(key), entry));
+                self.tags.insert(at, tag);
+            }
         }
         found.is_err()
     }
@@ -124,14 +160,14 @@ impl Default for Map {
 
 /// Where a key belongs: the same on every replica, for the order of a snapshot follows from it.
 pub(super) fn shard_of(key: &[u8]) -> usize {
-    checksum(key) as usize % SHARDS
+    Hashed::new(key).shard
 }
 
 impl Map {
     /// A map whose last keys went with the op `gone`.
     pub(super) fn emptied(gone: u64) -> Self {
         // All share one empty shard until something is written.
-        let shard = Arc::new(Shard { entries: SmallVec::new(), gone });
+        let shard = Arc::new(Shard { gone, ..Shard::default() });
         Self { shards: vec![shard; SHARDS], len: 0 }
     }
 
@@ -140,31 +176,31 @@ impl Map {
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<&Entry> {
-        let shard = &self.shards[shard_of(key)];
-        shard.find(key).ok().map(|at| &shard.entries[at].1)
+        let key = Hashed::new(key);
+        let shard = &self.shards[key.shard];
+        shard.find(key).map(|at| &shard.entries[at].1)
     }
 
     pub(super) fn get_mut(&mut self, key: &[u8]) -> Option<&mut Entry> {
-        self.shard_with(key)?.get_mut(key)
+        self.shard_with(key).map(|(shard, at)| &mut shard.entries[at].1)
     }
 
-    /// The shard of a key, to be changed. One that is shared is looked at first, so that none is copied for nothing.
-    fn shard_with(&mut self, key: &[u8]) -> Option<&mut Shard> {
-        let shard = &mut self.shards[shard_of(key)];
-        if Arc::strong_count(shard) > 1 && shard.find(key).is_err() {
-            return None;
-        }
-        Some(Arc::make_mut(shard))
+    /// The shard of a key, to be changed, and where the key is in it. None is copied for a key that is not there.
+    fn shard_with(&mut self, key: &[u8]) -> Option<(&mut Shard, usize)> {
+        let key = Hashed::new(key);
+        let shard = &mut self.shards[key.shard];
+        let at = shard.find(key)?;
+        Some((Arc::make_mut(shard), at))
     }
 
     pub(super) fn insert(&mut self, key: &[u8], entry: Entry) {
-        let shard = Arc::make_mut(&mut self.shards[shard_of(key)]);
-        self.len += usize::from(shard.insert(key, entry));
+        let key = Hashed::new(key);
+        self.len += usize::from(Arc::make_mut(&mut self.shards[key.shard]).insert(key, entry));
     }
 
     pub(super) fn remove(&mut self, key: &[u8]) -> Option<Entry> {
-        let shard = self.shard_with(key)?;
-        let at = shard.find(key).ok()?;
+        let (shard, at) = self.shard_with(key)?;
+        shard.tags.remove(at);
         let (_, removed) = shard.entries.remove(at);
         self.len -= 1;
         Some(removed)
@@ -237,6 +273,28 @@ mod tests {
         assert!(map.get(b"7").is_none() && map.get_mut(b"7").is_none());
         *map.get_mut(b"8").expect("it is there") = entry(1);
         assert_eq!((map.len(), map.get(b"8"), map.iter().count()), (999, Some(&entry(1)), 999));
+    }
+
+    #[test]
+    fn keys_are_told_apart_whose_tags_are_equal_in_a_shard_of_any_size() {
+        let keys: Vec<_> = (0..TAGS_SCANNED_MAX + 10).map(b).collect();
+        let hashed = |number: usize| Hashed { key: &keys[number], shard: 0, tag: (number % 7) as u16 };
+        let mut shard = Shard::default();
+        for number in 0..keys.len() {
+            assert_eq!(shard.find(hashed(number)), None);
+            assert!(shard.insert(hashed(number), entry(number)));
+            for number in [number / 2, number] {
+                assert_eq!(shard.find(hashed(number)).map(|at| &shard.entries[at].1), Some(&entry(number)));
+            }
+        }
+    }
+
+    #[test]
+    fn the_neighbours_of_a_removed_key_are_still_found() {
+        let (mut map, numbers) = (Map::default(), 0..2 * SHARDS);
+        numbers.clone().for_each(|number| map.insert(&b(number), entry(number)));
+        numbers.clone().step_by(2).for_each(|number| assert_eq!(map.remove(&b(number)), Some(entry(number))));
+        numbers.for_each(|number| assert_eq!(map.get(&b(number)).is_some(), number % 2 == 1));
     }
 
     #[test]
