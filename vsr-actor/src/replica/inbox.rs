@@ -92,11 +92,13 @@ impl<C, S, J> Inbox<C, S, J> {
         }
         self.arm(deadline);
         poll_fn(|context| self.poll(context, has_room, &mut others)).await;
-        if self.crowded || self.behind {
+        if self.crowded {
             to_the_end_of_the_queue().await;
-            if self.crowded {
-                let_others_go_first(self.clock).await;
-            }
+            let_others_go_first(self.clock).await;
+            self.top_up();
+        } else if self.behind {
+            // Behind a lone client that has yielded, too: that one keeps its worker, and another worker takes this replica.
+            yield_now().await;
             self.top_up();
         }
     }
