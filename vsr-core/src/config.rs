@@ -172,6 +172,8 @@ pub struct Limits {
     pub snapshot_bytes_max: u64,
     /// Bytes of entries sent again to one backup at one heartbeat.
     pub retransmit_bytes_max: usize,
+    /// Committed operations of which backups hear with the next proposal or heartbeat. More are worth a message of their own (rule B16).
+    pub untold_ops_max: u64,
 }
 
 impl Default for Limits {
@@ -198,6 +200,7 @@ impl Default for Limits {
             transfer_bytes_max: 1 << 20,
             snapshot_bytes_max: 16 << 30,
             retransmit_bytes_max: 1 << 20,
+            untold_ops_max: 256,
         }
     }
 }

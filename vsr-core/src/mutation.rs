@@ -249,6 +249,8 @@ mutations! {
     DigestNotInSnapshot = "digest-not-in-snapshot",
     /// P17: leave a backup's client waiting for the next heartbeat.
     NoCommitNudge = "no-commit-nudge",
+    /// B16: leave a large commit to the next proposal or heartbeat.
+    LargeCommitWaits = "large-commit-waits",
     /// P17: forward more than the primary has room for.
     ForwardWithoutCredit = "forward-without-credit",
     /// B9: pass a forwarded request on again.

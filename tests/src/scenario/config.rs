@@ -37,6 +37,7 @@ limits! {
     limits.snapshot_bytes_max,
     limits.transfer_bytes_max,
     limits.retransmit_bytes_max,
+    limits.untold_ops_max,
     replicated.sessions_max,
     replicated.window,
     replicated.session_reply_bytes_max,

@@ -553,12 +553,16 @@ impl Replica {
         self.broadcast(&Body::Commit { commit, beat, pace, heard });
     }
 
-    /// P17: a backup's client must not wait for the next heartbeat.
+    /// P17: a backup's client must not wait for the next heartbeat. Nor do backups that have much to apply: they do it while the primary does (rule B16).
     pub(super) fn tell_commit(&mut self) {
         let Mode::Primary(primary) = &self.mode else { return };
         let untold = primary.commit_told.min(self.commit);
         let waited_for = untold < primary.forwarded_through && !self.mutated(Mutation::NoCommitNudge);
-        if untold < self.commit && waited_for && !primary.abdicated {
+        // Of this view: a new primary has told nothing yet, however much the backups know.
+        let is_large = self.commit.0.saturating_sub(untold.max(self.start_op).0)
+            > self.config.limits.untold_ops_max
+            && !self.mutated(Mutation::LargeCommitWaits);
+        if untold < self.commit && (waited_for || is_large) && !primary.abdicated {
             self.broadcast_commit(false);
         }
     }
