@@ -3,6 +3,7 @@
 use super::{
     RequestId,
     late_replies::{Kept, Late},
+    scratch::SHARED_BYTES_MAX,
 };
 use crate::{Outcome, PrimaryHint, ReplyTo, RequestError, replies::Waiting};
 use bytes::Bytes;
@@ -16,6 +17,8 @@ pub(super) struct Queue<R> {
     client: u64,
     /// Counts requests from 1; unlike their numbers it never starts over.
     last_serial: u64,
+    /// The operations of requests up to this serial have memory of their own.
+    unshared_through: u64,
     base: u64,
     items: VecDeque<Item<R>>,
     /// What those are told who ask when it is over.
@@ -108,6 +111,7 @@ impl<R> Queue<R> {
         Self {
             client,
             last_serial: 0,
+            unshared_through: 0,
             base: 1,
             items: VecDeque::new(),
             kept: Kept::new(window),
@@ -175,6 +179,16 @@ impl<R> Queue<R> {
             refusal: None,
         });
         RequestId::new(self.client, self.last_serial)
+    }
+
+    /// The requests may wait for long: they must not keep blocks that requests of other sessions have filled.
+    pub(super) fn unshare(&mut self) {
+        let through = std::mem::replace(&mut self.unshared_through, self.last_serial);
+        for item in self.items.iter_mut().rev().take_while(|item| item.serial > through) {
+            if item.operation.len() <= SHARED_BYTES_MAX {
+                item.operation = Bytes::copy_from_slice(&item.operation);
+            }
+        }
     }
 
     fn index(&self, number: u64) -> Option<usize> {

@@ -1,4 +1,4 @@
-//! Where an operation is written before it has a place in a queue.
+//! The memory of operations on a caller's thread: where one is written, and where it is kept until it is answered.
 
 use bytes::{Bytes, BytesMut};
 use std::cell::{Cell, RefCell};
@@ -10,8 +10,9 @@ pub(super) struct Scratch(pub(super) Vec<u8>);
 /// A larger one is not kept.
 const KEPT_BYTES_MAX: usize = 64 << 10;
 
-/// Small operations share blocks of this size, so that none needs an allocation. A request that waits keeps its block.
+/// Small operations share blocks of this size, so that none needs an allocation. A request keeps its block until it is answered or sent again.
 const BLOCK_BYTES: usize = 16 << 10;
+pub(super) const SHARED_BYTES_MAX: usize = BLOCK_BYTES / 8;
 
 thread_local! {
     /// The thread's, not the session's: it is written without a lock, and a thousand sessions have no thousand blocks.
@@ -21,7 +22,7 @@ thread_local! {
 
 /// A copy of an operation, for as long as its request is not answered.
 pub(super) fn store(operation: &[u8]) -> Bytes {
-    if operation.len() > BLOCK_BYTES / 8 {
+    if operation.len() > SHARED_BYTES_MAX {
         return Bytes::copy_from_slice(operation);
     }
     let stored = BLOCK.try_with(|block| {

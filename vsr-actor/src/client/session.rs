@@ -447,6 +447,7 @@ impl<R> State<R> {
 
     /// Everything unanswered is to be sent again.
     pub(super) fn resend(&mut self) {
+        self.queue.unshare();
         self.sent = 0;
         self.registering = false;
     }

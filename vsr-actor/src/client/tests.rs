@@ -288,3 +288,16 @@ fn a_client_that_ends_knows_what_was_not_executed() {
     });
     assert_eq!(outcomes, [Outcome::Unknown, Outcome::NotExecuted, Outcome::NotExecuted]);
 }
+
+/// Otherwise each request to a group that does not answer would keep a block that requests to other groups have filled.
+#[test]
+fn a_request_that_is_sent_again_shares_no_memory_with_others() {
+    let mut home = Fixture::new();
+    let _reply = home.submit(20);
+    home.register(1);
+    home.home_has(&[1]);
+    home.session.state().resend();
+    let operation = home.session.state().queue.at(0).operation();
+    home.close();
+    assert_eq!(operation.try_into_mut().map(|own| own.capacity()), Ok(20));
+}
