@@ -31,6 +31,11 @@ pub(crate) const CLIENTS_MAX: usize = 1024;
 const READS_MAX: usize = 1024;
 /// How long others go first, however many they are: they need not have to do with this replica.
 const OTHERS_FIRST_MAX: Duration = Duration::from_millis(4);
+/// After a turn with more requests nobody is waited for: the batch is large enough, and the sooner it is committed the sooner all workers have work.
+const CROWD_MAX: usize = 256;
+/// So many messages in one turn show that a backup is spare. It stays so for some turns: short ones follow each long one.
+const SPARE_FROM: usize = 32;
+const SPARE_TURNS: u8 = 8;
 
 /// The queues, and what was taken from them and waits for its step: never more than the bound of each queue.
 pub(crate) struct Inbox<C, S, J> {
@@ -50,11 +55,13 @@ pub(crate) struct Inbox<C, S, J> {
     clock: Clock,
     /// When the last turn began. A deadline that is not after it is due.
     pub(crate) now: Time,
-    /// The last turn that took requests took more than one: others are likely to be on their way.
-    pub(crate) crowded: bool,
+    /// The last turn that took requests took several, and not many: others are likely to be on their way.
+    crowded: bool,
     /// The last turn of this backup that took messages took more than one: the others did without it, and may again. Where one
     /// worker runs them all that saves it every other turn.
-    pub(crate) behind: bool,
+    behind: bool,
+    /// For so many more turns this backup counts as one that the quorum does without.
+    spare_turns: u8,
 }
 
 impl<C, S, J> Inbox<C, S, J> {
@@ -74,6 +81,7 @@ impl<C, S, J> Inbox<C, S, J> {
             now: Time(0),
             crowded: false,
             behind: false,
+            spare_turns: 0,
         }
     }
 
@@ -92,15 +100,34 @@ impl<C, S, J> Inbox<C, S, J> {
         }
         self.arm(deadline);
         poll_fn(|context| self.poll(context, has_room, &mut others)).await;
-        if self.crowded {
-            to_the_end_of_the_queue().await;
-            let_others_go_first(self.clock).await;
-            self.top_up();
-        } else if self.behind {
+        if self.spare_turns > 0 && !self.crowded {
             // Behind a lone client that has yielded, too: that one keeps its worker, and another worker takes this replica.
             yield_now().await;
             self.top_up();
+        } else if self.crowded || self.behind {
+            to_the_end_of_the_queue().await;
+            if self.crowded {
+                let_others_go_first(self.clock).await;
+            }
+            self.top_up();
         }
+    }
+
+    /// A turn took so many requests.
+    pub(crate) fn took_requests(&mut self, count: usize) {
+        self.crowded = (2..=CROWD_MAX).contains(&count);
+    }
+
+    /// A turn took so many messages. With a log `in_memory` few proposals are under way, so a backup that finds many was not needed for them.
+    pub(crate) fn took_messages(&mut self, count: usize, is_backup: bool, in_memory: bool) {
+        self.behind = is_backup && count > 1;
+        self.spare_turns = if !(is_backup && in_memory) {
+            0
+        } else if count >= SPARE_FROM && Runtime::current().metrics().num_workers() > 1 {
+            SPARE_TURNS
+        } else {
+            self.spare_turns.saturating_sub(1)
+        };
     }
 
     fn arm(&mut self, deadline: Time) {
@@ -271,6 +298,40 @@ mod tests {
         assert!(ends_wait(&mut inbox, true, || senders.reads.try_send(3)));
         assert!(ends_wait(&mut inbox, true, || senders.persisted.advance(WriteId { boot: 0, sequence: 1 })));
         assert_eq!((&inbox.control[..], &inbox.reads[..]), (&[1][..], &[3][..]));
+    }
+
+    /// Whether others go first, though there is something to do.
+    fn yields(senders: &Senders, inbox: &mut Inbox<u32, u32, u32>) -> bool {
+        senders.reads.try_send(1).expect("there is room");
+        pin!(inbox.ready(Time(u64::MAX), true, |_| false))
+            .poll(&mut Context::from_waker(Waker::noop()))
+            .is_pending()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn more_requests_are_waited_for_after_several_but_not_after_many() {
+        let (senders, mut inbox) = inbox();
+        for (count, waits) in [(1, false), (2, true), (CROWD_MAX, true), (CROWD_MAX + 1, false)] {
+            inbox.took_requests(count);
+            assert_eq!(yields(&senders, &mut inbox), waits, "{count}");
+        }
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn only_a_backup_that_the_quorum_does_without_steps_aside_and_not_for_long() {
+        let (senders, mut inbox) = inbox();
+        for (count, is_backup, in_memory, turns) in [
+            (SPARE_FROM, true, true, SPARE_TURNS - 1),
+            (4, true, true, 0),
+            (SPARE_FROM, false, true, 0),
+            (SPARE_FROM, true, false, 0),
+        ] {
+            inbox.took_messages(count, is_backup, in_memory);
+            for turn in 0..=turns {
+                inbox.took_messages(1, is_backup, in_memory);
+                assert_eq!(yields(&senders, &mut inbox), turn < turns, "{count} messages, turn {turn}");
+            }
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -193,10 +193,10 @@ impl<M: StateMachine> ReplicaTask<M> {
         let requests = self.take_requests(now)?;
         if requests > 0 {
             self.taken_at = now.monotonic;
-            self.inbox.crowded = requests > 1;
+            self.inbox.took_requests(requests);
         }
         if messages > 0 {
-            self.inbox.behind = messages > 1 && !self.core.is_primary();
+            self.inbox.took_messages(messages, !self.core.is_primary(), self.writes.are_done_at_once);
         }
         let reads = self.take_reads(now);
         let waiting = || self.inbox.mailbox.clients.len();
