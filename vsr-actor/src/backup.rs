@@ -1,8 +1,8 @@
 //! A copy of the state of a running group.
 
 use crate::{
-    Frozen, Handle, ReplicaError, RequestError, StateMachine, StorageError,
-    control::Control,
+    Handle, ReplicaError, RequestError, StateMachine, StorageError,
+    control::{Control, Copy},
     replica::{background::Job, remains::check_version, state_machine::restore, state_reader::StateReader},
     storage::{read_whole, write_alone},
 };
@@ -12,15 +12,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 use tokio::time::sleep;
-use vsr_core::{ClusterId, OpNumber, ProtocolPart, Record, Snapshot};
-
-/// What a replica gives away for a backup.
-pub(crate) struct Copy {
-    /// Whose state it is.
-    pub(crate) record: Record,
-    pub(crate) part: ProtocolPart,
-    pub(crate) frozen: Frozen,
-}
+use vsr_core::{ClusterId, OpNumber, Snapshot};
 
 /// What is in a backup: the state of a group after one of its operations.
 ///

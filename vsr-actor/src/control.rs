@@ -1,11 +1,9 @@
 //! What the owner of a replica tells its task.
 
-use crate::backup::Copy;
-use crate::members::Order;
-use crate::{Dump, LogStorage, ReplicaError, ReplyTo, RequestError};
+use crate::{Dump, Frozen, LogStorage, ReplicaError, ReplyTo, RequestError};
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::{Notify, oneshot};
-use vsr_core::ReplicaId;
+use vsr_core::{Change, ChangeError, EpochNumber, HandOverError, ProtocolPart, Record, ReplicaId};
 
 /// Where the outcome of an order is waited for.
 pub(crate) type Done = oneshot::Sender<Result<(), ReplicaError>>;
@@ -26,6 +24,20 @@ pub(crate) enum Control<R> {
     Dump(oneshot::Sender<Dump>),
     /// Freeze the state for a backup, if there is one.
     Copy(oneshot::Sender<Option<Copy>>),
+}
+
+/// What a replica gives away for a backup.
+pub(crate) struct Copy {
+    /// Whose state it is.
+    pub(crate) record: Record,
+    pub(crate) part: ProtocolPart,
+    pub(crate) frozen: Frozen,
+}
+
+/// What an operator tells a replica's task.
+pub(crate) enum Order {
+    Change(Change, oneshot::Sender<Result<EpochNumber, ChangeError>>),
+    HandOver(Option<ReplicaId>, oneshot::Sender<Result<ReplicaId, HandOverError>>),
 }
 
 /// Makes a replica's task stand still, for tests of what others do meanwhile.

@@ -2,7 +2,7 @@
 
 use crate::{
     Handle, StateMachine,
-    control::Control,
+    control::{Control, Order},
     watch_cell::{WatchCell, Watcher},
 };
 use std::{sync::Arc, time::Duration};
@@ -70,12 +70,6 @@ impl WatchMembers {
     pub async fn next(&mut self) -> Option<Members> {
         self.0.next().await
     }
-}
-
-/// What an operator tells a replica's task.
-pub(crate) enum Order {
-    Change(Change, oneshot::Sender<Result<EpochNumber, ChangeError>>),
-    HandOver(Option<ReplicaId>, oneshot::Sender<Result<ReplicaId, HandOverError>>),
 }
 
 /// How long a change waits for what it can wait for: a replica that is to answer, and the quorum of the next epoch.

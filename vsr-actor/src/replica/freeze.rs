@@ -1,6 +1,6 @@
 //! The state is frozen on the replica's task, and everything else that makes a snapshot of it happens beside the task.
 
-use crate::{ReplicaError, StateMachine, backup::Copy, panics::called, replica::task::ReplicaTask};
+use crate::{ReplicaError, StateMachine, control::Copy, panics::called, replica::task::ReplicaTask};
 use std::any::type_name;
 use vsr_core::{Incarnation, Input, Now, OpNumber, Record};
 

@@ -1,6 +1,6 @@
 //! What the engine asks of a directory: so little that a test can put one in its place that remembers what was flushed.
 
-use super::forcing;
+use super::subdirectories::is_below;
 use crate::StorageError;
 use std::{
     fmt, fs, io,
@@ -68,7 +68,7 @@ impl Files for Directory {
         let mut names = Vec::new();
         for entry in fs::read_dir(&self.0)? {
             // No file of ours has a name that is not Unicode.
-            names.extend(entry?.file_name().into_string().ok().filter(|name| !forcing::is_below(name)));
+            names.extend(entry?.file_name().into_string().ok().filter(|name| !is_below(name)));
         }
         Ok(names)
     }

@@ -8,6 +8,7 @@ use super::{
     files::{Directory, Files, failed_at},
     lock, record_file,
     segment::tolerant,
+    subdirectories::{ARRIVING, ASIDE, UNFINISHED, WHOLE, is_below},
 };
 use crate::{ReplicaError, StateMachine, StorageError, replica::remains::found};
 use std::{
@@ -15,20 +16,6 @@ use std::{
     path::{Path, PathBuf},
 };
 use vsr_core::{ClusterId, EpochNumber, Record, Remains, ReplicaId};
-
-/// The new group, while it is made.
-const UNFINISHED: &str = "forced.new";
-/// The new group is whole. The files beside it are the old ones.
-const WHOLE: &str = "forced";
-/// The old files are aside. Those beside it are the new ones.
-const ARRIVING: &str = "forced.arriving";
-/// The old files.
-const ASIDE: &str = "before-";
-
-/// Whether it is one of the directories.
-pub(super) fn is_below(name: &str) -> bool {
-    [UNFINISHED, WHOLE, ARRIVING].contains(&name) || name.starts_with(ASIDE)
-}
 
 impl FileLog {
     /// Makes the replica of this directory a group of its own, when the majority of its group is lost for ever. The replica must be stopped, and

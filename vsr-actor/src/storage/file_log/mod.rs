@@ -16,6 +16,7 @@ mod scan;
 mod segment;
 mod snapshots;
 mod stage;
+mod subdirectories;
 #[cfg(test)]
 mod tests;
 mod writer;

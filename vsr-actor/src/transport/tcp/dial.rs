@@ -4,7 +4,8 @@ use super::{
     AddressBook, AddressError, ConnectionError, DnsAddresses, HandshakeError,
     handshake::{self, Hello},
     shared::Shared,
-    status::{Peer, Side},
+    side::Side,
+    status::Peer,
     stream::Stream,
 };
 use crate::panics::caught_future;

@@ -1,8 +1,9 @@
 //! All peers of a transport, by id. Members of a group change, and with them whom its replicas talk to.
 
-use super::{peer::Accepted, status::Peer};
+use super::{handshake::Heard, status::Peer, stream::Stream};
 use std::{
     collections::BTreeMap,
+    net::SocketAddr,
     sync::{
         Arc, PoisonError, RwLock,
         atomic::{AtomicU64, Ordering},
@@ -10,6 +11,13 @@ use std::{
 };
 use tokio::sync::mpsc;
 use vsr_core::ReplicaId;
+
+/// A peer that dialled, said who it is, and is ready.
+pub(super) struct Accepted {
+    pub(super) stream: Stream,
+    pub(super) address: SocketAddr,
+    pub(super) heard: Heard,
+}
 
 /// All peers as they were at one moment: all that a replica's end holds on to.
 pub(super) type Peers = BTreeMap<ReplicaId, Known>;

@@ -4,7 +4,7 @@
 //! other which one they speak. The dialler says hello, the other side answers with its own, or refuses; then the dialler says that it
 //! goes with this connection, and messages follow in both directions.
 
-use super::status::Side;
+use super::side::Side;
 use bincode::config;
 use serde::{Deserialize, Serialize};
 use std::{fmt, io};

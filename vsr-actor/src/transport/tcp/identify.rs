@@ -3,7 +3,7 @@
 use super::{
     AddressBook, ConnectionError, DnsAddresses, HandshakeError, PeerRefusal, TcpConfig,
     handshake::{self, Identity},
-    status::Side,
+    side::Side,
     stream::{self, Proof, Stream},
 };
 use std::{io, net::SocketAddr, time::Duration};

@@ -2,8 +2,8 @@
 
 use super::{
     ConnectionError, HandshakeError,
+    directory::Accepted,
     handshake::{self, Heard},
-    peer::Accepted,
     shared::Shared,
     stream::Stream,
 };

@@ -12,11 +12,13 @@ mod handshake;
 mod identify;
 mod listener;
 mod lives;
+mod new_peers;
 mod peer;
 mod queue;
 #[cfg(feature = "tls")]
 mod renewal;
 mod shared;
+mod side;
 mod status;
 mod stream;
 #[cfg(test)]
@@ -28,7 +30,8 @@ pub use delivery::{Deliver, Delivery};
 pub use frame::FrameError;
 pub use handshake::{HandshakeError, PeerRefusal};
 pub use identify::{identify, identify_for};
-pub use status::{ConnectionError, Side, TcpConnection, TcpPeer};
+pub use side::Side;
+pub use status::{ConnectionError, TcpConnection, TcpPeer};
 
 use crate::{Handle, ReplicaBuilder, ReplicaError, StateMachine, Transport, observe::TransportEvent};
 use directory::{Directory, Peers};

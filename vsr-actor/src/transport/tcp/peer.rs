@@ -8,9 +8,11 @@
 use super::{
     ConnectionError, HandshakeError, connection,
     dial::{Dialled, dial},
+    directory::Accepted,
     handshake::{Heard, Hello, confirm},
     shared::Shared,
-    status::{Peer, Side},
+    side::Side,
+    status::Peer,
     stream::Stream,
 };
 use crate::{
@@ -23,13 +25,6 @@ use tokio::{
     sync::mpsc,
     time::{Instant, sleep_until, timeout},
 };
-
-/// A peer that dialled, said who it is, and is ready.
-pub(super) struct Accepted {
-    pub(super) stream: Stream,
-    pub(super) address: SocketAddr,
-    pub(super) heard: Heard,
-}
 
 /// A connection that this side goes with.
 struct Link {

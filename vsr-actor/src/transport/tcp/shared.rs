@@ -1,23 +1,18 @@
 //! What all tasks of one transport see.
 
 use super::{
-    AddressBook, ConnectionError, Delivery, PeerRefusal, TcpConfig,
-    directory::{Directory, Known},
+    AddressBook, ConnectionError, Delivery, TcpConfig,
+    directory::Directory,
     handshake::{Hello, Identity},
-    peer::{Accepted, Keeper},
-    status::Peer,
 };
 use crate::{observe::TransportTelemetry, random::entropy};
 use std::sync::{
     Arc, Mutex, MutexGuard, PoisonError, RwLock,
-    atomic::{AtomicBool, AtomicUsize, Ordering},
+    atomic::{AtomicBool, AtomicUsize},
 };
-use tokio::{runtime::Handle, sync::mpsc, task::JoinSet};
+use tokio::{runtime::Handle, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 use vsr_core::ReplicaId;
-
-/// How many connections of one peer may wait to be looked at.
-const CALLERS: usize = 4;
 
 pub(super) struct Shared {
     pub(super) config: TcpConfig,
@@ -26,10 +21,10 @@ pub(super) struct Shared {
     /// A replica here waits to be a member, and cannot know yet who the others are: whoever is of its cluster may call it.
     pub(super) seeks_members: AtomicBool,
     /// Callers that were let in though nobody knows them.
-    newcomers: AtomicUsize,
+    pub(super) newcomers: AtomicUsize,
     /// What keeps the connections, and what lets peers in.
     pub(super) tasks: Mutex<JoinSet<()>>,
-    runtime: Handle,
+    pub(super) runtime: Handle,
     pub(super) book: Box<dyn AddressBook>,
     pub(super) telemetry: Arc<TransportTelemetry>,
     delivery: RwLock<Option<Delivery>>,
@@ -60,38 +55,6 @@ impl Shared {
             delivery: RwLock::default(),
             stop: CancellationToken::new(),
         }
-    }
-
-    /// Talks to one more peer from now on.
-    pub(super) fn add(self: &Arc<Self>, id: ReplicaId) {
-        if id == self.config.id || self.stop.is_cancelled() {
-            return;
-        }
-        // Under the lock: two replicas of a node may hear of the same peer.
-        let mut tasks = self.tasks();
-        if self.directory.get(id).is_none() {
-            let (peer, accepted) = self.know(id);
-            tasks.spawn_on(Keeper::new(peer, self.clone(), accepted).run(), &self.runtime);
-        }
-    }
-
-    /// A caller, if it may call.
-    pub(super) fn caller(self: &Arc<Self>, id: ReplicaId) -> Result<Arc<Peer>, PeerRefusal> {
-        let is_new = || self.directory.get(id).is_none();
-        let has_room = || self.newcomers.load(Ordering::Relaxed) < self.config.newcomers_max;
-        if is_new() && (self.seeks_members.load(Ordering::Relaxed) || has_room()) {
-            self.newcomers.fetch_add(1, Ordering::Relaxed);
-            self.add(id);
-        }
-        self.directory.get(id).ok_or(PeerRefusal::NotAMember { id })
-    }
-
-    /// A peer that nobody keeps a connection to yet.
-    pub(super) fn know(&self, id: ReplicaId) -> (Arc<Peer>, mpsc::Receiver<Accepted>) {
-        let (callers, accepted) = mpsc::channel(CALLERS);
-        let peer = Arc::new(Peer::new(id, &self.config, self.telemetry.clone()));
-        self.directory.add(id, Known { peer: peer.clone(), callers });
-        (peer, accepted)
     }
 
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {

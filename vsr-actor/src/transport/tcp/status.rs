@@ -2,7 +2,7 @@
 
 use super::{
     AddressError, FrameError, HandshakeError, PeerRefusal, TcpConfig, count::Count, handshake::Hello,
-    lives::Lives, queue::Queue,
+    lives::Lives, queue::Queue, side::Side,
 };
 use crate::observe::{PeerCounters, TransportEvent, TransportTelemetry};
 use serde::{Serialize, Serializer};
@@ -13,27 +13,6 @@ use std::{
 };
 use tokio::time::Instant;
 use vsr_core::{Incarnation, ReplicaId};
-
-/// One of the two ends of a connection.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Side {
-    /// This one.
-    Here,
-    /// The other one.
-    There,
-}
-
-impl Side {
-    /// Its name.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Here => "here",
-            Self::There => "there",
-        }
-    }
-}
 
 /// Why there is no connection to a peer, or why the last one ended.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

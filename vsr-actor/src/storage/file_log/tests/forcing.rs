@@ -1,6 +1,6 @@
 //! A new group takes the place of old files (rule R10).
 
-use super::super::{FileLog, forcing};
+use super::super::{FileLog, subdirectories::is_below};
 use crate::{ReplicaBuilder, ReplicaError, ReplicaId, doc_example::Counter, random::entropy};
 use std::{
     fs,
@@ -142,5 +142,5 @@ async fn a_copy_becomes_a_group_of_another_cluster() {
     let nothing =
         third.force_from(scratch.0.join("third/record"), ID, ClusterId(78), Counter::default()).await;
     assert!(nothing.is_err_and(|error| format!("{error:?}").contains("is no snapshot")));
-    assert!(forcing::is_below("forced") && !forcing::is_below("record"));
+    assert!(is_below("forced") && !is_below("record"));
 }
