@@ -113,7 +113,7 @@ async fn measure(
 async fn kill(group: &mut Group, count: usize) -> Result<f64, String> {
     loop {
         let leader = group.leader().await?;
-        let mut writers = Writers::start(&group.doors(), leader, count);
+        let mut writers = Writers::start(&group.endpoints(), leader, count);
         writers.acknowledged(WRITES).await?;
         if group.leader().await? != leader {
             // On a machine that is too busy another may have taken over: nobody would miss the one that led.

@@ -73,7 +73,7 @@ pub fn page() -> io::Result<String> {
         "# Rules, and what proves them\n\n\
          Comments in the code name rules by these ids; [the protocol](protocol.md) explains them in the order of the code. The letter is the topic:\n\
          A identity and admission, B normal operation, C view change, D state transfer, E snapshots, F crash and recovery, G reads, H clients,\n\
-         P choices that the papers leave open, X faults that the Elixir original showed when it was run.\n\n\
+         P choices that the papers leave open, R changes of members and versions, X faults that the Elixir original showed when it was run.\n\n\
          A scenario is a file in `tests/scenarios`. A switch turns a rule off, and makes a scenario of its row fail; `vsr-test mutants` says which,\n\
          and how. This page is written by `UPDATE_EXPECT=1 cargo test -p vsr-protocol-tests`.\n\n\
          | rule | what it says | scenarios and tests | switches |\n|---|---|---|---|\n",

@@ -281,10 +281,10 @@ impl<M: StateMachine> ReplicaBuilder<M> {
             peers: mpsc::channel(config.mailboxes.peers),
             start: 0,
         });
-        let (control, control_lane) = mpsc::channel(config.mailboxes.control);
-        let (clients, clients_lane) = mpsc::channel(config.mailboxes.clients);
-        let (reads, reads_lane) = mpsc::channel(config.mailboxes.reads);
-        let (peers, peers_lane) = place.peers;
+        let (control, control_receiver) = mpsc::channel(config.mailboxes.control);
+        let (clients, clients_receiver) = mpsc::channel(config.mailboxes.clients);
+        let (reads, reads_receiver) = mpsc::channel(config.mailboxes.reads);
+        let (peers, peers_receiver) = place.peers;
         let local_client =
             Arc::new(LocalClient::new(config.clone(), place.endpoints.subscribe(), place.index, control));
         let (machine, host, server) = match hooks {
@@ -308,10 +308,10 @@ impl<M: StateMachine> ReplicaBuilder<M> {
             replies,
             storage,
             mailbox: Mailbox {
-                control: control_lane,
-                peers: peers_lane,
-                clients: clients_lane,
-                reads: reads_lane,
+                control: control_receiver,
+                peers: peers_receiver,
+                clients: clients_receiver,
+                reads: reads_receiver,
             },
             endpoints: place.endpoints,
             index: place.index,

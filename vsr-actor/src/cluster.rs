@@ -80,7 +80,7 @@ pub struct Cluster<M: StateMachine> {
 
 type Wrap = Box<dyn Fn(ReplicaId, Box<dyn Transport>) -> Box<dyn Transport> + Send + Sync>;
 
-type PeersLane = (mpsc::Sender<Message>, mpsc::Receiver<Message>);
+type PeersChannel = (mpsc::Sender<Message>, mpsc::Receiver<Message>);
 
 /// One replica's place: what stays when its task goes.
 struct Slot<M: StateMachine> {
@@ -309,7 +309,7 @@ impl<M: StateMachine> Cluster<M> {
         }
     }
 
-    fn connect(&self, id: ReplicaId) -> PeersLane {
+    fn connect(&self, id: ReplicaId) -> PeersChannel {
         let (peers, queue) = mpsc::channel(self.config.mailboxes.peers);
         self.network.connect(id, peers.clone());
         (peers, queue)
@@ -320,7 +320,7 @@ impl<M: StateMachine> Cluster<M> {
         index: usize,
         slot: &Slot<M>,
         start: u64,
-        peers: PeersLane,
+        peers: PeersChannel,
     ) -> Result<(), ClusterError> {
         let id = slot.id;
         let transport: Box<dyn Transport> = Box::new(InProcess::new(id, self.network.clone()));

@@ -27,8 +27,6 @@ mod restored;
 mod rollback;
 mod snapshot_receive;
 mod snapshot_send;
-#[cfg(test)]
-mod snapshots;
 mod state_transfer;
 mod status;
 #[cfg(feature = "inject")]
@@ -65,7 +63,7 @@ use bootstrap::Bootstrapping;
 use commits::Commits;
 use digests::Digests;
 use durability::{Durability, Formation};
-use epochs::Seats;
+use epochs::Roles;
 pub use hand_over::HandOverError;
 use news::News;
 use normal::{Backup, Primary};
@@ -94,7 +92,7 @@ use view_change::{ViewChange, Votes};
 #[derive(Clone, Debug)]
 pub struct Replica {
     config: Config,
-    seats: Seats,
+    roles: Roles,
     incarnation: Incarnation,
     membership: Option<Membership>,
     mode: Mode,
@@ -204,7 +202,7 @@ impl Replica {
                 start_op: OpNumber(0),
             },
         };
-        let seats = Seats::take(&mut config, record.membership.as_ref(), record.incarnation);
+        let roles = Roles::take(&mut config, record.membership.as_ref(), record.incarnation);
         let base = restored.snapshot.as_ref().map_or(Point::default(), |snapshot| snapshot.point());
         let log = restore_log(base, restored.entries)?;
         // Whoever is in an epoch has committed what it began with.
@@ -240,7 +238,7 @@ impl Replica {
         let log_view = (!recovers).then_some(record.log_view);
         let epoch = record.membership.as_ref().map_or(EpochNumber(0), |it| it.epoch);
         let mut replica = Self {
-            seats,
+            roles,
             incarnation: record.incarnation,
             membership: record.membership,
             mode: Mode::Stopped,
@@ -291,7 +289,7 @@ impl Replica {
         // It may have granted a lease just before it went down, unless it led the view: nobody grants one to himself.
         let by_view = replica.mutated(Mutation::ExemptPrimaryToBe);
         let led = log_view
-            .is_some_and(|view| replica.primary_of(if by_view { replica.view } else { view }) == seats.me);
+            .is_some_and(|view| replica.primary_of(if by_view { replica.view } else { view }) == roles.me);
         if formation == Formation::Formed && !led && !replica.mutated(Mutation::ForgetLease) {
             replica.grant_lease();
         }
@@ -419,7 +417,7 @@ impl Replica {
     #[must_use]
     pub fn room(&self) -> usize {
         match &self.mode {
-            Mode::Primary(primary) => primary.room(&self.config.limits),
+            Mode::Primary(primary) => primary.queue.room(primary.me, &self.config.limits),
             Mode::Backup(_) => self.credits.room(&self.config.limits),
             // They are refused at once.
             Mode::Bootstrapping(_) | Mode::ViewChange(_) | Mode::Recovering(_) | Mode::Stopped => {
@@ -507,7 +505,7 @@ impl Replica {
             self.mode = Mode::ViewChange(Box::new(ViewChange::new(self.replicas())));
             self.restart_failure_timer();
             self.send_do_view_change();
-        } else if primary != self.seats.me {
+        } else if primary != self.roles.me {
             self.mode = Mode::Backup(Backup::default());
             self.restart_failure_timer();
             self.wake_after_start();
@@ -540,7 +538,7 @@ impl Replica {
 
     /// Those who vote.
     fn replicas(&self) -> usize {
-        self.seats.voters
+        self.roles.voters
     }
 
     /// Everybody that has a place here.
@@ -558,13 +556,13 @@ impl Replica {
 
     /// The other members, learners included.
     fn others(&self) -> impl Iterator<Item = usize> + use<> {
-        let me = self.seats.me;
-        (0..self.seats.members).filter(move |index| *index != me)
+        let me = self.roles.me;
+        (0..self.roles.members).filter(move |index| *index != me)
     }
 
     fn other_voters(&self) -> impl Iterator<Item = usize> + use<> {
-        let me = self.seats.me;
-        (0..self.seats.voters).filter(move |index| *index != me)
+        let me = self.roles.me;
+        (0..self.roles.voters).filter(move |index| *index != me)
     }
 
     fn id_of(&self, index: usize) -> ReplicaId {

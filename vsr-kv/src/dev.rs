@@ -49,14 +49,14 @@ pub enum DevError {
 
 /// The configuration of a group behind front-ends: few sessions that keep much.
 ///
-/// All connections of a front-end share one session, so there are as many sessions as doors. What each keeps for requests that are sent
+/// All connections of a front-end share one session, so there are as many sessions as front-ends. What each keeps for requests that are sent
 /// again after a failover is to be enough for every reply the store can give, which is [`REPLY_BYTES_MAX`](crate::store::REPLY_BYTES_MAX)
 /// and a little for lengths: a reply that is not kept is an unknown outcome for the client that asked.
 #[must_use]
 pub fn config() -> Config {
     let mut config = Config::default();
     config.replicated.sessions_max = 64;
-    // All connections of a door share its session: as many commands may be under way as a thousand deep pipelines have.
+    // All connections of a front-end share its session: as many commands may be under way as a thousand deep pipelines have.
     config.replicated.window = 8192;
     config.replicated.session_reply_bytes_max = 4 << 20;
     config
@@ -89,7 +89,7 @@ impl Dev {
         mut settings: Settings,
     ) -> Result<Self, DevError> {
         settings.connections_max = sockets::places(REPLICAS, settings.connections_max);
-        // All ports before the first replica: a group of which one door is missing would be a trap.
+        // All ports before the first replica: a group of which one front-end is missing would be a trap.
         let mut listeners = Vec::new();
         for replica in 0..REPLICAS as u16 {
             listeners.push(listen(if port == 0 { 0 } else { port.saturating_add(replica) }).await?);

@@ -33,11 +33,11 @@ use vsr_actor::{
 /// An operation of more bytes than this counts against [`LARGE_BYTES_MAX`]; smaller ones are bounded by their number, the window of
 /// the session.
 const LARGE_BYTES: usize = 512;
-/// Bytes of large operations that one door has under way. What is more waits here: the replicas would refuse it, and it would have
+/// Bytes of large operations that one front-end has under way. What is more waits here: the replicas would refuse it, and it would have
 /// to be sent again.
 const LARGE_BYTES_MAX: usize = 4 << 20;
 
-/// What can be known and done of a group at one of its doors.
+/// What can be known and done of a group at one of its front-ends.
 pub trait Group: Clone + Debug + Send + Sync + 'static {
     /// What is known of each replica.
     fn replicas(&self) -> Vec<ReplicaLine>;
@@ -79,7 +79,7 @@ pub trait Group: Clone + Debug + Send + Sync + 'static {
     }
 }
 
-/// The door of one replica: operations enter the group there.
+/// The front-end of one replica: operations enter the group there.
 #[derive(Clone, Debug)]
 pub struct Front<G> {
     group: G,
@@ -121,7 +121,7 @@ fn ahead_of_the_day(time: u64) -> i64 {
 }
 
 impl<G: Group> Front<G> {
-    /// The door of `replica`, to which `client` belongs. Its connections share one session of the group, and wait for a reply until
+    /// The front-end of `replica`, to which `client` belongs. Its connections share one session of the group, and wait for a reply until
     /// `deadline`.
     #[must_use]
     pub fn new(group: G, replica: ReplicaId, client: &Client<Store>, deadline: Duration) -> Self {

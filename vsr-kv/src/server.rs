@@ -100,7 +100,7 @@ struct Shared<B> {
 }
 
 impl<B: Backend> Shared<B> {
-    /// Whether the replica of this door cannot answer yet, but will.
+    /// Whether the replica of this front-end cannot answer yet, but will.
     fn is_loading(&self) -> bool {
         let own = self.backend.replica();
         self.backend.replicas().iter().any(|replica| replica.id == own && replica.is_loading())

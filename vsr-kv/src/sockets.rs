@@ -44,12 +44,12 @@ pub(crate) fn keep_alive(stream: &TcpStream) -> io::Result<()> {
     socket2::SockRef::from(stream).set_tcp_keepalive(&keepalive)
 }
 
-/// How many clients each of `doors` may have, if it asks for `wanted`: each takes a descriptor, and the log must never lack one. Raises
+/// How many clients each of `ports` may have, if it asks for `wanted`: each takes a descriptor, and the log must never lack one. Raises
 /// the limit of this process as far as that needs it and the system lets it.
-pub(crate) fn places(doors: usize, wanted: usize) -> usize {
-    let needed = doors as u64 * (wanted as u64 + RESERVED);
+pub(crate) fn places(ports: usize, wanted: usize) -> usize {
+    let needed = ports as u64 * (wanted as u64 + RESERVED);
     let Some(limit) = raise_limit(needed) else { return wanted };
-    let places = fitting(doors, wanted, limit);
+    let places = fitting(ports, wanted, limit);
     if places < wanted {
         info!(
             "this process may open {limit} files: {places} clients are taken at a port instead of {wanted}; raise the limit (ulimit -n, \
@@ -60,8 +60,8 @@ pub(crate) fn places(doors: usize, wanted: usize) -> usize {
 }
 
 /// What is left for clients of so many descriptors. Where there are few, half of them.
-fn fitting(doors: usize, wanted: usize, limit: u64) -> usize {
-    let each = limit / doors.max(1) as u64;
+fn fitting(ports: usize, wanted: usize, limit: u64) -> usize {
+    let each = limit / ports.max(1) as u64;
     let left = each - RESERVED.min(each / 2);
     usize::try_from(left).unwrap_or(usize::MAX).min(wanted)
 }

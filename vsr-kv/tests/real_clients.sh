@@ -1,7 +1,7 @@
 #!/bin/sh
 # Stock Redis clients against three replicas: redis-cli in both versions of the protocol, redis-benchmark against each port while
 # all replicas are up, redis-py with its defaults: pipelines, loops of WATCH, keys that end, SCAN; locks, caches and rate limiters of usual
-# libraries; and a door with a password. A tool that is not installed is skipped, and named; STRICT=1 makes that a failure.
+# libraries; and a port with a password. A tool that is not installed is skipped, and named; STRICT=1 makes that a failure.
 #
 # Usage: real_clients.sh [path of the program] [first port]
 set -eu
@@ -158,7 +158,7 @@ for port in map(int, sys.argv[1:]):
         assert single.get("t") == text("text")
         single.close()
 
-# Loops of WATCH, at all doors at once: no addition is lost, and none is made twice.
+# Loops of WATCH, at all ports at once: no addition is lost, and none is made twice.
 def add_many(port):
     def add(pipeline):
         number = int(pipeline.get("sum") or 0)
@@ -227,7 +227,7 @@ stop() {
 }
 stop
 
-# A door with a password, of a replica that keeps its data in a directory: its second life knows what the first was told.
+# A port with a password, of a replica that keeps its data in a directory: its second life knows what the first was told.
 guarded=$((port + 3))
 serve() {
     # Here, and not where the program starts: what the first life said must not pass for the second's.
@@ -269,7 +269,7 @@ for wrong in ({}, {"password": "wrong"}):
     raise AssertionError("served without a password")
 PYTHON
     fi
-    echo "a door with a password: ok"
+    echo "a port with a password: ok"
     stop
 fi
 
@@ -301,7 +301,7 @@ except redis.ConnectionError:
     pass
 PYTHON
     fi
-    echo "a door with TLS: ok"
+    echo "a port with TLS: ok"
     stop
 fi
 echo "all ok"

@@ -2,7 +2,7 @@
 
 use crate::{
     load::Keys,
-    servers::{Doors, Failed},
+    servers::{Endpoints, Failed},
 };
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -48,13 +48,13 @@ struct Seen {
 
 impl Writers {
     /// So many writers, all of them at the leader.
-    pub(super) fn start(doors: &Doors, leader: usize, count: usize) -> Self {
+    pub(super) fn start(endpoints: &Endpoints, leader: usize, count: usize) -> Self {
         let (sender, progress) = watch::channel(Progress::default());
         let seen = Arc::new(Seen { killed: Mutex::new(None), progress: sender });
         let mut tasks = JoinSet::new();
         for number in 0..count {
             let attempt = ATTEMPT_MIN + ATTEMPT_STEP * number as u32;
-            tasks.spawn(write(doors.clone(), leader, Keys::new(number), attempt, seen.clone()));
+            tasks.spawn(write(endpoints.clone(), leader, Keys::new(number), attempt, seen.clone()));
         }
         Self { _tasks: tasks, seen, progress }
     }
@@ -88,11 +88,11 @@ impl Writers {
 
 /// After an error, the next member is tried; or the one that this one names as leader, unless that one was gone a moment ago: whoever has
 /// not noticed yet still names it.
-async fn write(doors: Doors, leader: usize, mut keys: Keys, attempt: Duration, seen: Arc<Seen>) {
+async fn write(endpoints: Endpoints, leader: usize, mut keys: Keys, attempt: Duration, seen: Arc<Seen>) {
     let (mut member, mut gone) = (leader, None);
     loop {
         let mut named = None;
-        match doors.connect(member).await {
+        match endpoints.connect(member).await {
             Ok(mut client) => loop {
                 let begun = Instant::now();
                 match timeout(attempt, client.put(keys.next())).await {
@@ -107,7 +107,7 @@ async fn write(doors: Doors, leader: usize, mut keys: Keys, attempt: Duration, s
             Err(_) => gone = Some(member),
         }
         sleep(PAUSE).await;
-        member = named.filter(|named| gone != Some(*named)).unwrap_or((member + 1) % doors.count());
+        member = named.filter(|named| gone != Some(*named)).unwrap_or((member + 1) % endpoints.count());
     }
 }
 

@@ -1,6 +1,6 @@
 //! Three processes of etcd, and a client of its gRPC: writes go to the leader, over 16 connections, as its own benchmark does.
 
-use super::{Door, Group, Running, Timers, eventually, group::Kind};
+use super::{Endpoint, Group, Running, Timers, eventually, group::Kind};
 use crate::{
     load::{Figures, KEYS, Load, VALUE_BYTES, Work, key, tasks},
     processes::{Program, flags, free_ports},
@@ -61,14 +61,14 @@ struct Header {
 
 pub(super) async fn start(directory: &Path) -> Result<Running, String> {
     let group = group(directory, None).await?;
-    let leader = leader(&group.doors).await?;
-    Ok(Running { door: Door::Etcd(group.doors[leader]), admin: None, processes: group.processes })
+    let leader = leader(&group.endpoints).await?;
+    Ok(Running { endpoint: Endpoint::Etcd(group.endpoints[leader]), admin: None, processes: group.processes })
 }
 
 /// Three processes that form a group, once it has a leader.
 pub(super) async fn group(directory: &Path, timers: Option<Timers>) -> Result<Group, String> {
     let ports = free_ports(2 * MEMBERS as u16)?;
-    let (peers, doors) = ports.split_at(MEMBERS);
+    let (peers, endpoints) = ports.split_at(MEMBERS);
     let url = |port: u16| format!("http://127.0.0.1:{port}");
     let members = (0..MEMBERS).map(|id| format!("m{id}={}", url(peers[id]))).collect::<Vec<_>>().join(",");
     let mut programs = Vec::new();
@@ -78,8 +78,8 @@ pub(super) async fn group(directory: &Path, timers: Option<Timers>) -> Result<Gr
             ("--data-dir", directory.join(format!("member-{id}")).display().to_string()),
             ("--listen-peer-urls", url(peers[id])),
             ("--initial-advertise-peer-urls", url(peers[id])),
-            ("--listen-client-urls", url(doors[id])),
-            ("--advertise-client-urls", url(doors[id])),
+            ("--listen-client-urls", url(endpoints[id])),
+            ("--advertise-client-urls", url(endpoints[id])),
             ("--initial-cluster", members.clone()),
             ("--initial-cluster-state", "new".into()),
             ("--logger", "zap".into()),
@@ -98,14 +98,14 @@ pub(super) async fn group(directory: &Path, timers: Option<Timers>) -> Result<Gr
         });
     }
     let processes = programs.iter().map(Program::start).collect::<Result<Vec<_>, _>>()?;
-    eventually("etcd has no leader", || leader(doors)).await?;
-    Ok(Group { kind: Kind::Etcd, programs, processes, doors: doors.to_vec(), admin: Vec::new() })
+    eventually("etcd has no leader", || leader(endpoints)).await?;
+    Ok(Group { kind: Kind::Etcd, programs, processes, endpoints: endpoints.to_vec(), admin: Vec::new() })
 }
 
 /// Which member leads, by its own word.
-pub(super) async fn leader(doors: &[u16]) -> Result<usize, String> {
-    for (member, door) in doors.iter().enumerate() {
-        let status = status(*door).await?;
+pub(super) async fn leader(endpoints: &[u16]) -> Result<usize, String> {
+    for (member, endpoint) in endpoints.iter().enumerate() {
+        let status = status(*endpoint).await?;
         if status.leader != 0 && status.header.map(|header| header.member) == Some(status.leader) {
             return Ok(member);
         }
@@ -114,17 +114,17 @@ pub(super) async fn leader(doors: &[u16]) -> Result<usize, String> {
 }
 
 /// Whether a member knows its leader, and has about all of the log.
-pub(super) async fn ready(door: u16, doors: &[u16]) -> Result<(), String> {
-    let its = status(door).await?;
-    let of_leader = status(doors[leader(doors).await?]).await?;
+pub(super) async fn ready(endpoint: u16, endpoints: &[u16]) -> Result<(), String> {
+    let its = status(endpoint).await?;
+    let of_leader = status(endpoints[leader(endpoints).await?]).await?;
     match its.leader == of_leader.leader && its.raft_index + BEHIND_MAX >= of_leader.raft_index {
         true => Ok(()),
         false => Err("a member is behind".into()),
     }
 }
 
-async fn status(door: u16) -> Result<StatusResponse, String> {
-    call(&mut connect(door).await?, "/etcdserverpb.Maintenance/Status", StatusRequest {}).await
+async fn status(endpoint: u16) -> Result<StatusResponse, String> {
+    call(&mut connect(endpoint).await?, "/etcdserverpb.Maintenance/Status", StatusRequest {}).await
 }
 
 /// One client of its own connection.

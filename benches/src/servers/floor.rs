@@ -1,6 +1,6 @@
 //! The durable floor: three processes of this program.
 
-use super::{Door, Running, eventually, resp};
+use super::{Endpoint, Running, eventually, resp};
 use crate::processes::{Program, flags, free_ports};
 use std::path::Path;
 
@@ -24,5 +24,5 @@ pub(super) async fn start(zero_filled: bool, directory: &Path) -> Result<Running
         processes.push(Program { path: program.clone(), arguments, output }.start()?);
     }
     eventually("the floor takes no writes", || resp::first_write(ports[0])).await?;
-    Ok(Running { door: Door::Resp(ports[0]), admin: None, processes })
+    Ok(Running { endpoint: Endpoint::Resp(ports[0]), admin: None, processes })
 }

@@ -19,7 +19,7 @@ pub(crate) struct Group {
     pub(super) programs: Vec<Program>,
     pub(super) processes: Vec<Process>,
     /// Where clients go, at each.
-    pub(super) doors: Vec<u16>,
+    pub(super) endpoints: Vec<u16>,
     /// Of this project: where each tells about itself.
     pub(super) admin: Vec<u16>,
 }
@@ -33,7 +33,7 @@ pub(super) enum Kind {
 
 /// Where clients go, member by member.
 #[derive(Clone, Debug)]
-pub(crate) enum Doors {
+pub(crate) enum Endpoints {
     Etcd(Vec<u16>),
     Resp(Vec<u16>),
 }
@@ -64,10 +64,10 @@ impl Group {
         }
     }
 
-    pub(crate) fn doors(&self) -> Doors {
+    pub(crate) fn endpoints(&self) -> Endpoints {
         match self.kind {
-            Kind::Etcd => Doors::Etcd(self.doors.clone()),
-            Kind::VsrKv | Kind::Openraft => Doors::Resp(self.doors.clone()),
+            Kind::Etcd => Endpoints::Etcd(self.endpoints.clone()),
+            Kind::VsrKv | Kind::Openraft => Endpoints::Resp(self.endpoints.clone()),
         }
     }
 
@@ -75,8 +75,8 @@ impl Group {
     pub(crate) async fn leader(&self) -> Result<usize, String> {
         eventually("nobody leads", async || match self.kind {
             Kind::VsrKv => vsr_kv::primary(&self.admin).await,
-            Kind::Etcd => etcd::leader(&self.doors).await,
-            Kind::Openraft => openraft::leader(&self.doors).await,
+            Kind::Etcd => etcd::leader(&self.endpoints).await,
+            Kind::Openraft => openraft::leader(&self.endpoints).await,
         })
         .await
     }
@@ -99,8 +99,8 @@ impl Group {
         for member in 0..self.programs.len() {
             eventually("a member does not come back", async || match self.kind {
                 Kind::VsrKv => vsr_kv::ready(self.admin[member]).await,
-                Kind::Etcd => etcd::ready(self.doors[member], &self.doors).await,
-                Kind::Openraft => openraft::leader(&self.doors).await.map(|_| ()),
+                Kind::Etcd => etcd::ready(self.endpoints[member], &self.endpoints).await,
+                Kind::Openraft => openraft::leader(&self.endpoints).await.map(|_| ()),
             })
             .await?;
         }
@@ -108,17 +108,17 @@ impl Group {
     }
 }
 
-impl Doors {
+impl Endpoints {
     pub(crate) fn count(&self) -> usize {
         match self {
-            Self::Etcd(doors) | Self::Resp(doors) => doors.len(),
+            Self::Etcd(endpoints) | Self::Resp(endpoints) => endpoints.len(),
         }
     }
 
     pub(crate) async fn connect(&self, member: usize) -> Result<Client, String> {
         match self {
-            Self::Etcd(doors) => etcd::Client::connect(doors[member]).await.map(Client::Etcd),
-            Self::Resp(doors) => resp::Client::connect(doors[member]).await.map(Client::Resp),
+            Self::Etcd(endpoints) => etcd::Client::connect(endpoints[member]).await.map(Client::Etcd),
+            Self::Resp(endpoints) => resp::Client::connect(endpoints[member]).await.map(Client::Resp),
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::{
     load::{self, Figures, Load},
     processes::{self, Process},
 };
-pub(crate) use group::{Doors, Failed, Group, Timers};
+pub(crate) use group::{Endpoints, Failed, Group, Timers};
 pub(crate) use openraft::TimeoutIs;
 use std::{
     fmt,
@@ -70,7 +70,7 @@ pub(crate) fn installed<'a>(
 /// Servers that run, until this is dropped.
 #[derive(Debug)]
 pub(crate) struct Running {
-    door: Door,
+    endpoint: Endpoint,
     /// The admin port of the leader, where it has one that counts its flushes.
     admin: Option<u16>,
     processes: Vec<Process>,
@@ -78,7 +78,7 @@ pub(crate) struct Running {
 
 /// Where clients are to go: to the leader, so that nobody pays for a hop.
 #[derive(Clone, Copy, Debug)]
-enum Door {
+enum Endpoint {
     Etcd(u16),
     Resp(u16),
 }
@@ -159,11 +159,11 @@ impl Running {
 
     /// Puts a load on it, from a thread of its own. What the processor did for it is told, too: of the servers, and of the load.
     pub(crate) async fn load(&self, load: Load) -> Result<Figures, String> {
-        let door = self.door;
+        let endpoint = self.endpoint;
         let (servers, own) = (self.processor_time(), processes::own_processor_time());
-        let run = move || match door {
-            Door::Etcd(port) => etcd::load(port, load),
-            Door::Resp(port) => load::resp::run(port, &load),
+        let run = move || match endpoint {
+            Endpoint::Etcd(port) => etcd::load(port, load),
+            Endpoint::Resp(port) => load::resp::run(port, &load),
         };
         let ran = tokio::task::spawn_blocking(run).await.map_err(|error| error.to_string())?;
         let mut figures = ran?;
@@ -182,19 +182,19 @@ impl Running {
 
     /// Gives every key a value.
     pub(crate) async fn fill(&self) -> Result<(), String> {
-        let door = self.door;
-        let run = move || match door {
-            Door::Etcd(port) => etcd::fill(port),
-            Door::Resp(port) => load::resp::fill(port),
+        let endpoint = self.endpoint;
+        let run = move || match endpoint {
+            Endpoint::Etcd(port) => etcd::fill(port),
+            Endpoint::Resp(port) => load::resp::fill(port),
         };
         tokio::task::spawn_blocking(run).await.map_err(|error| error.to_string())?
     }
 
     /// Where a client of the Redis protocol goes.
     pub(crate) fn redis_port(&self) -> Option<u16> {
-        match self.door {
-            Door::Resp(port) => Some(port),
-            Door::Etcd(_) => None,
+        match self.endpoint {
+            Endpoint::Resp(port) => Some(port),
+            Endpoint::Etcd(_) => None,
         }
     }
 

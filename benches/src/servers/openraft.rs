@@ -25,14 +25,14 @@ pub(super) async fn group(directory: &Path, timers: Timers, is: TimeoutIs) -> Re
     };
     let path = std::env::current_exe().map_err(|error| error.to_string())?;
     let ports = free_ports(2 * MEMBERS as u16)?;
-    let (peers, doors) = ports.split_at(MEMBERS);
+    let (peers, endpoints) = ports.split_at(MEMBERS);
     let at = |port: u16| format!("127.0.0.1:{port}");
     let mut programs = Vec::new();
-    for (id, door) in doors.iter().enumerate() {
+    for (id, endpoint) in endpoints.iter().enumerate() {
         let mut arguments = vec!["openraft-node".to_owned()];
         arguments.extend(flags([
             ("--id", id.to_string()),
-            ("--clients", at(*door)),
+            ("--clients", at(*endpoint)),
             ("--heartbeat-ms", timers.heartbeat_ms.to_string()),
             ("--timeout-min-ms", least.to_string()),
             ("--timeout-max-ms", most.to_string()),
@@ -42,15 +42,15 @@ pub(super) async fn group(directory: &Path, timers: Timers, is: TimeoutIs) -> Re
         programs.push(Program { path: path.clone(), arguments, output });
     }
     let processes = programs.iter().map(Program::start).collect::<Result<Vec<_>, _>>()?;
-    eventually("openraft has no leader", || leader(doors)).await?;
-    Ok(Group { kind: Kind::Openraft, programs, processes, doors: doors.to_vec(), admin: Vec::new() })
+    eventually("openraft has no leader", || leader(endpoints)).await?;
+    Ok(Group { kind: Kind::Openraft, programs, processes, endpoints: endpoints.to_vec(), admin: Vec::new() })
 }
 
 /// Which member leads: all must say the same.
-pub(super) async fn leader(doors: &[u16]) -> Result<usize, String> {
+pub(super) async fn leader(endpoints: &[u16]) -> Result<usize, String> {
     let mut said = Vec::new();
-    for door in doors {
-        said.push(resp::Client::connect(*door).await?.number("LEADER").await?);
+    for endpoint in endpoints {
+        said.push(resp::Client::connect(*endpoint).await?.number("LEADER").await?);
     }
     said.dedup();
     match said.as_slice() {

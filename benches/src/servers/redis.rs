@@ -1,6 +1,6 @@
 //! One Redis: with an append-only file that is flushed before a write is answered, or in memory only.
 
-use super::{Door, Running, eventually, resp};
+use super::{Endpoint, Running, eventually, resp};
 use crate::processes::{Program, flags, free_ports};
 use std::path::Path;
 
@@ -17,5 +17,5 @@ pub(super) async fn start(durable: bool, directory: &Path) -> Result<Running, St
     let server = Program { path: "redis-server".into(), arguments, output: directory.join("output") };
     let processes = vec![server.start()?];
     eventually("Redis takes no writes", || resp::first_write(port)).await?;
-    Ok(Running { door: Door::Resp(port), admin: None, processes })
+    Ok(Running { endpoint: Endpoint::Resp(port), admin: None, processes })
 }

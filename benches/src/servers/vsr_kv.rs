@@ -1,6 +1,6 @@
 //! Three processes of `vsr-kv serve`, as `docs/operations.md` starts them; or all three replicas in one process and in memory.
 
-use super::{Door, Group, Running, Timers, eventually, group::Kind, resp};
+use super::{Endpoint, Group, Running, Timers, eventually, group::Kind, resp};
 use crate::processes::{Program, flags, free_ports};
 use std::path::Path;
 use tokio::{
@@ -13,7 +13,11 @@ const REPLICAS: usize = 3;
 pub(super) async fn start(program: &Path, directory: &Path) -> Result<Running, String> {
     let group = group(program, directory, None).await?;
     // A group that has just formed is in view 0, and its primary is replica 0.
-    Ok(Running { door: Door::Resp(group.doors[0]), admin: Some(group.admin[0]), processes: group.processes })
+    Ok(Running {
+        endpoint: Endpoint::Resp(group.endpoints[0]),
+        admin: Some(group.admin[0]),
+        processes: group.processes,
+    })
 }
 
 /// Three replicas in one process.
@@ -23,7 +27,7 @@ pub(super) async fn start_in_memory(program: &Path, directory: &Path) -> Result<
     let server = Program { path: program.into(), arguments, output: directory.join("output") };
     let processes = vec![server.start()?];
     eventually("vsr-kv takes no writes", || resp::first_write(port)).await?;
-    Ok(Running { door: Door::Resp(port), admin: None, processes })
+    Ok(Running { endpoint: Endpoint::Resp(port), admin: None, processes })
 }
 
 /// Three processes that form a group, once it takes writes.
@@ -60,7 +64,7 @@ pub(super) async fn group(program: &Path, directory: &Path, timers: Option<Timer
     }
     let processes = programs.iter().map(Program::start).collect::<Result<Vec<_>, _>>()?;
     eventually("vsr-kv takes no writes", || resp::first_write(redis[0])).await?;
-    Ok(Group { kind: Kind::VsrKv, programs, processes, doors: redis.to_vec(), admin: admin.to_vec() })
+    Ok(Group { kind: Kind::VsrKv, programs, processes, endpoints: redis.to_vec(), admin: admin.to_vec() })
 }
 
 /// The counter of flushes of a replica.

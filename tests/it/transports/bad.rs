@@ -50,7 +50,7 @@ enum Fault {
 type Parcel = (ReplicaId, Bytes);
 
 #[derive(Clone)]
-enum Lane {
+enum AnySender {
     Bounded(mpsc::Sender<Bytes>),
     Unbounded(mpsc::UnboundedSender<Bytes>),
     Thread(std::sync::mpsc::SyncSender<Bytes>),
@@ -58,7 +58,7 @@ enum Lane {
 
 #[derive(Clone, Default)]
 struct Shared {
-    lanes: Arc<Mutex<BTreeMap<ReplicaId, Lane>>>,
+    senders: Arc<Mutex<BTreeMap<ReplicaId, AnySender>>>,
     /// Who hangs.
     stalled: Arc<Mutex<BTreeMap<ReplicaId, watch::Sender<bool>>>>,
     /// What was said last.
@@ -91,9 +91,9 @@ impl Network for Bad {
                 inbox.deliver(message);
             }
         });
-        let lane = match self.fault {
+        let sender = match self.fault {
             Fault::Unbounded => {
-                let (lane, mut arrived) = mpsc::unbounded_channel();
+                let (sender, mut arrived) = mpsc::unbounded_channel();
                 let pump = async move {
                     while let Some(bytes) = arrived.recv().await {
                         let _ = hanging.wait_for(|hangs| !hangs).await;
@@ -101,10 +101,10 @@ impl Network for Bad {
                     }
                 };
                 self.pumps.insert(id, tokio::spawn(pump));
-                Lane::Unbounded(lane)
+                AnySender::Unbounded(sender)
             }
             Fault::Blocks => {
-                let (lane, arrived) = std::sync::mpsc::sync_channel(64);
+                let (sender, arrived) = std::sync::mpsc::sync_channel(64);
                 let pump = async move {
                     loop {
                         while let Ok(bytes) = arrived.try_recv() {
@@ -114,10 +114,10 @@ impl Network for Bad {
                     }
                 };
                 self.pumps.insert(id, tokio::spawn(pump));
-                Lane::Thread(lane)
+                AnySender::Thread(sender)
             }
             _ => {
-                let (lane, mut arrived) = mpsc::channel(1024);
+                let (sender, mut arrived) = mpsc::channel(1024);
                 let pump = async move {
                     while let Some(bytes) = arrived.recv().await {
                         let _ = hanging.wait_for(|hangs| !hangs).await;
@@ -125,22 +125,24 @@ impl Network for Bad {
                     }
                 };
                 self.pumps.insert(id, tokio::spawn(pump));
-                Lane::Bounded(lane)
+                AnySender::Bounded(sender)
             }
         };
-        self.shared.lanes.lock().unwrap().insert(id, lane);
+        self.shared.senders.lock().unwrap().insert(id, sender);
         let (queue, mut parcels) = mpsc::channel::<Parcel>(1024);
         if self.fault == Fault::HeadOfLine {
             let shared = self.shared.clone();
             tokio::spawn(async move {
                 while let Some((to, bytes)) = parcels.recv().await {
-                    let lane = shared.lanes.lock().unwrap().get(&to).cloned();
+                    let sender = shared.senders.lock().unwrap().get(&to).cloned();
                     let hanging = shared.stalled.lock().unwrap().get(&to).map(watch::Sender::subscribe);
-                    let (Some(Lane::Bounded(lane)), Some(mut hanging)) = (lane, hanging) else { continue };
+                    let (Some(AnySender::Bounded(sender)), Some(mut hanging)) = (sender, hanging) else {
+                        continue;
+                    };
                     // As if a response were awaited, for a while.
                     let answered = hanging.wait_for(|hangs| !hangs);
                     if timeout(Duration::from_secs(5), answered).await.is_ok() {
-                        let _ = lane.try_send(bytes);
+                        let _ = sender.try_send(bytes);
                     }
                 }
             });
@@ -153,7 +155,7 @@ impl Network for Bad {
     }
 
     async fn disconnect(&mut self, id: ReplicaId) {
-        self.shared.lanes.lock().unwrap().remove(&id);
+        self.shared.senders.lock().unwrap().remove(&id);
         if let Some(pump) = self.pumps.remove(&id)
             && self.fault != Fault::Leaks
         {
@@ -176,7 +178,7 @@ impl Network for Bad {
 struct BadEnd {
     fault: Fault,
     shared: Shared,
-    known: BTreeMap<ReplicaId, Lane>,
+    known: BTreeMap<ReplicaId, AnySender>,
     queue: mpsc::Sender<Parcel>,
     count: u64,
 }
@@ -197,16 +199,16 @@ impl BadEnd {
         }
     }
 
-    fn lane(&mut self, to: ReplicaId) -> Option<Lane> {
-        let lane = || self.shared.lanes.lock().unwrap().get(&to).cloned();
+    fn sender(&mut self, to: ReplicaId) -> Option<AnySender> {
+        let sender = || self.shared.senders.lock().unwrap().get(&to).cloned();
         if self.fault != Fault::NeverReconnects {
-            return lane();
+            return sender();
         }
-        if let Some(lane) = self.known.get(&to) {
-            return Some(lane.clone());
+        if let Some(sender) = self.known.get(&to) {
+            return Some(sender.clone());
         }
-        let lane = lane()?;
-        Some(self.known.entry(to).or_insert(lane).clone())
+        let sender = sender()?;
+        Some(self.known.entry(to).or_insert(sender).clone())
     }
 }
 
@@ -240,15 +242,15 @@ impl Transport for BadEnd {
             let _ = self.queue.try_send((to, bytes));
             return;
         }
-        match self.lane(to) {
+        match self.sender(to) {
             None => {}
-            Some(Lane::Thread(lane)) => drop(lane.send(bytes)),
-            Some(Lane::Unbounded(lane)) => drop(lane.send(bytes)),
-            Some(Lane::Bounded(lane)) if self.fault == Fault::TaskForEach => {
-                tokio::spawn(async move { lane.send(bytes).await });
+            Some(AnySender::Thread(sender)) => drop(sender.send(bytes)),
+            Some(AnySender::Unbounded(sender)) => drop(sender.send(bytes)),
+            Some(AnySender::Bounded(sender)) if self.fault == Fault::TaskForEach => {
+                tokio::spawn(async move { sender.send(bytes).await });
             }
-            Some(Lane::Bounded(lane)) => {
-                let sent = lane.try_send(bytes);
+            Some(AnySender::Bounded(sender)) => {
+                let sent = sender.try_send(bytes);
                 assert!(self.fault != Fault::Panics || sent.is_ok(), "no room for a message");
             }
         }

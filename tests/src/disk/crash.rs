@@ -95,9 +95,9 @@ impl Disk {
         self.open = false;
         if self.mode == StorageMode::ViewDurable {
             self.journal.frames.clear();
-            self.shelf.0.clear();
+            self.snapshot_files.0.clear();
         }
-        self.shelf.0.retain(|file| file.flushed || luck.goes_on());
+        self.snapshot_files.0.retain(|file| file.flushed || luck.goes_on());
         let pending = mem::take(&mut self.pending);
         for (index, pending) in pending.into_iter().enumerate() {
             if !self.leave(index, pending, &mut luck) {

@@ -70,7 +70,7 @@ impl Disk {
                 self.word.record_excused |= self.slots.newest() == Err(Unreadable);
             }
             Rot::Snapshot => {
-                let Some(file) = self.shelf.0.last_mut() else { return false };
+                let Some(file) = self.snapshot_files.0.last_mut() else { return false };
                 file.whole = false;
                 self.word.log_excused = true;
             }

@@ -12,8 +12,8 @@ mod faults;
 mod journal;
 mod mutation;
 mod open;
-mod shelf;
 mod slots;
+mod snapshot_files;
 mod word;
 
 pub use crash::Fate;
@@ -23,8 +23,8 @@ pub use open::Finding;
 
 use content::Content;
 use journal::{Frame, Journal, State};
-use shelf::{File, Shelf};
 use slots::{Slot, Slots};
+use snapshot_files::{File, SnapshotFiles};
 use std::collections::VecDeque;
 use vsr_core::{Entry, Hash, OpNumber, Record, ViewNumber, Write, WriteId};
 use word::Word;
@@ -54,7 +54,7 @@ pub struct Disk {
     mutations: StorageMutations,
     journal: Journal,
     slots: Slots,
-    shelf: Shelf,
+    snapshot_files: SnapshotFiles,
     pending: VecDeque<Pending>,
     /// The number of the last write that was flushed.
     sequence: u64,
@@ -144,7 +144,7 @@ impl Disk {
     /// Snapshot, frame, slots, in this order.
     fn flush(&mut self, pending: Pending, state: State) {
         let record = pending.write.record.as_deref().cloned();
-        self.shelf.0.iter_mut().for_each(|file| file.flushed = true);
+        self.snapshot_files.0.iter_mut().for_each(|file| file.flushed = true);
         if self.lost && !pending.write.reset {
             // There is no journal to write to, and nothing to write to it: a replica without a log has only promises.
             self.sequence += 1;
@@ -157,7 +157,7 @@ impl Disk {
             self.slots.0[..copies].fill(Slot::Valid { sequence: self.sequence, record });
         }
         self.journal.trim(self.content.first());
-        self.shelf.keep(self.content.snapshot_op);
+        self.snapshot_files.keep(self.content.snapshot_op);
         self.word.give(self.sequence, Some(&self.content));
     }
 
@@ -172,7 +172,7 @@ impl Disk {
         if let Some(snapshot) = write.snapshot.take() {
             let flushed = !self.mutations.contains(StorageMutation::SnapshotPointerFirst);
             self.content.snapshot = Some(snapshot.clone());
-            self.shelf.put(File { snapshot, whole: true, flushed });
+            self.snapshot_files.put(File { snapshot, whole: true, flushed });
         }
         self.sequence += 1;
         let snapshot_op = self.content.snapshot.as_ref().map_or(OpNumber(0), |snapshot| snapshot.op());

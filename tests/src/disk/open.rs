@@ -46,7 +46,7 @@ impl Disk {
         // a crash before that must find it again.
         if !self.lost {
             self.journal.frames.truncate(reading.frames);
-            self.shelf.keep(self.content.snapshot_op);
+            self.snapshot_files.keep(self.content.snapshot_op);
         }
         if !self.mutations.contains(StorageMutation::SlotNotRepaired) {
             self.repair_slots();
@@ -117,7 +117,7 @@ impl Disk {
             Scan::Clean { frames, cut } => {
                 findings.extend(cut.then_some(Finding::TailCut));
                 let mut content = self.journal.fold(frames);
-                content.snapshot = self.shelf.get(content.snapshot_op).cloned();
+                content.snapshot = self.snapshot_files.get(content.snapshot_op).cloned();
                 (content.snapshot.is_some() || content.snapshot_op.0 == 0).then_some((content, frames))
             }
             Scan::Suspect => None,
@@ -129,7 +129,7 @@ impl Disk {
     /// Whether what was flushed cannot be trusted any more.
     pub(super) fn journal_is_bad(&self) -> bool {
         let current = self.content.snapshot_op;
-        let whole = current.0 == 0 || self.shelf.get(current).is_some();
+        let whole = current.0 == 0 || self.snapshot_files.get(current).is_some();
         !whole || self.journal.scan(self.mutations) == Scan::Suspect
     }
 

@@ -55,7 +55,7 @@ impl Model for Spec {
 
 struct Group<'a> {
     network: Box<dyn AnyNetwork + 'a>,
-    seats: Vec<Seat>,
+    members: Vec<Member>,
     /// Makes the network bad.
     seed: Option<u64>,
     lives: u64,
@@ -64,13 +64,13 @@ struct Group<'a> {
 }
 
 /// What stays of a replica when it dies.
-struct Seat {
+struct Member {
     storage: MemoryStorage,
     /// Where its inbox leads to while it lives.
     replica: Arc<Mutex<Option<Handle<Register>>>>,
 }
 
-impl Seat {
+impl Member {
     fn replica(&self) -> Option<Handle<Register>> {
         self.replica.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -86,10 +86,10 @@ impl Seat {
 impl<'a> Group<'a> {
     async fn new(make: Make<'a>, seed: Option<u64>) -> Result<Self, Wrong> {
         let ids = ids(3);
-        let seat = |_: &ReplicaId| Seat { storage: MemoryStorage::default(), replica: Arc::default() };
+        let member = |_: &ReplicaId| Member { storage: MemoryStorage::default(), replica: Arc::default() };
         let mut group = Self {
             network: make(&ids),
-            seats: ids.iter().map(seat).collect(),
+            members: ids.iter().map(member).collect(),
             seed,
             lives: 0,
             made_up: Arc::default(),
@@ -100,12 +100,12 @@ impl<'a> Group<'a> {
         Ok(group)
     }
 
-    fn seat(&self, id: ReplicaId) -> &Seat {
-        &self.seats[id.0 as usize]
+    fn member(&self, id: ReplicaId) -> &Member {
+        &self.members[id.0 as usize]
     }
 
     async fn start(&mut self, id: ReplicaId) -> Result<(), Wrong> {
-        let replica = self.seat(id).replica.clone();
+        let replica = self.member(id).replica.clone();
         let inbox = Inbox::new(move |message: Message| {
             // What arrives before the replica runs is lost.
             if let Some(replica) = &*replica.lock().unwrap_or_else(PoisonError::into_inner) {
@@ -123,7 +123,7 @@ impl<'a> Group<'a> {
         config.heartbeat_interval = Duration::from_millis(50);
         config.heartbeat_timeout = Duration::from_millis(250);
         config.client.deadline = DEADLINE;
-        let storage = self.seat(id).storage.clone();
+        let storage = self.member(id).storage.clone();
         let made_up = self.made_up.clone();
         let builder = ReplicaBuilder::new(id, ids(3), Register::default())
             .observer(move |record: &Record<'_>| {
@@ -133,27 +133,27 @@ impl<'a> Group<'a> {
             .transport(transport)
             .storage(storage);
         let replica = builder.start().await.map_err(|error| format!("{id} cannot start: {error}"))?;
-        self.seat(id).set(Some(replica));
+        self.member(id).set(Some(replica));
         Ok(())
     }
 
     /// Ends a replica as the crash of its process would.
     async fn crash(&mut self, id: ReplicaId) {
-        let Some(replica) = self.seat(id).replica() else { return };
+        let Some(replica) = self.member(id).replica() else { return };
         let mut status = replica.watch_status();
-        self.seat(id).set(None);
+        self.member(id).set(None);
         drop(replica);
         while status.next().await.is_some() {}
         self.network.disconnect(id).await;
     }
 
     fn client(&self, id: ReplicaId) -> Result<Client<Register>, Wrong> {
-        self.seat(id).replica().map(|replica| replica.client()).ok_or_else(|| format!("{id} does not run"))
+        self.member(id).replica().map(|replica| replica.client()).ok_or_else(|| format!("{id} does not run"))
     }
 
     /// The primary that the most recent view has, as far as any replica knows.
     fn primary(&self) -> ReplicaId {
-        let statuses = self.seats.iter().filter_map(|seat| Some(seat.replica()?.status().protocol));
+        let statuses = self.members.iter().filter_map(|member| Some(member.replica()?.status().protocol));
         let normal = statuses.filter(|status| status.status == StatusName::Normal);
         normal.max_by_key(|status| status.view).map_or(ReplicaId(0), |status| status.primary)
     }

@@ -108,7 +108,7 @@ impl<R> Driver<R> {
             custom,
         };
         // The first request need not wait for the task to be scheduled.
-        driver.look_at_doors();
+        driver.look_at_endpoints();
         driver
     }
 
@@ -127,7 +127,7 @@ impl<R> Driver<R> {
                     if changed.is_err() {
                         return self.tell(self.session.close()).await;
                     }
-                    self.look_at_doors();
+                    self.look_at_endpoints();
                 }
                 () = self.session.nudge.notified() => {}
                 reserved = reserve(queue) => permit = reserved,
@@ -205,7 +205,7 @@ impl<R> Driver<R> {
     }
 
     /// An endpoint has changed: a replica started, ended, or saw a view start.
-    fn look_at_doors(&mut self) {
+    fn look_at_endpoints(&mut self) {
         let (home, queue, view) = {
             let endpoints = self.endpoints.borrow_and_update();
             let open = |index: usize| endpoints[index].queue.is_some();

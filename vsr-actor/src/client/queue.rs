@@ -68,14 +68,14 @@ pub(crate) struct Deferred<R> {
 
 /// What those are told whose deadline has passed, beside how long they waited.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Excuse {
+pub(super) struct TimeoutContext {
     pub(super) register_refusal: Option<Refusal>,
     pub(super) hint: Option<PrimaryHint>,
     /// A replica that has stopped by itself, and why.
     pub(super) failure: Option<(ReplicaId, Arc<str>)>,
 }
 
-impl Excuse {
+impl TimeoutContext {
     /// The error of a request that may have been executed.
     fn unknown(&self, waited: Duration, request: RequestId) -> RequestError {
         match self.failure.clone() {
@@ -267,7 +267,7 @@ impl<R> Queue<R> {
     /// Tells those whose deadline has passed. A request that nobody can have proposed, nor any after it, is withdrawn: it was not
     /// executed and its number is free again. All others stay and are sent until they are answered; their callers are told that the
     /// outcome is unknown, and the reply is kept. `sent` goes down by those that were withdrawn and among the first `sent`.
-    pub(super) fn expire(&mut self, now: Instant, excuse: &Excuse, sent: &mut usize) -> Deferred<R> {
+    pub(super) fn expire(&mut self, now: Instant, context: &TimeoutContext, sent: &mut usize) -> Deferred<R> {
         let mut left = Deferred::default();
         if self.earliest_deadline.is_none_or(|earliest| now < earliest) {
             return left;
@@ -292,9 +292,9 @@ impl<R> Queue<R> {
                     item.to = Some(ReplyTo::Waiter(waiting));
                     left.outdated.extend(self.kept.keep_reply(serial, late));
                 }
-                left.told.push((to, excuse.unknown(waited, request)));
+                left.told.push((to, context.unknown(waited, request)));
             } else {
-                let error = item.not_executed(waited, excuse);
+                let error = item.not_executed(waited, context);
                 left.outdated.extend(self.kept.keep_error(serial, error.clone()));
                 left.told.extend(item.to.take().map(|to| (to, error)));
                 self.items.remove(index);
@@ -391,11 +391,11 @@ impl<R> Item<R> {
     }
 
     /// The error of one that is withdrawn.
-    fn not_executed(&self, waited: Duration, excuse: &Excuse) -> RequestError {
-        match self.refusal.or(excuse.register_refusal) {
+    fn not_executed(&self, waited: Duration, context: &TimeoutContext) -> RequestError {
+        match self.refusal.or(context.register_refusal) {
             Some(Refusal::Overloaded | Refusal::OutsideWindow) => RequestError::Overloaded { waited },
             Some(Refusal::NoPrimary | Refusal::TooLarge | Refusal::Behind) | None => {
-                RequestError::NoPrimary { waited, hint: excuse.hint }
+                RequestError::NoPrimary { waited, hint: context.hint }
             }
         }
     }

@@ -6,7 +6,7 @@
 use super::{
     RequestId,
     late_replies::Late,
-    queue::{Deferred, Excuse, Queue, after},
+    queue::{Deferred, Queue, TimeoutContext, after},
     scratch::store,
 };
 use crate::{Outcome, PrimaryHint, ReplyTo, RequestError, random::entropy};
@@ -471,8 +471,8 @@ impl<R> State<R> {
         hint: Option<PrimaryHint>,
         failure: Option<(ReplicaId, Arc<str>)>,
     ) -> Deferred<R> {
-        let excuse = Excuse { register_refusal: self.register_refusal, hint, failure };
-        self.queue.expire(now, &excuse, &mut self.sent)
+        let context = TimeoutContext { register_refusal: self.register_refusal, hint, failure };
+        self.queue.expire(now, &context, &mut self.sent)
     }
 
     pub(super) fn is_closed(&self) -> bool {

@@ -174,7 +174,7 @@ async fn a_client_knows_the_highest_op_of_its_replies() {
 }
 
 #[test]
-fn a_session_knocks_once_and_gives_out_what_there_is_room_for() {
+fn a_session_notifies_once_and_gives_out_what_there_is_room_for() {
     let mut home = Fixture::new();
     let _replies = [home.submit(1), home.submit(1), home.submit(1)];
     home.register(1);
@@ -182,34 +182,34 @@ fn a_session_knocks_once_and_gives_out_what_there_is_room_for() {
         let pumped = home.session.state().pump(&home.session, None);
         assert_eq!(pumped, Pumped::All);
     }
-    let mut knock = home.mailbox.try_recv().expect("it knocks");
+    let mut notification = home.mailbox.try_recv().expect("it notifies");
     assert!(home.mailbox.try_recv().is_err(), "once");
     let mut requests = Vec::new();
-    assert!(knock.take(2, &mut requests).is_some() && knock.has_more());
+    assert!(notification.take(2, &mut requests).is_some() && notification.has_more());
     let _late = home.submit(1);
     assert!(home.mailbox.try_recv().is_err(), "somebody is there already");
-    assert!(knock.take(2, &mut requests).is_some() && !knock.has_more());
+    assert!(notification.take(2, &mut requests).is_some() && !notification.has_more());
     assert_eq!(requests.len(), 4);
-    assert!(knock.take(2, &mut requests).is_none(), "that was all");
-    drop(knock);
+    assert!(notification.take(2, &mut requests).is_none(), "that was all");
+    drop(notification);
     let _another = home.submit(1);
-    assert!(home.mailbox.try_recv().is_ok(), "so it knocks again");
+    assert!(home.mailbox.try_recv().is_ok(), "so it notifies again");
 }
 
 #[test]
-fn a_knock_that_nobody_heard_is_repeated_and_one_at_an_old_door_means_nothing() {
+fn a_notification_that_nobody_heard_is_repeated_and_one_at_an_old_endpoint_means_nothing() {
     let mut home = Fixture::new();
     let _reply = home.submit(1);
-    drop(home.mailbox.try_recv().expect("it knocks"));
+    drop(home.mailbox.try_recv().expect("it notifies"));
     assert_eq!(home.session.state().pump(&home.session, None), Pumped::All);
-    let mut old = home.mailbox.try_recv().expect("it knocks again");
+    let mut old = home.mailbox.try_recv().expect("it notifies again");
     let (queue, mut moved) = mpsc::channel(16);
     drop(home.session.state().set_notifications(Some(queue)));
     let mut requests = Vec::new();
     assert!(old.take(16, &mut requests).is_some() && !old.has_more() && requests.is_empty());
     assert_eq!(home.session.state().pump(&home.session, None), Pumped::All);
-    let mut knock = moved.try_recv().expect("it knocks at the new endpoint");
-    assert!(knock.take(16, &mut requests).is_some() && requests.len() == 1);
+    let mut notification = moved.try_recv().expect("it notifies the new endpoint");
+    assert!(notification.take(16, &mut requests).is_some() && requests.len() == 1);
 }
 
 /// Two requests of a session that is open, both with the home.

@@ -187,13 +187,13 @@ impl Node {
             return Err(NodeError::OtherId { node, group, replica: builder.id() });
         }
         let (queue, arriving) = mpsc::channel(builder.peers_capacity());
-        let seat = self.reserve(group, queue.clone())?;
+        let reservation = self.reserve(group, queue.clone())?;
         let data_dir = self.inner.data_dir.get().map(PathBuf::as_path);
         let queues = (queue, arriving);
         let builder =
             builder.on_node(group, IDLE_HEARTBEAT_INTERVAL, &self.inner.transport, queues, data_dir);
         let handle = builder.start().await.map_err(|error| NodeError::Replica { group, error })?;
-        seat.take(Arc::new(handle.clone()));
+        reservation.take(Arc::new(handle.clone()));
         // Whoever shuts the node down did not see this replica if it was not there yet.
         if self.inner.closed.load(Ordering::SeqCst) {
             return match self.stop(group).await {
@@ -204,7 +204,7 @@ impl Node {
         Ok(handle)
     }
 
-    fn reserve(&self, group: GroupId, queue: mpsc::Sender<Message>) -> Result<Seat, NodeError> {
+    fn reserve(&self, group: GroupId, queue: mpsc::Sender<Message>) -> Result<Reservation, NodeError> {
         let node = self.inner.id;
         let mut routes = self.inner.change();
         if self.inner.closed.load(Ordering::SeqCst) {
@@ -218,7 +218,7 @@ impl Node {
         drop(routes);
         // It may be the last handle of a replica: nothing of the user's runs under the lock.
         drop(former);
-        Ok(Seat { node: self.inner.clone(), group, start, taken: false })
+        Ok(Reservation { node: self.inner.clone(), group, start, taken: false })
     }
 
     /// Hands a message that arrived at this node to the replica of its group. Never waits.
@@ -365,14 +365,14 @@ impl Inner {
 }
 
 /// A place in the table that is given back if the replica does not start.
-struct Seat {
+struct Reservation {
     node: Arc<Inner>,
     group: GroupId,
     start: u64,
     taken: bool,
 }
 
-impl Seat {
+impl Reservation {
     fn take(mut self, replica: Arc<dyn Hosted>) {
         self.taken = true;
         if let Some(route) = self.node.change().get_mut(&self.group).filter(|route| route.start == self.start)
@@ -382,7 +382,7 @@ impl Seat {
     }
 }
 
-impl Drop for Seat {
+impl Drop for Reservation {
     fn drop(&mut self) {
         if !self.taken {
             let mut routes = self.node.change();

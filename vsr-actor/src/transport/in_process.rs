@@ -37,7 +37,7 @@ pub(crate) struct Network {
 
 #[derive(Default)]
 struct Table {
-    lanes: BTreeMap<ReplicaId, mpsc::Sender<Message>>,
+    senders: BTreeMap<ReplicaId, mpsc::Sender<Message>>,
     /// Which side of the partition a replica is on; those that are not listed share one side.
     sides: BTreeMap<ReplicaId, usize>,
     rules: BTreeMap<u64, RuleFn>,
@@ -47,13 +47,13 @@ struct Table {
 
 impl Network {
     /// Messages for `id` go here from now on.
-    pub(crate) fn connect(&self, id: ReplicaId, lane: mpsc::Sender<Message>) {
-        self.change(|table| table.lanes.insert(id, lane));
+    pub(crate) fn connect(&self, id: ReplicaId, sender: mpsc::Sender<Message>) {
+        self.change(|table| table.senders.insert(id, sender));
     }
 
     /// Messages for `id` are lost from now on.
     pub(crate) fn disconnect(&self, id: ReplicaId) {
-        self.change(|table| table.lanes.remove(&id));
+        self.change(|table| table.senders.remove(&id));
     }
 
     /// Replicas on different sides cannot reach each other; those on no side are together on one more.
@@ -110,8 +110,9 @@ impl Network {
         let table = self.table();
         let side = |id: &ReplicaId| table.sides.get(id).copied();
         let own = side(&from);
-        let route = |(id, lane): (&ReplicaId, &mpsc::Sender<Message>)| Route { to: *id, lane: lane.clone() };
-        let routes = table.lanes.iter().filter(|(id, _)| side(id) == own).map(route).collect();
+        let route =
+            |(id, sender): (&ReplicaId, &mpsc::Sender<Message>)| Route { to: *id, sender: sender.clone() };
+        let routes = table.senders.iter().filter(|(id, _)| side(id) == own).map(route).collect();
         (routes, table.rules.values().cloned().collect())
     }
 
@@ -126,7 +127,7 @@ impl Network {
             if let Some(network) = network.upgrade() {
                 let (routes, _) = network.routes_of(from);
                 if let Some(route) = routes.iter().find(|route| route.to == to) {
-                    let _ = route.lane.try_send(message);
+                    let _ = route.sender.try_send(message);
                 }
             }
         };
@@ -143,7 +144,7 @@ impl fmt::Debug for Network {
 
 struct Route {
     to: ReplicaId,
-    lane: mpsc::Sender<Message>,
+    sender: mpsc::Sender<Message>,
 }
 
 /// One replica's end of the network. Never encodes: messages are shared, not copied.
@@ -187,11 +188,11 @@ impl Transport for InProcess {
             Verdict::Drop => {}
             Verdict::Delay(delay) => self.network.delay(self.from, to, message, delay),
             Verdict::Duplicate => {
-                let _ = route.lane.try_send(message.clone());
-                let _ = route.lane.try_send(message);
+                let _ = route.sender.try_send(message.clone());
+                let _ = route.sender.try_send(message);
             }
             Verdict::Deliver => {
-                let _ = route.lane.try_send(message);
+                let _ = route.sender.try_send(message);
             }
         }
     }
@@ -276,8 +277,8 @@ impl InProcessNetwork {
     /// # Panics
     /// When `capacity` is zero.
     pub fn connect(&self, id: ReplicaId, capacity: usize) -> (Box<dyn Transport>, mpsc::Receiver<Message>) {
-        let (lane, arrived) = mpsc::channel(capacity);
-        self.0.connect(id, lane);
+        let (sender, arrived) = mpsc::channel(capacity);
+        self.0.connect(id, sender);
         (Box::new(InProcess::new(id, self.0.clone())), arrived)
     }
 

@@ -27,7 +27,7 @@ pub(crate) struct Bootstrapping {
 impl Replica {
     pub(super) fn start_bootstrap(&mut self) {
         let mut seen = vec![None; self.places()];
-        seen[self.seats.me] = Some(self.incarnation);
+        seen[self.roles.me] = Some(self.incarnation);
         self.mode = Mode::Bootstrapping(Bootstrapping { seen, bound: ReplicaSet::default() });
         if self.mutated(Mutation::SkipBootstrap) {
             let seen = vec![Incarnation::default(); self.replicas()];
@@ -128,7 +128,7 @@ impl Replica {
             self.stop(StopReason::LimitsDiffer { peer, theirs: theirs.limits, ours: self.config.replicated });
             return Err(Ignored::Malformed);
         }
-        let expected = theirs.members[self.seats.me].incarnation;
+        let expected = theirs.members[self.roles.me].incarnation;
         if expected != self.incarnation {
             let (replica, found) = (self.config.replica, self.incarnation);
             self.stop(StopReason::StrangeIncarnation { peer, replica, expected, found });
@@ -163,7 +163,7 @@ impl Replica {
     fn begin(&mut self) {
         self.observe(Event::Formed);
         self.news.version += 1;
-        if self.primary_of(self.view) == self.seats.me {
+        if self.primary_of(self.view) == self.roles.me {
             self.become_primary(0, self.committed_point());
             self.announce_if_durable();
         } else {

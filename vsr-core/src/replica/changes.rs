@@ -96,7 +96,7 @@ impl Replica {
     /// How many operations a member lacks, if it is here.
     fn lack_of(&self, place: usize) -> Option<u64> {
         let op = self.log.op();
-        if place == self.seats.me {
+        if place == self.roles.me {
             return Some(0);
         }
         let Mode::Primary(primary) = &self.mode else { return None };

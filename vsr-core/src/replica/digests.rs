@@ -167,7 +167,7 @@ impl Replica {
             peers.iter().any(|peer| peer.at(digest.op).is_some_and(|said| said != *digest))
         };
         for digest in own.iter().filter(in_doubt) {
-            let (together, differ) = self.digests.others_at(digest, self.seats.voters);
+            let (together, differ) = self.digests.others_at(digest, self.roles.voters);
             for peer in differ {
                 first[peer].get_or_insert(digest.op);
             }

@@ -254,7 +254,7 @@ impl Replica {
             self.tell_what_is_due();
         }
         let may_speak = view < self.view && self.durability.view() >= self.view;
-        if may_speak && self.votes.has(self.seats.me) && matches!(self.mode, Mode::Backup(_)) {
+        if may_speak && self.votes.has(self.roles.me) && matches!(self.mode, Mode::Backup(_)) {
             // It gave up the primary before its view was durable (rule R13).
             self.send_vote_again();
         }

@@ -16,9 +16,9 @@ use crate::{
 };
 use alloc::vec::Vec;
 
-/// Where everybody has its place: in the lists of a replica, members are named by these.
+/// Who votes, who learns and who this replica is, by their indices in the list of members.
 #[derive(Clone, Copy, Debug, Hash)]
-pub(crate) struct Seats {
+pub(crate) struct Roles {
     /// The first ones vote.
     pub(super) voters: usize,
     /// These belong to the group: voters, then learners.
@@ -27,7 +27,7 @@ pub(crate) struct Seats {
     pub(super) me: usize,
 }
 
-impl Seats {
+impl Roles {
     /// Writes the members' names into the configuration. Once members have changed, the record knows them and the configuration does not.
     pub(super) fn take(
         config: &mut Config,
@@ -77,11 +77,11 @@ impl Replica {
 
     /// Whether this replica votes, in its epoch (rule R5).
     pub(super) fn has_vote(&self) -> bool {
-        self.seats.me < self.seats.voters
+        self.roles.me < self.roles.voters
     }
 
     pub(super) fn is_member(&self) -> bool {
-        self.seats.me < self.seats.members
+        self.roles.me < self.roles.members
     }
 
     /// Whether the log ends with a boundary that is not committed: nothing may follow it (rule R1).
@@ -142,10 +142,10 @@ impl Replica {
             self.durability.set_formation(Formation::Formed);
         }
         self.durability.record_changed();
-        if self.primary_of(view) == self.seats.me && view.in_epoch() > 0 {
+        if self.primary_of(view) == self.roles.me && view.in_epoch() > 0 {
             // It has led this view, and does not know any more: nobody leads a view twice (rule C10).
             self.enter_view(view.next());
-        } else if self.primary_of(view) == self.seats.me {
+        } else if self.primary_of(view) == self.roles.me {
             self.become_primary(0, self.committed_point());
             self.news.due = true;
             self.announce_if_durable();
@@ -176,7 +176,7 @@ impl Replica {
         let is_gone = |id: &ReplicaId| next.everybody().all(|it| it.id != *id);
         self.news.former =
             before.map_or_else(Vec::new, |it| it.everybody().map(|it| it.id).filter(is_gone).collect());
-        self.seats = Seats::take(&mut self.config, Some(&next), self.incarnation);
+        self.roles = Roles::take(&mut self.config, Some(&next), self.incarnation);
         self.votes = Votes::new(self.places());
         self.peers = Peers::default();
         self.digests = Digests::new(self.places(), self.digests.rolling()).owing(&self.digests);
@@ -190,7 +190,7 @@ impl Replica {
     pub(super) fn note_entered(&mut self) {
         let (since, quorum) = (self.since(), self.quorum());
         let Mode::Primary(primary) = &self.mode else { return };
-        let entered = primary.progress[..self.seats.voters].iter().filter(|it| it.acked >= since).count();
+        let entered = primary.progress[..self.roles.voters].iter().filter(|it| it.acked >= since).count();
         if entered >= quorum && self.news.forms() {
             self.observe(Event::EpochFormed { epoch: self.epoch() });
             self.tell_everybody();

@@ -71,7 +71,7 @@ impl Replica {
         let voters = self.other_voters().filter(|place| self.is_awaited(*place));
         let meant = voters.filter(|place| to.is_none_or(|id| id == self.id_of(*place)));
         // Of those that have the same the next in order.
-        let turn = |place: usize| (place < self.seats.me, place);
+        let turn = |place: usize| (place < self.roles.me, place);
         let best = meant.max_by_key(|place| (primary.progress[*place].acked, Reverse(turn(*place))));
         let Some(successor) = best else {
             return Err(to.map_or(HandOverError::Nobody, |id| HandOverError::NotHere { id }));

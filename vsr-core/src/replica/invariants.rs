@@ -30,7 +30,7 @@ impl Replica {
         assert!(self.log.base() <= snapshot, "the log begins at or below a snapshot");
         match &self.mode {
             Mode::Primary(primary) => {
-                assert_eq!(self.primary_of(self.view), self.seats.me, "the view decides who is primary");
+                assert_eq!(self.primary_of(self.view), self.roles.me, "the view decides who is primary");
                 assert_eq!(self.log_view, self.view, "normal means: with the log of the view");
                 assert!(primary.queue.len() <= self.queue_max(), "the queue is within its bounds");
                 let bytes: usize = self.log.entries_after(self.commit).map(Entry::bytes).sum();
@@ -44,7 +44,7 @@ impl Replica {
                 assert!(!primary.announced || durable, "a view is announced when it is durable");
             }
             Mode::Backup(_) => {
-                assert_ne!(self.primary_of(self.view), self.seats.me, "the view decides who is primary");
+                assert_ne!(self.primary_of(self.view), self.roles.me, "the view decides who is primary");
                 assert_eq!(self.log_view, self.view, "normal means: with the log of the view");
             }
             Mode::ViewChange(_) => {

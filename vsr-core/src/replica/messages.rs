@@ -39,7 +39,7 @@ impl Replica {
             return Err(Ignored::OtherEpoch(message.epoch));
         }
         let sender = self.config.members.iter().position(|id| *id == message.from);
-        let is_other = |sender: &usize| *sender != self.seats.me && *sender < self.seats.members;
+        let is_other = |sender: &usize| *sender != self.roles.me && *sender < self.roles.members;
         let sender = sender.filter(is_other).ok_or(Ignored::NotAMember)?;
         let fits = message.view.is_within_bounds() && message.view.epoch() == message.epoch;
         if !fits && !self.mutated(Mutation::AcceptAnyView) {
@@ -59,7 +59,7 @@ impl Replica {
 
     fn dispatch(&mut self, sender: usize, message: Message) -> Result<(), Ignored> {
         let view = message.view;
-        if sender.max(self.seats.me) >= self.seats.voters && message.body.is_for_voters() {
+        if sender.max(self.roles.me) >= self.roles.voters && message.body.is_for_voters() {
             return Err(Ignored::NoVote);
         }
         if matches!(self.mode, Mode::Recovering(_)) && !self.concerns_recovery(&message.body) {

@@ -125,7 +125,7 @@ impl Replica {
     fn everybody_known(&self) -> Vec<ReplicaId> {
         let newer = self.news.newer.iter().flat_map(|it| it.everybody()).map(|it| it.id);
         let all =
-            self.config.members[..self.seats.members].iter().chain(&self.news.former).copied().chain(newer);
+            self.config.members[..self.roles.members].iter().chain(&self.news.former).copied().chain(newer);
         let mut known: Vec<ReplicaId> = all.filter(|id| *id != self.config.replica).collect();
         known.sort_unstable();
         known.dedup();
@@ -135,7 +135,7 @@ impl Replica {
     /// Who may have the log of a view, which may be one of the newest epoch known, and who leads it.
     pub(super) fn holders_of(&self, view: ViewNumber) -> (Vec<ReplicaId>, ReplicaId) {
         if view.epoch() == self.epoch() && self.is_member() {
-            let all = self.config.members[..self.seats.members].to_vec();
+            let all = self.config.members[..self.roles.members].to_vec();
             return (all, self.id_of(self.primary_of(view)));
         }
         let voters = self.newest().map_or(&[][..], |it| &it.members);

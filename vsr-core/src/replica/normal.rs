@@ -152,7 +152,7 @@ impl Replica {
         self.timers.failure_at = None;
         self.timers.normal_since = now;
         self.set_mode(Mode::Primary(Box::new(Primary {
-            me: self.seats.me,
+            me: self.roles.me,
             announced: false,
             abdicated: false,
             abdicated_at: now,
@@ -185,8 +185,8 @@ impl Replica {
         if !matches!(&self.mode, Mode::Primary(primary) if primary.announced) {
             return;
         }
-        let (own, quorum, me) = (self.own_acknowledgement(), self.commit_quorum(), self.seats.me);
-        let voters = if self.mutated(Mutation::LearnersCount) { self.places() } else { self.seats.voters };
+        let (own, quorum, me) = (self.own_acknowledgement(), self.commit_quorum(), self.roles.me);
+        let voters = if self.mutated(Mutation::LearnersCount) { self.places() } else { self.roles.voters };
         let Mode::Primary(primary) = &mut self.mode else { return };
         primary.progress[me].acked = own;
         if self.news.awaits_quorum() {
@@ -224,7 +224,7 @@ impl Replica {
     pub fn proposals_in_flight(&self) -> usize {
         let Mode::Primary(primary) = &self.mode else { return 0 };
         let acked = |index: usize| {
-            if index == self.seats.me { self.own_acknowledgement() } else { primary.progress[index].acked }
+            if index == self.roles.me { self.own_acknowledgement() } else { primary.progress[index].acked }
         };
         let has_quorum =
             |op: OpNumber| (0..self.replicas()).filter(|i| acked(*i) >= op).count() >= self.commit_quorum();
@@ -406,7 +406,7 @@ impl Replica {
     ) -> Result<(), Ignored> {
         let any_view = self.mutated(Mutation::AckAcrossViews);
         let any_log = any_view || self.mutated(Mutation::AckWithoutHash);
-        let voters = self.seats.voters;
+        let voters = self.roles.voters;
         if view < self.view && !any_view {
             return Err(Ignored::OldView);
         }
@@ -497,9 +497,9 @@ impl Replica {
     /// and for a long time too few of it have voted: the rest could enter no view. Then it goes on (rule C18).
     fn go_on_if_nobody_leaves(&mut self) {
         let (now, timeout, quorum) = (self.now.monotonic, self.config.heartbeat_timeout, self.quorum());
-        let voters = self.seats.voters;
+        let voters = self.roles.voters;
         let stays = self.leaving || self.mutated(Mutation::AbdicateForGood);
-        let voted = |voter: usize| self.votes.stands(voter, self.seats.me, now, timeout);
+        let voted = |voter: usize| self.votes.stands(voter, self.roles.me, now, timeout);
         let Mode::Primary(primary) = &mut self.mode else { return };
         let follows = |voter: usize| {
             let heard = primary.progress[voter].heard;
@@ -563,6 +563,9 @@ impl Replica {
             > self.config.limits.untold_ops_max
             && !self.mutated(Mutation::LargeCommitWaits);
         if untold < self.commit && (waited_for || is_large) && !primary.abdicated {
+            if is_large {
+                self.note_work();
+            }
             self.broadcast_commit(false);
         }
     }

@@ -48,6 +48,13 @@ impl Replica {
         self.timers.repeat_at = now.after(self.config.interval_at(doublings));
     }
 
+    /// For work that is over, and told, before a heartbeat could find it.
+    pub(super) fn note_work(&mut self) {
+        if let Mode::Primary(primary) = &mut self.mode {
+            primary.pace.busy_at = self.now.monotonic;
+        }
+    }
+
     /// The promise that goes with a heartbeat: one step ahead where the next heartbeat may take that step, so that one that gets lost is
     /// no silence.
     pub(super) fn promised_pace(&self) -> u8 {
@@ -186,7 +193,7 @@ impl Replica {
                     || self.transfer.is_some()
                     || self.incoming.is_some()
                     || self.arrived.is_some()
-                    || self.votes.has(self.seats.me)
+                    || self.votes.has(self.roles.me)
                     || self.digests.are_to_be_told()
                     || self.news.is_behind()
                     || self.news.has_told()

@@ -42,7 +42,7 @@ impl Replica {
     pub(super) fn note_heard(&mut self, from: usize) {
         let direct = match &self.mode {
             Mode::Primary(_) => false,
-            Mode::Backup(_) => self.votes.has(self.seats.me),
+            Mode::Backup(_) => self.votes.has(self.roles.me),
             _ => true,
         };
         if direct {
@@ -55,7 +55,7 @@ impl Replica {
     pub(super) fn heed_peers(&mut self, primary: usize, heard: Option<u64>) {
         self.peers.heard = 0;
         if let Some(heard) = heard {
-            self.note_whether_heard(heard & bit(self.seats.me) != 0);
+            self.note_whether_heard(heard & bit(self.roles.me) != 0);
         }
         let told = heard.unwrap_or(self.peers.up);
         self.set_up(told | bit(primary));
@@ -63,7 +63,7 @@ impl Replica {
 
     /// Nobody tells who is heard: first the primary is gone, and when nothing has changed by the next time-out, all who were silent.
     pub(super) fn give_up_the_silent(&mut self) {
-        let alone = self.votes.has(self.seats.me) || matches!(self.mode, Mode::Recovering(_));
+        let alone = self.votes.has(self.roles.me) || matches!(self.mode, Mode::Recovering(_));
         let suspects = if alone { u64::MAX } else { bit(self.primary_of(self.view)) };
         let kept = self.peers.up & (!suspects | self.peers.heard);
         self.peers.heard = 0;

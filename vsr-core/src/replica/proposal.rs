@@ -59,7 +59,7 @@ impl Replica {
         if !wanted || self.has_no_room() || self.awaits_version() {
             return None;
         }
-        let (me, first) = (self.seats.me, self.log.op().next());
+        let (me, first) = (self.roles.me, self.log.op().next());
         let (ops, bytes) = self.room_for_run();
         let Mode::Primary(primary) = &mut self.mode else { return None };
         if ops == 0 {
@@ -143,7 +143,7 @@ impl Replica {
 
     /// P16: replicated time moves on when the state machine asked for it.
     fn want_tick(&mut self) {
-        let me = self.seats.me;
+        let me = self.roles.me;
         let due = self.wanted_tick().is_some_and(|at| at <= self.replicated_now());
         if let Mode::Primary(primary) = &mut self.mode
             && due

@@ -1,6 +1,5 @@
 //! The requests that wait at the primary: those that will be proposed, and those that came too early (rules B12 and P6).
 
-use super::normal::Primary;
 use crate::{
     config::{Config, Limits},
     effect::Asked,
@@ -296,11 +295,10 @@ impl Queue {
         let ready = self.ready.iter().map(|ready| (ready.origin, ready.from));
         ready.chain(self.held.values().map(|held| (held.request.origin, held.from)))
     }
-}
 
-impl Primary {
-    pub(crate) fn room(&self, limits: &Limits) -> usize {
-        let waiting = self.queue.waiting[self.me];
+    /// How many more requests the clients of the primary `me` may have waiting.
+    pub(crate) fn room(&self, me: usize, limits: &Limits) -> usize {
+        let waiting = self.waiting[me];
         if waiting.bytes >= limits.queue_bytes_max {
             return 0;
         }

@@ -99,7 +99,7 @@ impl Replica {
             Mode::Primary(primary) if !primary.announced => return Some(Unready::NoPrimary),
             // Reads wait for all that the view started with.
             Mode::Primary(_) => applied < self.start_op,
-            Mode::Backup(_) if self.following.view != Some(self.view) || self.votes.has(self.seats.me) => {
+            Mode::Backup(_) if self.following.view != Some(self.view) || self.votes.has(self.roles.me) => {
                 return Some(Unready::PrimarySilent);
             }
             Mode::Backup(_) if !self.following.is_heard => return Some(Unready::NotHeard),

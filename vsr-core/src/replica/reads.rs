@@ -339,7 +339,7 @@ impl Replica {
         if self.reads.rounds.is_empty() {
             return;
         }
-        let mut confirmed = primary.probes.confirmed(self.seats.me, self.quorum());
+        let mut confirmed = primary.probes.confirmed(self.roles.me, self.quorum());
         if self.mutated(Mutation::ReadWithoutQuorum) {
             confirmed = u64::MAX;
         }

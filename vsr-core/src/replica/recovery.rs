@@ -80,7 +80,7 @@ impl Replica {
         let recovering = Recovering { forgot_views: rolled_back, ..Recovering::new(self.replicas()) };
         self.mode = Mode::Recovering(Box::new(recovering));
         if self.has_vote() && self.recovery_needs() > self.replicas() - 1 {
-            return self.stop_for_memory_loss(&[self.seats.me]);
+            return self.stop_for_memory_loss(&[self.roles.me]);
         }
         self.begin_round();
     }
@@ -171,7 +171,7 @@ impl Replica {
             self.send(from, Body::RecoveryResponse(Box::new(RecoveryResponse { nonce, standing })));
         }
         // The record of a primary that is not heard may be older than the view it led (rule F13).
-        let waits = matches!(self.mode, Mode::ViewChange(_)) || self.votes.has(self.seats.me);
+        let waits = matches!(self.mode, Mode::ViewChange(_)) || self.votes.has(self.roles.me);
         if (view == self.view || waits) && from == self.primary_of(self.view) {
             self.leave_lost_primary(from);
         }
@@ -197,7 +197,7 @@ impl Replica {
             return Err(Ignored::StaleNonce);
         }
         let op = match body.standing {
-            Standing::Recovering { boot, heard } => return self.on_fellow(from, view, boot, &heard),
+            Standing::Recovering { boot, heard } => return self.on_recovering_peer(from, view, boot, &heard),
             Standing::Primary { op } => Some(op),
             Standing::Backup => None,
         };
@@ -242,7 +242,7 @@ impl Replica {
     }
 
     /// Another replica recovers as well. Two that wait for each other may be too many.
-    fn on_fellow(
+    fn on_recovering_peer(
         &mut self,
         from: usize,
         view: ViewNumber,
@@ -250,10 +250,10 @@ impl Replica {
         heard: &[(ReplicaId, u64)],
     ) -> Result<(), Ignored> {
         self.note_recovering_peer(from, boot);
-        let voters = &self.config.members[..self.seats.voters];
+        let voters = &self.config.members[..self.roles.voters];
         let position = |id: &ReplicaId| voters.iter().position(|member| member == id);
         let heard = heard.iter().filter_map(|(id, boot)| Some((position(id)?, *boot))).collect();
-        let (me, needs) = (self.seats.me, self.recovery_needs());
+        let (me, needs) = (self.roles.me, self.recovery_needs());
         let one_round = self.mutated(Mutation::StopAfterOneRound);
         let count = self.mutated(Mutation::CountRecovering);
         let Mode::Recovering(recovering) = &mut self.mode else { return Err(Ignored::StaleNonce) };

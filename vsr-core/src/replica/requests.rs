@@ -90,7 +90,7 @@ impl Replica {
             return 0;
         }
         let highest = primary.queue.highest(session, last);
-        primary.queue.admit_consecutive((session, highest), requests, self.seats.me, &self.config)
+        primary.queue.admit_consecutive((session, highest), requests, self.roles.me, &self.config)
     }
 
     /// A request of one of this replica's own clients.
@@ -109,7 +109,7 @@ impl Replica {
         }
         match &self.mode {
             Mode::Primary(primary) if !primary.abdicated => {
-                if let Err(refusal) = self.enqueue(request, self.seats.me) {
+                if let Err(refusal) = self.enqueue(request, self.roles.me) {
                     self.refuse(of, refusal);
                 }
             }
@@ -129,7 +129,7 @@ impl Replica {
         if matches!(self.mode, Mode::Backup(_)) && self.mutated(Mutation::ForwardForwarded) {
             let to = self.primary_of(self.view);
             let to = if to == from { (to + 1) % self.replicas() } else { to };
-            if to != self.seats.me {
+            if to != self.roles.me {
                 self.send(to, Body::Request(run.clone()));
             }
             return Ok(());
@@ -202,7 +202,7 @@ impl Replica {
     #[inline]
     fn place(&self, asked: &Request, from: usize) -> Result<Place, Refusal> {
         let Mode::Primary(primary) = &self.mode else { return Err(Refusal::NoPrimary) };
-        let (queue, own) = (&primary.queue, from == self.seats.me);
+        let (queue, own) = (&primary.queue, from == self.roles.me);
         let has_room = || {
             queue.has_room(from, asked.operation.len(), own, &self.config.limits)
                 || self.mutated(Mutation::UnboundedQueue)
@@ -304,7 +304,7 @@ impl Replica {
     pub(super) fn drop_requests(&mut self, queue: Option<Queue>) {
         let credits = core::mem::take(&mut self.credits);
         for (origin, from) in queue.iter().flat_map(Queue::origins) {
-            if let Some(of) = asked(origin).filter(|_| from == self.seats.me) {
+            if let Some(of) = asked(origin).filter(|_| from == self.roles.me) {
                 self.refuse(of, Refusal::NoPrimary);
             }
         }
@@ -326,12 +326,12 @@ impl Replica {
         if primary.abdicated || self.config.mutated(Mutation::RefuseWaiting) {
             return Vec::new();
         }
-        core::mem::replace(&mut primary.queue, Queue::new(places)).requests_of(self.seats.me)
+        core::mem::replace(&mut primary.queue, Queue::new(places)).requests_of(self.roles.me)
     }
 
     /// A request whose predecessors did not come within a time-out is given up: its client sends all of them again, in order.
     pub(super) fn expire_held(&mut self) {
-        let (now, timeout, me) = (self.now.monotonic, self.config.heartbeat_timeout, self.seats.me);
+        let (now, timeout, me) = (self.now.monotonic, self.config.heartbeat_timeout, self.roles.me);
         let Mode::Primary(primary) = &mut self.mode else { return };
         for of in primary.queue.expire_held(|since| now >= since.after(timeout), me) {
             self.refuse(of, Refusal::Overloaded);

@@ -517,7 +517,7 @@ impl Replica {
         let Mode::ViewChange(change) = &self.mode else { return };
         let (Some(source), Some(chosen)) = (change.chosen, change.chosen_suffix().cloned()) else { return };
         let committed = self.committed_point();
-        let source = if source == self.seats.me { (source + 1) % self.replicas() } else { source };
+        let source = if source == self.roles.me { (source + 1) % self.replicas() } else { source };
         if !self.begin_transfer(self.view, self.id_of(source)) {
             return;
         }

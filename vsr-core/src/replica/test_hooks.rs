@@ -33,7 +33,7 @@ impl Replica {
     pub fn fingerprint(&self, hasher: &mut impl Hasher) {
         let Self {
             config: _,
-            seats,
+            roles,
             incarnation,
             membership,
             mode,
@@ -75,7 +75,7 @@ impl Replica {
             out: _,
             appended,
         } = self;
-        (seats, news, ends_epoch, incarnation, membership, mode, view, log_view, start_op).hash(hasher);
+        (roles, news, ends_epoch, incarnation, membership, mode, view, log_view, start_op).hash(hasher);
         (log, commit, commits, sessions, snapshot).hash(hasher);
         (votes, transfer, asked_last, fetched, fetched_view, incoming, arrived, served).hash(hasher);
         (durability, credits, reads).hash(hasher);

@@ -146,7 +146,7 @@ impl Replica {
         for place in self.others() {
             let id = self.id_of(place);
             let said = self.news.builds.iter().find(|it| it.id == id && !self.is_outdated(it));
-            let may_be_missing = (is_new || place >= self.seats.voters) && !self.is_awaited(place);
+            let may_be_missing = (is_new || place >= self.roles.voters) && !self.is_awaited(place);
             common = match said {
                 Some(build) if build.holds && heeds => return None,
                 Some(build) => common.min(build.version),

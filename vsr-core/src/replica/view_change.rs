@@ -98,23 +98,23 @@ impl Replica {
         {
             return;
         }
-        if !self.votes.has(self.seats.me) {
+        if !self.votes.has(self.roles.me) {
             self.observe(Event::VoteCast { view: self.view });
         }
-        self.votes.set(self.seats.me, self.now.monotonic);
+        self.votes.set(self.roles.me, self.now.monotonic);
         self.send_vote_again();
         self.tally();
     }
 
     pub(super) fn cancel_vote(&mut self) {
-        if self.votes.has(self.seats.me) {
-            self.votes.remove(self.seats.me);
+        if self.votes.has(self.roles.me) {
+            self.votes.remove(self.roles.me);
             self.observe(Event::VoteCancelled { view: self.view });
         }
     }
 
     pub(super) fn send_vote_again(&mut self) {
-        if self.votes.has(self.seats.me) && self.may_vote() {
+        if self.votes.has(self.roles.me) && self.may_vote() {
             self.broadcast(&Body::StartViewChange);
         }
     }
@@ -143,7 +143,7 @@ impl Replica {
         self.observe(Event::VoteReceived { from: self.id_of(from), view, votes });
         // The primary itself wants out: nobody waits for a time-out.
         let hands_over = from == self.primary_of(view) && !self.mutated(Mutation::NoHandOver);
-        if hands_over && !self.votes.has(self.seats.me) {
+        if hands_over && !self.votes.has(self.roles.me) {
             self.cast_vote();
             if self.stands_still() {
                 // It cannot leave, and the primary may have to go on.
@@ -157,7 +157,7 @@ impl Replica {
     pub(super) fn count_votes(&self) -> usize {
         let timeout = self.config.heartbeat_timeout;
         let timeout = if self.mutated(Mutation::VotesNeverExpire) { Duration::MAX } else { timeout };
-        self.votes.count(self.seats.voters, self.seats.me, self.now.monotonic, timeout)
+        self.votes.count(self.roles.voters, self.roles.me, self.now.monotonic, timeout)
     }
 
     /// The primary of this view can do nothing for it. Half of an even group could never leave by itself: there, that the primary says so is as
@@ -166,7 +166,7 @@ impl Replica {
         if self.replicas().is_multiple_of(2) {
             self.votes.set(primary, self.now.monotonic);
         }
-        if self.votes.has(self.seats.me) {
+        if self.votes.has(self.roles.me) {
             self.tally();
         } else {
             self.cast_vote();
@@ -241,16 +241,16 @@ impl Replica {
         if !self.log_is_durable() && !self.mutated(Mutation::DoViewChangeBeforePersisted) {
             return;
         }
-        if self.is_bound() && !(to == self.seats.me && self.mutated(Mutation::LeadWhileBound)) {
+        if self.is_bound() && !(to == self.roles.me && self.mutated(Mutation::LeadWhileBound)) {
             return self.withhold_log();
         }
         if calls_all {
             self.other_voters().for_each(|voter| self.send_log_to(voter));
-        } else if to != self.seats.me {
+        } else if to != self.roles.me {
             self.send_log_to(to);
-        } else if change.logs[self.seats.me].is_none() || self.mutated(Mutation::CountDuplicateVotes) {
+        } else if change.logs[self.roles.me].is_none() || self.mutated(Mutation::CountDuplicateVotes) {
             let log = self.own_log();
-            self.note_log(self.seats.me, log);
+            self.note_log(self.roles.me, log);
         }
     }
 
@@ -258,7 +258,7 @@ impl Replica {
     /// by nothing else, and those who wait for another would have moved on before he did (rule C17). They are free to drop the log.
     pub(super) fn call_for_logs(&mut self) {
         let Mode::ViewChange(change) = &self.mode else { return };
-        let leads = self.primary_of(self.view) == self.seats.me && self.log_is_durable() && !self.is_bound();
+        let leads = self.primary_of(self.view) == self.roles.me && self.log_is_durable() && !self.is_bound();
         if leads && !self.mutated(Mutation::LeadInSecret) {
             let missing: Vec<_> = self.other_voters().filter(|other| change.logs[*other].is_none()).collect();
             missing.into_iter().for_each(|other| self.send_log_to(other));
@@ -292,7 +292,7 @@ impl Replica {
         let while_bound = self.mutated(Mutation::AnswerWhileBound);
         match &self.mode {
             Mode::Primary(primary) if primary.announced => self.send_start_view(from),
-            _ if self.votes.has(self.seats.me) && self.may_vote() => self.send(from, Body::StartViewChange),
+            _ if self.votes.has(self.roles.me) && self.may_vote() => self.send(from, Body::StartViewChange),
             Mode::ViewChange(_) if self.log_is_durable() && (!self.is_bound() || while_bound) => {
                 self.send_log_to(from);
             }
@@ -331,7 +331,7 @@ impl Replica {
                 Err(Ignored::AlreadyStarted)
             }
             Mode::Primary(_) => Err(Ignored::NotDurable),
-            Mode::ViewChange(_) if self.primary_of(view) == self.seats.me => {
+            Mode::ViewChange(_) if self.primary_of(view) == self.roles.me => {
                 self.observe(Event::DoViewChangeReceived {
                     from: self.id_of(from),
                     log_view: body.log_view,
@@ -384,7 +384,7 @@ impl Replica {
     /// With the logs of a quorum, the own one included, the best is chosen (rule C6). So many that each quorum has one of them are enough where
     /// the others of a quorum have lost theirs; but whoever only has not spoken yet is waited for: it may be the one whose log is whole.
     fn choose_log(&mut self) {
-        let (me, quorum) = (self.seats.me, self.quorum());
+        let (me, quorum) = (self.roles.me, self.quorum());
         let (more, fewer) = (self.mutated(Mutation::WantMoreLogs), self.mutated(Mutation::WaitForNoLog));
         let least = if more { quorum } else { logs_needed(self.replicas()) };
         let by_op = self.mutated(Mutation::ChooseByOp);

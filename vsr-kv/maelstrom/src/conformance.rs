@@ -51,11 +51,11 @@ impl Network for Switch {
 
     async fn connect(&mut self, id: ReplicaId, inbox: Inbox) -> Peers {
         let tasks = self.tasks.entry(id).or_default();
-        let (lane, messages) = mpsc::channel(PEERS_MAX);
-        let (answers, answers_lane) = mpsc::channel(1);
+        let (sender, messages) = mpsc::channel(PEERS_MAX);
+        let (answers, answers_receiver) = mpsc::channel(1);
         let (node_output, output) = duplex(1 << 20);
         tasks.spawn(async move {
-            let _written = output::write(node_output, answers_lane, messages).await;
+            let _written = output::write(node_output, answers_receiver, messages).await;
             drop(answers);
         });
         tasks.spawn(switch(output, self.inputs.clone()));
@@ -68,7 +68,7 @@ impl Network for Switch {
                 inbox.deliver(peer_message(&envelope.body).expect("a line holds what was sent"));
             }
         });
-        Peers { names: self.names.clone(), me, lane }
+        Peers { names: self.names.clone(), me, sender }
     }
 
     async fn disconnect(&mut self, id: ReplicaId) {

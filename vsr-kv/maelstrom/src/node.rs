@@ -59,9 +59,9 @@ pub async fn run(
     data: Option<PathBuf>,
 ) -> Result<(), NodeError> {
     config.validate().map_err(ReplicaError::from)?;
-    let (answers, answers_lane) = mpsc::channel(ANSWERS_MAX);
-    let (peers, peers_lane) = mpsc::channel(PEERS_MAX);
-    let mut writing = pin!(output::write(output, answers_lane, peers_lane));
+    let (answers, answers_receiver) = mpsc::channel(ANSWERS_MAX);
+    let (peers, peers_receiver) = mpsc::channel(PEERS_MAX);
+    let mut writing = pin!(output::write(output, answers_receiver, peers_receiver));
     let mut node = Node { config, data, answers, peers, member: None };
     let served = tokio::select! {
         written = &mut writing => return written.map_err(NodeError::Output),
@@ -156,7 +156,7 @@ impl Node {
             Ok(body) => asker.answer(body),
             Err(fault) => asker.error(&fault),
         };
-        // Closed is the lane only when the output is, and then the node ends.
+        // The channel is closed only when the output is, and then the node ends.
         let _ = self.answers.send(line).await;
     }
 
@@ -186,7 +186,7 @@ impl Node {
         let waiting = Waiting::default();
         let mut builder = ReplicaBuilder::new(ReplicaId(init.index as u32), ids, Registers::default())
             .config(self.config.clone())
-            .transport(Peers { names, me: init.index, lane: self.peers.clone() })
+            .transport(Peers { names, me: init.index, sender: self.peers.clone() })
             .replies(waiting.clone());
         if let Some(data) = &self.data {
             builder = builder.data_dir(data.join(format!("replica-{}", init.index)));

@@ -22,7 +22,7 @@ pub(super) struct Peers {
     /// The names of all nodes, by the number of their replica.
     pub(super) names: Arc<[Arc<str>]>,
     pub(super) me: usize,
-    pub(super) lane: mpsc::Sender<ToPeer>,
+    pub(super) sender: mpsc::Sender<ToPeer>,
 }
 
 impl Transport for Peers {
@@ -30,7 +30,7 @@ impl Transport for Peers {
         let Some(dest) = self.names.get(to.0 as usize) else { return };
         let message = ToPeer { src: self.names[self.me].clone(), dest: dest.clone(), message };
         // A message for which there is no room is lost, and the protocol repairs it.
-        if self.lane.try_send(message).is_err() {
+        if self.sender.try_send(message).is_err() {
             debug!(%to, "no room for a message to a peer");
         }
     }

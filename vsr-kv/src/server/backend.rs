@@ -3,7 +3,7 @@
 use crate::store::{Operation, Reply, Store};
 use vsr_actor::RequestError;
 
-/// One replica's door to the group.
+/// One replica's way into the group.
 pub trait Backend: Clone + Send + Sync + 'static {
     /// Becomes the reply.
     type Ticket: Future<Output = Result<Reply, RequestError>> + Send + Unpin;
@@ -120,7 +120,7 @@ pub enum Freshness {
     Linearizable,
     /// The same as long as clocks keep time, at less cost: the primary asks nobody while it holds a lease.
     Leased,
-    /// What the replica behind this door has executed: it may be long outdated.
+    /// What the replica behind this front-end has executed: it may be long outdated.
     Stale,
 }
 

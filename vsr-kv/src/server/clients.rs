@@ -1,4 +1,4 @@
-//! Who is connected to this door, for `CLIENT LIST`.
+//! Who is connected to this front-end, for `CLIENT LIST`.
 
 use crate::resp::Protocol;
 use std::{
@@ -12,7 +12,7 @@ use std::{
 /// What others may know of a connection.
 #[derive(Clone, Debug)]
 pub(super) struct Client {
-    /// Never given twice by this door.
+    /// Never given twice by this front-end.
     pub(super) id: u64,
     pub(super) peer: SocketAddr,
     pub(super) since: Instant,

@@ -5,7 +5,7 @@
 
 use vsr_actor::{Outcome, RequestError};
 
-/// The word by which clients know what happened, and the whole text. `loading`: the replica of this door is not ready yet.
+/// The word by which clients know what happened, and the whole text. `loading`: the replica of this front-end is not ready yet.
 pub(super) fn text(error: &RequestError, loading: bool) -> (&'static str, String) {
     let told = error;
     match (error.outcome(), error) {

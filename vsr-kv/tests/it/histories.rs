@@ -1,4 +1,4 @@
-//! What clients of all doors saw, over sockets, while primaries died and were cut off: reads beside the log, writes, pipelines of both
+//! What clients of all front-ends saw, over sockets, while primaries died and were cut off: reads beside the log, writes, pipelines of both
 //! and transactions must look as if one store had done them one at a time.
 
 use super::wire::Peer;
@@ -124,7 +124,7 @@ async fn progress(done: &mut watch::Receiver<u64>) {
     done.wait_for(|done| *done >= wanted).await.expect("clients at work");
 }
 
-/// The history of clients at all doors of a group to which bad things happen.
+/// The history of clients at all front-ends of a group to which bad things happen.
 async fn record() -> Arc<History> {
     let dev = dev().await;
     let history = Arc::new(History::new());
@@ -168,14 +168,14 @@ fn calls(history: Arc<History>) -> Vec<vsr_actor::linearizability::Call<(u64, As
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn reads_and_writes_of_all_doors_are_linearizable_while_primaries_die() {
+async fn reads_and_writes_of_all_ports_are_linearizable_while_primaries_die() {
     let calls = calls(record().await);
     check_by_key::<Register, _>(&calls, |(key, _)| *key).unwrap_or_else(|wrong| panic!("{wrong:?}"));
 }
 
 /// And what is not confirmed would be found: the check above can fail.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stale_read_at_a_door_that_is_cut_off_is_found_to_be_one() {
+async fn a_stale_read_at_a_port_that_is_cut_off_is_found_to_be_one() {
     let dev = dev().await;
     let (primary, backups) = roles(&dev).await;
     let mut cut_off = Peer::connect(port(&dev, primary)).await;

@@ -23,8 +23,8 @@ async fn members_come_and_go_in_dev_mode() {
     while peer.ask("VSR.LEAD 3").await != "+OK" {}
     assert_eq!(peer.ask("VSR.REMOVE 0").await, "+OK");
     assert_eq!(dev.cluster().ids().iter().map(|id| id.0).collect::<Vec<_>>(), [1, 2, 3]);
-    // The door of the one that is gone leads to the others.
-    let mut door = Peer::connect(port(&dev, ids[0])).await;
-    assert_eq!(door.ask("INCR a").await, ":2");
+    // The front-end of the one that is gone leads to the others.
+    let mut client = Peer::connect(port(&dev, ids[0])).await;
+    assert_eq!(client.ask("INCR a").await, ":2");
     dev.shutdown().await.expect("nobody failed");
 }

@@ -47,10 +47,10 @@ impl From<Request> for Message {
     }
 }
 
-type Door = mpsc::UnboundedSender<Message>;
+type Endpoint = mpsc::UnboundedSender<Message>;
 
 pub(super) struct Group {
-    leader: Door,
+    leader: Endpoint,
     _tasks: JoinSet<()>,
 }
 
@@ -58,7 +58,8 @@ impl Running for Group {
     type Client = Submit<Message>;
 
     async fn start() -> Result<Self, String> {
-        let (doors, inboxes): (Vec<_>, Vec<_>) = REPLICAS.iter().map(|_| mpsc::unbounded_channel()).unzip();
+        let (endpoints, inboxes): (Vec<_>, Vec<_>) =
+            REPLICAS.iter().map(|_| mpsc::unbounded_channel()).unzip();
         let mut tasks = JoinSet::new();
         let mut elected = Vec::new();
         for (id, inbox) in REPLICAS.into_iter().zip(inboxes) {
@@ -67,7 +68,7 @@ impl Running for Group {
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             let host = Host {
                 replica: replica(id)?,
-                doors: doors.clone(),
+                endpoints: endpoints.clone(),
                 table: Table::default(),
                 applied: 0,
                 replies: VecDeque::new(),
@@ -85,7 +86,7 @@ impl Running for Group {
         for told in elected {
             told.await.map_err(|_| "the leader ended before it led")?;
         }
-        let leader = doors.into_iter().next().ok_or("no replicas")?;
+        let leader = endpoints.into_iter().next().ok_or("no replicas")?;
         Ok(Self { leader, _tasks: tasks })
     }
 
@@ -109,7 +110,7 @@ fn replica(id: u64) -> Result<OmniPaxos<Put, MemoryStorage<Put>>, String> {
 
 struct Host {
     replica: OmniPaxos<Put, MemoryStorage<Put>>,
-    doors: Vec<Door>,
+    endpoints: Vec<Endpoint>,
     table: Table,
     /// Entries of the log that are in the table.
     applied: usize,
@@ -205,9 +206,9 @@ impl Host {
         for message in outgoing.drain(..) {
             sorted[message.get_receiver() as usize - 1].push(message);
         }
-        for (door, messages) in self.doors.iter().zip(sorted) {
+        for (endpoint, messages) in self.endpoints.iter().zip(sorted) {
             if !messages.is_empty() {
-                let _ = door.send(Message::Protocol(messages));
+                let _ = endpoint.send(Message::Protocol(messages));
             }
         }
     }

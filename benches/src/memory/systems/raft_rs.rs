@@ -40,10 +40,10 @@ impl From<Request> for Message {
     }
 }
 
-type Door = mpsc::UnboundedSender<Message>;
+type Endpoint = mpsc::UnboundedSender<Message>;
 
 pub(super) struct Group {
-    leader: Door,
+    leader: Endpoint,
     _tasks: JoinSet<()>,
 }
 
@@ -51,14 +51,15 @@ impl Running for Group {
     type Client = Submit<Message>;
 
     async fn start() -> Result<Self, String> {
-        let (doors, inboxes): (Vec<_>, Vec<_>) = REPLICAS.iter().map(|_| mpsc::unbounded_channel()).unzip();
+        let (endpoints, inboxes): (Vec<_>, Vec<_>) =
+            REPLICAS.iter().map(|_| mpsc::unbounded_channel()).unzip();
         let mut tasks = JoinSet::new();
         let (tell, elected) = oneshot::channel();
         let mut tell = Some(tell);
         for (id, inbox) in REPLICAS.into_iter().zip(inboxes) {
             let host = Host {
                 replica: replica(id).map_err(|error| error.to_string())?,
-                doors: doors.clone(),
+                endpoints: endpoints.clone(),
                 table: Table::default(),
                 replies: VecDeque::new(),
                 elected: if id == LEADER { tell.take() } else { None },
@@ -72,7 +73,7 @@ impl Running for Group {
             });
         }
         elected.await.map_err(|_| "the leader ended before it led")?;
-        let leader = doors.into_iter().next().ok_or("no replicas")?;
+        let leader = endpoints.into_iter().next().ok_or("no replicas")?;
         Ok(Self { leader, _tasks: tasks })
     }
 
@@ -95,7 +96,7 @@ fn replica(id: u64) -> raft::Result<RawNode<MemStorage>> {
 
 struct Host {
     replica: RawNode<MemStorage>,
-    doors: Vec<Door>,
+    endpoints: Vec<Endpoint>,
     table: Table,
     /// At the leader, in the order of its log: no other replica proposes.
     replies: VecDeque<oneshot::Sender<u64>>,
@@ -193,9 +194,9 @@ impl Host {
         for message in messages {
             sorted[message.to as usize - 1].push(message);
         }
-        for (door, messages) in self.doors.iter().zip(sorted) {
+        for (endpoint, messages) in self.endpoints.iter().zip(sorted) {
             if !messages.is_empty() {
-                let _ = door.send(Message::Protocol(messages));
+                let _ = endpoint.send(Message::Protocol(messages));
             }
         }
     }

@@ -45,11 +45,11 @@ pub(super) enum Message {
 }
 
 type Inbox = mpsc::UnboundedReceiver<Message>;
-type Door = mpsc::UnboundedSender<Message>;
+type Endpoint = mpsc::UnboundedSender<Message>;
 
 pub(super) struct Group {
     configuration: Configuration,
-    doors: [Door; REPLICAS],
+    endpoints: [Endpoint; REPLICAS],
     _tasks: JoinSet<()>,
 }
 
@@ -58,25 +58,25 @@ impl Running for Group {
 
     async fn start() -> Result<Self, String> {
         let configuration = Configuration::from(REPLICAS);
-        let (doors, inboxes): (Vec<_>, Vec<_>) = (0..REPLICAS).map(|_| mpsc::unbounded_channel()).unzip();
-        let doors: [Door; REPLICAS] = doors.try_into().map_err(|_| "not three replicas")?;
+        let (endpoints, inboxes): (Vec<_>, Vec<_>) = (0..REPLICAS).map(|_| mpsc::unbounded_channel()).unzip();
+        let endpoints: [Endpoint; REPLICAS] = endpoints.try_into().map_err(|_| "not three replicas")?;
         let mut tasks = JoinSet::new();
         for (index, inbox) in inboxes.into_iter().enumerate() {
             let replica = Replica::new(configuration, index, Table::default());
-            tasks.spawn(run(Host { replica, doors: doors.clone(), replies: HashMap::new() }, inbox));
+            tasks.spawn(run(Host { replica, endpoints: endpoints.clone(), replies: HashMap::new() }, inbox));
         }
-        Ok(Self { configuration, doors, _tasks: tasks })
+        Ok(Self { configuration, endpoints, _tasks: tasks })
     }
 
     fn client(&self) -> OneClient {
         let client = Client::new(self.configuration);
-        OneClient { primary: self.doors[client.primary()].clone(), client }
+        OneClient { primary: self.endpoints[client.primary()].clone(), client }
     }
 }
 
 pub(super) struct OneClient {
     client: Client,
-    primary: Door,
+    primary: Endpoint,
 }
 
 impl workload::Client for OneClient {
@@ -91,7 +91,7 @@ impl workload::Client for OneClient {
 
 struct Host {
     replica: Replica<Table>,
-    doors: [Door; REPLICAS],
+    endpoints: [Endpoint; REPLICAS],
     /// Who waits for a reply.
     replies: HashMap<ClientIdentifier, oneshot::Sender<u64>>,
 }
@@ -159,17 +159,17 @@ impl Host {
         for envelope in mailbox.drain_send() {
             single[envelope.destination].push(envelope.payload);
         }
-        for (door, messages) in self.doors.iter().zip(single) {
+        for (endpoint, messages) in self.endpoints.iter().zip(single) {
             if !messages.is_empty() {
-                let _ = door.send(Message::Protocol(messages));
+                let _ = endpoint.send(Message::Protocol(messages));
             }
         }
         let broadcast: Vec<_> = mailbox.drain_broadcast().collect();
         if !broadcast.is_empty() {
             let one = (self.replica.index() + 1) % REPLICAS;
             let other = (self.replica.index() + 2) % REPLICAS;
-            let _ = self.doors[one].send(Message::Protocol(broadcast.clone()));
-            let _ = self.doors[other].send(Message::Protocol(broadcast));
+            let _ = self.endpoints[one].send(Message::Protocol(broadcast.clone()));
+            let _ = self.endpoints[other].send(Message::Protocol(broadcast));
         }
     }
 }

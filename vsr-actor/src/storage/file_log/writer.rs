@@ -1,8 +1,8 @@
 //! The thread that writes. Everything that waits becomes one frame, with one flush.
 //!
-//! A backup could write and flush on the replica's own thread, which would save waking this one (docs/performance.md says how much). It must
-//! not: a disk that hangs would stop heartbeats, clients and probes. A task of its own beside the replica's would stop them as well, for the
-//! thread that it blocks may be the only one that waits for the runtime's sockets and timers.
+//! Deliberately absent: a flush on the replica's own thread. It would save waking this one, which gains less than a tenth (docs/performance.md), and a
+//! disk that hangs would stop heartbeats, clients and probes. So would a task beside the replica's: the thread that it blocks may be the only one that
+//! waits for the runtime's sockets and timers.
 
 use super::{
     Durability,

@@ -67,7 +67,7 @@ fn requests_are_admitted_together_as_one_by_one() {
             |client| Request::new(Origin::Register { client: ClientId(client) }, Vec::new().into());
         replica.step_requests(now, &[register(1), register(2)], &mut Vec::new());
         for round in 0..8 {
-            if rng.next() % 4 > 0 {
+            if !rng.next().is_multiple_of(4) {
                 settle(&mut replica);
             }
             let origins = draw(&mut rng, replica.sessions()).into_iter();

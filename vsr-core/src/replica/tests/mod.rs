@@ -1,5 +1,6 @@
 mod batches;
 pub(super) mod divergence;
+mod snapshots;
 
 use super::*;
 use crate::{Origin, Request};

@@ -1,4 +1,4 @@
-//! `CLIENT`: what a connection says about itself, and about the others of its door.
+//! `CLIENT`: what a connection says about itself, and about the others of its front-end.
 
 use super::{Session, writer};
 use crate::command::{ErrorText, readable};

@@ -1,4 +1,4 @@
-//! A door with a password.
+//! A front-end with a password.
 
 use super::*;
 use crate::{
@@ -154,7 +154,7 @@ async fn whoever_knows_the_password_is_served_until_reset() {
 }
 
 #[tokio::test]
-async fn strangers_cannot_make_the_door_keep_much() {
+async fn strangers_cannot_make_the_port_keep_much() {
     let server = guarded().await;
     let mut peer = server.connect().await;
     peer.send("*2\r\n$4\r\nAUTH\r\n$20000\r\n").await;

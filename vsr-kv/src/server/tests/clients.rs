@@ -13,7 +13,7 @@ async fn text(peer: &mut fake::Peer, request: &str) -> String {
 }
 
 #[tokio::test]
-async fn the_list_has_every_connection_of_the_door_as_long_as_it_lives() {
+async fn the_list_has_every_connection_of_the_port_as_long_as_it_lives() {
     let server = start(&Fake::default()).await;
     let (mut first, mut second) = (server.connect().await, server.connect().await);
     first.exchange("CLIENT SETNAME one", "+OK").await;

@@ -14,9 +14,9 @@ pub(super) struct File {
 
 /// The files.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Shelf(pub(super) Vec<File>);
+pub(super) struct SnapshotFiles(pub(super) Vec<File>);
 
-impl Shelf {
+impl SnapshotFiles {
     pub(super) fn put(&mut self, file: File) {
         self.0.retain(|other| other.snapshot.op() != file.snapshot.op());
         self.0.push(file);
