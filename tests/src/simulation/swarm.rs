@@ -142,8 +142,9 @@ impl Swarm {
         // A log in memory, as most hosts of one have it.
         let at_once = storage == Storage::Immediate && programs.chance(500);
         let storage = if at_once { Storage::AtOnce } else { storage };
-        // A quarter that has none of the seeds that tests name for a fault they once found: those must stay the runs they were.
-        if !programs.chance(750) {
+        // A quarter that has none of the seeds that tests name for a fault they once found: those must stay the runs they were. So must the seeds
+        // that users have written down; their simulations are those that choose the interval of snapshots.
+        if options.snapshot_interval_ops.is_none() && !programs.chance(750) {
             limits.untold_ops_max = programs.pick(&[0, 1, 3]);
         }
         Self {
