@@ -221,6 +221,9 @@ impl Log {
         // Every entry holds at least one operation: that leaves few places near the ends of the log, where most are looked for.
         let mut low = self.entries.len().saturating_sub((end.0 - op.0) as usize + 1);
         let mut high = (self.entries.len() - 1).min((op.0 - self.base.op.0 - 1) as usize);
+        if low >= high {
+            return Some(low);
+        }
         // Entries of many operations leave more places, and each look at an old one waits for memory.
         if let Some(recent) = high.checked_sub(RECENT).filter(|at| *at > low && self.entries[*at].last() < op)
         {

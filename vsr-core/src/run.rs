@@ -99,13 +99,13 @@ impl Run {
         // As much room as it needs: a run is kept as long as its entry.
         let mut heads = Vec::with_capacity(operations.size_hint().0);
         let (mut traces, mut end) = (None::<Box<Traces>>, 0);
-        heads.extend(operations.enumerate().map(|(place, (origin, bytes, trace))| {
+        for (origin, bytes, trace) in operations {
             if let Some(trace) = trace {
-                traces.get_or_insert_default().0.push((place as u32, *trace));
+                traces.get_or_insert_default().0.push((heads.len() as u32, *trace));
             }
             end += bytes as u32;
-            Head { origin, end }
-        }));
+            heads.push(Head { origin, end });
+        }
         Self { heads, traces, body }
     }
 

@@ -184,7 +184,7 @@ impl Sessions {
 
     /// [`begin`](Self::begin) for the first of `heads`, from `first` on, as far as they are the next requests of one session: all of those are
     /// to be executed. How many they are.
-    #[inline]
+    #[inline(never)] // A turn with one request pays nothing for it.
     pub(crate) fn begin_consecutive(&mut self, heads: &[Head], first: OpNumber) -> usize {
         let window = u64::from(self.limits.window);
         let [Head { origin: Origin::Request { session: id, .. }, .. }, _, ..] = *heads else { return 0 };

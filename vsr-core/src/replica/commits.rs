@@ -168,11 +168,11 @@ impl Replica {
         let (heads, mut done) = (entry.run().heads(), 0);
         while done < heads.len() {
             let next = entry.op(done);
-            let until = done + ((heads.len() - done - 1) as u64).min(digest_at - next.0) as usize;
             // Credits are given back one by one.
-            let consecutive = if self.credits.are_used() {
+            let consecutive = if done + 1 == heads.len() || self.credits.are_used() {
                 0
             } else {
+                let until = done + ((heads.len() - done - 1) as u64).min(digest_at - next.0) as usize;
                 self.sessions.begin_consecutive(&heads[done..=until], next)
             };
             if consecutive == 0 && !self.commit_operation(next, entry.timestamp(done), heads[done].origin) {
