@@ -417,7 +417,7 @@ impl Replica {
     #[must_use]
     pub fn room(&self) -> usize {
         match &self.mode {
-            Mode::Primary(primary) => primary.queue.room(primary.me, &self.config.limits),
+            Mode::Primary(primary) => primary.queue.room(self.roles.me, &self.config.limits),
             Mode::Backup(_) => self.credits.room(&self.config.limits),
             // They are refused at once.
             Mode::Bootstrapping(_) | Mode::ViewChange(_) | Mode::Recovering(_) | Mode::Stopped => {

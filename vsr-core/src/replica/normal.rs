@@ -20,7 +20,6 @@ const VAIN_TIMEOUTS: u32 = 4;
 
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Primary {
-    pub(crate) me: usize,
     /// The view's record and log are durable and its start was sent: only now may it propose (rule C7).
     pub(crate) announced: bool,
     /// It has voted itself out, and is silent so that the backups' votes stand.
@@ -152,7 +151,6 @@ impl Replica {
         self.timers.failure_at = None;
         self.timers.normal_since = now;
         self.set_mode(Mode::Primary(Box::new(Primary {
-            me: self.roles.me,
             announced: false,
             abdicated: false,
             abdicated_at: now,

@@ -3,6 +3,7 @@
 use crate::{
     ClientId, Config, Effect, Input, Now, OpNumber, Origin, Replica, ReplicaId, ReplicatedLimits, Request,
     RequestNumber, Restored, SessionId,
+    replica::Mode,
     rng::Rng,
     run::Head,
     session::{Begin, Sessions},
@@ -66,9 +67,13 @@ fn requests_are_admitted_together_as_one_by_one() {
         let register =
             |client| Request::new(Origin::Register { client: ClientId(client) }, Vec::new().into());
         replica.step_requests(now, &[register(1), register(2)], &mut Vec::new());
-        for round in 0..8 {
+        for round in 0..9 {
             if !rng.next().is_multiple_of(4) {
                 settle(&mut replica);
+            }
+            if let (8, Mode::Primary(primary)) = (round, &mut replica.mode) {
+                // It admits nothing any more.
+                primary.abdicated = true;
             }
             let origins = draw(&mut rng, replica.sessions()).into_iter();
             let requests: Vec<_> = origins
