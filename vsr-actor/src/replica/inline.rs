@@ -11,8 +11,8 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     pin::{Pin, pin},
     sync::{
-        Arc, Mutex, MutexGuard, OnceLock, PoisonError, TryLockError,
-        atomic::{AtomicBool, Ordering, fence},
+        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
+        atomic::{AtomicU8, Ordering},
     },
     task::{Context, Poll, Wake, Waker},
 };
@@ -25,15 +25,17 @@ use tracing::Span;
 /// One caller polls so often, and no more: others may keep the replicas busy.
 const POLLS_MAX: usize = 16;
 
+/// It is to be polled. Then it is claimed, or the runtime has it in a queue, or whoever woke it is about to see to one of the two.
+const WOKEN: u8 = 1;
+/// A caller or the runtime alone may poll it. Wake-ups schedule nothing meanwhile: [`Task::release`] does.
+const CLAIMED: u8 = 2;
+/// It has ended in a caller's hands, and the runtime is still to hear of that.
+const ENDED: u8 = 4;
+
 struct Task {
-    /// Polled by one at a time. Nothing once its task is gone.
+    /// Locked by whoever has claimed the task, and to drop it. Nothing after that.
     work: Mutex<Option<Work>>,
-    /// Somebody is about to poll it.
-    is_woken: AtomicBool,
-    /// The runtime has found a caller at it, who wakes the runtime's task when he is done.
-    is_missed: AtomicBool,
-    /// It has ended, and is not to be polled again.
-    is_over: AtomicBool,
+    state: AtomicU8,
     /// Wakes the runtime's task, from its first poll on.
     spawned: OnceLock<Waker>,
     runtime: RuntimeId,
@@ -46,16 +48,15 @@ pub(crate) struct Spawned {
 }
 
 thread_local! {
-    static CALLER: RefCell<Caller> = const { RefCell::new(Caller { runtime: None, woken: Vec::new(), polled: None, had_turn: false }) };
+    static CALLER: RefCell<Caller> = const { RefCell::new(Caller { runtime: None, claimed: Vec::new(), had_turn: false }) };
 }
 
 /// A caller on this thread who polls replicas.
 struct Caller {
     /// Whose replicas; nothing while there is no such caller.
     runtime: Option<RuntimeId>,
-    /// What was woken since, and waits to be polled.
-    woken: Vec<Arc<Task>>,
-    polled: Option<Arc<Task>>,
+    /// What was woken on this thread since, the latest last.
+    claimed: Vec<Arc<Task>>,
     /// The one that is polled has had the one turn that it gets.
     had_turn: bool,
 }
@@ -65,17 +66,20 @@ fn with_caller<T>(act: impl FnOnce(&mut Caller) -> T) -> Option<T> {
     CALLER.try_with(|caller| act(&mut caller.borrow_mut())).ok()
 }
 
-/// To be waited for before each turn of a replica: a caller polls it for one turn, however much there is to do.
-pub(crate) async fn one_turn() {
+/// To be waited for before each turn of a replica: a caller polls it for one turn, however much there is to do. Whether it had to wait.
+pub(crate) async fn one_turn() -> bool {
+    let mut has_waited = false;
     poll_fn(|context| {
-        let has_had_it = |caller: &mut Caller| caller.polled.is_some() && replace(&mut caller.had_turn, true);
-        if with_caller(has_had_it) == Some(true) {
+        let has_had_it =
+            |caller: &mut Caller| caller.runtime.is_some() && replace(&mut caller.had_turn, true);
+        if with_caller(has_had_it) == Some(true) && !has_waited {
+            has_waited = true;
             context.waker().wake_by_ref();
             return Poll::Pending;
         }
-        Poll::Ready(())
+        Poll::Ready(has_waited)
     })
-    .await;
+    .await
 }
 
 impl Spawned {
@@ -83,9 +87,7 @@ impl Spawned {
     pub(crate) fn new(work: Work, runtime: &Runtime) -> Self {
         let task = Arc::new(Task {
             work: Mutex::new(Some(work)),
-            is_woken: AtomicBool::new(true),
-            is_missed: AtomicBool::new(false),
-            is_over: AtomicBool::new(false),
+            state: AtomicU8::new(WOKEN),
             spawned: OnceLock::new(),
             runtime: runtime.id(),
         });
@@ -99,23 +101,23 @@ impl Future for Spawned {
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         let Self { task, waker } = &*self;
         task.spawned.get_or_init(|| context.waker().clone());
-        let Some(mut work) = task.lock_or_be_woken() else { return Poll::Pending };
-        if task.is_over.load(Ordering::Acquire) {
+        // A caller may have done what it was woken for.
+        if !task.is(WOKEN | ENDED) || !task.claim() {
+            return Poll::Pending;
+        }
+        // At its end it stays claimed: nobody polls it again.
+        if task.poll(waker).is_ready() {
             return Poll::Ready(());
         }
-        match work.as_mut() {
-            Some(work) if task.is_woken.swap(false, Ordering::AcqRel) => {
-                work.as_mut().poll(&mut Context::from_waker(waker))
-            }
-            _ => Poll::Pending,
-        }
+        task.release();
+        Poll::Pending
     }
 }
 
 impl Drop for Spawned {
     fn drop(&mut self) {
         // Waits for a caller who polls it now. That is another thread's: a task is dropped by its runtime, which the code of a task cannot do from within.
-        let work = self.task.work.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let work = self.task.work().take();
         drop(work);
     }
 }
@@ -134,54 +136,44 @@ impl Task {
         }
     }
 
-    fn lock(&self) -> Option<MutexGuard<'_, Option<Work>>> {
-        match self.work.try_lock() {
-            Ok(work) => Some(work),
-            Err(TryLockError::Poisoned(work)) => Some(work.into_inner()),
-            Err(TryLockError::WouldBlock) => None,
-        }
+    fn work(&self) -> MutexGuard<'_, Option<Work>> {
+        self.work.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// For the runtime. Nothing while a caller is at it, perhaps since before it was woken.
-    fn lock_or_be_woken(&self) -> Option<MutexGuard<'_, Option<Work>>> {
-        self.lock().or_else(|| {
-            self.is_missed.store(true, Ordering::Relaxed);
-            // With the other fence: either the caller sees that, or he has left by now.
-            fence(Ordering::SeqCst);
-            self.lock()
-        })
+    fn is(&self, any_of: u8) -> bool {
+        self.state.load(Ordering::Acquire) & any_of != 0
     }
 
-    /// For a caller.
-    fn poll_inline(self: Arc<Self>) {
-        // The runtime, if it is at it, may have looked already at what it was woken for.
-        let Some(work) = self.lock() else { return self.schedule() };
-        let has_ended = self.poll_locked(work);
-        fence(Ordering::SeqCst);
-        if self.is_missed.swap(false, Ordering::Relaxed) || has_ended {
+    /// False: somebody has it already.
+    fn claim(&self) -> bool {
+        self.state.fetch_or(CLAIMED, Ordering::AcqRel) & CLAIMED == 0
+    }
+
+    fn release(&self) {
+        if self.state.fetch_and(!CLAIMED, Ordering::AcqRel) & (WOKEN | ENDED) != 0 {
             self.schedule();
         }
     }
 
-    /// Whether it has ended with that.
-    fn poll_locked(self: &Arc<Self>, mut work: MutexGuard<'_, Option<Work>>) -> bool {
-        let Some(work) = work.as_mut().filter(|_| !self.is_over.load(Ordering::Acquire)) else {
-            return false;
-        };
-        if !self.is_woken.swap(false, Ordering::AcqRel) {
-            return false;
+    /// For whoever has claimed it.
+    fn poll(&self, waker: &Waker) -> Poll<()> {
+        let has_ended = self.state.fetch_and(!WOKEN, Ordering::AcqRel) & ENDED != 0;
+        match &mut *self.work() {
+            Some(work) if !has_ended => work.as_mut().poll(&mut Context::from_waker(waker)),
+            _ => Poll::Ready(()),
         }
-        with_caller(|caller| (caller.polled, caller.had_turn) = (Some(self.clone()), false));
+    }
+
+    /// For a caller who has claimed it.
+    fn poll_inline(self: &Arc<Self>) {
         let waker = self.waker();
         // What a replica receives is no part of what its caller may receive before it has to let others go first. It has one turn.
-        let poll = || pin!(unconstrained(work.as_mut())).poll(&mut Context::from_waker(&waker)).is_ready();
+        let turn = pin!(unconstrained(poll_fn(|context| self.poll(context.waker()))));
+        let poll = || turn.poll(&mut Context::from_waker(&waker)).is_ready();
         // A replica's panic is not its caller's.
-        let has_ended = catch_unwind(AssertUnwindSafe(poll)).unwrap_or(true);
-        with_caller(|caller| caller.polled = None);
-        if has_ended {
-            self.is_over.store(true, Ordering::Release);
+        if catch_unwind(AssertUnwindSafe(poll)).unwrap_or(true) {
+            self.state.fetch_or(ENDED, Ordering::AcqRel);
         }
-        has_ended
     }
 }
 
@@ -191,21 +183,35 @@ impl Wake for Task {
     }
 
     fn wake_by_ref(self: &Arc<Self>) {
-        if self.is_woken.swap(true, Ordering::AcqRel) {
-            return;
-        }
-        let is_taken = with_caller(|caller| {
-            // One that wakes itself wants others to go first.
-            let yields = caller.polled.as_ref().is_some_and(|polled| Arc::ptr_eq(polled, self));
-            let takes = caller.runtime == Some(self.runtime) && !yields;
-            if takes {
-                caller.woken.push(self.clone());
-            }
-            takes
-        });
-        if is_taken != Some(true) {
+        let before = self.state.fetch_or(WOKEN, Ordering::AcqRel);
+        if with_caller(|caller| caller.take(self)) != Some(true) && before & (WOKEN | CLAIMED) == 0 {
             self.schedule();
         }
+    }
+}
+
+impl Caller {
+    /// Also one that the runtime has in a queue: it may be behind a long turn of another replica there, in the slot from which no worker steals.
+    fn take(&mut self, task: &Arc<Task>) -> bool {
+        if self.runtime != Some(task.runtime) {
+            return false;
+        }
+        if let Some(at) = self.claimed.iter().position(|claimed| Arc::ptr_eq(claimed, task)) {
+            (at + 1..self.claimed.len()).for_each(|at| self.claimed.swap(at - 1, at));
+        } else if task.claim() {
+            self.claimed.push(task.clone());
+        }
+        true
+    }
+
+    /// The latest first: an acknowledgement goes before the next backup, which is not needed for the answer. None twice in a row: one that wakes
+    /// itself wants others to go first.
+    fn next(&mut self, last: Option<&Arc<Task>>) -> Option<Arc<Task>> {
+        self.had_turn = false;
+        self.claimed
+            .iter()
+            .rfind(|task| task.is(WOKEN) && last.is_none_or(|last| !Arc::ptr_eq(last, task)))
+            .cloned()
     }
 }
 
@@ -233,9 +239,10 @@ impl Inline {
 
     /// Polls the replicas that were woken, and those that they wake, until the caller has its answer.
     pub(crate) fn run(self, is_answered: impl Fn() -> bool) {
+        let mut last = None;
         for _ in 0..POLLS_MAX {
-            // The latest first: an acknowledgement goes before the next backup, which is not needed for the answer.
-            let Some(task) = with_caller(|caller| caller.woken.pop()).flatten() else { return };
+            last = with_caller(|caller| caller.next(last.as_ref())).flatten();
+            let Some(task) = &last else { return };
             task.poll_inline();
             if is_answered() {
                 return;
@@ -248,12 +255,12 @@ impl Drop for Inline {
     fn drop(&mut self) {
         let left = with_caller(|caller| {
             caller.runtime = None;
-            take(&mut caller.woken)
+            take(&mut caller.claimed)
         });
         let Some(mut left) = left else { return };
-        left.drain(..).for_each(|task| task.schedule());
+        left.drain(..).for_each(|task| task.release());
         // For its capacity.
-        with_caller(|caller| caller.woken = left);
+        with_caller(|caller| caller.claimed = left);
     }
 }
 
@@ -304,6 +311,44 @@ mod tests {
         into.send(3).expect("the task runs");
         assert!(out.is_empty(), "nobody polls it here any more");
         assert_eq!(out.recv().await, Some(3));
+    }
+
+    #[tokio::test]
+    async fn a_caller_polls_what_waits_for_the_runtime_already() {
+        let (first, second) = (oneshot::channel::<()>(), oneshot::channel::<()>());
+        let (tell, mut told) = oneshot::channel();
+        spawn(async move {
+            let _ = tokio::join!(first.1, second.1);
+            let _ = tell.send(());
+        });
+        yield_now().await;
+        drop(first.0);
+        let inline = Inline::begin().expect("it is a task's thread");
+        drop(second.0);
+        inline.run(|| false);
+        assert_eq!(told.try_recv(), Ok(()));
+    }
+
+    /// As a spare backup does, whose acknowledgement comes between the two turns of the primary.
+    #[tokio::test]
+    async fn what_another_thread_wakes_stays_with_the_caller_until_it_has_its_answer() {
+        for answered_after in [2, 3] {
+            let (primary, mut out) = relay();
+            let (go, gone) = oneshot::channel::<()>();
+            let from_afar = primary.clone();
+            spawn(async move {
+                let _ = gone.await;
+                let _ = std::thread::spawn(move || from_afar.send(2)).join();
+            });
+            yield_now().await;
+            let inline = Inline::begin().expect("it is a task's thread");
+            drop(go);
+            primary.send(1).expect("the task runs");
+            let polls = AtomicUsize::new(1);
+            inline.run(|| polls.fetch_add(1, Ordering::Relaxed) == answered_after);
+            assert_eq!(out.len(), answered_after - 1);
+            assert_eq!((out.recv().await, out.recv().await), (Some(1), Some(2)), "no wake-up is lost");
+        }
     }
 
     #[tokio::test]

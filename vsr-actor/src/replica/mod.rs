@@ -3,6 +3,7 @@
 
 pub(crate) mod background;
 pub(crate) mod dump;
+mod effects;
 mod freeze;
 pub(crate) mod inbox;
 pub(crate) mod inline;

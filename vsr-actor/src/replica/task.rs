@@ -8,7 +8,7 @@ use crate::{
     clock::{Clock, SleepWatch, TurnClock},
     control::{Control, Order, Pause},
     members::Members,
-    observe::{Telemetry, commit_span},
+    observe::Telemetry,
     panics::{called, caught, caught_future},
     replica::background::Background,
     replica::inbox::{self, Inbox},
@@ -17,16 +17,12 @@ use crate::{
     replica::shutdown::Shutdown,
     replica::state_machine::Machine,
     replica::writes::Writes,
-    server::{Host, PeerState},
+    server::Host,
     status::{Health, Publisher},
 };
-use std::{
-    any::type_name, future::Future, iter::from_fn, ops::Range, pin::pin, sync::Arc, task::Context,
-    time::Duration, vec::Drain,
-};
+use std::{future::Future, pin::pin, sync::Arc, task::Context, time::Duration};
 use vsr_core::{
-    Effect, Entry, Event, Input, Message, Now, Refusal, Replica, ReplicaId, Request, Snapshot, StatusName,
-    StopReason, Time,
+    Effect, Input, Now, Refusal, Replica, ReplicaId, Request, Snapshot, StatusName, StopReason, Time,
 };
 
 /// With a log in memory at most so many proposals are under way. Requests that arrive meanwhile wait and become one proposal together.
@@ -36,10 +32,6 @@ use vsr_core::{
 const PROPOSALS_MAX: usize = 2;
 /// Requests wait no longer than this for proposals under way: acknowledgements may come from far away.
 const HELD_BACK_MAX: Duration = Duration::from_millis(4);
-
-/// A client may run the replicas itself as long as their callbacks are quicker than this. Slower ones had better run side by side, and to wake a thread for
-/// them is cheap.
-const QUICK: Duration = Duration::from_micros(100);
 
 /// The queues into a replica's task.
 pub(crate) type Mailbox<R> = inbox::Mailbox<Control<R>, SessionReady<R>, ReadJob>;
@@ -134,10 +126,9 @@ impl<M: StateMachine> ReplicaTask<M> {
                 return Ok(());
             }
             self.wait().await;
-            if self.pause.passed().await {
+            if self.pause.passed().await | one_turn().await {
                 self.inbox.top_up();
             }
-            one_turn().await;
             go_on = self.guarded(Self::turn)?;
         }
     }
@@ -376,201 +367,5 @@ impl<M: StateMachine> ReplicaTask<M> {
                 job.run(self.machine.state(), status.applied);
             }
         }
-    }
-
-    /// Carries the effects out, in order.
-    pub(crate) fn carry_out(&mut self) -> Result<(), ReplicaError> {
-        let mut effects = std::mem::take(&mut self.effects);
-        let mut left = effects.drain(..);
-        loop {
-            if left.as_slice().first().is_some_and(is_ready_to_send) {
-                // To look at the clock costs as much as to send: once for all that is sent in a row.
-                self.timed("send_vsr", "Message", |task| task.send(from_fn(|| next_to_send(&mut left))))?;
-            }
-            let Some(effect) = left.next() else { break };
-            match effect {
-                // A piece of a state, which is still to be read.
-                Effect::Send { to, message } => self.background.pieces.read(to, message),
-                Effect::Append(write) => {
-                    if let Some(snapshot) = &write.snapshot {
-                        self.background.replaced.watch(snapshot);
-                    }
-                    let gives_up = write.trim_through.is_some() || write.snapshot.is_some();
-                    let durable = self.writes.append(write)?;
-                    if gives_up {
-                        self.background.replaced.free();
-                    }
-                    self.follow_ups.extend(durable.map(Input::Persisted));
-                }
-                Effect::Commit { entry, range } => {
-                    let operation = type_name::<M::Operation>();
-                    self.timed("handle_commit", operation, |task| task.commit(&entry, range))?;
-                }
-                Effect::Answer { of, answer } => self.answer(of, answer, true)?,
-                Effect::Read { id, at } => {
-                    if let Some(job) = self.readers.take(id) {
-                        job.run(self.machine.state(), at);
-                    }
-                }
-                Effect::ReadRefused { id, reason } => {
-                    if let Some(job) = self.readers.take(id) {
-                        job.refuse(reason);
-                    }
-                }
-                Effect::TakeSnapshot { op } => self.take_snapshot(op)?,
-                Effect::Stage(part) => {
-                    let fresh = || called("stage", || self.writes.storage.stage());
-                    self.background.staging.add(*part, fresh)?;
-                }
-                Effect::Unstage => self.background.staging.give_up(),
-                Effect::TakeDigest { op } => self.core.digested(op, self.machine.digest()?),
-                Effect::InstallSnapshot(snapshot) => {
-                    self.background.replaced.watch(&snapshot);
-                    self.install(snapshot)?;
-                    if self.restoring.is_some() {
-                        self.effects = left.collect();
-                        return Ok(());
-                    }
-                }
-                // It was told to end, and says so already.
-                Effect::Observe(Event::Abdicated { .. }) if self.shutdown.is_some() => {}
-                Effect::Observe(event) => {
-                    self.telemetry.event(&self.core, &event);
-                    self.monitor(&event);
-                }
-                Effect::Stop(reason) => return Err(reason.into()),
-            }
-        }
-        drop(left);
-        self.effects = effects;
-        if let Some(next) = self.machine.next_tick_changed()? {
-            self.follow_ups.push(Input::NextTick(next));
-        }
-        Ok(())
-    }
-
-    /// Runs code of the user, and reports it if it took too long: it kept the replica from its heartbeats.
-    pub(crate) fn timed<T>(
-        &mut self,
-        callback: &'static str,
-        of: &'static str,
-        code: impl FnOnce(&mut Self) -> Result<T, ReplicaError>,
-    ) -> Result<T, ReplicaError> {
-        let began = std::time::Instant::now();
-        let result = code(self);
-        self.tell_if_slow(callback, of, began.elapsed());
-        result
-    }
-
-    pub(crate) fn tell_if_slow(&mut self, callback: &'static str, of: &'static str, took: Duration) {
-        // With a paused clock nothing takes time: what a replica does must not depend on the speed of the machine then.
-        if took > QUICK && self.turn_clock.moves() {
-            self.pending.may_not_wait_inline();
-            // The other replicas execute the same operations, and are as silent meanwhile.
-            if took > self.config.heartbeat_interval && callback == "handle_commit" {
-                self.held += took;
-            }
-        }
-        if took > self.config.slow_callback {
-            self.telemetry.callback_slow(callback, of, took);
-        }
-    }
-
-    /// Applies committed operations; each reply goes to the protocol and to whoever waits for it here.
-    fn commit(&mut self, entry: &Entry, range: Range<usize>) -> Result<(), ReplicaError> {
-        let last = entry.op(range.end - 1);
-        if M::VERSION > 0 {
-            self.machine.version = self.core.version_at(entry.first());
-        }
-        let applied = if self.telemetry.is_watched() || !entry.run().traces().is_empty() {
-            range.into_iter().try_for_each(|index| self.apply_watched(entry, index))
-        } else {
-            self.apply_run(entry, range)
-        };
-        let delivered = if self.pending.has_replies() { self.send_replies(last) } else { Ok(()) };
-        applied.and(delivered)
-    }
-
-    /// Applies operations side by side. Those before one that fails are handed in all the same.
-    fn apply_run(&mut self, entry: &Entry, mut range: Range<usize>) -> Result<(), ReplicaError> {
-        while !range.is_empty() {
-            let begun = self.telemetry.operations_started();
-            let applied = self.apply(entry, range.clone());
-            let done = self.machine.applied().replies.len();
-            self.telemetry.operations_stopped(begun, done + usize::from(applied.is_err()), done);
-            self.hand_in_replies(entry, range.start);
-            applied?;
-            range.start += done;
-        }
-        Ok(())
-    }
-
-    /// Applies one operation where somebody looks at each.
-    fn apply_watched(&mut self, entry: &Entry, index: usize) -> Result<(), ReplicaError> {
-        let op = entry.op(index);
-        let begun = self.telemetry.operation_started(&self.core, op);
-        let trace = entry.trace(index);
-        match trace {
-            None => self.apply(entry, index..index + 1),
-            Some(trace) => {
-                commit_span(trace, op, entry.view()).in_scope(|| self.apply(entry, index..index + 1))
-            }
-        }?;
-        self.telemetry.operation_stopped(&self.core, op, begun);
-        if let Some(trace) = trace {
-            self.telemetry.traced_commit(&self.core, trace, op, entry.view());
-        }
-        self.hand_in_replies(entry, index);
-        Ok(())
-    }
-
-    fn apply(&mut self, entry: &Entry, range: Range<usize>) -> Result<(), ReplicaError> {
-        let start = range.start;
-        self.machine.apply(entry, range).inspect_err(|error| {
-            let op = entry.op(start + self.machine.applied().replies.len());
-            self.telemetry.operation_failed(&self.core, op, error);
-        })
-    }
-
-    /// An actor hears of its peers.
-    fn monitor(&mut self, event: &Event) {
-        let (peer, state) = match event {
-            Event::PeerUp { peer } => (*peer, PeerState::Up),
-            Event::PeerDown { peer } => (*peer, PeerState::Down),
-            _ => return,
-        };
-        if let Some(host) = &mut self.host {
-            host.monitor(peer, state);
-        }
-    }
-
-    pub(crate) fn send(
-        &mut self,
-        messages: impl IntoIterator<Item = (ReplicaId, Message)>,
-    ) -> Result<(), ReplicaError> {
-        let Self { host, machine, transport, .. } = self;
-        called("send_vsr", || {
-            for (to, message) in messages {
-                match host {
-                    None => transport.send_vsr(to, message),
-                    Some(host) => {
-                        host.hooks().send_vsr(machine.state_mut(), to, message, &mut **transport);
-                    }
-                }
-            }
-        })
-    }
-}
-
-fn is_ready_to_send(effect: &Effect) -> bool {
-    matches!(effect, Effect::Send { message, .. } if message.is_loaded())
-}
-
-#[inline]
-fn next_to_send(left: &mut Drain<'_, Effect>) -> Option<(ReplicaId, Message)> {
-    left.as_slice().first().filter(|effect| is_ready_to_send(effect))?;
-    match left.next() {
-        Some(Effect::Send { to, message }) => Some((to, message)),
-        _ => None,
     }
 }
