@@ -183,16 +183,17 @@ impl Log {
     }
 
     pub(crate) fn trim_through(&mut self, op: OpNumber) {
-        let are_few = self.entries.get(FEW).is_none_or(|entry| entry.last() > op);
-        while let Some(entry) = self.entries.front().filter(|entry| entry.last() <= op) {
-            self.base = Point::end_of(entry);
-            self.bytes -= entry.bytes() as u64;
-            let entry = self.entries.pop_front();
-            if !are_few {
-                self.given_up.0.extend(entry);
-            }
+        let count = self.entries.partition_point(|entry| entry.last() <= op);
+        let Some(last) = count.checked_sub(1) else { return };
+        self.base = Point::end_of(&self.entries[last]);
+        // The shorter part is counted: each look at an old entry waits for memory.
+        let bytes = |part| self.entries.range(part).map(|entry| entry.bytes() as u64).sum::<u64>();
+        let all = self.entries.len();
+        self.bytes = if count <= all / 2 { self.bytes - bytes(0..count) } else { bytes(count..all) };
+        let trimmed = self.entries.drain(..count);
+        if count > FEW {
+            self.given_up.0.extend(trimmed);
         }
-        self.find_end();
     }
 
     fn find_end(&mut self) {

@@ -93,9 +93,8 @@ impl LogStorage for MemoryStorage {
         }
         kept.entries.extend(write.entries);
         if let Some(through) = write.trim_through {
-            while kept.entries.front().is_some_and(|entry| entry.last() <= through) {
-                kept.entries.pop_front();
-            }
+            let count = kept.entries.partition_point(|entry| entry.last() <= through);
+            kept.entries.drain(..count);
         }
         kept.commit = kept.commit.max(write.commit);
         Ok(Appended::Done)
