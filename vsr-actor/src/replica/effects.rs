@@ -11,17 +11,40 @@ use std::{
     time::{Duration, Instant},
     vec::Drain,
 };
-use vsr_core::{Effect, Entry, Event, Input, Message, ReplicaId};
+use vsr_core::{Body, Effect, Entry, Event, Input, Message, ReplicaId};
 
 /// A client may run the replicas itself as long as their callbacks are quicker than this. Slower ones had better run side by side, and to wake a thread for
 /// them is cheap.
 const QUICK: Duration = Duration::from_micros(100);
 
 impl<M: StateMachine> ReplicaTask<M> {
-    /// Carries the effects out, in order.
-    pub(crate) fn carry_out(&mut self) -> Result<(), ReplicaError> {
+    /// How many effects a backup carries out before it yields, if it has acknowledged by then and has much to apply. The task that a message wakes
+    /// waits in a slot from which no other worker steals: the primary, or the connection to it, would wait until all is applied.
+    #[inline]
+    pub(crate) fn acknowledgement_end(&self) -> Option<usize> {
+        if !self.inbox.has_other_workers {
+            return None;
+        }
+        let mut acknowledges = false;
+        for (at, effect) in self.effects.iter().enumerate() {
+            match effect {
+                Effect::Send { message, .. } => {
+                    acknowledges |= matches!(message.body, Body::PrepareOk { .. })
+                }
+                Effect::Append(_) | Effect::Observe(_) => {}
+                Effect::Commit { range, .. } => {
+                    return (acknowledges && (range.len() > 1 || self.commits_are_slow)).then_some(at);
+                }
+                _ => return None,
+            }
+        }
+        None
+    }
+
+    /// Carries the first `count` effects out, in order.
+    pub(crate) fn carry_out(&mut self, count: usize) -> Result<(), ReplicaError> {
         let mut effects = std::mem::take(&mut self.effects);
-        let mut left = effects.drain(..);
+        let mut left = effects.drain(..count);
         // To look at the clock costs as much as to send: once for all that is sent in a row, and once between two callbacks.
         let mut ended = None;
         loop {
@@ -49,6 +72,7 @@ impl<M: StateMachine> ReplicaTask<M> {
                 }
                 Effect::Commit { entry, range } => {
                     let began = began.unwrap_or_else(Instant::now);
+                    self.commits_are_slow = false;
                     let committed = self.commit(&entry, range);
                     ended = Some(self.callback_ended("handle_commit", type_name::<M::Operation>(), began));
                     committed?;
@@ -76,6 +100,7 @@ impl<M: StateMachine> ReplicaTask<M> {
                     self.install(snapshot)?;
                     if self.restoring.is_some() {
                         self.effects = left.collect();
+                        self.effects.append(&mut effects);
                         return Ok(());
                     }
                 }
@@ -126,6 +151,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         // With a paused clock nothing takes time: what a replica does must not depend on the speed of the machine then.
         if took > QUICK && self.turn_clock.moves() {
             self.pending.may_not_wait_inline();
+            self.commits_are_slow |= callback == "handle_commit";
             // The other replicas execute the same operations, and are as silent meanwhile.
             if took > self.config.heartbeat_interval && callback == "handle_commit" {
                 self.held += took;

@@ -62,6 +62,8 @@ pub(crate) struct Inbox<C, S, J> {
     behind: bool,
     /// For so many more turns this backup counts as one that the quorum does without.
     spare_turns: u8,
+    /// The runtime has several workers: to yield may let another one go on with this task.
+    pub(crate) has_other_workers: bool,
 }
 
 impl<C, S, J> Inbox<C, S, J> {
@@ -82,6 +84,8 @@ impl<C, S, J> Inbox<C, S, J> {
             crowded: false,
             behind: false,
             spare_turns: 0,
+            has_other_workers: Runtime::try_current()
+                .is_ok_and(|runtime| runtime.metrics().num_workers() > 1),
         }
     }
 
@@ -123,7 +127,7 @@ impl<C, S, J> Inbox<C, S, J> {
         self.behind = is_backup && count > 1;
         self.spare_turns = if !(is_backup && in_memory) {
             0
-        } else if count >= SPARE_FROM && Runtime::current().metrics().num_workers() > 1 {
+        } else if count >= SPARE_FROM && self.has_other_workers {
             SPARE_TURNS
         } else {
             self.spare_turns.saturating_sub(1)
@@ -209,7 +213,7 @@ async fn let_others_go_first(clock: Clock) {
 
 /// Goes to the end of the worker's queue: whoever is in it already may have something for this turn. Tokio's own yield comes back
 /// after its next look at timers and sockets, which may be sooner.
-async fn to_the_end_of_the_queue() {
+pub(crate) async fn to_the_end_of_the_queue() {
     let mut gone = false;
     poll_fn(|context| {
         if std::mem::replace(&mut gone, true) {

@@ -151,6 +151,7 @@ impl<M: StateMachine> JoiningReplica<M> {
             effects,
             follow_ups: Vec::new(),
             restoring: None,
+            commits_are_slow: false,
             config,
         }
     }

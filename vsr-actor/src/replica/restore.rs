@@ -53,10 +53,11 @@ impl<M: StateMachine> ReplicaTask<M> {
     /// the replica has ended.
     pub(crate) fn carry_on(&mut self) -> Result<bool, ReplicaError> {
         let now = self.clock.now();
-        self.carry_out()?;
+        self.carry_out(self.effects.len())?;
         if self.restoring.is_some() {
             return Ok(true);
         }
+        self.core.end_turn(now, &mut self.effects);
         self.finish_turn(now)
     }
 }

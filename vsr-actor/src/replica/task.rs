@@ -11,7 +11,7 @@ use crate::{
     observe::Telemetry,
     panics::{called, caught, caught_future},
     replica::background::Background,
-    replica::inbox::{self, Inbox},
+    replica::inbox::{self, Inbox, to_the_end_of_the_queue},
     replica::inline::one_turn,
     replica::pending_requests::PendingRequests,
     replica::shutdown::Shutdown,
@@ -69,7 +69,10 @@ pub(crate) struct ReplicaTask<M: StateMachine> {
     pub(crate) taken_at: Time,
     /// For so long operations have held the task since the last turn, if it was longer than a heartbeat interval, and the clock is not paused.
     pub(crate) held: Duration,
-    /// What is to be carried out, in order. Empty between two turns, except at the start and while a state is restored.
+    /// The latest commit took longer than it takes to wake a thread.
+    pub(crate) commits_are_slow: bool,
+    /// What is to be carried out, in order. Empty between two turns, except at the start. Within a turn some are left while a state is restored, and
+    /// while a backup [lets its acknowledgement go first](Self::acknowledgement_end).
     pub(crate) effects: Vec<Effect>,
     /// What carrying out effects led to. Empty between two turns, as `effects` is.
     pub(crate) follow_ups: Vec<Input>,
@@ -129,7 +132,14 @@ impl<M: StateMachine> ReplicaTask<M> {
             if self.pause.passed().await | one_turn().await {
                 self.inbox.top_up();
             }
-            go_on = self.guarded(Self::turn)?;
+            let now = self.turn_clock.now();
+            self.guarded(|task| task.take_inputs(now))?;
+            if let Some(end) = self.acknowledgement_end() {
+                self.guarded(|task| task.carry_out(end))?;
+                to_the_end_of_the_queue().await;
+            }
+            go_on = self.guarded(|task| task.finish_turn(now))?;
+            self.telemetry.turn_ended(now.monotonic);
         }
     }
 
@@ -163,9 +173,8 @@ impl<M: StateMachine> ReplicaTask<M> {
         caught(|| code(self)).unwrap_or_else(|reason| Err(ReplicaError::Bug { reason }))
     }
 
-    /// Takes what is in the queues, in the order of their importance, and does what follows from it. False: the replica has ended.
-    fn turn(&mut self) -> Result<bool, ReplicaError> {
-        let now = self.turn_clock.now();
+    /// Hands what is in the queues to the protocol, in the order of their importance. What follows from it is in `effects` then.
+    fn take_inputs(&mut self, now: Now) -> Result<(), ReplicaError> {
         self.inbox.now = now.monotonic;
         if self.sleep.has_slept(now) {
             self.core.on_wake_up();
@@ -192,12 +201,11 @@ impl<M: StateMachine> ReplicaTask<M> {
         let reads = self.take_reads(now);
         let waiting = || self.inbox.mailbox.clients.len();
         self.telemetry.mailbox_taken(&self.core, messages, requests, reads, waiting);
-        let go_on = self.finish_turn(now);
-        self.telemetry.turn_ended(now.monotonic);
-        go_on
+        self.core.end_turn(now, &mut self.effects);
+        Ok(())
     }
 
-    /// False: the replica has ended.
+    /// What follows the protocol's `end_turn`. False: the replica has ended.
     pub(crate) fn finish_turn(&mut self, now: Now) -> Result<bool, ReplicaError> {
         let go_on = self.settle(now)?;
         if self.restoring.is_none() {
@@ -296,9 +304,8 @@ impl<M: StateMachine> ReplicaTask<M> {
     /// Effects and what follows from them, until nothing does, or until a state is to be restored first.
     fn settle(&mut self, now: Now) -> Result<bool, ReplicaError> {
         loop {
-            self.core.end_turn(now, &mut self.effects);
             if !self.effects.is_empty() {
-                self.carry_out()?;
+                self.carry_out(self.effects.len())?;
             }
             if self.follow_ups.is_empty() || self.restoring.is_some() {
                 let has_left = |shutdown: &Shutdown| shutdown.is_over(&self.core.status(), now.monotonic);
@@ -309,6 +316,7 @@ impl<M: StateMachine> ReplicaTask<M> {
                 self.core.step(now, input, &mut self.effects);
             }
             self.follow_ups = follow_ups;
+            self.core.end_turn(now, &mut self.effects);
         }
     }
 
