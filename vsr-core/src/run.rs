@@ -97,12 +97,16 @@ impl Run {
         operations: impl Iterator<Item = (Origin, usize, Option<Arc<TraceContext>>)>,
     ) -> Self {
         // As much room as it needs: a run is kept as long as its entry.
-        let heads = Vec::with_capacity(operations.size_hint().0);
-        let mut run = RunBuilder { heads, ..RunBuilder::default() };
-        for (origin, bytes, trace) in operations {
-            run.push_head(origin, bytes, trace.as_deref());
-        }
-        Self { body, ..run.finish() }
+        let mut heads = Vec::with_capacity(operations.size_hint().0);
+        let (mut traces, mut end) = (None::<Box<Traces>>, 0);
+        heads.extend(operations.enumerate().map(|(place, (origin, bytes, trace))| {
+            if let Some(trace) = trace {
+                traces.get_or_insert_default().0.push((place as u32, *trace));
+            }
+            end += bytes as u32;
+            Head { origin, end }
+        }));
+        Self { heads, traces, body }
     }
 
     /// How many operations.
@@ -200,17 +204,11 @@ pub(crate) struct RunBuilder {
 
 impl RunBuilder {
     pub(crate) fn push(&mut self, request: &Request) {
-        self.body.extend_from_slice(&request.operation);
-        self.push_head(request.origin, request.operation.len(), request.trace.as_deref());
-    }
-
-    #[inline]
-    fn push_head(&mut self, origin: Origin, bytes: usize, trace: Option<&TraceContext>) {
-        if let Some(trace) = trace {
-            self.traces.get_or_insert_default().0.push((self.heads.len() as u32, *trace));
+        if let Some(trace) = &request.trace {
+            self.traces.get_or_insert_default().0.push((self.heads.len() as u32, **trace));
         }
-        let start = self.heads.last().map_or(0, |head| head.end);
-        self.heads.push(Head { origin, end: start + bytes as u32 });
+        self.body.extend_from_slice(&request.operation);
+        self.heads.push(Head { origin: request.origin, end: self.body.len() as u32 });
     }
 
     pub(crate) fn is_empty(&self) -> bool {

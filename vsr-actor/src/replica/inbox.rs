@@ -57,8 +57,8 @@ pub(crate) struct Inbox<C, S, J> {
     pub(crate) now: Time,
     /// The last turn that took requests took several, and not many: others are likely to be on their way.
     crowded: bool,
-    /// The last turn of this backup that took messages took more than one: the others did without it, and may again. Where one
-    /// worker runs them all that saves it every other turn.
+    /// The last turn of this backup that took messages took more than one: the others did without it, and may again. Only where one
+    /// worker runs them all: there it saves every other turn.
     behind: bool,
     /// For so many more turns this backup counts as one that the quorum does without.
     spare_turns: u8,
@@ -124,7 +124,7 @@ impl<C, S, J> Inbox<C, S, J> {
 
     /// A turn took so many messages. With a log `in_memory` few proposals are under way, so a backup that finds many was not needed for them.
     pub(crate) fn took_messages(&mut self, count: usize, is_backup: bool, in_memory: bool) {
-        self.behind = is_backup && count > 1;
+        self.behind = is_backup && count > 1 && !self.has_other_workers;
         self.spare_turns = if !(is_backup && in_memory) {
             0
         } else if count >= SPARE_FROM && self.has_other_workers {
