@@ -1,8 +1,12 @@
 //! How clients get their replies.
 
-use crate::RequestError;
+use crate::{Outcome, RequestError};
 use bytes::Bytes;
-use std::fmt;
+use std::{
+    fmt,
+    pin::Pin,
+    task::{Context, Poll},
+};
 use tokio::sync::oneshot;
 
 /// Who waits for a reply.
@@ -43,15 +47,15 @@ impl<R> ReplyTo<R> {
 pub struct Waiting<R>(Who<R>);
 
 enum Who<R> {
-    Caller(oneshot::Sender<Result<R, RequestError>>),
+    Caller(oneshot::Sender<Compact<R>>),
     Callback(Box<dyn FnOnce(Result<R, RequestError>) + Send>),
 }
 
 impl<R> Waiting<R> {
     /// A caller, and where it waits.
-    pub(crate) fn caller() -> (Self, oneshot::Receiver<Result<R, RequestError>>) {
+    pub(crate) fn caller() -> (Self, ReplyReceiver<R>) {
         let (caller, reply) = oneshot::channel();
-        (Self(Who::Caller(caller)), reply)
+        (Self(Who::Caller(caller)), ReplyReceiver(reply))
     }
 
     /// Whoever is told by a call.
@@ -62,9 +66,39 @@ impl<R> Waiting<R> {
     /// Answers it, if it still waits.
     pub fn send(self, reply: Result<R, RequestError>) {
         match self.0 {
-            Who::Caller(caller) => drop(caller.send(reply)),
+            Who::Caller(caller) => drop(caller.send(reply.map_err(Box::new))),
             Who::Callback(told) => told(reply),
         }
+    }
+}
+
+/// A reply on its way between threads. An error is rare, and would make each a cache line longer.
+pub(crate) type Compact<R> = Result<R, Box<RequestError>>;
+
+/// The caller's end of a [`Waiting`].
+#[derive(Debug)]
+pub(crate) struct ReplyReceiver<R>(oneshot::Receiver<Compact<R>>);
+
+impl<R> ReplyReceiver<R> {
+    pub(crate) fn has_reply(&self) -> bool {
+        !self.0.is_empty()
+    }
+
+    #[cfg(test)]
+    pub(crate) fn try_recv(&mut self) -> Result<Result<R, RequestError>, oneshot::error::TryRecvError> {
+        Ok(self.0.try_recv()?.map_err(|error| *error))
+    }
+}
+
+impl<R> Future for ReplyReceiver<R> {
+    type Output = Result<R, RequestError>;
+
+    #[inline]
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        Pin::new(&mut self.0).poll(context).map(|reply| match reply {
+            Ok(reply) => reply.map_err(|error| *error),
+            Err(_gone) => Err(RequestError::Stopped { outcome: Outcome::Unknown }),
+        })
     }
 }
 

@@ -1,17 +1,13 @@
 //! What became of requests that nobody waits for any more, in case somebody asks.
 
-use crate::RequestError;
+use crate::{RequestError, replies::ReplyReceiver};
 use std::collections::BTreeMap;
-use tokio::sync::oneshot;
-
-/// Where a reply will be, or is.
-pub(super) type Late<R> = oneshot::Receiver<Result<R, RequestError>>;
 
 /// By the requests' serial numbers. Of both kinds the newest `max` are kept.
 pub(super) struct Kept<R> {
     max: usize,
     /// Replies that nobody has taken: there already, or on their way.
-    replies: BTreeMap<u64, Late<R>>,
+    replies: BTreeMap<u64, ReplyReceiver<R>>,
     /// Of requests that left without being executed, or with an outcome that nobody will ever know.
     errors: BTreeMap<u64, RequestError>,
     /// Errors of requests before this one are forgotten.
@@ -21,7 +17,7 @@ pub(super) struct Kept<R> {
 /// What is known of a request that is not under way.
 #[derive(Debug)]
 pub(super) enum Found<R> {
-    Reply(Late<R>),
+    Reply(ReplyReceiver<R>),
     Error(RequestError),
     /// No error is known: it was executed, and somebody took the reply, or it fell out.
     Nothing,
@@ -35,7 +31,7 @@ impl<R> Kept<R> {
 
     /// Keeps the place of a reply, unless there is another one for the request. Returns what is not kept any more.
     #[must_use]
-    pub(super) fn keep_reply(&mut self, serial: u64, reply: Late<R>) -> Option<Late<R>> {
+    pub(super) fn keep_reply(&mut self, serial: u64, reply: ReplyReceiver<R>) -> Option<ReplyReceiver<R>> {
         if self.replies.contains_key(&serial) || self.errors.contains_key(&serial) {
             return Some(reply);
         }
@@ -46,7 +42,7 @@ impl<R> Kept<R> {
 
     /// Keeps why there will be no reply. Returns what is not kept any more.
     #[must_use]
-    pub(super) fn keep_error(&mut self, serial: u64, error: RequestError) -> Option<Late<R>> {
+    pub(super) fn keep_error(&mut self, serial: u64, error: RequestError) -> Option<ReplyReceiver<R>> {
         self.errors.insert(serial, error);
         if self.errors.len() > self.max
             && let Some((oldest, _)) = self.errors.pop_first()
@@ -73,9 +69,9 @@ impl<R> Kept<R> {
 mod tests {
     use super::*;
 
-    fn late(value: u64) -> Late<u64> {
-        let (to, late) = oneshot::channel();
-        to.send(Ok(value)).expect("it is there");
+    fn late(value: u64) -> ReplyReceiver<u64> {
+        let (to, late) = crate::Waiting::caller();
+        to.send(Ok(value));
         late
     }
 

@@ -31,7 +31,7 @@ use crate::{
     forms,
     observe::RequestSpan,
     replica::inline::Inline,
-    replies::Waiting,
+    replies::{ReplyReceiver, Waiting},
     tasks::Work,
 };
 use driver::Driver;
@@ -41,7 +41,7 @@ use session::Session;
 use std::{fmt, sync::Arc, time::Duration};
 use tokio::{
     runtime::Handle as Runtime,
-    sync::{SemaphorePermit, TryAcquireError, mpsc, oneshot},
+    sync::{SemaphorePermit, TryAcquireError, mpsc},
     task::AbortHandle,
     time::{Instant, timeout_at},
 };
@@ -90,7 +90,7 @@ impl<R> Drop for Shared<R> {
 }
 
 /// Where the reply to a request will be, and what the request is called.
-type Entered<R> = (oneshot::Receiver<Result<R, RequestError>>, RequestId);
+type Entered<R> = (ReplyReceiver<R>, RequestId);
 
 impl<M: StateMachine> Client<M> {
     pub(crate) fn start(
@@ -166,21 +166,18 @@ impl<M: StateMachine> Client<M> {
         let span = RequestSpan::new(self.trace.as_ref());
         if M::VERSION > 0 && M::introduced_in(&operation) > self.in_force() {
             // Behind a pointer: all other requests are smaller for it.
-            Box::pin(self.version_of(&operation)).await?;
+            Box::pin(self.await_version(M::introduced_in(&operation))).await?;
         }
         let (room, since) = self.room().await?;
         // Not so for `submit`, whose caller need not wait for anything: a loop of it would never let others go on.
         let inline = if self.shared.session.is_alone() { Inline::begin() } else { None };
-        let (reply, _) = self.enter(&operation, room, since, span.as_ref())?;
+        let (reply, _) = self.enter(&operation, room, since, span.as_deref())?;
         // Not kept while it is waited for.
         drop(operation);
         if let Some(inline) = inline {
-            inline.run(|| !reply.is_empty());
+            inline.run(|| reply.has_reply());
         }
-        match reply.await {
-            Ok(reply) => reply,
-            Err(_gone) => Err(RequestError::Stopped { outcome: Outcome::Unknown }),
-        }
+        reply.await
     }
 
     /// Submits an operation, as soon as the window has room, and returns without waiting for the reply. Several submissions of one
@@ -195,10 +192,10 @@ impl<M: StateMachine> Client<M> {
         let span = RequestSpan::new(self.trace.as_ref());
         if M::VERSION > 0 && M::introduced_in(&operation) > self.in_force() {
             // Behind a pointer: all other requests are smaller for it.
-            Box::pin(self.version_of(&operation)).await?;
+            Box::pin(self.await_version(M::introduced_in(&operation))).await?;
         }
         let (room, since) = self.room().await?;
-        let (reply, id) = self.enter(&operation, room, since, span.as_ref())?;
+        let (reply, id) = self.enter(&operation, room, since, span.as_deref())?;
         Ok(Ticket::new(reply, id, false, self.shared.clone()).within(span))
     }
 
@@ -209,8 +206,9 @@ impl<M: StateMachine> Client<M> {
     pub fn try_submit(&self, operation: M::Operation) -> Result<Ticket<M::Reply>, RequestError> {
         let (waiting, reply) = Waiting::caller();
         let span = RequestSpan::new(self.trace.as_ref());
-        let id =
-            self.try_send(&operation, ReplyTo::Waiter(waiting), span.as_ref()).map_err(|(_, error)| error)?;
+        let id = self
+            .try_send(&operation, ReplyTo::Waiter(waiting), span.as_deref())
+            .map_err(|(_, error)| error)?;
         Ok(Ticket::new(reply, id, false, self.shared.clone()).within(span))
     }
 
@@ -242,9 +240,9 @@ impl<M: StateMachine> Client<M> {
         }
     }
 
-    /// Waits until the version is in force that an operation belongs to.
-    async fn version_of(&self, operation: &M::Operation) -> Result<(), RequestError> {
-        let (needed, mut endpoints) = (M::introduced_in(operation), self.way.endpoints.clone());
+    /// Waits until a version is in force. It is not given the operation: a reference to that would have to be `Sync`.
+    async fn await_version(&self, needed: u32) -> Result<(), RequestError> {
+        let mut endpoints = self.way.endpoints.clone();
         let in_force = endpoints.wait_for(|endpoints| needed <= version(endpoints));
         match timeout_at(queue::after(Instant::now(), self.deadline), in_force).await {
             Ok(Ok(_)) => Ok(()),

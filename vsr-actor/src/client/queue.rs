@@ -1,11 +1,10 @@
 //! The requests of one session that are not answered: numbers, copies on their way, deadlines.
 
-use super::{
-    RequestId,
-    late_replies::{Kept, Late},
-    scratch::SHARED_BYTES_MAX,
+use super::{RequestId, late_replies::Kept, scratch::SHARED_BYTES_MAX};
+use crate::{
+    Outcome, PrimaryHint, ReplyTo, RequestError,
+    replies::{ReplyReceiver, Waiting},
 };
-use crate::{Outcome, PrimaryHint, ReplyTo, RequestError, replies::Waiting};
 use bytes::Bytes;
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 use tokio::time::Instant;
@@ -63,7 +62,7 @@ pub(crate) struct Deferred<R> {
     /// How many requests left, and make room for others.
     pub(super) freed: usize,
     /// Replies that are not kept any more: dropped with this.
-    outdated: Vec<Late<R>>,
+    outdated: Vec<ReplyReceiver<R>>,
 }
 
 /// What those are told whose deadline has passed, beside how long they waited.

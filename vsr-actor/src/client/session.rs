@@ -5,11 +5,10 @@
 
 use super::{
     RequestId,
-    late_replies::Late,
     queue::{Deferred, Queue, TimeoutContext, after},
     scratch::store,
 };
-use crate::{Outcome, PrimaryHint, ReplyTo, RequestError, random::entropy};
+use crate::{Outcome, PrimaryHint, ReplyTo, RequestError, random::entropy, replies::ReplyReceiver};
 use bytes::Bytes;
 use std::{
     mem::take,
@@ -30,15 +29,18 @@ use vsr_core::{
 pub(crate) type Notifications<R> = mpsc::Sender<SessionReady<R>>;
 
 /// What one client and its clones share.
+///
+/// Each request writes `room` and `state`, from any thread: they lie together, and `nudge` keeps what a request only reads off their cache lines.
+#[repr(C, align(64))]
 pub(crate) struct Session<R> {
+    /// A permit for each request of the window that is not in use.
+    pub(super) room: Semaphore,
     /// Under this lock no code of the user runs, and nothing is dropped that may lead to some: neither a caller nor a reply, and no sender of
     /// a replica's queue, for the last one drops the notifications in the queue, and these lock their sessions. All that leaves the state is
     /// returned, as [`Deferred`] or as the sender itself, and dealt with when the lock is released.
     state: Mutex<State<R>>,
     /// Wakes the driver.
     pub(super) nudge: Notify,
-    /// A permit for each request of the window that is not in use.
-    pub(super) room: Semaphore,
     pub(super) operation_bytes_max: usize,
     /// The replica that reads go to first.
     home: AtomicUsize,
@@ -405,7 +407,7 @@ impl<R> Session<R> {
     }
 
     /// Keeps the place of a reply for whoever resolves the request.
-    pub(super) fn keep(&self, request: RequestId, reply: Late<R>) {
+    pub(super) fn keep(&self, request: RequestId, reply: ReplyReceiver<R>) {
         let _outdated = {
             let mut state = self.state();
             match request.serial_at(state.queue.client()) {

@@ -5,10 +5,13 @@ use super::{
     queue::{Deferred, after},
     session::{Pumped, Session, SessionReady, SessionRef},
 };
-use crate::{ClientConfig, Outcome, ReplyTo, RequestError, replies::Waiting};
+use crate::{
+    ClientConfig, Outcome, ReplyTo, RequestError,
+    replies::{ReplyReceiver, Waiting},
+};
 use std::{sync::Arc, time::Duration};
 use tokio::{
-    sync::{mpsc, oneshot},
+    sync::mpsc,
     time::{Instant, timeout},
 };
 use vsr_core::{OpNumber, Origin, Refusal, SessionId};
@@ -16,7 +19,7 @@ use vsr_core::{OpNumber, Origin, Refusal, SessionId};
 const WINDOW: usize = 5;
 const BYTES_MAX: usize = 10;
 
-pub(crate) type Reply = oneshot::Receiver<Result<u64, RequestError>>;
+pub(crate) type Reply = ReplyReceiver<u64>;
 
 /// A session that is open, and the mailbox of its home.
 pub(crate) struct Fixture {
@@ -169,7 +172,7 @@ async fn a_client_knows_the_highest_op_of_its_replies() {
     // The second from the session table of a replica that has applied more.
     complete(&of, 2, 9, 2);
     complete(&of, 1, 4, 1);
-    assert_eq!((first.await, second.await), (Ok(Ok(1)), Ok(Ok(2))));
+    assert_eq!((first.await, second.await), (Ok(1), Ok(2)));
     assert_eq!(fixture.session.seen(), OpNumber(9));
 }
 

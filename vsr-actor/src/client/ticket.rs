@@ -1,7 +1,7 @@
 //! A request that was submitted, in the hands of whoever waits for its reply.
 
 use super::{RequestId, Shared};
-use crate::{Outcome, RequestError, observe::RequestSpan};
+use crate::{RequestError, observe::RequestSpan, replies::ReplyReceiver};
 use std::{
     fmt,
     future::Future,
@@ -12,7 +12,6 @@ use std::{
     },
     task::{Context, Poll},
 };
-use tokio::sync::oneshot;
 
 /// The reply to a submitted request, to be awaited. Dropping it changes nothing for the request: it is executed all the same.
 ///
@@ -37,26 +36,21 @@ use tokio::sync::oneshot;
 #[must_use = "a ticket is how the reply is received; the request is executed without it, too"]
 pub struct Ticket<R> {
     /// Nothing after it was received.
-    reply: Option<oneshot::Receiver<Result<R, RequestError>>>,
+    reply: Option<ReplyReceiver<R>>,
     id: RequestId,
     /// Somebody knows the id, and may ask for the reply when the ticket is gone.
     named: AtomicBool,
     shared: Arc<Shared<R>>,
     /// The request's: it ends with the reply.
-    span: Option<RequestSpan>,
+    span: Option<Box<RequestSpan>>,
 }
 
 impl<R> Ticket<R> {
-    pub(super) fn new(
-        reply: oneshot::Receiver<Result<R, RequestError>>,
-        id: RequestId,
-        named: bool,
-        shared: Arc<Shared<R>>,
-    ) -> Self {
+    pub(super) fn new(reply: ReplyReceiver<R>, id: RequestId, named: bool, shared: Arc<Shared<R>>) -> Self {
         Self { reply: Some(reply), id, named: AtomicBool::new(named), shared, span: None }
     }
 
-    pub(super) fn within(mut self, span: Option<RequestSpan>) -> Self {
+    pub(super) fn within(mut self, span: Option<Box<RequestSpan>>) -> Self {
         self.span = span;
         self
     }
@@ -79,7 +73,7 @@ impl<R> Future for Ticket<R> {
         let reply = self.reply.as_mut().expect("a ticket is not polled after it was ready");
         let reply = std::task::ready!(Pin::new(reply).poll(context));
         (self.reply, self.span) = (None, None);
-        Poll::Ready(reply.unwrap_or(Err(RequestError::Stopped { outcome: Outcome::Unknown })))
+        Poll::Ready(reply)
     }
 }
 

@@ -15,10 +15,10 @@ pub(crate) struct RequestSpan {
 }
 
 impl RequestSpan {
-    /// Nothing, if nobody listens.
+    /// Nothing, if nobody listens. Behind a pointer: it is part of the future of every request.
     #[inline]
-    pub(crate) fn new(trace: Option<&Arc<TraceContext>>) -> Option<Self> {
-        tracing::enabled!(target: "vsr::request", Level::DEBUG).then(|| Self::begin(trace))
+    pub(crate) fn new(trace: Option<&Arc<TraceContext>>) -> Option<Box<Self>> {
+        tracing::enabled!(target: "vsr::request", Level::DEBUG).then(|| Box::new(Self::begin(trace)))
     }
 
     fn begin(trace: Option<&Arc<TraceContext>>) -> Self {

@@ -1,7 +1,7 @@
 //! Who waits at this replica for which request, and the replies that are on their way there. Knows neither the protocol nor the state
 //! machine.
 
-use crate::{ReplyTo, RequestError, client::SessionRef};
+use crate::{ReplyTo, RequestError, client::SessionRef, replies::Compact};
 use std::{
     collections::{HashMap, VecDeque},
     mem::take,
@@ -41,7 +41,7 @@ struct Slot<R> {
 struct Due<R> {
     session: SessionId,
     request: RequestNumber,
-    reply: Result<R, RequestError>,
+    reply: Compact<R>,
 }
 
 /// A request that waits for its reply here.
@@ -189,7 +189,7 @@ impl<R> PendingRequests<R> {
         request: RequestNumber,
         reply: Result<R, RequestError>,
     ) {
-        self.due.push(Due { session, request, reply });
+        self.due.push(Due { session, request, reply: reply.map_err(Box::new) });
     }
 
     /// The state machine takes its time: see [`Inline`](crate::replica::inline::Inline).
@@ -219,7 +219,7 @@ impl<R> PendingRequests<R> {
         }
         self.callers = callers;
         let replies = self.due.drain(..).zip(self.callers.drain(..));
-        replies.filter_map(|(due, caller)| Some((caller?, due.reply)))
+        replies.filter_map(|(due, caller)| Some((caller?, due.reply.map_err(|error| *error))))
     }
 
     /// Nobody waits in a session any more: it was evicted, and its client knows.

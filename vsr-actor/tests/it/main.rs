@@ -37,6 +37,7 @@ mod snapshots;
 mod statuses;
 mod supervisor;
 mod tcp;
+mod threads;
 mod ticks;
 mod traces;
 mod upgrades;

@@ -1,0 +1,88 @@
+//! Runtimes with several workers: what may move between them, and what goes on side by side.
+
+use serde::{Deserialize, Serialize};
+use std::{
+    cell::Cell,
+    sync::{Arc, RwLock},
+    time::Duration,
+};
+use vsr_actor::{
+    Client, Cluster, Commit, Config, FileLog, Handle, Node, ReplicaBuilder, ReplicaId, RequestId, Restart,
+    StateMachine, Supervisor, Verdict, vsr_core::Body,
+};
+
+fn any<T>() -> T {
+    unreachable!("only types are checked")
+}
+
+/// A state machine, its operations and its replies are `Send`, and need not be `Sync`: no future may keep a reference to one.
+#[expect(dead_code, reason = "it is a test that this compiles")]
+fn futures_are_send<M: StateMachine>(
+    client: &Client<M>,
+    handle: &Handle<M>,
+    cluster: Cluster<M>,
+    node: &Node,
+) -> impl Send {
+    async move {
+        let _ = client.request(any()).await;
+        if let Ok(ticket) = client.submit(any()).await {
+            let _ = ticket.await;
+        }
+        let _ = client.resolve(any::<RequestId>()).await;
+        let _ = client.read_linearizable(|_| Cell::new(0)).await;
+        let _ = client.read_leased(|_| Cell::new(0)).await;
+        let _ = client.read_after(any(), |_| Cell::new(0)).await;
+        let _ = client.read_stale(|_| Cell::new(0)).await;
+        let _ = any::<ReplicaBuilder<M>>().start().await;
+        let _ = (handle.dump().await, handle.change(any()).await, handle.hand_over(None).await);
+        let _ = (handle.join().await, handle.shutdown().await);
+        let _ = (node.stop(any()).await, node.shutdown().await);
+        let _ = node.start::<M>(any(), any()).await;
+        let _ = any::<Supervisor>().start("", any::<Restart>(), || any::<ReplicaBuilder<M>>().start()).await;
+        let _ = any::<FileLog>().force::<M>(any()).await;
+        let _ = Cluster::<M>::in_process(3, any).await;
+        let _ = (cluster.primary().await, cluster.await_convergence().await, cluster.crash(any()).await);
+        let _ = (cluster.restart(any()).await, cluster.running(any()).await, cluster.add().await);
+        let _ = (cluster.remove(any()).await, cluster.replace(any()).await);
+        let _ = cluster.shutdown().await;
+    }
+}
+
+/// Applies nothing while its lock is held.
+#[derive(Default, Serialize, Deserialize)]
+struct Held(#[serde(skip)] Arc<RwLock<()>>);
+
+impl StateMachine for Held {
+    type Operation = ();
+    type Reply = ();
+
+    fn handle_commit(&mut self, _: &Commit, (): ()) {
+        drop(self.0.read());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[expect(clippy::await_holding_lock, reason = "it holds the backup's worker")]
+async fn the_primary_answers_while_a_backup_applies_the_batch_before() {
+    const PRIMARY: ReplicaId = ReplicaId(0);
+    let mut config = Config::default();
+    config.heartbeat_timeout = Duration::from_secs(600);
+    let cluster =
+        Cluster::builder(2, Held::default).config(config).start().await.expect("a valid configuration");
+    let backup = cluster.handle(ReplicaId(1)).expect("it runs").client();
+    let lock = backup.read_stale(|held| held.0.clone()).await.expect("it runs").value;
+    let _held = lock.write().expect("nobody panics");
+    // The backup hears of a commit with the next proposal only.
+    let _rule = cluster.rule(|_, _, message| {
+        if matches!(message.body, Body::Commit { .. }) { Verdict::Drop } else { Verdict::Deliver }
+    });
+    let client = cluster.client_at(PRIMARY).expect("it runs");
+    // No session is opened before both are there, so they become one entry.
+    cluster.isolate(PRIMARY).expect("it runs");
+    let batch = [(); 2].map(|()| client.try_submit(()).expect("the window has room"));
+    cluster.heal();
+    for ticket in batch {
+        assert_eq!(ticket.await, Ok(()));
+    }
+    assert_eq!(client.request(()).await, Ok(()));
+}
