@@ -131,6 +131,10 @@ pub struct DnsAddresses {
     resolve: Resolve,
 }
 
+// No panic leaves a name half changed, and programs may rely on these.
+impl std::panic::UnwindSafe for DnsAddresses {}
+impl std::panic::RefUnwindSafe for DnsAddresses {}
+
 type Resolve = fn(&str) -> io::Result<Vec<SocketAddr>>;
 
 struct Name {
@@ -237,6 +241,13 @@ mod tests {
             tell.send(()).expect("the test waits for it");
         });
         ended.recv_timeout(Duration::from_secs(30)).expect("the runtime does not wait for the resolver");
+    }
+
+    #[test]
+    fn a_book_may_be_used_where_panics_are_caught() {
+        let book = DnsAddresses::new([(ReplicaId(1), "one:9")]);
+        assert!(std::panic::catch_unwind(|| format!("{book:?}")).is_ok());
+        assert!(std::panic::catch_unwind(move || drop(book)).is_ok());
     }
 
     #[tokio::test]
