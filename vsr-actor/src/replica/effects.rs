@@ -32,8 +32,11 @@ impl<M: StateMachine> ReplicaTask<M> {
                     acknowledges |= matches!(message.body, Body::PrepareOk { .. })
                 }
                 Effect::Append(_) | Effect::Observe(_) => {}
-                Effect::Commit { range, .. } => {
-                    return (acknowledges && (range.len() > 1 || self.commits_are_slow)).then_some(at);
+                Effect::Commit { .. } if acknowledges => {
+                    // Not many entries of one operation: a lone client has left this backup behind, and nobody waits for it.
+                    let is_batch =
+                        |effect: &Effect| matches!(effect, Effect::Commit { range, .. } if range.len() > 1);
+                    return (self.commits_are_slow || self.effects[at..].iter().any(is_batch)).then_some(at);
                 }
                 _ => return None,
             }

@@ -48,15 +48,15 @@ pub(crate) struct Spawned {
 }
 
 thread_local! {
-    static CALLER: RefCell<Caller> = const { RefCell::new(Caller { runtime: None, claimed: Vec::new(), had_turn: false }) };
+    static CALLER: RefCell<Caller> = const { RefCell::new(Caller { runtime: None, woken: Vec::new(), had_turn: false }) };
 }
 
 /// A caller on this thread who polls replicas.
 struct Caller {
     /// Whose replicas; nothing while there is no such caller.
     runtime: Option<RuntimeId>,
-    /// What was woken on this thread since, the latest last.
-    claimed: Vec<Arc<Task>>,
+    /// What was woken on this thread since, the latest last, and whether this caller has claimed it.
+    woken: Vec<(Arc<Task>, bool)>,
     /// The one that is polled has had the one turn that it gets.
     had_turn: bool,
 }
@@ -155,6 +155,10 @@ impl Task {
         }
     }
 
+    fn release_if_idle(&self) -> bool {
+        self.state.compare_exchange(CLAIMED, 0, Ordering::AcqRel, Ordering::Acquire).is_ok()
+    }
+
     /// For whoever has claimed it.
     fn poll(&self, waker: &Waker) -> Poll<()> {
         let has_ended = self.state.fetch_and(!WOKEN, Ordering::AcqRel) & ENDED != 0;
@@ -196,11 +200,10 @@ impl Caller {
         if self.runtime != Some(task.runtime) {
             return false;
         }
-        if let Some(at) = self.claimed.iter().position(|claimed| Arc::ptr_eq(claimed, task)) {
-            (at + 1..self.claimed.len()).for_each(|at| self.claimed.swap(at - 1, at));
-        } else if task.claim() {
-            self.claimed.push(task.clone());
-        }
+        let known = self.woken.iter().position(|(woken, _)| Arc::ptr_eq(woken, task));
+        let (task, is_claimed) = known.map_or_else(|| (task.clone(), false), |at| self.woken.remove(at));
+        let is_claimed = is_claimed || task.claim();
+        self.woken.push((task, is_claimed));
         true
     }
 
@@ -208,10 +211,17 @@ impl Caller {
     /// itself wants others to go first.
     fn next(&mut self, last: Option<&Arc<Task>>) -> Option<Arc<Task>> {
         self.had_turn = false;
-        self.claimed
-            .iter()
-            .rfind(|task| task.is(WOKEN) && last.is_none_or(|last| !Arc::ptr_eq(last, task)))
-            .cloned()
+        let mut next = None;
+        for (task, is_claimed) in self.woken.iter_mut().rev() {
+            if last.is_some_and(|last| Arc::ptr_eq(last, task)) {
+                // Its timers and other clients must not wait for the next one's turn, which may be long.
+                *is_claimed = !task.release_if_idle();
+            } else if next.is_none() && task.is(WOKEN) {
+                *is_claimed = *is_claimed || task.claim();
+                next = is_claimed.then(|| task.clone());
+            }
+        }
+        next
     }
 }
 
@@ -255,12 +265,12 @@ impl Drop for Inline {
     fn drop(&mut self) {
         let left = with_caller(|caller| {
             caller.runtime = None;
-            take(&mut caller.claimed)
+            take(&mut caller.woken)
         });
         let Some(mut left) = left else { return };
-        left.drain(..).for_each(|task| task.release());
+        left.drain(..).filter(|(_, is_claimed)| *is_claimed).for_each(|(task, _)| task.release());
         // For its capacity.
-        with_caller(|caller| caller.claimed = left);
+        with_caller(|caller| caller.woken = left);
     }
 }
 
@@ -331,7 +341,7 @@ mod tests {
 
     /// As a spare backup does, whose acknowledgement comes between the two turns of the primary.
     #[tokio::test]
-    async fn what_another_thread_wakes_stays_with_the_caller_until_it_has_its_answer() {
+    async fn a_caller_polls_again_what_another_thread_has_woken_meanwhile() {
         for answered_after in [2, 3] {
             let (primary, mut out) = relay();
             let (go, gone) = oneshot::channel::<()>();
@@ -349,6 +359,39 @@ mod tests {
             assert_eq!(out.len(), answered_after - 1);
             assert_eq!((out.recv().await, out.recv().await), (Some(1), Some(2)), "no wake-up is lost");
         }
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_replica_that_has_had_its_turn_goes_on_while_the_caller_is_held_by_another() {
+        let (tell, told) = std::sync::mpsc::channel();
+        let (primary, mut from) = mpsc::unbounded_channel();
+        let (go, gone) = oneshot::channel::<()>();
+        let (end, ended) = oneshot::channel();
+        let from_afar = primary.clone();
+        let works: [Work; 2] = [
+            Box::pin(async move {
+                from.recv().await;
+                drop(go);
+                let _ = tell.send(from.recv().await);
+            }),
+            Box::pin(async move {
+                let _ = gone.await;
+                std::thread::spawn(move || from_afar.send(2));
+                let _ = end.send(told.recv_timeout(std::time::Duration::from_secs(30)));
+            }),
+        ];
+        for work in works {
+            let spawned = Spawned::new(work, &Runtime::current());
+            let task = spawned.task.clone();
+            tokio::spawn(spawned);
+            while task.is(WOKEN | CLAIMED) {
+                yield_now().await;
+            }
+        }
+        let inline = Inline::begin().expect("it is a thread of the runtime");
+        primary.send(1).expect("the task runs");
+        inline.run(|| false);
+        assert_eq!(ended.await, Ok(Ok(Some(2))));
     }
 
     #[tokio::test]

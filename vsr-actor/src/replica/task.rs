@@ -129,14 +129,17 @@ impl<M: StateMachine> ReplicaTask<M> {
                 return Ok(());
             }
             self.wait().await;
-            if self.pause.passed().await | one_turn().await {
+            // The pause last: nothing that came after it began is taken.
+            if one_turn().await | self.pause.passed().await {
                 self.inbox.top_up();
             }
-            let now = self.turn_clock.now();
+            let mut now = self.look_at_the_clock();
             self.guarded(|task| task.take_inputs(now))?;
             if let Some(end) = self.acknowledgement_end() {
                 self.guarded(|task| task.carry_out(end))?;
+                self.telemetry.turn_ended(now.monotonic);
                 to_the_end_of_the_queue().await;
+                now = self.look_at_the_clock();
             }
             go_on = self.guarded(|task| task.finish_turn(now))?;
             self.telemetry.turn_ended(now.monotonic);
@@ -173,12 +176,18 @@ impl<M: StateMachine> ReplicaTask<M> {
         caught(|| code(self)).unwrap_or_else(|reason| Err(ReplicaError::Bug { reason }))
     }
 
-    /// Hands what is in the queues to the protocol, in the order of their importance. What follows from it is in `effects` then.
-    fn take_inputs(&mut self, now: Now) -> Result<(), ReplicaError> {
+    #[inline]
+    fn look_at_the_clock(&mut self) -> Now {
+        let now = self.turn_clock.now();
         self.inbox.now = now.monotonic;
         if self.sleep.has_slept(now) {
             self.core.on_wake_up();
         }
+        now
+    }
+
+    /// Hands what is in the queues to the protocol, in the order of their importance. What follows from it is in `effects` then.
+    fn take_inputs(&mut self, now: Now) -> Result<(), ReplicaError> {
         self.core.set_observed(self.telemetry.is_heard());
         if !self.held.is_zero() {
             self.core.was_held(now, std::mem::take(&mut self.held));

@@ -5,7 +5,9 @@ use std::{
     pin::pin,
     time::{Duration, Instant},
 };
-use vsr_actor::{Client, Cluster, Commit, Config, Health, ReplicaError, RequestError, StateMachine};
+use vsr_actor::{
+    Client, Cluster, Commit, Config, Health, ReplicaError, ReplicaId, RequestError, StateMachine,
+};
 
 /// So many requests have to come one by one before a client is taken to be alone.
 const ONE_BY_ONE: u64 = 4;
@@ -62,6 +64,25 @@ async fn a_panic_of_the_state_machine_is_not_the_callers() {
     assert!(matches!(error, RequestError::ReplicaFailed { .. }), "{error}");
     let health = cluster.handle(primary).expect("it was started").status().health;
     assert!(matches!(health, Health::Failed(ReplicaError::Poisoned { .. })), "{health:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_that_the_client_has_left_before_its_next_turn_can_be_paused() {
+    const ONLY: ReplicaId = ReplicaId(0);
+    let cluster = cluster(1).await;
+    let (client, handle) = (cluster.client(), cluster.handle(ONLY).expect("it runs"));
+    for item in 1..=ONE_BY_ONE {
+        assert_eq!(add(&client, item).await, Ok(item));
+    }
+    // More orders than one turn takes.
+    for _ in 0..40 {
+        assert!(is_pending(pin!(handle.dump())).await);
+    }
+    assert!(!waits(&client).await);
+    cluster.pause(ONLY).expect("it runs");
+    let ticket = client.try_submit(Ask::Panic).expect("the window has room");
+    assert!(tokio::time::timeout(Duration::from_secs(1), ticket).await.is_err());
+    assert!(matches!(handle.status().health, Health::Running));
 }
 
 /// Keeps its replica busy for as long as an operation says.

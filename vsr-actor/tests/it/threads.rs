@@ -76,7 +76,7 @@ async fn the_primary_answers_while_a_backup_applies_the_batch_before() {
     let _rule = cluster.rule(|_, _, message| {
         if matches!(message.body, Body::Commit { .. }) { Verdict::Drop } else { Verdict::Deliver }
     });
-    let client = cluster.client_at(PRIMARY).expect("it runs");
+    let client = cluster.handle(PRIMARY).expect("it runs").client();
     // No session is opened before both are there, so they become one entry.
     cluster.isolate(PRIMARY).expect("it runs");
     let batch = [(); 2].map(|()| client.try_submit(()).expect("the window has room"));
