@@ -257,6 +257,7 @@ impl Publisher {
     }
 
     /// Publishes if something changed, and says whether it did.
+    #[inline]
     pub(crate) fn publish(&self, protocol: &vsr_core::Status, stalled: Option<&StorageError>) -> bool {
         self.cell.change(|shown| {
             let changed = shown.protocol != *protocol || shown.storage_stalled.is_some() != stalled.is_some();

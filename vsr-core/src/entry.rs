@@ -254,6 +254,7 @@ impl Fields {
         Self { hasher: None, bytes: [0; Self::BYTES], len: 0 }
     }
 
+    #[inline(always)]
     fn put<const N: usize>(&mut self, field: &[u8; N]) {
         if self.len + N > Self::BYTES {
             self.pass_on();

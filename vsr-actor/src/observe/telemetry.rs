@@ -141,6 +141,7 @@ impl Telemetry {
     }
 
     /// The end of each turn that changed something.
+    #[inline]
     pub(crate) fn status(&mut self, status: &Status) {
         if self.off {
             return;

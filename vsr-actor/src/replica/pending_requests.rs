@@ -161,7 +161,7 @@ impl<R> PendingRequests<R> {
     }
 
     /// The one who waits for a request, if there is one here. To be answered by the session's [`session_ref`](Self::session_ref).
-    #[inline]
+    #[inline(always)]
     pub(crate) fn take(&mut self, session: SessionId, request: RequestNumber) -> Option<PendingRequest> {
         let slot = self.slot(session)?;
         let front = slot.waiting.front()?;

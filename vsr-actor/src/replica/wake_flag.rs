@@ -34,6 +34,7 @@ impl WakeFlags {
     }
 
     /// From now on they wake the task that polls now.
+    #[inline]
     pub(crate) fn belong_to(&mut self, context: &Context<'_>) {
         if !self.seldom.shared.task.will_wake(context.waker()) {
             *self = Self::new(context.waker());

@@ -36,6 +36,7 @@ impl Writes {
     }
 
     /// Hands a write to the storage. Its id, if it is durable already and the protocol is still to be told.
+    #[inline]
     pub(crate) fn append(&mut self, write: Write) -> Result<Option<WriteId>, ReplicaError> {
         let id = write.id;
         self.written = id;

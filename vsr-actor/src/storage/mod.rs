@@ -248,6 +248,7 @@ impl Persisted {
     }
 
     /// What is new since the last time, if anything is.
+    #[inline]
     pub(crate) fn take_news(&self) -> Option<News> {
         if !self.0.has_news.load(Ordering::Acquire) {
             return None;

@@ -110,6 +110,7 @@ impl Commits {
     }
 
     /// Notes that so many more replies are in.
+    #[inline]
     fn handed_in(&mut self, replies: usize) {
         let Some(owed) = self.owed.front_mut() else { return };
         owed.range.start += replies;

@@ -204,6 +204,7 @@ impl Hash for InFlight {
 
 impl Replica {
     /// One write for all that changed since the last. Whether anything did.
+    #[inline(always)]
     pub(super) fn flush(&mut self) -> bool {
         if self.durability.is_clean() {
             return false;

@@ -370,6 +370,7 @@ impl Replica {
     }
 
     /// One cumulative acknowledgement a turn, for what is durable (rules B2, F1).
+    #[inline(always)]
     pub(super) fn acknowledge(&mut self) {
         let (eager, is_member) = (self.mutated(Mutation::AckBeforePersisted), self.is_member());
         let Mode::Backup(backup) = &mut self.mode else { return };

@@ -265,9 +265,17 @@ impl Replica {
     }
 
     /// Sends the requests of the turn to the primary, in one message.
+    #[inline]
     pub(super) fn forward(&mut self) {
+        if !self.credits.pending.is_empty() {
+            self.forward_pending();
+        }
+    }
+
+    #[inline(never)] // Most turns have none.
+    fn forward_pending(&mut self) {
         let may_speak = matches!(self.mode, Mode::Backup(_)) && self.durability.view() >= self.view;
-        if may_speak && !self.credits.pending.is_empty() {
+        if may_speak {
             let run = self.credits.pending.finish();
             let to = self.primary_of(self.view);
             self.observe_step(Event::Forwarded { to: self.id_of(to), requests: run.len() });
