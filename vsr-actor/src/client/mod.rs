@@ -170,7 +170,8 @@ impl<M: StateMachine> Client<M> {
         }
         let (room, since) = self.room().await?;
         // Not so for `submit`, whose caller need not wait for anything: a loop of it would never let others go on.
-        let inline = if self.shared.session.is_alone() { Inline::begin() } else { None };
+        let lone = self.shared.session.lone_caller();
+        let inline = lone.as_ref().filter(|caller| caller.is_the_only_one()).and_then(|_| Inline::begin());
         let (reply, _) = self.enter(&operation, room, since, span.as_deref())?;
         // Not kept while it is waited for.
         drop(operation);

@@ -48,6 +48,23 @@ pub(crate) struct Session<R> {
     seen: AtomicU64,
     /// The home has lately had one request at a time, and all of them from here.
     is_alone: AtomicBool,
+    /// How many [`LoneCaller`]s there are. The home cannot tell one caller from several who take turns on a busy runtime.
+    lone_callers: AtomicUsize,
+}
+
+/// A call that began while its session seemed alone, until it returns. Other calls are not counted: they would all write to one cache line more.
+pub(super) struct LoneCaller<'a>(&'a AtomicUsize);
+
+impl LoneCaller<'_> {
+    pub(super) fn is_the_only_one(&self) -> bool {
+        self.0.load(Ordering::Relaxed) == 1
+    }
+}
+
+impl Drop for LoneCaller<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
 }
 
 /// What is still to be sent follows from `id`, `registering` and `sent`:
@@ -122,6 +139,7 @@ impl<R> Session<R> {
             home: AtomicUsize::new(0),
             seen: AtomicU64::new(0),
             is_alone: AtomicBool::new(false),
+            lone_callers: AtomicUsize::new(0),
         })
     }
 
@@ -404,6 +422,13 @@ impl<R> Session<R> {
 
     pub(super) fn is_alone(&self) -> bool {
         self.is_alone.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn lone_caller(&self) -> Option<LoneCaller<'_>> {
+        self.is_alone().then(|| {
+            self.lone_callers.fetch_add(1, Ordering::Relaxed);
+            LoneCaller(&self.lone_callers)
+        })
     }
 
     /// Keeps the place of a reply for whoever resolves the request.

@@ -46,6 +46,30 @@ async fn a_client_that_is_alone_has_its_reply_without_waiting() {
     cluster.shutdown().await.expect("all are well");
 }
 
+/// Callers that took turns at being alone would each keep the worker for a hundred requests.
+#[tokio::test(start_paused = true)]
+async fn a_caller_is_not_alone_while_another_one_waits_for_the_worker() {
+    let (_cluster, client) = alone().await;
+    let other = loop {
+        let mut request = Box::pin(add(&client, 0));
+        if is_pending(request.as_mut()).await {
+            break request;
+        }
+    };
+    assert_eq!(answered_at_once(&client).await, 0);
+    drop(other);
+    assert!(answered_at_once(&client).await > 0);
+}
+
+/// Of ten requests.
+async fn answered_at_once(client: &Client<Journal>) -> usize {
+    let mut count = 0;
+    for _ in 0..10 {
+        count += usize::from(!waits(client).await);
+    }
+    count
+}
+
 #[tokio::test(start_paused = true)]
 async fn code_of_replicas_does_not_run_in_the_span_of_a_caller() {
     let (_cluster, client) = alone().await;
