@@ -38,7 +38,8 @@ fn the_last_replica_is_forced_to_be_a_group() {
     let moved = group.peers[1].replacen('=', " ", 1);
     order(&[&first, &replicas[0], &replicas[1]], &format!("VSR.MOVE {moved}"));
     until(|| (first.say("VSR.MEMBERS")[3] == ":1").then_some(()), || first.log());
-    first.kill();
+    // Not killed: it shows the epoch before its record is on the disk.
+    assert_eq!(first.terminate(), Some(0));
     let old = ["--peer", "1=127.0.0.1:1", "--peer", "2=127.0.0.1:1", "--yes"];
     let (done, text) = force(&old);
     assert!(!done && text.contains("start this one instead"), "{text}");
