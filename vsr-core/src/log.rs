@@ -293,6 +293,16 @@ mod tests {
     }
 
     #[test]
+    fn bytes_are_those_of_what_stays_wherever_the_log_is_trimmed() {
+        for (through, base) in [(0, 0), (1, 1), (2, 1), (3, 3), (6, 6), (9, 6), (10, 10)] {
+            let mut log = log(0, &[1, 2, 3, 4]);
+            log.trim_through(OpNumber(through));
+            let bytes = log.newest().map(Entry::bytes).sum::<usize>() as u64;
+            assert_eq!((log.base().0, log.op().0, log.bytes()), (base, 10, bytes), "through {through}");
+        }
+    }
+
+    #[test]
     fn what_is_trimmed_is_freed_turn_by_turn() {
         let mut log = log(0, &[1; 3 * FREED_PER_TURN]);
         let held: Vec<Entry> = log.newest().cloned().collect();

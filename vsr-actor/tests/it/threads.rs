@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use std::{
     cell::Cell,
     sync::{Arc, RwLock},
-    time::Duration,
+    time::{Duration, Instant},
 };
 use vsr_actor::{
     Client, Cluster, Commit, Config, FileLog, Handle, Node, ReplicaBuilder, ReplicaId, RequestId, Restart,
@@ -48,41 +48,64 @@ fn futures_are_send<M: StateMachine>(
     }
 }
 
-/// Applies nothing while its lock is held.
+/// Applies nothing while its lock is held. An operation takes as long as it says.
 #[derive(Default, Serialize, Deserialize)]
 struct Held(#[serde(skip)] Arc<RwLock<()>>);
 
 impl StateMachine for Held {
-    type Operation = ();
+    type Operation = Duration;
     type Reply = ();
 
-    fn handle_commit(&mut self, _: &Commit, (): ()) {
+    fn handle_commit(&mut self, _: &Commit, time: Duration) {
         drop(self.0.read());
+        let began = Instant::now();
+        while began.elapsed() < time {
+            std::hint::spin_loop();
+        }
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+const PRIMARY: ReplicaId = ReplicaId(0);
+
+/// The primary answers one more request while the backup cannot apply the last entry that `before` has led to.
 #[expect(clippy::await_holding_lock, reason = "it holds the backup's worker")]
-async fn the_primary_answers_while_a_backup_applies_the_batch_before() {
-    const PRIMARY: ReplicaId = ReplicaId(0);
+async fn answers_while_the_backup_applies(before: impl AsyncFnOnce(&Cluster<Held>, &Client<Held>)) {
     let mut config = Config::default();
     config.heartbeat_timeout = Duration::from_secs(600);
     let cluster =
         Cluster::builder(2, Held::default).config(config).start().await.expect("a valid configuration");
-    let backup = cluster.handle(ReplicaId(1)).expect("it runs").client();
-    let lock = backup.read_stale(|held| held.0.clone()).await.expect("it runs").value;
-    let _held = lock.write().expect("nobody panics");
     // The backup hears of a commit with the next proposal only.
     let _rule = cluster.rule(|_, _, message| {
         if matches!(message.body, Body::Commit { .. }) { Verdict::Drop } else { Verdict::Deliver }
     });
-    let client = cluster.handle(PRIMARY).expect("it runs").client();
-    // No session is opened before both are there, so they become one entry.
-    cluster.isolate(PRIMARY).expect("it runs");
-    let batch = [(); 2].map(|()| client.try_submit(()).expect("the window has room"));
-    cluster.heal();
-    for ticket in batch {
-        assert_eq!(ticket.await, Ok(()));
-    }
-    assert_eq!(client.request(()).await, Ok(()));
+    let [client, backup] = [PRIMARY, ReplicaId(1)].map(|id| cluster.handle(id).expect("it runs").client());
+    before(&cluster, &client).await;
+    let lock = backup.read_stale(|held| held.0.clone()).await.expect("it runs").value;
+    let _held = lock.write().expect("nobody panics");
+    assert_eq!(client.request(Duration::ZERO).await, Ok(()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_primary_answers_while_a_backup_applies_the_batch_before() {
+    answers_while_the_backup_applies(async |cluster, client| {
+        // No session is opened before both are there, so they become one entry.
+        cluster.isolate(PRIMARY).expect("it runs");
+        let batch = [Duration::ZERO; 2].map(|time| client.try_submit(time).expect("the window has room"));
+        cluster.heal();
+        for ticket in batch {
+            assert_eq!(ticket.await, Ok(()));
+        }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_primary_answers_while_a_backup_applies_a_slow_operation() {
+    answers_while_the_backup_applies(async |_, client| {
+        // With the second one the backup applies the first, and finds it slow.
+        for _ in 0..2 {
+            assert_eq!(client.request(Duration::from_millis(1)).await, Ok(()));
+        }
+    })
+    .await;
 }
