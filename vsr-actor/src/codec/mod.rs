@@ -9,6 +9,7 @@
 //! Types that change have a form [with names](named). Why bincode otherwise, and how to replace it: see the codec of vsr-core.
 
 mod decoder;
+mod encoder;
 mod examine;
 mod known;
 mod layout;
@@ -42,7 +43,7 @@ trait Form {
     /// Tells apart what is known of types in this form: any number, far from those of other forms.
     const NAME: u64;
 
-    fn write(value: &impl Serialize, into: &mut impl io::Write) -> Result<(), String>;
+    fn write(value: &impl Serialize, into: &mut Vec<u8>) -> Result<(), String>;
 
     /// Reads a value, and takes notes of how its type does that.
     fn read<T: DeserializeOwned>(from: &[u8], notes: &Notes) -> Result<T, String>;
@@ -66,9 +67,8 @@ impl Form for Operation {
     const NAME: u64 = 0x5bd1_e995_9d1f_4a3b;
 
     #[inline]
-    fn write(value: &impl Serialize, into: &mut impl io::Write) -> Result<(), String> {
-        let written = bincode::serde::encode_into_std_write(value, into, Self::format());
-        written.map(drop).map_err(|error| cannot_write(&error))
+    fn write(value: &impl Serialize, into: &mut Vec<u8>) -> Result<(), String> {
+        encoder::write(value, into, Self::format()).map_err(|error| cannot_write(&error))
     }
 
     fn read<T: DeserializeOwned>(from: &[u8], notes: &Notes) -> Result<T, String> {
@@ -82,9 +82,8 @@ impl Form for State {
     const NAME: u64 = 0xc2b2_ae3d_27d4_eb4f;
 
     #[inline]
-    fn write(value: &impl Serialize, into: &mut impl io::Write) -> Result<(), String> {
-        let written = bincode::serde::encode_into_std_write(value, into, config::standard());
-        written.map(drop).map_err(|error| cannot_write(&error))
+    fn write(value: &impl Serialize, into: &mut Vec<u8>) -> Result<(), String> {
+        encoder::write(value, into, config::standard()).map_err(|error| cannot_write(&error))
     }
 
     fn read<T: DeserializeOwned>(from: &[u8], notes: &Notes) -> Result<T, String> {

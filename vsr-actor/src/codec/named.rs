@@ -38,13 +38,17 @@ pub(super) struct Named;
 impl Form for Named {
     const NAME: u64 = 0x27d4_eb2f_1656_67c5;
 
-    fn write(value: &impl Serialize, into: &mut impl Write) -> Result<(), String> {
-        rmp_serde::encode::write_named(into, value).map_err(|error| error.to_string())
+    fn write(value: &impl Serialize, into: &mut Vec<u8>) -> Result<(), String> {
+        write_named(value, into)
     }
 
     fn read<T: DeserializeOwned>(from: &[u8], notes: &reading::Notes) -> Result<T, String> {
         read(reading::Noted::new(PhantomData::<T>, notes), from)
     }
+}
+
+fn write_named(value: &impl Serialize, into: &mut impl Write) -> Result<(), String> {
+    rmp_serde::encode::write_named(into, value).map_err(|error| error.to_string())
 }
 
 /// Reads a value, and nothing behind it.
@@ -115,7 +119,7 @@ fn write<T: Serialize>(value: &T, into: &mut Vec<u8>) -> Result<super::Doubts, S
     let holds_nothing = Cell::new(false);
     let scout = NamedScout { scout: writing::Scout::new(Named::NAME), written: &written, holds_nothing };
     scout.scout.begin::<T>();
-    Named::write(&writing::Watched::new(value, &scout), &mut Seen { into, written: &written })?;
+    write_named(&writing::Watched::new(value, &scout), &mut Seen { into, written: &written })?;
     if scout.holds_nothing.get() {
         return Err(
             "an `Option` in it holds nothing, as `Some(None)` does, and would be read as `None`".into()
