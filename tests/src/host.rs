@@ -2,6 +2,7 @@
 
 mod commits;
 mod failures;
+mod requests;
 
 use crate::{
     checkers::{Checkers, Violation},
@@ -383,7 +384,7 @@ impl Host {
             }
             // Together, as the runtime hands them in.
             if !requests.is_empty() && !matches!(inputs.peek(), Some(Input::Request(_))) {
-                core.step_requests(now, &mem::take(&mut requests), &mut effects);
+                requests::hand_in(core, now, &mem::take(&mut requests), &mut effects);
             }
         }
         let mut is_done = false;

@@ -52,7 +52,7 @@ use crate::{
     mutation::Mutation,
     quorum::{logs_needed, quorum},
     rng::Rng,
-    run::Request,
+    run::{Request, Run},
     session::{Lookup, Sessions},
     snapshot::{Arrived, Snapshot},
     stop::{StartError, StopReason},
@@ -334,6 +334,14 @@ impl Replica {
     /// As [`step`](Self::step).
     pub fn step_requests(&mut self, now: Now, requests: &[Request], effects: &mut Vec<Effect>) {
         self.within(now, effects, |replica| replica.on_requests(requests));
+    }
+
+    /// [`step_requests`](Self::step_requests) with the requests of `run`. If nothing else waits, it may become an entry without being copied.
+    ///
+    /// # Panics
+    /// As [`step`](Self::step), and when `run` was deserialized and its heads do not fit its body.
+    pub fn step_run(&mut self, now: Now, run: Run, effects: &mut Vec<Effect>) {
+        self.within(now, effects, |replica| replica.on_run(run));
     }
 
     /// Ends a turn: all requests of the turn become one entry, all acknowledgements one message, all writes one write, and what is

@@ -6,7 +6,7 @@ use crate::{
 };
 use alloc::{boxed::Box, string::String, sync::Arc, vec::Vec};
 use bytes::Bytes;
-use core::{fmt::Write as _, ops::Range};
+use core::{fmt::Write as _, mem::replace, ops::Range};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
 /// Where an operation comes from, and with it what committing it does.
@@ -109,6 +109,12 @@ impl Run {
         Self { heads, traces, body }
     }
 
+    /// Operations without traces. Nothing if there are none, or if the ends in `heads` do not divide `body`.
+    #[must_use]
+    pub fn from_parts(heads: Vec<Head>, body: Bytes) -> Option<Self> {
+        Some(Self { heads, traces: None, body }).filter(Self::is_well_formed)
+    }
+
     /// How many operations.
     #[must_use]
     pub fn len(&self) -> usize {
@@ -168,6 +174,12 @@ impl Run {
             operation: self.operation(i),
             trace: self.trace(i).map(Arc::new),
         })
+    }
+
+    /// Where each operation comes from, and how long it is.
+    pub(crate) fn sizes(&self) -> impl Iterator<Item = (Origin, usize)> {
+        let mut start = 0;
+        self.heads.iter().map(move |head| (head.origin, (head.end - replace(&mut start, head.end)) as usize))
     }
 
     /// Whether heads and body fit together; what came from outside is asked before it is used.

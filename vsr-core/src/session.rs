@@ -6,7 +6,7 @@ use crate::{
     run::{Head, Origin},
     shared::Shared,
 };
-use alloc::{collections::VecDeque, vec::Vec};
+use alloc::{collections::VecDeque, sync::Arc, vec::Vec};
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -118,7 +118,9 @@ impl Sessions {
             Some(kept) if kept.checksum != checksum => Lookup::Conflict,
             Some(Kept { reply: Stored::Pending, .. }) => Lookup::Pending,
             Some(Kept { reply: Stored::Gone, .. }) => Lookup::Gone,
-            Some(Kept { reply: Stored::Here(reply), .. }) => Lookup::Reply(reply.to_bytes()),
+            Some(Kept { reply: Stored::Here(reply), .. }) => {
+                Lookup::Reply(Bytes::copy_from_slice(reply.as_slice()))
+            }
         }
     }
 
@@ -225,16 +227,29 @@ impl Sessions {
         let bytes_max = u64::from(self.limits.session_reply_bytes_max);
         let Some(found) = self.get_mut(session) else { return };
         let Some(index) = found.kept_index(request) else { return };
-        if reply.len() as u64 > bytes_max {
-            // It alone is given up, not all the others for its sake.
-            found.kept[index].reply = Stored::Gone;
+        found.kept_bytes += found.kept[index].store(reply, bytes_max);
+        found.keep_at_most(bytes_max);
+    }
+
+    /// [`finish`](Self::finish) for `heads`, which were begun in a row, as far as there are `replies`. Takes none unless all are of one session and
+    /// have their places.
+    #[inline]
+    pub(crate) fn finish_consecutive<'a>(&mut self, heads: &[Head], replies: impl Iterator<Item = &'a [u8]>) {
+        let bytes_max = u64::from(self.limits.session_reply_bytes_max);
+        let [first, .., last] = heads else { return };
+        let Origin::Request { session: id, request: first, .. } = first.origin else { return };
+        // A session's requests are begun without a gap: there is no room for others in between.
+        let expected = (id, first.0 + heads.len() as u64 - 1);
+        if !matches!(last.origin, Origin::Request { session, request, .. } if (session, request.0) == expected)
+        {
             return;
         }
-        found.kept[index].reply.set(reply);
-        found.kept_bytes += reply.len() as u64;
-        while found.kept_bytes > bytes_max {
-            found.forget_oldest();
-        }
+        let Some(found) = self.get_mut(id) else { return };
+        let Some(index) = found.kept_index(first) else { return };
+        let places = found.kept.range_mut(index..index + heads.len());
+        found.kept_bytes +=
+            places.zip(replies).map(|(kept, reply)| kept.store(reply, bytes_max)).sum::<u64>();
+        found.keep_at_most(bytes_max);
     }
 
     /// The session that is meant; for the mutation that does not ask who it is: `anybody` who has the slot now.
@@ -307,6 +322,13 @@ impl Session {
         (index < self.kept.len() as u64).then_some(index as usize)
     }
 
+    #[inline]
+    fn keep_at_most(&mut self, bytes_max: u64) {
+        while self.kept_bytes > bytes_max {
+            self.forget_oldest();
+        }
+    }
+
     fn forget_oldest(&mut self) {
         self.kept_bytes -= self.kept.pop_front().map_or(0, |kept| kept.bytes());
     }
@@ -319,6 +341,18 @@ fn kept_max(request: RequestNumber, acked_below: RequestNumber, window: u64) -> 
 }
 
 impl Kept {
+    /// How many bytes it keeps.
+    #[inline]
+    fn store(&mut self, reply: &[u8], bytes_max: u64) -> u64 {
+        if reply.len() as u64 > bytes_max {
+            // It alone is given up, not all the others for its sake.
+            self.reply = Stored::Gone;
+            return 0;
+        }
+        self.reply.set(reply);
+        reply.len() as u64
+    }
+
     #[inline]
     fn bytes(&self) -> u64 {
         if let Stored::Here(reply) = &self.reply { reply.len() as u64 } else { 0 }
@@ -329,7 +363,8 @@ impl Stored {
     /// A short reply is copied straight into the table: to move bytes that were just written in other pieces stalls the processor.
     #[inline]
     fn set(&mut self, reply: &[u8]) {
-        if reply.len() > Reply::SHORT_MAX {
+        // With nothing to drop, the new value is not made elsewhere first.
+        if reply.len() > Reply::SHORT_MAX || !matches!(self, Self::Pending) {
             *self = Self::Here(Reply::new(reply));
             return;
         }
@@ -344,11 +379,12 @@ impl Stored {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Reply {
     Short { len: u8, bytes: [u8; Self::SHORT_MAX] },
-    Long(Bytes),
+    Long(Arc<[u8]>),
 }
 
 impl Reply {
-    const SHORT_MAX: usize = 23;
+    /// Two [`Kept`] fill a cache line.
+    const SHORT_MAX: usize = 22;
 
     fn new(reply: &[u8]) -> Self {
         if reply.len() <= Self::SHORT_MAX {
@@ -356,7 +392,7 @@ impl Reply {
             bytes[..reply.len()].copy_from_slice(reply);
             Self::Short { len: reply.len() as u8, bytes }
         } else {
-            Self::Long(Bytes::copy_from_slice(reply))
+            Self::Long(reply.into())
         }
     }
 
@@ -371,13 +407,6 @@ impl Reply {
         match self {
             Self::Short { len, bytes } => &bytes[..usize::from(*len)],
             Self::Long(bytes) => bytes,
-        }
-    }
-
-    fn to_bytes(&self) -> Bytes {
-        match self {
-            Self::Short { .. } => Bytes::copy_from_slice(self.as_slice()),
-            Self::Long(bytes) => bytes.clone(),
         }
     }
 }

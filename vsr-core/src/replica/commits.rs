@@ -269,8 +269,15 @@ impl Replica {
     pub fn applied_all<'a>(&mut self, first: OpNumber, replies: impl IntoIterator<Item = &'a [u8]>) {
         let anybody = self.mutated(Mutation::AnySessionInSlot);
         let Self { commits, digests, sessions, .. } = self;
-        let mut heads = commits.owed_from(first).heads().iter();
-        let mut count = 0;
+        let (heads, mut replies, mut count) = (commits.owed_from(first).heads(), replies.into_iter(), 0);
+        if replies.size_hint().0 > 1 {
+            let rolled = replies.by_ref().inspect(|reply| {
+                digests.roll(OpNumber(first.0 + count), reply);
+                count += 1;
+            });
+            sessions.finish_consecutive(heads, rolled);
+        }
+        let mut heads = heads[count as usize..].iter();
         for reply in replies {
             let head = heads.next().expect("there is a reply for each operation, and no other");
             digests.roll(OpNumber(first.0 + count), reply);

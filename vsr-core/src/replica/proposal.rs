@@ -19,7 +19,7 @@ impl Primary {
             && !self.abdicated
             && !self.closing
             && self.successor.is_none()
-            && self.queue.ready().next().is_some()
+            && self.queue.has_admitted()
     }
 }
 
@@ -59,6 +59,9 @@ impl Replica {
         if !wanted || self.has_no_room() || self.awaits_version() {
             return None;
         }
+        if let Some(run) = self.take_admitted_run() {
+            return Some(run);
+        }
         let (me, first) = (self.roles.me, self.log.op().next());
         let (ops, bytes) = self.room_for_run();
         let Mode::Primary(primary) = &mut self.mode else { return None };
@@ -74,6 +77,21 @@ impl Replica {
             (ready.origin, ready.bytes, ready.trace)
         });
         Some(Run::new(body, operations))
+    }
+
+    /// The run that was admitted, if [`room_for_run`](Self::room_for_run) would say the same of its requests.
+    #[inline]
+    fn take_admitted_run(&mut self) -> Option<Run> {
+        let Mode::Primary(primary) = &mut self.mode else { return None };
+        let limits = &self.config.limits;
+        let run = primary.queue.take_run(|run| {
+            run.len() <= limits.entry_ops_max
+                && run.body().len() <= limits.entry_bytes_max
+                && self.log.op().0 - self.commit.0 + run.len() as u64 <= limits.pipeline_ops_max
+                && primary.pipeline_bytes + run.body().len() <= limits.pipeline_bytes_max
+        })?;
+        primary.pipeline_bytes += run.body().len();
+        Some(run)
     }
 
     /// How many requests of the queue may be proposed in one entry, and how many bytes they have.

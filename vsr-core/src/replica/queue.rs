@@ -4,7 +4,7 @@ use crate::{
     config::{Config, Limits},
     effect::Asked,
     id::{ClientId, RequestNumber, SessionId, Time},
-    run::{Origin, Request},
+    run::{Origin, Request, Run},
     trace_context::TraceContext,
 };
 use alloc::{
@@ -22,6 +22,9 @@ pub(crate) struct Queue {
     ready: VecDeque<Ready>,
     /// Their operations, one behind the other, as they will lie in an entry.
     operations: BytesMut,
+    /// Admitted together from the clients of this replica, behind all that is `ready`; without traces. It is [unpacked](Self::unpack) unless it becomes
+    /// an entry as it is.
+    run: Option<(Run, usize)>,
     /// Too early: a lower number of their session is missing.
     pub(super) held: BTreeMap<(SessionId, RequestNumber), Held>,
     /// What each replica's clients have waiting here.
@@ -93,6 +96,7 @@ impl Queue {
         Self {
             ready: VecDeque::new(),
             operations: BytesMut::new(),
+            run: None,
             held: BTreeMap::new(),
             waiting: vec![Waiting::default(); replicas],
             admitted: Vec::new(),
@@ -139,6 +143,7 @@ impl Queue {
 
     #[inline]
     fn line_up(&mut self, request: &Request, from: usize) {
+        self.unpack();
         let operation = &request.operation;
         if self.operations.capacity() - self.operations.len() < operation.len() {
             self.operations.reserve(operation.len());
@@ -166,21 +171,22 @@ impl Queue {
         self.note_admitted(session, last);
     }
 
-    /// Admits the first of `requests` as far as they continue `session`, whose highest number is `highest`, within the window and the limits of
-    /// this replica's own clients. How many those were.
-    pub(super) fn admit_consecutive(
-        &mut self,
+    /// How many of the first `requests` continue `session`, whose highest number is `highest`, within the window and the limits of this replica's
+    /// own clients.
+    #[inline]
+    fn consecutive(
+        &self,
         (session, highest): (SessionId, RequestNumber),
-        requests: &[Request],
+        requests: impl Iterator<Item = (Origin, usize)>,
         me: usize,
         config: &Config,
-    ) -> usize {
+    ) -> Waiting {
         let (limits, window) = (&config.limits, u64::from(config.replicated.window));
         let (mut waiting, mut last) = (self.waiting[me], highest);
-        for Request { origin, operation, .. } in requests {
-            let Origin::Request { session: of, request, acked_below, .. } = *origin else { break };
-            let fits = operation.len() <= limits.operation_bytes_max
-                && waiting.has_room(operation.len(), limits.queue_ops_max, limits.queue_bytes_max);
+        for (origin, bytes) in requests {
+            let Origin::Request { session: of, request, acked_below, .. } = origin else { break };
+            let fits = bytes <= limits.operation_bytes_max
+                && waiting.has_room(bytes, limits.queue_ops_max, limits.queue_bytes_max);
             if of != session
                 || request.0 != last.0 + 1
                 || !is_in_window(request, acked_below, window)
@@ -188,19 +194,72 @@ impl Queue {
             {
                 break;
             }
-            waiting.add(operation.len());
+            waiting.add(bytes);
             last = request;
         }
-        let admitted = &requests[..waiting.ops - self.waiting[me].ops];
-        if admitted.is_empty() {
+        Waiting { ops: waiting.ops - self.waiting[me].ops, bytes: waiting.bytes - self.waiting[me].bytes }
+    }
+
+    /// Counts [`consecutive`](Self::consecutive) requests as admitted. They are to be lined up next.
+    #[inline]
+    fn note_consecutive(&mut self, (session, highest): (SessionId, RequestNumber), new: Waiting, me: usize) {
+        self.unpack();
+        self.waiting[me].ops += new.ops;
+        self.waiting[me].bytes += new.bytes;
+        self.note_admitted(session, RequestNumber(highest.0 + new.ops as u64));
+    }
+
+    /// Admits the first of `requests` as far as they are [`consecutive`](Self::consecutive). How many those were.
+    pub(super) fn admit_consecutive(
+        &mut self,
+        highest: (SessionId, RequestNumber),
+        requests: &[Request],
+        me: usize,
+        config: &Config,
+    ) -> usize {
+        let sizes = requests.iter().map(|request| (request.origin, request.operation.len()));
+        let new = self.consecutive(highest, sizes, me, config);
+        if new.ops == 0 {
             return 0;
         }
-        self.operations.reserve(waiting.bytes - self.waiting[me].bytes);
+        self.note_consecutive(highest, new, me);
+        let admitted = &requests[..new.ops];
+        self.operations.reserve(new.bytes);
         admitted.iter().for_each(|request| self.operations.extend_from_slice(&request.operation));
         self.ready.extend(admitted.iter().map(|request| Ready::of(request, me)));
-        self.waiting[me] = waiting;
-        self.note_admitted(session, last);
-        admitted.len()
+        new.ops
+    }
+
+    /// Admits a run that is [`consecutive`](Self::consecutive) as a whole, or gives it back.
+    pub(super) fn admit_run(
+        &mut self,
+        highest: (SessionId, RequestNumber),
+        run: Run,
+        me: usize,
+        config: &Config,
+    ) -> Result<(), Run> {
+        let new = self.consecutive(highest, run.sizes(), me, config);
+        if new.ops < run.len() || !run.traces().is_empty() {
+            return Err(run);
+        }
+        self.note_consecutive(highest, new, me);
+        self.run = Some((run, me));
+        Ok(())
+    }
+
+    /// Makes the requests of a run that was admitted `ready`, like any others.
+    #[inline]
+    pub(super) fn unpack(&mut self) {
+        if self.run.is_some() {
+            self.unpack_run();
+        }
+    }
+
+    #[inline(never)] // A turn with one request pays nothing for it.
+    fn unpack_run(&mut self) {
+        let Some((run, from)) = self.run.take() else { return };
+        self.operations.extend_from_slice(run.body());
+        self.ready.extend(run.sizes().map(|(origin, bytes)| Ready { origin, bytes, trace: None, from }));
     }
 
     /// Admits what was held because `request` was missing. The highest number that is admitted now.
@@ -228,7 +287,23 @@ impl Queue {
         waiting.has_room(bytes, ops_max, bytes_max)
     }
 
-    /// What was admitted, in the order in which it will be proposed.
+    pub(crate) fn has_admitted(&self) -> bool {
+        !self.ready.is_empty() || self.run.is_some()
+    }
+
+    /// Takes out all that was admitted, if it is one run that `fits`. Otherwise it is all [`ready`](Self::ready) afterwards.
+    #[inline]
+    pub(crate) fn take_run(&mut self, fits: impl FnOnce(&Run) -> bool) -> Option<Run> {
+        let Some((run, from)) = self.run.take_if(|(run, _)| self.ready.is_empty() && fits(run)) else {
+            self.unpack();
+            return None;
+        };
+        self.waiting[from].ops -= run.len();
+        self.waiting[from].bytes -= run.body().len();
+        Some(run)
+    }
+
+    /// What was admitted, in the order in which it will be proposed. Asked after [`take_run`](Self::take_run).
     pub(crate) fn ready(&self) -> impl Iterator<Item = &Ready> {
         self.ready.iter()
     }
@@ -273,11 +348,12 @@ impl Queue {
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.ready.len() + self.held.len()
+        self.ready.len() + self.run.as_ref().map_or(0, |(run, _)| run.len()) + self.held.len()
     }
 
     /// What the clients of one replica have waiting here, in their order.
     pub(super) fn requests_of(mut self, replica: usize) -> Vec<Request> {
+        self.unpack();
         let mut requests = Vec::new();
         for Ready { origin, bytes, trace, from } in self.ready {
             let operation = self.operations.split_to(bytes).freeze();
@@ -293,7 +369,8 @@ impl Queue {
     /// Where all that waits comes from, and through which replica.
     pub(super) fn origins(&self) -> impl Iterator<Item = (Origin, usize)> {
         let ready = self.ready.iter().map(|ready| (ready.origin, ready.from));
-        ready.chain(self.held.values().map(|held| (held.request.origin, held.from)))
+        let run = self.run.iter().flat_map(|(run, from)| run.heads().iter().map(|head| (head.origin, *from)));
+        ready.chain(run).chain(self.held.values().map(|held| (held.request.origin, held.from)))
     }
 
     /// How many more requests the clients of the primary `me` may have waiting.

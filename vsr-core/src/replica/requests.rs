@@ -8,7 +8,7 @@ use crate::{
     config::Limits,
     effect::{Answer, Asked, Refusal},
     event::{Event, Ignored},
-    id::{Time, ViewNumber},
+    id::{RequestNumber, SessionId, Time, ViewNumber},
     message::Body,
     mutation::Mutation,
     run::{Origin, Request, Run, RunBuilder},
@@ -76,21 +76,40 @@ impl Replica {
         }
     }
 
-    /// The usual case: new requests of one session, in order, at a primary that holds none back. How many of the first ones are such, and admitted.
+    /// [`on_request`](Self::on_request) for each of its requests.
+    pub(super) fn on_run(&mut self, run: Run) {
+        assert_eq!(run.trailing_len(), run.body().len(), "a run has its body");
+        let Some(first) = run.heads().first() else { return };
+        self.rest_if_idle();
+        let refused = match (self.highest_admitted(first.origin), &mut self.mode) {
+            (Some(highest), Mode::Primary(primary)) => {
+                primary.queue.admit_run(highest, run, self.roles.me, &self.config).err()
+            }
+            _ => Some(run),
+        };
+        refused.iter().flat_map(Run::requests).for_each(|request| self.on_request(&request));
+    }
+
+    /// The usual case: new requests of one session, in order. How many of the first ones are such, and admitted.
     fn admit_consecutive(&mut self, requests: &[Request]) -> usize {
+        let highest = requests.first().and_then(|first| self.highest_admitted(first.origin));
+        let (Some(highest), Mode::Primary(primary)) = (highest, &mut self.mode) else { return 0 };
+        primary.queue.admit_consecutive(highest, requests, self.roles.me, &self.config)
+    }
+
+    /// The session of a request and its highest number, at a primary that admits requests and holds none back.
+    #[inline]
+    fn highest_admitted(&self, origin: Origin) -> Option<(SessionId, RequestNumber)> {
         #[cfg(feature = "inject")]
         if !self.appended.is_empty() {
-            return 0;
+            return None;
         }
-        let [Request { origin: Origin::Request { session, .. }, .. }, ..] = *requests else { return 0 };
-        let (Mode::Primary(primary), Some(last)) = (&mut self.mode, self.sessions.last(session)) else {
-            return 0;
+        let (Origin::Request { session, .. }, Mode::Primary(primary)) = (origin, &self.mode) else {
+            return None;
         };
-        if primary.abdicated || !primary.queue.held.is_empty() {
-            return 0;
-        }
-        let highest = primary.queue.highest(session, last);
-        primary.queue.admit_consecutive((session, highest), requests, self.roles.me, &self.config)
+        let last = self.sessions.last(session)?;
+        let admits = !primary.abdicated && primary.queue.held.is_empty();
+        admits.then(|| (session, primary.queue.highest(session, last)))
     }
 
     /// A request of one of this replica's own clients.

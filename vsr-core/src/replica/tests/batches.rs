@@ -1,14 +1,14 @@
 //! Requests that are admitted or committed together come to the same as one by one.
 
 use crate::{
-    ClientId, Config, Effect, Input, Now, OpNumber, Origin, Replica, ReplicaId, ReplicatedLimits, Request,
-    RequestNumber, Restored, SessionId,
+    ClientId, Config, Effect, Entry, Input, Limits, Now, OpNumber, Origin, Replica, ReplicaId,
+    ReplicatedLimits, Request, RequestNumber, Restored, SessionId, TraceContext,
     replica::Mode,
     rng::Rng,
-    run::Head,
+    run::{Head, RunBuilder},
     session::{Begin, Sessions},
 };
-use alloc::{format, vec, vec::Vec};
+use alloc::{format, sync::Arc, vec, vec::Vec};
 
 const WINDOW: u32 = 6;
 
@@ -38,17 +38,91 @@ fn draw(rng: &mut Rng, sessions: &Sessions) -> Vec<Origin> {
     (0..count).map(one).collect()
 }
 
-/// Ends turns of a group of one until all is applied.
-fn settle(replica: &mut Replica) {
-    for _ in 0..4 {
+/// Ends turns of a group of one until all is applied. The entries that were committed.
+fn settle(replica: &mut Replica) -> Vec<Entry> {
+    let mut entries = Vec::new();
+    for _ in 0..16 {
         let mut effects = Vec::new();
         replica.end_turn(Now::default(), &mut effects);
         for effect in effects {
             if let Effect::Commit { entry, range } = effect {
-                range.for_each(|index| replica.applied(entry.op(index), &entry.operation(index)));
+                let replies: Vec<_> = range.clone().map(|index| entry.operation(index)).collect();
+                let mut one_by_one = replica.clone();
+                range
+                    .clone()
+                    .zip(&replies)
+                    .for_each(|(index, reply)| one_by_one.applied(entry.op(index), reply));
+                replica.applied_all(entry.op(range.start), replies.iter().map(|reply| &reply[..]));
+                assert_eq!(replica.sessions(), one_by_one.sessions());
+                entries.push(entry);
             }
         }
     }
+    entries
+}
+
+/// A group of one with small limits and two sessions.
+fn start(adjust: impl FnOnce(&mut Limits)) -> Replica {
+    let mut config = Config::new(ReplicaId(0), vec![ReplicaId(0)]);
+    config.replicated.window = WINDOW;
+    let limits = &mut config.limits;
+    (limits.queue_ops_max, limits.queue_bytes_max, limits.operation_bytes_max) = (7, 64, 18);
+    adjust(limits);
+    let mut replica =
+        Replica::start(Now::default(), config, Restored::default(), &mut Vec::new()).expect("it is new");
+    replica.set_writes_at_once(true);
+    settle(&mut replica);
+    let register = |client| Request::new(Origin::Register { client: ClientId(client) }, Vec::new().into());
+    replica.step_requests(Now::default(), &[register(1), register(2)], &mut Vec::new());
+    replica
+}
+
+#[test]
+fn a_run_comes_to_the_same_entries_as_its_requests() {
+    let (now, mut not_copied) = (Now::default(), 0);
+    for seed in 0..2000 {
+        let mut rng = Rng::new(seed);
+        let mut replica = start(|limits| match seed % 5 {
+            0 => limits.entry_ops_max = 2,
+            1 => limits.entry_bytes_max = 20,
+            2 => (limits.entry_ops_max, limits.pipeline_ops_max) = (2, 3),
+            3 => (limits.entry_bytes_max, limits.pipeline_bytes_max) = (20, 30),
+            _ => {}
+        });
+        settle(&mut replica);
+        let (mut listed, mut expected, mut effects) = (replica.clone(), Vec::new(), Vec::new());
+        let mut bodies = Vec::new();
+        let requests: Vec<_> = draw(&mut rng, replica.sessions())
+            .into_iter()
+            .map(|it| Request {
+                trace: TraceContext::new(rng.next().is_multiple_of(30).into(), 7, 1).map(Arc::new),
+                ..Request::new(it, vec![rng.next() as u8; 1 + rng.next() as usize % 19].into())
+            })
+            .collect();
+        for requests in requests.chunks(1 + rng.next() as usize % 5) {
+            listed.step_requests(now, requests, &mut expected);
+            if rng.next().is_multiple_of(4) {
+                replica.step_requests(now, requests, &mut effects);
+            } else {
+                let mut run = RunBuilder::default();
+                requests.iter().for_each(|request| run.push(request));
+                let run = run.finish();
+                bodies.push(run.body().clone());
+                replica.step_run(now, run, &mut effects);
+            }
+            assert_eq!(replica.room(), listed.room(), "seed {seed}");
+            if rng.next().is_multiple_of(2) {
+                let entries = settle(&mut replica);
+                assert_eq!(entries, settle(&mut listed), "seed {seed}");
+                let is_given =
+                    |it: &&Entry| bodies.iter().any(|body| body.as_ptr() == it.run().body().as_ptr());
+                not_copied += entries.iter().filter(is_given).count();
+            }
+        }
+        assert_eq!(settle(&mut replica), settle(&mut listed), "seed {seed}");
+        assert_eq!(format!("{effects:?} {replica:?}"), format!("{expected:?} {listed:?}"), "seed {seed}");
+    }
+    assert!(not_copied > 300, "too few runs became entries as they were: {not_copied}");
 }
 
 #[test]
@@ -56,17 +130,7 @@ fn requests_are_admitted_together_as_one_by_one() {
     let (now, mut applied) = (Now::default(), 0);
     for seed in 0..100 {
         let mut rng = Rng::new(seed);
-        let mut config = Config::new(ReplicaId(0), vec![ReplicaId(0)]);
-        config.replicated.window = WINDOW;
-        let limits = &mut config.limits;
-        (limits.queue_ops_max, limits.queue_bytes_max, limits.operation_bytes_max) = (7, 64, 18);
-        let mut replica =
-            Replica::start(now, config, Restored::default(), &mut Vec::new()).expect("it is new");
-        replica.set_writes_at_once(true);
-        settle(&mut replica);
-        let register =
-            |client| Request::new(Origin::Register { client: ClientId(client) }, Vec::new().into());
-        replica.step_requests(now, &[register(1), register(2)], &mut Vec::new());
+        let mut replica = start(|_| {});
         for round in 0..9 {
             if !rng.next().is_multiple_of(4) {
                 settle(&mut replica);
@@ -101,7 +165,7 @@ fn requests_are_committed_together_as_one_by_one() {
     let mut together = Sessions::new(limits);
     together.register(ClientId(1), OpNumber(1));
     together.register(ClientId(2), OpNumber(2));
-    let (mut one_by_one, mut op) = (together.clone(), OpNumber(3));
+    let (mut one_by_one, mut op, mut finished) = (together.clone(), OpNumber(3), 0);
     for _ in 0..2000 {
         let heads: Vec<_> =
             draw(&mut rng, &together).into_iter().map(|origin| Head { origin, end: 0 }).collect();
@@ -116,11 +180,20 @@ fn requests_are_committed_together_as_one_by_one() {
             op = op.next();
         }
         assert_eq!(together, one_by_one, "{heads:?}");
-        for (session, request) in begun {
-            let reply = vec![7; [0, 3, 8, 30, 61][rng.next() as usize % 5]];
-            together.finish(session, request, &reply);
-            one_by_one.finish(session, request, &reply);
+        let replies: Vec<_> =
+            (0..count).map(|at| vec![at as u8; [0, 3, 22, 23, 61][rng.next() as usize % 5]]).collect();
+        let mut left = replies.iter().map(Vec::as_slice);
+        together.finish_consecutive(&heads[..count], left.by_ref().take(rng.next() as usize % 12));
+        let taken = count - left.len();
+        finished += taken;
+        for (at, ((session, request), reply)) in begun.into_iter().zip(&replies).enumerate() {
+            if at >= taken {
+                together.finish(session, request, reply);
+            }
+            one_by_one.finish(session, request, reply);
         }
+        assert_eq!(together, one_by_one, "{heads:?}");
     }
+    assert!(finished > 500, "too few were finished together: {finished}");
     assert!(op.0 > 3000, "too few were committed together: {op}");
 }
