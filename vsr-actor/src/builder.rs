@@ -1,8 +1,8 @@
 //! Starting one replica.
 
 use crate::{
-    Config, FileLog, Handle, Health, InProcessReplies, LogStorage, MemoryStorage, ReplicaError, Replies,
-    ServerRef, StateMachine, Transport, VsrServer,
+    Config, FileLog, Handle, Health, LogStorage, MemoryStorage, ReplicaError, Replies, ServerRef,
+    StateMachine, Transport, VsrServer,
     client::endpoints::{Endpoints, endpoints},
     client::local_client::LocalClient,
     clock::Clock,
@@ -87,7 +87,7 @@ pub struct ReplicaBuilder<M: StateMachine> {
     machine: M,
     config: Config,
     transport: Option<Box<dyn Transport>>,
-    replies: Box<dyn Replies<M::Reply>>,
+    replies: Option<Box<dyn Replies<M::Reply>>>,
     storage: Option<Box<dyn LogStorage>>,
     pub(crate) hooks: Option<&'static dyn Hooks<M>>,
     listeners: Listeners,
@@ -121,7 +121,7 @@ impl<M: StateMachine> ReplicaBuilder<M> {
             machine,
             config: Config::default(),
             transport: None,
-            replies: Box::new(InProcessReplies),
+            replies: None,
             storage: None,
             hooks: None,
             listeners: Listeners::default(),
@@ -189,9 +189,9 @@ impl<M: StateMachine> ReplicaBuilder<M> {
         self
     }
 
-    /// The way back to clients. Default: [`InProcessReplies`].
+    /// The way back to clients. Default: [`InProcessReplies`](crate::InProcessReplies).
     pub fn replies(mut self, replies: impl Replies<M::Reply>) -> Self {
-        self.replies = Box::new(replies);
+        self.replies = Some(Box::new(replies));
         self
     }
 

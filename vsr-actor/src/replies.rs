@@ -35,6 +35,14 @@ impl<R> ReplyTo<R> {
         matches!(self, Self::Waiter(Waiting(Who::Caller(_))))
     }
 
+    #[inline]
+    pub(crate) fn send_compact(self, reply: Compact<R>) {
+        match self {
+            Self::Waiter(Waiting(Who::Caller(caller))) => drop(caller.send(reply)),
+            other => other.send(reply.map_err(|error| *error)),
+        }
+    }
+
     /// Answers a waiter; does nothing for the others. A caller that is gone is no error.
     pub fn send(self, reply: Result<R, RequestError>) {
         if let Self::Waiter(waiting) = self {
@@ -74,6 +82,24 @@ impl<R> Waiting<R> {
 
 /// A reply on its way between threads. An error is rare, and would make each a cache line longer.
 pub(crate) type Compact<R> = Result<R, Box<RequestError>>;
+
+/// A [`ReplyTo`] that is known to be a caller, in a quarter of the room.
+pub(crate) struct Caller<R>(oneshot::Sender<Compact<R>>);
+
+impl<R> Caller<R> {
+    /// A caller, and where it waits.
+    #[inline]
+    pub(crate) fn new() -> (Self, ReplyReceiver<R>) {
+        let (caller, reply) = oneshot::channel();
+        (Self(caller), ReplyReceiver(reply))
+    }
+}
+
+impl<R> From<Caller<R>> for ReplyTo<R> {
+    fn from(caller: Caller<R>) -> Self {
+        Self::Waiter(Waiting(Who::Caller(caller.0)))
+    }
+}
 
 /// The caller's end of a [`Waiting`].
 #[derive(Debug)]

@@ -1,5 +1,6 @@
 //! The client's face: requests go in, replies come out; numbers, retries, failover and deadlines are its own business.
 
+mod batches;
 mod driver;
 pub(crate) mod endpoints;
 mod late_replies;
@@ -12,6 +13,7 @@ mod request_id;
 mod resolve;
 mod scratch;
 mod session;
+mod shards;
 #[cfg(test)]
 pub(crate) mod tests;
 mod ticket;
@@ -31,7 +33,7 @@ use crate::{
     forms,
     observe::RequestSpan,
     replica::inline::Inline,
-    replies::{ReplyReceiver, Waiting},
+    replies::{Caller, ReplyReceiver, Waiting},
     tasks::Work,
 };
 use driver::Driver;
@@ -162,23 +164,32 @@ impl<M: StateMachine> Client<M> {
     ///
     /// # Errors
     /// See [`RequestError`]; [`outcome`](RequestError::outcome) says whether the operation may have been executed.
-    pub async fn request(&self, operation: M::Operation) -> Result<M::Reply, RequestError> {
-        let span = RequestSpan::new(self.trace.as_ref());
-        if M::VERSION > 0 && M::introduced_in(&operation) > self.in_force() {
-            // Behind a pointer: all other requests are smaller for it.
-            Box::pin(self.await_version(M::introduced_in(&operation))).await?;
+    #[expect(clippy::manual_async_fn, reason = "the future of an `async fn` would hold the operation twice")]
+    pub fn request(&self, operation: M::Operation) -> impl Future<Output = Result<M::Reply, RequestError>> {
+        async move {
+            let span = RequestSpan::new(self.trace.as_ref());
+            if M::VERSION > 0 && M::introduced_in(&operation) > self.in_force() {
+                // Behind a pointer: all other requests are smaller for it.
+                Box::pin(self.await_version(M::introduced_in(&operation))).await?;
+            }
+            let (room, since) = self.room().await?;
+            if self.shared.session.is_busy() && span.is_none() && self.trace.is_none() {
+                let reply = self.enter_batch(&operation, room, since);
+                drop(operation);
+                return reply.await;
+            }
+            // Not so for `submit`, whose caller need not wait for anything: a loop of it would never let others go on.
+            let lone = self.shared.session.lone_caller();
+            let inline =
+                lone.as_ref().filter(|caller| caller.is_the_only_one()).and_then(|_| Inline::begin());
+            let (reply, _) = self.enter(&operation, room, since, span.as_deref())?;
+            // Not kept while it is waited for.
+            drop(operation);
+            if let Some(inline) = inline {
+                inline.run(|| reply.has_reply());
+            }
+            reply.await
         }
-        let (room, since) = self.room().await?;
-        // Not so for `submit`, whose caller need not wait for anything: a loop of it would never let others go on.
-        let lone = self.shared.session.lone_caller();
-        let inline = lone.as_ref().filter(|caller| caller.is_the_only_one()).and_then(|_| Inline::begin());
-        let (reply, _) = self.enter(&operation, room, since, span.as_deref())?;
-        // Not kept while it is waited for.
-        drop(operation);
-        if let Some(inline) = inline {
-            inline.run(|| reply.has_reply());
-        }
-        reply.await
     }
 
     /// Submits an operation, as soon as the window has room, and returns without waiting for the reply. Several submissions of one
@@ -286,6 +297,32 @@ impl<M: StateMachine> Client<M> {
         Ok((reply, id))
     }
 
+    /// The same in a busy session. An error comes where the reply would.
+    #[inline]
+    fn enter_batch(
+        &self,
+        operation: &M::Operation,
+        room: SemaphorePermit<'_>,
+        since: Instant,
+    ) -> ReplyReceiver<M::Reply> {
+        let session = &self.shared.session;
+        let order = session.next_call();
+        let (mut scratch, (caller, reply)) = (Scratch::new(), Caller::new());
+        let sent = match self.encode(operation, None, &mut scratch.0) {
+            Ok(()) => {
+                session.add_to_batch(order, &scratch.0, caller, since, self.deadline).or_else(|caller| {
+                    session.submit(&scratch.0, caller.into(), since, self.deadline, None).map(drop)
+                })
+            }
+            Err(error) => Err((caller.into(), error)),
+        };
+        match sent {
+            Ok(()) => room.forget(),
+            Err((to, error)) => to.send(Err(error)),
+        }
+        reply
+    }
+
     /// Encodes and queues a request; the deadline counts from `since`.
     fn send(
         &self,
@@ -294,27 +331,36 @@ impl<M: StateMachine> Client<M> {
         since: Instant,
         span: Option<&RequestSpan>,
     ) -> Result<RequestId, (ReplyTo<M::Reply>, RequestError)> {
-        let session = &self.shared.session;
         let trace = span.map_or(&self.trace, |span| &span.trace).clone();
+        let mut scratch = Scratch::new();
+        if let Err(error) = self.encode(operation, span, &mut scratch.0) {
+            return Err((to, error));
+        }
+        self.shared.session.submit(&scratch.0, to, since, self.deadline, trace)
+    }
+
+    /// Writes an operation that the group will take. Checked before it gets a number: a number must not be skipped later.
+    #[inline(always)]
+    fn encode(
+        &self,
+        operation: &M::Operation,
+        span: Option<&RequestSpan>,
+        into: &mut Vec<u8>,
+    ) -> Result<(), RequestError> {
         let (needed, in_force) = (M::introduced_in(operation), self.in_force());
         if needed > in_force {
-            return Err((to, RequestError::NotInForce { needed, in_force }));
+            return Err(RequestError::NotInForce { needed, in_force });
         }
-        let mut scratch = Scratch::new();
-        let mut write = || forms::write_operation::<M>(operation, in_force, &mut scratch.0);
+        let mut write = || forms::write_operation::<M>(operation, in_force, into);
         let encoded = match span {
             None => write(),
             Some(span) => span.in_scope(write),
         };
-        let (bytes, bytes_max) = (scratch.0.len(), session.operation_bytes_max);
-        // Checked before it gets a number: a number must not be skipped later.
+        let (bytes, bytes_max) = (into.len(), self.shared.session.operation_bytes_max);
         if bytes > bytes_max {
-            return Err((to, RequestError::TooLarge { bytes, bytes_max }));
+            return Err(RequestError::TooLarge { bytes, bytes_max });
         }
-        if let Err(PayloadError { wanted, why }) = encoded {
-            return Err((to, RequestError::Unreadable { operation: wanted, why }));
-        }
-        session.submit(&scratch.0, to, since, self.deadline, trace)
+        encoded.map_err(|PayloadError { wanted, why }| RequestError::Unreadable { operation: wanted, why })
     }
 }
 

@@ -127,6 +127,11 @@ impl<R> Queue<R> {
         self.base
     }
 
+    /// The number behind the last one.
+    pub(super) fn end(&self) -> u64 {
+        self.base + self.items.len() as u64
+    }
+
     pub(super) fn len(&self) -> usize {
         self.items.len()
     }
@@ -218,6 +223,11 @@ impl<R> Queue<R> {
             self.earliest_deadline = None;
         }
         freed
+    }
+
+    /// So many requests were answered that were never here. The queue is empty.
+    pub(super) fn skip(&mut self, count: usize) {
+        self.base += count as u64;
     }
 
     /// A copy was given back: whoever held it did not propose it.

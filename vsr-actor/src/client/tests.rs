@@ -54,7 +54,7 @@ impl Fixture {
         };
         let (mut requests, mut of) = (Vec::new(), None);
         while let Ok(mut ready) = self.mailbox.try_recv() {
-            of = ready.take(16, &mut requests);
+            of = ready.take(16, &mut requests).map(|(of, _)| of);
             assert!(!ready.has_more(), "all of it");
         }
         (requests.iter().map(|request| number(request.origin)).collect(), of)
@@ -78,7 +78,7 @@ impl Fixture {
 
     /// In the name of its session, as long as nothing was sent.
     pub(crate) fn session_ref(&self) -> SessionRef<u64> {
-        SessionReady::new(&self.session, 0).take(0, &mut Vec::new()).expect("the first time")
+        SessionReady::new(&self.session, 0).take(0, &mut Vec::new()).expect("the first time").0
     }
 
     pub(crate) fn close(&self) {
@@ -104,7 +104,7 @@ fn tell(deferred: Deferred<u64>) {
 /// A request was executed at `op`, and this is the reply.
 fn complete(of: &SessionRef<u64>, number: u64, op: u64, reply: u64) {
     let mut callers = Vec::new();
-    of.complete([number].into_iter(), OpNumber(op), false, &mut callers);
+    of.complete(number..number + 1, OpNumber(op), false, &mut callers);
     callers.remove(0).expect("somebody waits").send(Ok(reply));
 }
 

@@ -295,13 +295,13 @@ impl Telemetry {
         }
     }
 
-    /// One of them, which came at `since`, is answered with a reply: to be counted with its like.
-    pub(crate) fn request_stopped(&mut self, since: Time) {
+    /// Some of them, which came at `since`, are answered with replies: to be counted with their like.
+    pub(crate) fn requests_stopped(&mut self, since: Time, requests: usize) {
         match &mut self.answered {
-            Some((came, count)) if *came == since => *count += 1,
+            Some((came, count)) if *came == since => *count += requests,
             _ => {
                 self.count_answered();
-                self.answered = Some((since, 1));
+                self.answered = Some((since, requests));
             }
         }
     }

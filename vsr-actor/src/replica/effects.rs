@@ -91,7 +91,10 @@ impl<M: StateMachine> ReplicaTask<M> {
                         job.refuse(reason);
                     }
                 }
-                Effect::TakeSnapshot { op } => self.take_snapshot(op)?,
+                Effect::TakeSnapshot { op } => {
+                    self.send_all_replies()?;
+                    self.take_snapshot(op)?;
+                }
                 Effect::Stage(part) => {
                     let fresh = || called("stage", || self.writes.storage.stage());
                     self.background.staging.add(*part, fresh)?;
@@ -99,6 +102,7 @@ impl<M: StateMachine> ReplicaTask<M> {
                 Effect::Unstage => self.background.staging.give_up(),
                 Effect::TakeDigest { op } => self.core.digested(op, self.machine.digest()?),
                 Effect::InstallSnapshot(snapshot) => {
+                    self.send_all_replies()?;
                     self.background.replaced.watch(&snapshot);
                     self.install(snapshot)?;
                     if self.restoring.is_some() {

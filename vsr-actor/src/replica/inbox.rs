@@ -117,6 +117,18 @@ impl<C, S, J> Inbox<C, S, J> {
         }
     }
 
+    /// In place of [`ready`](Self::ready) where the replica has work left: takes what is there once the worker's other tasks have run.
+    pub(crate) async fn look_after_others(
+        &mut self,
+        has_room: bool,
+        mut others: impl FnMut(&mut Context<'_>) -> bool,
+    ) {
+        to_the_end_of_the_queue().await;
+        let has_room = has_room && self.clients.is_empty();
+        let _anything = poll_fn(|context| Poll::Ready(self.poll(context, has_room, &mut others))).await;
+        self.top_up();
+    }
+
     /// A turn took so many requests.
     pub(crate) fn took_requests(&mut self, count: usize) {
         self.crowded = (2..=CROWD_MAX).contains(&count);
@@ -381,6 +393,16 @@ mod tests {
         (inbox.control, inbox.clients, inbox.reads) = (Vec::new(), vec![7; 3], Vec::new());
         inbox.top_up();
         assert_eq!(taken(&inbox), [1, 4, 1], "the rest");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn sessions_that_were_left_count_towards_the_bound() {
+        let (senders, mut inbox) = inbox();
+        repeat_n(7, CLIENTS_MAX)
+            .for_each(|session| senders.clients.try_send(session).expect("there is room"));
+        inbox.clients.push(1);
+        inbox.look_after_others(true, |_| false).await;
+        assert_eq!(inbox.clients.len(), CLIENTS_MAX);
     }
 
     #[tokio::test(start_paused = true)]

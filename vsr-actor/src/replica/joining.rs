@@ -35,7 +35,7 @@ pub(crate) struct JoiningReplica<M: StateMachine> {
     pub(crate) machine: Machine<M>,
     pub(crate) host: Option<Host<M>>,
     pub(crate) transport: Box<dyn Transport>,
-    pub(crate) replies: Box<dyn Replies<M::Reply>>,
+    pub(crate) replies: Option<Box<dyn Replies<M::Reply>>>,
     pub(crate) storage: Box<dyn LogStorage>,
     pub(crate) mailbox: Mailbox<M::Reply>,
     pub(crate) endpoints: Endpoints<M::Reply>,
@@ -255,7 +255,10 @@ impl<M: StateMachine> JoiningReplica<M> {
             Control::Dump(tell) => {
                 let _ = tell.send(self.dump(id));
             }
-            Control::Reply(to, reply) => called("send_reply", || self.replies.send_reply(to, reply))?,
+            Control::Reply(to, reply) => called("send_reply", || match &mut self.replies {
+                Some(replies) => replies.send_reply(to, reply),
+                None => to.send(reply),
+            })?,
         }
         Ok(None)
     }

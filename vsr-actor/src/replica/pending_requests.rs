@@ -1,12 +1,12 @@
 //! Who waits at this replica for which request, and the replies that are on their way there. Knows neither the protocol nor the state
 //! machine.
 
-use crate::{ReplyTo, RequestError, client::SessionRef, replies::Compact};
+use crate::{ReplyTo, RequestError, client::SessionRef, replica::due_replies::DueReplies, replies::Compact};
 use std::{
     collections::{HashMap, VecDeque},
     mem::take,
 };
-use vsr_core::{ClientId, OpNumber, RequestNumber, SessionId, Time};
+use vsr_core::{ClientId, Head, OpNumber, Origin, RequestNumber, SessionId, Time};
 
 pub(crate) struct PendingRequests<R> {
     /// By session slot, so that a request is found without hashing. Never more than `sessions_max`.
@@ -14,8 +14,8 @@ pub(crate) struct PendingRequests<R> {
     /// Never more than `sessions_max`.
     registrations: HashMap<ClientId, SessionRef<R>>,
     sessions_max: usize,
-    /// Replies of operations that were applied in a row, in their order. Empty between two runs.
-    due: Vec<Due<R>>,
+    /// Each of a session that has its slot: all are sent before a client hears of an eviction, or its slot is used again.
+    pub(super) due: DueReplies<R>,
     /// Whom each of them goes to; kept for its capacity.
     callers: Vec<Option<ReplyTo<R>>>,
     /// Who sent the latest requests.
@@ -36,12 +36,6 @@ struct Slot<R> {
     /// leave when they are answered or replaced. Those of a session whose eviction is not noticed here stay until a later session in
     /// this slot sends something: a client that still waits sends again before, and is told.
     waiting: VecDeque<PendingRequest>,
-}
-
-struct Due<R> {
-    session: SessionId,
-    request: RequestNumber,
-    reply: Compact<R>,
 }
 
 /// A request that waits for its reply here.
@@ -73,6 +67,11 @@ impl<R> Drop for PendingRequests<R> {
                 session_ref.lose(waiting.iter().map(|waiting| waiting.request.0));
             }
         }
+        for (session, numbers) in self.due.requests() {
+            if let Some(session_ref) = self.session_ref(session) {
+                session_ref.lose(numbers);
+            }
+        }
         self.registrations.values().for_each(|session_ref| session_ref.lose([].into_iter()));
     }
 }
@@ -83,7 +82,7 @@ impl<R> PendingRequests<R> {
             slots: Vec::new(),
             registrations: HashMap::new(),
             sessions_max: sessions_max as usize,
-            due: Vec::new(),
+            due: DueReplies::new(),
             callers: Vec::new(),
             latest: SessionId { slot: 0, number: OpNumber(0) },
             in_a_row: 0,
@@ -160,6 +159,20 @@ impl<R> PendingRequests<R> {
         }
     }
 
+    /// [`insert`](Self::insert) for requests whose numbers rise.
+    pub(crate) fn insert_all(&mut self, session: SessionId, heads: &[Head], since: Time) {
+        let requests = heads.iter().map(|head| match head.origin {
+            Origin::Request { request, checksum, .. } => PendingRequest { request, checksum, since },
+            _ => unreachable!("a batch has only requests"),
+        });
+        let (Some(slot), Some(first)) = (self.slot(session), requests.clone().next()) else { return };
+        if slot.waiting.back().is_none_or(|last| last.request < first.request) {
+            slot.waiting.extend(requests);
+        } else {
+            requests.for_each(|waiting| self.insert(session, waiting));
+        }
+    }
+
     /// The one who waits for a request, if there is one here. To be answered by the session's [`session_ref`](Self::session_ref).
     #[inline(always)]
     pub(crate) fn take(&mut self, session: SessionId, request: RequestNumber) -> Option<PendingRequest> {
@@ -177,8 +190,7 @@ impl<R> PendingRequests<R> {
 
     /// Whose session it is, if any of its requests ever waited here.
     pub(crate) fn session_ref(&self, session: SessionId) -> Option<&SessionRef<R>> {
-        let slot = self.slots.get(session.slot as usize)?;
-        slot.session_ref.as_ref().filter(|_| slot.session == session.number)
+        session_ref(&self.slots, session)
     }
 
     /// A request that was [taken](Self::take) has its reply, which is due with the others of its run.
@@ -189,7 +201,31 @@ impl<R> PendingRequests<R> {
         request: RequestNumber,
         reply: Result<R, RequestError>,
     ) {
-        self.due.push(Due { session, request, reply: reply.map_err(Box::new) });
+        self.due.push(session, request.0, reply.map_err(Box::new));
+    }
+
+    /// [`take`](Self::take) and [`reply_is_due`](Self::reply_is_due) for all of `heads`, if they are the oldest that wait in one session and came
+    /// together. When that was; otherwise nothing has changed.
+    #[inline(never)] // A turn with one request pays nothing for it.
+    pub(crate) fn answer_all(&mut self, heads: &[Head], replies: &mut Vec<Option<R>>) -> Option<Time> {
+        let Origin::Request { session: id, request: first, .. } = heads.first()?.origin else { return None };
+        let waiting = &mut self.slot(id)?.waiting;
+        let last = *waiting.get(heads.len() - 1)?;
+        let is_meant = |(head, it): (&Head, &PendingRequest)| {
+            matches!(head.origin, Origin::Request { session, request, checksum, .. }
+                if session == id && request == it.request && checksum == it.checksum && it.since == last.since)
+        };
+        if !heads.iter().zip(&*waiting).all(is_meant) {
+            return None;
+        }
+        waiting.drain(..heads.len());
+        // A session's requests are executed without a gap.
+        self.due.extend(
+            id,
+            first.0,
+            replies.drain(..).map(|reply| Ok(reply.expect("only a tick has no reply"))),
+        );
+        Some(last.since)
     }
 
     /// The state machine takes its time: see [`Inline`](crate::replica::inline::Inline).
@@ -197,29 +233,23 @@ impl<R> PendingRequests<R> {
         self.in_a_row = 0;
     }
 
+    /// Whether there are some to be [taken](Self::take_replies).
     pub(crate) fn has_replies(&self) -> bool {
-        !self.due.is_empty()
+        self.due.ready() > 0
     }
 
-    /// The replies that are due, and whom each goes to. The last of their requests was executed at `op`. Each client is asked once, however
+    /// The replies that may be sent now, and whom each goes to. Their requests were executed by `op`. Each client is asked once, however
     /// many replies it gets.
-    pub(crate) fn take_replies(
-        &mut self,
-        op: OpNumber,
-    ) -> impl Iterator<Item = (ReplyTo<R>, Result<R, RequestError>)> {
-        self.in_a_row = if self.due.len() == 1 { self.in_a_row.saturating_add(1) } else { 0 };
+    pub(crate) fn take_replies(&mut self, op: OpNumber) -> impl Iterator<Item = (ReplyTo<R>, Compact<R>)> {
+        self.in_a_row = if self.due.ready() == 1 { self.in_a_row.saturating_add(1) } else { 0 };
         let is_alone = self.in_a_row >= ALONE_FROM;
-        let mut callers = take(&mut self.callers);
-        for of_one in self.due.chunk_by(|one, next| one.session == next.session) {
-            let numbers = of_one.iter().map(|due| due.request.0);
-            match self.session_ref(of_one[0].session) {
-                Some(session_ref) => session_ref.complete(numbers, op, is_alone, &mut callers),
-                None => callers.extend(numbers.map(|_| None)),
-            }
-        }
-        self.callers = callers;
-        let replies = self.due.drain(..).zip(self.callers.drain(..));
-        replies.filter_map(|(due, caller)| Some((caller?, due.reply.map_err(|error| *error))))
+        let Self { slots, due, callers, .. } = self;
+        let replies = due.take(|session, numbers| match session_ref(slots, session) {
+            Some(session_ref) => session_ref.complete(numbers, op, is_alone, callers),
+            None => callers.extend(numbers.map(|_| None)),
+        });
+        let replies = replies.zip(callers.drain(..));
+        replies.filter_map(|(due, caller)| Some((caller?, due)))
     }
 
     /// Nobody waits in a session any more: it was evicted, and its client knows.
@@ -257,6 +287,11 @@ impl<R> PendingRequests<R> {
     pub(crate) fn registrations(&self) -> Vec<ClientId> {
         self.registrations.keys().copied().collect()
     }
+}
+
+fn session_ref<R>(slots: &[Slot<R>], session: SessionId) -> Option<&SessionRef<R>> {
+    let slot = slots.get(session.slot as usize)?;
+    slot.session_ref.as_ref().filter(|_| slot.session == session.number)
 }
 
 #[cfg(test)]
@@ -355,7 +390,7 @@ mod tests {
             table.reply_is_due(session, RequestNumber(request), Ok(number));
         }
         assert!(table.has_replies());
-        table.take_replies(OpNumber(9)).for_each(|(to, reply)| to.send(reply));
+        table.take_replies(OpNumber(9)).for_each(|(to, reply)| to.send_compact(reply));
         assert_eq!((replies[0].try_recv(), replies[1].try_recv()), (Ok(Ok(10)), Ok(Ok(11))));
         assert_eq!(others[0].try_recv(), Ok(Ok(12)), "and nobody waits in a session that is not here");
         assert!(!table.has_replies());
@@ -374,7 +409,7 @@ mod tests {
                 }
                 table.take(session(0, 1), RequestNumber(request));
                 table.reply_is_due(session(0, 1), RequestNumber(request), Ok(request));
-                table.take_replies(OpNumber(request)).for_each(|(to, reply)| to.send(reply));
+                table.take_replies(OpNumber(request)).for_each(|(to, reply)| to.send_compact(reply));
             }
             assert_eq!(client.is_alone(), !is_slow);
         }

@@ -1,7 +1,7 @@
 //! The way of a request through a replica: taken from its client's session, handed to the protocol, and answered.
 
 use crate::{
-    ReplicaError, Replies, ReplyTo, RequestError, StateMachine,
+    InProcessReplies, ReplicaError, Replies, ReplyTo, RequestError, StateMachine,
     client::{Deferred, SessionRef},
     forms,
     panics::called,
@@ -11,7 +11,7 @@ use crate::{
     replica::task::ReplicaTask,
     server::Host,
 };
-use vsr_core::{Answer, Asked, Entry, Now, OpNumber, Origin, Refusal, Request};
+use vsr_core::{Answer, Asked, Entry, Now, OpNumber, Origin, Refusal, Request, Run, SessionId};
 
 impl<M: StateMachine> ReplicaTask<M> {
     /// Takes requests from the sessions that have some, as many as the protocol has room for. How many there were.
@@ -27,9 +27,12 @@ impl<M: StateMachine> ReplicaTask<M> {
                 return true;
             }
             let mut requests = std::mem::take(&mut self.requests);
-            let Some(session_ref) = session.take(room, &mut requests) else { return false };
-            room -= requests.len();
-            result = self.hand_in(now, session_ref, &requests);
+            let Some((session_ref, run)) = session.take(room, &mut requests) else { return false };
+            room -= run.as_ref().map_or(requests.len(), Run::len);
+            result = match run {
+                Some(run) => self.hand_in_run(now, session_ref, run),
+                None => self.hand_in(now, session_ref, &requests),
+            };
             requests.clear();
             self.requests = requests;
             session.has_more()
@@ -57,21 +60,8 @@ impl<M: StateMachine> ReplicaTask<M> {
                 }
             }
             Some(Origin::Request { session, .. }) => {
-                let numbers = requests.iter().filter_map(number);
-                match self.pending.open(session, session_ref) {
-                    Opened::Ready => {}
-                    Opened::Evicted(before, session_ref, waiting) => {
-                        for waiting in waiting {
-                            let what = (before, waiting.request, waiting.since);
-                            self.telemetry.request_answered(&self.core, what, Some("Evicted"));
-                        }
-                        self.tell(session_ref.evict(false, [].into_iter()))?;
-                    }
-                    Opened::Outdated(session_ref) => return self.tell(session_ref.evict(false, numbers)),
-                    Opened::Unknown(session_ref) => {
-                        session_ref.lose(numbers);
-                        return Ok(());
-                    }
+                if !self.open(session, session_ref, requests.iter().map(|request| request.origin))? {
+                    return Ok(());
                 }
             }
             Some(Origin::Tick | Origin::Change) | None => return Ok(()),
@@ -96,6 +86,58 @@ impl<M: StateMachine> ReplicaTask<M> {
         Ok(())
     }
 
+    /// The same for a batch: requests of one session that follow each other, were never sent before, and have no traces.
+    #[inline(never)] // A turn with one request pays nothing for it.
+    fn hand_in_run(
+        &mut self,
+        now: Now,
+        session_ref: SessionRef<M::Reply>,
+        run: Run,
+    ) -> Result<(), ReplicaError> {
+        let origins = run.heads().iter().map(|head| head.origin);
+        let (Some(Origin::Request { session, .. }), false) =
+            (origins.clone().next(), self.telemetry.is_watched())
+        else {
+            return self.hand_in(now, session_ref, &run.requests().collect::<Vec<_>>());
+        };
+        if self.open(session, session_ref, origins)? {
+            self.pending.insert_all(session, run.heads(), now.monotonic);
+            self.telemetry.requests_started(run.len() as _);
+            self.core.step_run(now, run, &mut self.effects);
+        }
+        Ok(())
+    }
+
+    /// Whether `requests` of a session may wait here. If not, their client was told.
+    #[inline]
+    fn open(
+        &mut self,
+        session: SessionId,
+        session_ref: SessionRef<M::Reply>,
+        requests: impl Iterator<Item = Origin>,
+    ) -> Result<bool, ReplicaError> {
+        if !self.pending.due.is_empty() && self.pending.session_ref(session).is_none() {
+            // It may take the slot of a session that they belong to.
+            self.send_all_replies()?;
+        }
+        let numbers = requests.filter_map(number);
+        match self.pending.open(session, session_ref) {
+            Opened::Ready => Ok(true),
+            Opened::Evicted(before, session_ref, waiting) => {
+                for waiting in waiting {
+                    let what = (before, waiting.request, waiting.since);
+                    self.telemetry.request_answered(&self.core, what, Some("Evicted"));
+                }
+                self.tell(session_ref.evict(false, [].into_iter())).map(|()| true)
+            }
+            Opened::Outdated(session_ref) => self.tell(session_ref.evict(false, numbers)).map(|()| false),
+            Opened::Unknown(session_ref) => {
+                session_ref.lose(numbers);
+                Ok(false)
+            }
+        }
+    }
+
     /// What the operations from `start` on came to goes to the protocol, and becomes due to those who wait here.
     pub(crate) fn hand_in_replies(&mut self, entry: &Entry, start: usize) {
         let Self { core, machine, pending, telemetry, .. } = self;
@@ -107,7 +149,14 @@ impl<M: StateMachine> ReplicaTask<M> {
             return;
         }
         let watched = telemetry.is_watched();
-        for (head, reply) in entry.run().heads()[start..].iter().zip(applied.replies.drain(..)) {
+        let heads = &entry.run().heads()[start..][..applied.replies.len()];
+        if heads.len() > 1
+            && !watched
+            && let Some(since) = pending.answer_all(heads, &mut applied.replies)
+        {
+            telemetry.requests_stopped(since, heads.len() as _);
+        }
+        for (head, reply) in heads.iter().zip(applied.replies.drain(..)) {
             let (Some(reply), Origin::Request { session, request, checksum, .. }) = (reply, head.origin)
             else {
                 continue;
@@ -118,7 +167,7 @@ impl<M: StateMachine> ReplicaTask<M> {
                 let what = (session, request, waiting.since);
                 telemetry.request_answered(core, what, (!same).then_some("Conflict"));
             } else {
-                telemetry.request_stopped(waiting.since);
+                telemetry.requests_stopped(waiting.since, 1);
             }
             let reply = if same { Ok(reply) } else { Err(RequestError::Conflict) };
             pending.reply_is_due(session, request, reply);
@@ -144,6 +193,8 @@ impl<M: StateMachine> ReplicaTask<M> {
                 let Some(PendingRequest { since, .. }) = self.pending.take(session, request) else {
                     return Ok(());
                 };
+                // A client whose session has ended concludes from a missing reply that its request was not executed (P7).
+                self.send_all_replies()?;
                 let Some(session_ref) = self.pending.session_ref(session) else { return Ok(()) };
                 let failed = match &answer {
                     Answer::Reply(_) => None,
@@ -198,10 +249,32 @@ impl<M: StateMachine> ReplicaTask<M> {
         Ok(())
     }
 
-    /// Answers those whose requests were executed, the last of them at `op`.
+    /// No code of the user sends them, which might rely on the state being that right after their operations.
+    pub(crate) fn replies_are_plain(&self) -> bool {
+        self.host.is_none() && self.replies.is_none()
+    }
+
+    /// Sends replies that earlier turns have left.
+    #[inline]
+    pub(crate) fn send_left_replies(&mut self) -> Result<(), ReplicaError> {
+        if self.pending.has_replies() { self.send_replies(self.core.status().applied) } else { Ok(()) }
+    }
+
+    /// Before something that takes long, or that must not overtake them.
+    pub(crate) fn send_all_replies(&mut self) -> Result<(), ReplicaError> {
+        self.pending.due.lift_limit();
+        self.send_left_replies()
+    }
+
+    /// Answers those whose requests were executed by `op`, as many as the turn may.
     pub(crate) fn send_replies(&mut self, op: OpNumber) -> Result<(), ReplicaError> {
+        let are_plain = self.replies_are_plain();
         let Self { host, machine, replies, pending, .. } = self;
-        send(host, machine, &mut **replies, pending.take_replies(op))
+        let mut due = pending.take_replies(op);
+        if are_plain {
+            return called("send_reply", || due.by_ref().for_each(|(to, reply)| to.send_compact(reply)));
+        }
+        send(host, machine, replies, due.map(|(to, reply)| (to, reply.map_err(|error| *error))))
     }
 
     fn tell(&mut self, deferred: Deferred<M::Reply>) -> Result<(), ReplicaError> {
@@ -212,7 +285,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         &mut self,
         replies: impl IntoIterator<Item = (ReplyTo<M::Reply>, Result<M::Reply, RequestError>)>,
     ) -> Result<(), ReplicaError> {
-        send(&self.host, &mut self.machine, &mut *self.replies, replies)
+        send(&self.host, &mut self.machine, &mut self.replies, replies)
     }
 }
 
@@ -220,10 +293,11 @@ impl<M: StateMachine> ReplicaTask<M> {
 fn send<M: StateMachine>(
     host: &Option<Host<M>>,
     machine: &mut Machine<M>,
-    answering: &mut dyn Replies<M::Reply>,
+    answering: &mut Option<Box<dyn Replies<M::Reply>>>,
     replies: impl IntoIterator<Item = (ReplyTo<M::Reply>, Result<M::Reply, RequestError>)>,
 ) -> Result<(), ReplicaError> {
-    let mut replies = replies.into_iter();
+    let (mut replies, mut default) = (replies.into_iter(), InProcessReplies);
+    let answering = answering.as_deref_mut().unwrap_or(&mut default);
     // By reference: values of the user that are left after a panic are not dropped while it unwinds.
     called("send_reply", || {
         for (to, reply) in replies.by_ref() {
@@ -242,8 +316,8 @@ fn decode<M: StateMachine>(bytes: bytes::Bytes) -> Result<Result<M::Reply, Reque
 }
 
 /// The number of a session's request.
-fn number(request: &Request) -> Option<u64> {
-    match request.origin {
+fn number(origin: Origin) -> Option<u64> {
+    match origin {
         Origin::Request { request, .. } => Some(request.0),
         Origin::Register { .. } | Origin::Tick | Origin::Change => None,
     }

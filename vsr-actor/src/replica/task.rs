@@ -44,7 +44,8 @@ pub(crate) struct ReplicaTask<M: StateMachine> {
     pub(crate) host: Option<Host<M>>,
     pub(crate) background: Background,
     pub(crate) transport: Box<dyn Transport>,
-    pub(crate) replies: Box<dyn Replies<M::Reply>>,
+    /// The user's own way to answer, if there is one.
+    pub(crate) replies: Option<Box<dyn Replies<M::Reply>>>,
     pub(crate) writes: Writes,
     pub(crate) inbox: Inbox<Control<M::Reply>, SessionReady<M::Reply>, ReadJob>,
     /// Requests on their way from a session to the protocol. Empty between two sessions.
@@ -90,7 +91,7 @@ pub(crate) struct Run<M: StateMachine> {
 pub(crate) async fn run<M: StateMachine>(run: Run<M>) {
     // Variables are dropped in the reverse order.
     let Run { publisher, mut task } = run;
-    let ended = task.work(&publisher).await;
+    let ended = task.work(&publisher).await.and(task.guarded(ReplicaTask::send_all_replies));
     // Who was removed ends with that, and whoever removed it waits for the news.
     publisher.members(Members::of(&task.core));
     if let Some(host) = &mut task.host {
@@ -150,7 +151,7 @@ impl<M: StateMachine> ReplicaTask<M> {
     async fn wait(&mut self) {
         let held_until = self.held_back_until();
         let has_room = held_until.is_none() && self.core.room() > 0;
-        let Self { core, inbox, background, host, shutdown, .. } = self;
+        let Self { core, inbox, background, host, shutdown, pending, .. } = self;
         let others =
             [held_until, shutdown.as_ref().map(Shutdown::deadline), host.as_ref().and_then(Host::deadline)];
         let deadline = others.into_iter().flatten().fold(core.deadline(), Time::min);
@@ -158,7 +159,11 @@ impl<M: StateMachine> ReplicaTask<M> {
             let called = host.as_mut().is_some_and(|host| pin!(host.next()).poll(context).is_ready());
             called | (background.is_busy() && pin!(background.done()).poll(context).is_ready())
         };
-        inbox.ready(deadline, has_room, beside).await;
+        if pending.due.is_empty() {
+            inbox.ready(deadline, has_room, beside).await;
+        } else {
+            inbox.look_after_others(has_room, beside).await;
+        }
     }
 
     /// Until when requests wait for the proposals under way, if they do.
@@ -192,6 +197,10 @@ impl<M: StateMachine> ReplicaTask<M> {
         if !self.held.is_zero() {
             self.core.was_held(now, std::mem::take(&mut self.held));
         }
+        // This crate's tests have virtual time, and so one worker.
+        if (self.inbox.has_other_workers || cfg!(test)) && self.replies_are_plain() {
+            self.pending.due.limit(now.monotonic);
+        }
         self.obey(now)?;
         self.hear_storage(now)?;
         self.hear_background(now)?;
@@ -217,6 +226,7 @@ impl<M: StateMachine> ReplicaTask<M> {
     /// What follows the protocol's `end_turn`. False: the replica has ended.
     pub(crate) fn finish_turn(&mut self, now: Now) -> Result<bool, ReplicaError> {
         let go_on = self.settle(now)?;
+        self.send_left_replies()?;
         if self.restoring.is_none() {
             self.serve_stale();
             self.call_back(now)?;

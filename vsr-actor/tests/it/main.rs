@@ -2,6 +2,7 @@
 
 mod backups;
 mod batches;
+mod busy_client;
 mod client;
 mod common;
 mod deadlines;

@@ -293,7 +293,7 @@ async fn a_recorder_is_told_together_what_nobody_hears_one_by_one() {
     tokio::time::advance(Duration::from_secs(1)).await;
     telemetry.operations_stopped(begun, 3, 2);
     for since in [early, early, late] {
-        telemetry.request_stopped(since);
+        telemetry.requests_stopped(since, 1);
     }
     telemetry.count_answered();
     telemetry.count_answered();

@@ -1,19 +1,29 @@
 //! A client's session: numbers its requests, keeps them until they are answered, and sends them in order (P6).
 //!
-//! A request goes through this file from top to bottom. [`Session::submit`] queues it, and [`State::pump`] notifies the home, which is the
+//! [`Session::submit`] queues a request, and [`State::pump`] notifies the home, which is the
 //! replica that the client uses now. There [`SessionReady::take`] gives it out, and a [`SessionRef`] brings back what became of it.
+
+mod busy;
+mod home;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use home::{SessionReady, SessionRef};
 
 use super::{
     RequestId,
+    batches::Batches,
     queue::{Deferred, Queue, TimeoutContext, after},
     scratch::store,
+    shards::Shards,
 };
 use crate::{Outcome, PrimaryHint, ReplyTo, RequestError, random::entropy, replies::ReplyReceiver};
 use bytes::Bytes;
 use std::{
     mem::take,
+    ops::Range,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
         atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
@@ -30,22 +40,28 @@ pub(crate) type Notifications<R> = mpsc::Sender<SessionReady<R>>;
 
 /// What one client and its clones share.
 ///
-/// Each request writes `room` and `state`, from any thread: they lie together, and `nudge` keeps what a request only reads off their cache lines.
+/// Each request writes `room`, and `calls` or `state`, from any thread: they lie together, and `nudge` keeps what a request only reads off their cache lines.
 #[repr(C, align(64))]
 pub(crate) struct Session<R> {
     /// A permit for each request of the window that is not in use.
     pub(super) room: Semaphore,
+    /// Gives the calls in `shards` their order.
+    calls: AtomicU64,
     /// Under this lock no code of the user runs, and nothing is dropped that may lead to some: neither a caller nor a reply, and no sender of
     /// a replica's queue, for the last one drops the notifications in the queue, and these lock their sessions. All that leaves the state is
     /// returned, as [`Deferred`] or as the sender itself, and dealt with when the lock is released.
     state: Mutex<State<R>>,
+    /// The highest op that is known to the client.
+    seen: AtomicU64,
     /// Wakes the driver.
     pub(super) nudge: Notify,
     pub(super) operation_bytes_max: usize,
     /// The replica that reads go to first.
     home: AtomicUsize,
-    /// The highest op that is known to the client.
-    seen: AtomicU64,
+    /// Made when the session is first [`busy`].
+    shards: OnceLock<Shards<R>>,
+    /// Calls may go to `batches`. Changes under the lock; set only while the session has an id and the whole queue is sent.
+    is_busy: AtomicBool,
     /// The home has lately had one request at a time, and all of them from here.
     is_alone: AtomicBool,
     /// How many [`LoneCaller`]s there are. The home cannot tell one caller from several who take turns on a busy runtime.
@@ -73,7 +89,7 @@ impl Drop for LoneCaller<'_> {
 /// |---|---|---|---|
 /// | none | no | 0 | a registration, if the queue has requests |
 /// | none | yes | 0 | nothing, until the registration is answered or [sent again](Self::resend) |
-/// | some | no | up to the queue's length | the requests behind the first `sent` |
+/// | some | no | up to the queue's length | the requests behind the first `sent`, or those that `batches` has in shards |
 ///
 /// The home is notified if something is unsent, unless it is `notified` already. `generation` and `home_number` change independently: the
 /// first tells whether an answer still means something, the second whether a notification does.
@@ -89,6 +105,10 @@ pub(super) struct State<R> {
     pub(super) queue: Queue<R>,
     /// How many requests at the front of the queue were given out since they were all to be sent last.
     sent: usize,
+    /// The requests behind the queue. Unused unless the session [`is_busy`](Session::is_busy).
+    batches: Batches<R>,
+    /// So many more times the home may find few requests under way before the session stops being busy.
+    busy_for: u8,
     /// Where the home takes notifications; nothing while there is no home.
     notifications: Option<Notifications<R>>,
     /// The home has a notification, and has not taken all that is unsent. Only with a home, and then there is no second one.
@@ -124,6 +144,8 @@ impl<R> Session<R> {
             register_refusal: None,
             queue: Queue::new(entropy(), window),
             sent: 0,
+            batches: Batches::new(),
+            busy_for: 0,
             notifications: None,
             notified: false,
             home_number: 0,
@@ -135,7 +157,10 @@ impl<R> Session<R> {
             state: Mutex::new(state),
             nudge: Notify::new(),
             room: Semaphore::new(window),
+            calls: AtomicU64::new(0),
             operation_bytes_max,
+            shards: OnceLock::new(),
+            is_busy: AtomicBool::new(false),
             home: AtomicUsize::new(0),
             seen: AtomicU64::new(0),
             is_alone: AtomicBool::new(false),
@@ -143,7 +168,17 @@ impl<R> Session<R> {
         })
     }
 
+    /// The state, with all requests in its queue.
+    #[inline]
     pub(super) fn state(&self) -> MutexGuard<'_, State<R>> {
+        let mut state = self.state_with_batches();
+        if self.is_busy() {
+            self.unpack(&mut state);
+        }
+        state
+    }
+
+    fn state_with_batches(&self) -> MutexGuard<'_, State<R>> {
         // The library's own code does not panic half-way through a change.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -181,7 +216,7 @@ impl<R> State<R> {
     fn has_unsent(&self) -> bool {
         match self.id {
             None => !self.registering && !self.queue.is_empty(),
-            Some(_) => self.sent < self.queue.len(),
+            Some(_) => self.sent < self.queue.len() || self.batches.has_unsent(),
         }
     }
 
@@ -218,6 +253,15 @@ impl<R> State<R> {
         Pumped::All
     }
 
+    /// Answers requests of the queue. How many have left it.
+    #[inline]
+    fn answer(&mut self, numbers: Range<u64>, callers: &mut Vec<Option<ReplyTo<R>>>) -> usize {
+        callers.extend(numbers.map(|number| self.queue.answer(number)));
+        let freed = self.queue.let_go();
+        self.sent = self.sent.saturating_sub(freed);
+        freed
+    }
+
     /// Gives out what was not sent, in order.
     fn hand_out(&mut self, max: usize, into: &mut Vec<Request>) {
         let Some(id) = self.id else {
@@ -240,164 +284,6 @@ impl<R> State<R> {
                 item.went_out(home);
             }
         }
-    }
-}
-
-/// A notification: a session has requests that were not sent yet. The replica takes them from the session itself, as many as it has room
-/// for, so a session waits in the queue once, however many requests it has. One that is dropped tells the session that nobody took them.
-pub(crate) struct SessionReady<R> {
-    /// Nothing once all is taken.
-    session: Option<Arc<Session<R>>>,
-    /// Which of the client's homes was notified.
-    home: u32,
-}
-
-impl<R> SessionReady<R> {
-    pub(super) fn new(session: &Arc<Session<R>>, home: u32) -> Self {
-        Self { session: Some(session.clone()), home }
-    }
-
-    /// Takes up to `max` requests. Each is a copy that the replica answers for from now on, to the session that is returned.
-    pub(crate) fn take(&mut self, max: usize, into: &mut Vec<Request>) -> Option<SessionRef<R>> {
-        let session = self.session.take()?;
-        let (generation, more) = {
-            let mut state = session.state();
-            let is_home = state.home_number == self.home;
-            if is_home {
-                state.hand_out(max, into);
-                state.notified = state.has_unsent();
-            }
-            (state.generation, is_home && state.notified)
-        };
-        self.session = more.then(|| session.clone());
-        Some(SessionRef { session, generation, home: self.home })
-    }
-
-    /// Whether there are more requests, for another time.
-    pub(crate) fn has_more(&self) -> bool {
-        self.session.is_some()
-    }
-}
-
-impl<R> Drop for SessionReady<R> {
-    fn drop(&mut self) {
-        let Some(session) = self.session.take() else { return };
-        {
-            let mut state = session.state();
-            if state.home_number != self.home {
-                return;
-            }
-            state.notified = false;
-        }
-        session.nudge.notify_one();
-    }
-}
-
-/// Whose requests a replica has: a client's, in one of its sessions. For each copy of a request that was [taken](SessionReady::take) the
-/// replica says once what became of it. Until then the request may be executed, for all that the client knows.
-pub(crate) struct SessionRef<R> {
-    session: Arc<Session<R>>,
-    generation: u32,
-    /// Which of the client's homes the replica is.
-    home: u32,
-}
-
-impl<R> SessionRef<R> {
-    /// The client's state, unless it has begun another session since.
-    fn state(&self) -> Option<MutexGuard<'_, State<R>>> {
-        Some(self.session.state()).filter(|state| state.generation == self.generation)
-    }
-
-    /// Whether the client is still there.
-    pub(crate) fn is_open(&self) -> bool {
-        !self.session.state().closed
-    }
-
-    /// The session is open.
-    pub(crate) fn registered(&self, id: SessionId) {
-        {
-            let Some(mut state) = self.state().filter(|state| state.id.is_none()) else { return };
-            (state.id, state.registering) = (Some(id), false);
-            state.register_refusal = None;
-            state.progress = true;
-        }
-        self.session.nudge.notify_one();
-    }
-
-    /// The replica did not register the session. The driver tries again later.
-    pub(crate) fn refuse_registration(&self, refusal: Refusal) {
-        if let Some(mut state) = self.state() {
-            state.register_refusal = Some(refusal);
-        }
-    }
-
-    /// Requests are executed, at `op` or before. Whom to tell of each; nobody, if another copy brought the reply or the caller was told
-    /// something else.
-    pub(crate) fn complete(
-        &self,
-        numbers: impl Iterator<Item = u64>,
-        op: OpNumber,
-        is_alone: bool,
-        callers: &mut Vec<Option<ReplyTo<R>>>,
-    ) {
-        let freed = {
-            let Some(mut state) = self.state() else { return callers.extend(numbers.map(|_| None)) };
-            state.progress = true;
-            callers.extend(numbers.map(|number| state.queue.answer(number)));
-            let freed = state.queue.let_go();
-            state.sent = state.sent.saturating_sub(freed);
-            freed
-        };
-        self.session.saw(op);
-        if self.session.is_alone() != is_alone {
-            self.session.is_alone.store(is_alone, Ordering::Relaxed);
-        }
-        if freed > 0 {
-            self.session.room.add_permits(freed);
-        }
-    }
-
-    /// The replica did not take the copy, and might take another one later.
-    pub(crate) fn refuse(&self, number: u64, refusal: Refusal) {
-        if let Some(mut state) = self.state() {
-            state.queue.came_back(number, Some(refusal));
-        }
-    }
-
-    /// The replica will never take the request: it takes `bytes_max` at most, as it is configured with a smaller limit than the client was.
-    pub(crate) fn too_large(&self, number: u64, bytes_max: usize) -> Deferred<R> {
-        let deferred = {
-            let Some(mut state) = self.state() else { return Deferred::default() };
-            let state = &mut *state;
-            state.queue.came_back(number, None);
-            let (deferred, number_is_free) = state.queue.withdraw(number, bytes_max, &mut state.sent);
-            // A number cannot be skipped, and this one will never be taken here: the session has come to its end.
-            if number_is_free { deferred } else { deferred.and(state.start_over(None)) }
-        };
-        self.session.nudge.notify_one();
-        self.session.make_room(deferred)
-    }
-
-    /// Copies are gone that may have been proposed. So is a registration, of which nobody need be told: the next attempt registers again; at
-    /// once would be for ever, if this one was replaced by that attempt.
-    pub(crate) fn lose(&self, numbers: impl Iterator<Item = u64>) {
-        {
-            let Some(mut state) = self.state() else { return };
-            numbers.for_each(|number| state.queue.vanished(number));
-        }
-        self.session.nudge.notify_one();
-    }
-
-    /// The session is gone: what may have been executed is unknown, the rest goes to a new session (P7). `saw_all`: the replica has applied
-    /// every operation since it took the requests, up to the eviction. Copies of `unheard` were taken just now, and go no further.
-    pub(crate) fn evict(&self, saw_all: bool, unheard: impl Iterator<Item = u64>) -> Deferred<R> {
-        let deferred = {
-            let Some(mut state) = self.state() else { return Deferred::default() };
-            unheard.for_each(|number| state.queue.came_back(number, None));
-            state.start_over(saw_all.then_some(self.home))
-        };
-        self.session.nudge.notify_one();
-        self.session.make_room(deferred)
     }
 }
 

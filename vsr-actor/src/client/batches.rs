@@ -1,0 +1,116 @@
+//! The latest requests of a busy session, as long as nothing unusual happens to them: each is sent once, and they are answered in order.
+//!
+//! They follow those of the [`Queue`], and have no place of their own there. Whatever else is to be done, be it a retry, a refusal or a look at the
+//! deadlines, [moves them there](Batches::unpack) first. So the rules of a session are in the queue alone.
+
+use super::{
+    queue::{Queue, after},
+    scratch::store,
+    shards::{Call, Collector, Shards},
+};
+use crate::ReplyTo;
+use bytes::Bytes;
+use std::{collections::VecDeque, time::Duration};
+use vsr_core::{Head, Origin, RequestNumber, Run, SessionId};
+
+pub(super) struct Batches<R> {
+    /// That of all calls, counted from the `since` of each.
+    deadline: Duration,
+    /// Given to the home of now, in order.
+    sent: VecDeque<Call<R>>,
+    /// Of each batch in `sent`: how many calls are left of it, and its body, which ends with their operations.
+    bodies: VecDeque<(usize, Bytes)>,
+    unsent: Collector<R>,
+}
+
+impl<R> Batches<R> {
+    pub(super) fn new() -> Self {
+        Self {
+            deadline: Duration::ZERO,
+            sent: VecDeque::new(),
+            bodies: VecDeque::new(),
+            unsent: Collector::new(),
+        }
+    }
+
+    /// Whether no call came since the last were unpacked.
+    pub(super) fn are_unused(&self) -> bool {
+        self.unsent.is_unused()
+    }
+
+    pub(super) fn has_unsent(&self) -> bool {
+        self.unsent.has_open()
+    }
+
+    pub(super) fn sent(&self) -> usize {
+        self.sent.len()
+    }
+
+    pub(super) fn accept(&self, deadline: Duration) -> bool {
+        self.are_unused() || self.deadline == deadline
+    }
+
+    /// Takes a call whose deadline is [accepted](Self::accept), and lets this thread leave more in its shard.
+    pub(super) fn open(&mut self, shards: &Shards<R>, call: Call<R>, operation: &[u8], deadline: Duration) {
+        self.deadline = deadline;
+        self.unsent.open(shards, call, operation, deadline);
+    }
+
+    /// Gives out all that is unsent, unless it is more than `max`.
+    pub(super) fn hand_out(
+        &mut self,
+        shards: &Shards<R>,
+        session: SessionId,
+        queue: &Queue<R>,
+        max: usize,
+    ) -> Option<Run> {
+        let (count, bytes) = self.unsent.collect(shards, max)?;
+        // No larger than they have to be: the log keeps them.
+        let (mut heads, mut body) = (Vec::with_capacity(count), Vec::with_capacity(bytes));
+        let (acked_below, first) = (RequestNumber(queue.base()), queue.end());
+        self.unsent.merge(|call, operation| {
+            let request = RequestNumber(first + self.sent.len() as u64);
+            body.extend_from_slice(operation);
+            let origin = Origin::Request { session, request, acked_below, checksum: call.checksum };
+            heads.push(Head { origin, end: body.len() as u32 });
+            self.sent.push_back(call);
+        });
+        let run = Run::from_parts(heads, body.into()).expect("an open shard has a call");
+        self.bodies.push_back((count, run.body().clone()));
+        self.unsent.close_empty(shards);
+        Some(run)
+    }
+
+    /// The first `count` of those that were sent are answered, and leave. Who waits for them.
+    pub(super) fn answer(&mut self, count: usize) -> impl Iterator<Item = ReplyTo<R>> {
+        let mut left = count;
+        while let Some((calls, _)) = self.bodies.front_mut() {
+            if left < *calls {
+                *calls -= left;
+                break;
+            }
+            left -= *calls;
+            self.bodies.pop_front();
+        }
+        self.sent.drain(..count).map(|call| call.caller.into())
+    }
+
+    /// Moves all calls to the end of `queue`. How many of them were sent, to `home`.
+    pub(super) fn unpack(&mut self, shards: &Shards<R>, queue: &mut Queue<R>, home: u32) -> usize {
+        let (before, sent) = (queue.len(), self.sent.len());
+        let mut push = |Call { checksum, caller, since, .. }, operation| {
+            queue.push(operation, checksum, ReplyTo::from(caller), since, after(since, self.deadline), None);
+        };
+        for (count, body) in self.bodies.drain(..) {
+            let bytes: usize = self.sent.range(..count).map(|call| call.bytes).sum();
+            let mut operations = body.slice(body.len() - bytes..);
+            for call in self.sent.drain(..count) {
+                let operation = operations.split_to(call.bytes);
+                push(call, operation);
+            }
+        }
+        self.unsent.close(shards, |call, operation| push(call, store(operation)));
+        (before..before + sent).for_each(|index| queue.at(index).went_out(home));
+        sent
+    }
+}
