@@ -1,5 +1,5 @@
 //! This project, as its users meet it: default configuration, events on, one client that all tasks share. The operation is written as
-//! its 80 bytes, by hand, as whoever counts nanoseconds would: the free serde form reads and writes an array byte by byte. The state has
+//! its 80 bytes, by hand, as whoever counts nanoseconds would: the free serde form reads an array byte by byte. The state has
 //! the free form.
 
 use super::Running;
