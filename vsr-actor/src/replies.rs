@@ -62,8 +62,8 @@ enum Who<R> {
 impl<R> Waiting<R> {
     /// A caller, and where it waits.
     pub(crate) fn caller() -> (Self, ReplyReceiver<R>) {
-        let (caller, reply) = oneshot::channel();
-        (Self(Who::Caller(caller)), ReplyReceiver(reply))
+        let (Caller(caller), reply) = Caller::new();
+        (Self(Who::Caller(caller)), reply)
     }
 
     /// Whoever is told by a call.
@@ -83,7 +83,7 @@ impl<R> Waiting<R> {
 /// A reply on its way between threads. An error is rare, and would make each a cache line longer.
 pub(crate) type Compact<R> = Result<R, Box<RequestError>>;
 
-/// A [`ReplyTo`] that is known to be a caller, in a quarter of the room.
+/// A [`ReplyTo`] that is known to be a caller, in the room of one pointer.
 pub(crate) struct Caller<R>(oneshot::Sender<Compact<R>>);
 
 impl<R> Caller<R> {

@@ -102,7 +102,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         };
         if self.open(session, session_ref, origins)? {
             self.pending.insert_all(session, run.heads(), now.monotonic);
-            self.telemetry.requests_started(run.len() as _);
+            self.telemetry.requests_started(run.len());
             self.core.step_run(now, run, &mut self.effects);
         }
         Ok(())
@@ -154,7 +154,7 @@ impl<M: StateMachine> ReplicaTask<M> {
             && !watched
             && let Some(since) = pending.answer_all(heads, &mut applied.replies)
         {
-            telemetry.requests_stopped(since, heads.len() as _);
+            telemetry.requests_stopped(since, heads.len());
         }
         for (head, reply) in heads.iter().zip(applied.replies.drain(..)) {
             let (Some(reply), Origin::Request { session, request, checksum, .. }) = (reply, head.origin)
