@@ -107,6 +107,9 @@ pub trait StateMachine: Snapshot + Sized {
     /// two to three times as long. What was written before that version is read as it was. Types with forms of their own are not touched.
     const NAMED_SINCE: Option<u32> = None;
 
+    /// How many operations [`prefetch`](Self::prefetch) is shown at a time; 16 to 32 suit today's processors. With 0 it is never called.
+    const PREFETCH: usize = 0;
+
     /// Applies one committed operation. Called on every replica, once for each operation, in log order. It must not block: it
     /// runs on the replica's task, or on that of a client that is the only one.
     fn handle_commit(&mut self, commit: &Commit, operation: Self::Operation) -> Self::Reply;
@@ -157,6 +160,38 @@ pub trait StateMachine: Snapshot + Sized {
     fn introduced_in(operation: &Self::Operation) -> u32 {
         let _ = operation;
         0
+    }
+
+    /// These operations are applied next: two or more, and at most [`PREFETCH`](Self::PREFETCH). A state that is larger than the processor's caches may
+    /// read now what they will touch. Reads that do not depend on each other wait for memory together, where `handle_commit` would wait for each.
+    ///
+    /// It is a hint: which operations are shown differs between replicas, so no reply and no part of the state may depend on it.
+    ///
+    /// ```
+    /// # use vsr_actor::prelude::*;
+    /// #[derive(Clone, Default, Serialize, Deserialize)]
+    /// struct Hits(Vec<u64>);
+    ///
+    /// impl StateMachine for Hits {
+    ///     type Operation = usize;
+    ///     type Reply = ();
+    ///     const PREFETCH: usize = 32;
+    ///
+    ///     fn prefetch(&self, pages: &[usize]) {
+    ///         for page in pages {
+    ///             std::hint::black_box(self.0.get(*page).copied());
+    ///         }
+    ///     }
+    ///
+    ///     fn handle_commit(&mut self, _: &Commit, page: usize) {
+    ///         if let Some(hits) = self.0.get_mut(page) {
+    ///             *hits += 1;
+    ///         }
+    ///     }
+    /// }
+    /// ```
+    fn prefetch(&self, operations: &[Self::Operation]) {
+        let _ = operations;
     }
 
     /// The earliest replicated time, in nanoseconds since 1970, at which [`handle_tick`](Self::handle_tick) has something to do.

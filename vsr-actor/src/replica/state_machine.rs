@@ -5,13 +5,15 @@ use crate::{
     panics::{called, caught},
     replica::state_reader::StateReader,
 };
-use std::ops::Range;
+use std::{collections::VecDeque, ops::Range};
 use vsr_core::Entry;
 
 pub(crate) struct Machine<M: StateMachine> {
     /// Nothing while it is [lent](Self::lend).
     machine: Option<M>,
     applied: Applied<M::Reply>,
+    /// The next operations of the range that is being applied, decoded for [`StateMachine::prefetch`]. Empty when that range is done.
+    ahead: VecDeque<M::Operation>,
     /// What the protocol was told last.
     next_tick: Option<u64>,
     /// The version that is in force for what is applied next.
@@ -59,7 +61,7 @@ impl<R> Applied<R> {
 impl<M: StateMachine> Machine<M> {
     pub(crate) fn new(machine: M) -> Self {
         let applied = Applied { replies: Vec::new(), bytes: Vec::new(), ends: Vec::new() };
-        Self { machine: Some(machine), applied, next_tick: None, version: 0 }
+        Self { machine: Some(machine), applied, ahead: VecDeque::new(), next_tick: None, version: 0 }
     }
 
     /// Gives the state machine away, to somebody who gives it back before anything else here is called.
@@ -72,17 +74,22 @@ impl<M: StateMachine> Machine<M> {
     }
 
     /// Applies operations of `entry`: the first ones of `range`, at least one. Their replies are in [`applied`](Self::applied), also those
-    /// before one that failed.
+    /// before one that failed. The next call must be for the rest of `range`, if there is one.
     ///
     /// # Errors
     /// [`ReplicaError::Poisoned`]. The state may be half-changed: it must not be used any more.
     pub(crate) fn apply(&mut self, entry: &Entry, range: Range<usize>) -> Result<(), ReplicaError> {
-        let Self { machine: Some(machine), applied, version, .. } = self else { panic!("{LENT}") };
+        let Self { machine: Some(machine), applied, ahead, version, .. } = self else { panic!("{LENT}") };
         applied.clear();
-        let start = range.start;
+        let Range { start, end } = range;
         let done = caught(|| {
             for index in range {
-                apply_one(machine, entry, index, *version, applied)?;
+                let decoded = if const { M::PREFETCH > 1 } {
+                    next_ahead(machine, entry, index..end, ahead)
+                } else {
+                    None
+                };
+                apply_one(machine, entry, index, decoded, *version, applied)?;
                 if applied.bytes.len() >= REPLY_BYTES_MAX {
                     break;
                 }
@@ -140,11 +147,36 @@ pub(crate) fn restore(
     restored.map_err(|error| ReplicaError::Callback { callback: "restore", reason: error.to_string() })
 }
 
+/// The first operation of `range`, unless it is left to be decoded in its turn.
+#[inline]
+fn next_ahead<M: StateMachine>(
+    machine: &M,
+    entry: &Entry,
+    range: Range<usize>,
+    ahead: &mut VecDeque<M::Operation>,
+) -> Option<M::Operation> {
+    if ahead.is_empty() && range.len() > 1 {
+        let run = entry.run();
+        let requests =
+            range.take(M::PREFETCH).take_while(|index| Commit::of(entry, *index).request.is_some());
+        // One that cannot be read fails in its turn, when those before it are applied.
+        let read = |index| caught(|| forms::read_operation::<M>(run.body(), run.part(index))).ok()?.ok();
+        // Begins at the front of its memory again, so that nothing is moved below.
+        ahead.clear();
+        ahead.extend(requests.map_while(read));
+        if ahead.len() > 1 {
+            machine.prefetch(ahead.make_contiguous());
+        }
+    }
+    ahead.pop_front()
+}
+
 #[inline]
 fn apply_one<M: StateMachine>(
     machine: &mut M,
     entry: &Entry,
     index: usize,
+    decoded: Option<M::Operation>,
     version: u32,
     applied: &mut Applied<M::Reply>,
 ) -> Result<(), String> {
@@ -155,8 +187,10 @@ fn apply_one<M: StateMachine>(
         return Ok(());
     }
     let run = entry.run();
-    let operation =
-        forms::read_operation::<M>(run.body(), run.part(index)).map_err(|error| error.to_string())?;
+    let operation = match decoded {
+        Some(operation) => operation,
+        None => forms::read_operation::<M>(run.body(), run.part(index)).map_err(|error| error.to_string())?,
+    };
     let reply = machine.handle_commit(&commit, operation);
     forms::write_reply::<M>(&reply, version, &mut applied.bytes);
     applied.push(Some(reply));

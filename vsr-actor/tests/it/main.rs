@@ -22,6 +22,7 @@ mod lone_client;
 mod members;
 mod outcomes;
 mod panics;
+mod prefetch;
 mod primaries;
 mod readiness;
 mod reads;

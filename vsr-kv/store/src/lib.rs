@@ -44,6 +44,11 @@ pub struct Store {
 impl StateMachine for Store {
     type Operation = Operation;
     type Reply = Reply;
+    const PREFETCH: usize = map::PREFETCH_MAX;
+
+    fn prefetch(&self, operations: &[Operation]) {
+        self.keys.entries().prefetch(operations.iter().flat_map(Operation::keys));
+    }
 
     fn handle_commit(&mut self, commit: &Commit, operation: Operation) -> Reply {
         self.apply(commit.into(), &operation)

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use smallvec::SmallVec;
-use std::{fmt, mem, sync::Arc};
+use std::{fmt, hint::black_box, mem, sync::Arc};
 use vsr_actor::{free_aside, vsr_core::checksum};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed, xxh3_128_with_seed};
 
@@ -12,6 +12,9 @@ pub(super) const SHARDS: usize = 1 << 14;
 
 /// A larger shard is searched without its tags: whoever chooses keys can make one as large as they like.
 const TAGS_SCANNED_MAX: usize = 1024;
+
+/// So many keys are prefetched together: about as many reads as a processor has under way.
+pub(super) const PREFETCH_MAX: usize = 32;
 
 /// A map with so many entries is freed where it is dropped: a thread for it would cost more.
 const FREED_AT_ONCE: usize = 256;
@@ -179,6 +182,33 @@ impl Map {
         let key = Hashed::new(key);
         let shard = &self.shards[key.shard];
         shard.find(key).map(|at| &shard.entries[at].1)
+    }
+
+    /// Brings into the cache what a look at the first of these keys needs. Each step is taken for all keys before the next, so that they wait together.
+    pub(super) fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
+        type Each<T> = SmallVec<[T; PREFETCH_MAX]>;
+        let keys: Each<_> = keys.take(PREFETCH_MAX).map(Hashed::new).collect();
+        let shards = || keys.iter().map(|key| &self.shards[key.shard]);
+        for shard in shards() {
+            black_box((Arc::strong_count(shard), shard.entries.spilled(), shard.tags.spilled()));
+        }
+        for shard in shards() {
+            black_box(
+                [0, shard.tags.len() / 2, shard.tags.len().wrapping_sub(1)]
+                    .map(|at| shard.tags.get(at).copied()),
+            );
+        }
+        let found = shards().zip(&keys).filter_map(|(shard, key)| {
+            let at = shard.tags.iter().take(TAGS_SCANNED_MAX).position(|own| *own == key.tag)?;
+            Some(&shard.entries[at])
+        });
+        let found: Each<_> = found.collect();
+        for (key, entry) in &found {
+            black_box((key.spilled(), entry.value.len(), entry.changed, entry.digest));
+        }
+        for (key, Entry { value, .. }) in &found {
+            black_box((key.first().copied(), value.first().copied(), value.last().copied()));
+        }
     }
 
     pub(super) fn get_mut(&mut self, key: &[u8]) -> Option<&mut Entry> {

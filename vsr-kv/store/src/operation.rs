@@ -305,6 +305,35 @@ impl Operation {
         matches!(self, Self::Keys { .. } | Self::Scan { .. } | Self::RandomKey { .. } | Self::Flush)
     }
 
+    /// The keys that it names, outside of a transaction.
+    pub(super) fn keys(&self) -> impl Iterator<Item = &[u8]> {
+        let (words, step) = match self {
+            Self::Get { key }
+            | Self::Set { key, .. }
+            | Self::SetIfMissing { key, .. }
+            | Self::GetDelete { key }
+            | Self::Length { key }
+            | Self::Append { key, .. }
+            | Self::Add { key, .. }
+            | Self::Type { key }
+            | Self::CompareAndSet { key, .. }
+            | Self::GetExpire { key, .. }
+            | Self::Expire { key, .. }
+            | Self::Persist { key }
+            | Self::TimeToLive { key, .. }
+            | Self::ExpiryTime { key, .. } => (std::slice::from_ref(key), 1),
+            Self::GetMany { keys } | Self::Delete { keys } | Self::Exists { keys } => (keys.as_slice(), 1),
+            Self::SetMany { pairs } => (pairs.as_slice(), 2),
+            Self::Size
+            | Self::Flush
+            | Self::Keys { .. }
+            | Self::Scan { .. }
+            | Self::RandomKey { .. }
+            | Self::Transaction { .. } => (&[][..], 1),
+        };
+        words.iter().step_by(step).map(|key| &key[..])
+    }
+
     /// The key whose value is the reply of something that changes it.
     pub(super) fn returns_value_of(&self) -> Option<&Bytes> {
         match self {
