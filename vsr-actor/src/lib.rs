@@ -64,7 +64,7 @@ pub use server::{
 pub use status::{Health, NotReady, Status, StatusStream, WatchStatus};
 pub use storage::{
     Appended, Durability, FileLog, Inspection, LogStorage, MemoryStage, MemoryStorage, Persisted, Stage,
-    StorageError, remove_large_file,
+    StorageError, remove_large_file, with_inline_flushes,
 };
 pub use supervisor::{
     Child, Handles, Restart, Supervisor, SupervisorBuilder, SupervisorConfig, SupervisorError,

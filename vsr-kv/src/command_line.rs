@@ -254,7 +254,10 @@ async fn dev(port: u16, admin_port: Option<u16>, data: Option<PathBuf>) -> Resul
 fn serve(flags: Flags) -> ExitCode {
     let served = flags.complete().map_err(ServeError::from).and_then(|options| {
         let runtime = options.runtime().map_err(ServeError::Threads)?;
-        complete(runtime, serve_until_told(options))
+        let served = vsr_actor::with_inline_flushes(&runtime, serve_until_told(options));
+        // As in `complete`.
+        runtime.shutdown_background();
+        served
     });
     match served {
         Ok(()) => ExitCode::SUCCESS,

@@ -19,10 +19,11 @@ use crate::{
     replica::writes::Writes,
     server::Host,
     status::{Health, Publisher},
+    storage::note_other_work,
 };
 use std::{future::Future, pin::pin, sync::Arc, task::Context, time::Duration};
 use vsr_core::{
-    Effect, Input, Now, Refusal, Replica, ReplicaId, Request, Snapshot, StatusName, StopReason, Time,
+    Body, Effect, Input, Now, Refusal, Replica, ReplicaId, Request, Snapshot, StatusName, StopReason, Time,
 };
 
 /// With a log in memory at most so many proposals are under way. Requests that arrive meanwhile wait and become one proposal together.
@@ -202,6 +203,9 @@ impl<M: StateMachine> ReplicaTask<M> {
             self.pending.due.limit(now.monotonic);
         }
         self.obey(now)?;
+        if !self.writes.are_done_at_once && self.has_work_beside_a_write() {
+            note_other_work();
+        }
         self.hear_storage(now)?;
         self.hear_background(now)?;
         let messages = self.take_messages(now);
@@ -221,6 +225,21 @@ impl<M: StateMachine> ReplicaTask<M> {
         self.telemetry.mailbox_taken(&self.core, messages, requests, reads, waiting);
         self.core.end_turn(now, &mut self.effects);
         Ok(())
+    }
+
+    /// Whether something has come that should not wait for an [inline flush](crate::with_inline_flushes): reads, or a second client.
+    fn has_work_beside_a_write(&self) -> bool {
+        let Inbox { reads, clients, peers, .. } = &self.inbox;
+        let has_uncommitted = || self.core.proposals_in_flight() > 0;
+        !reads.is_empty()
+            || !clients.is_empty() && has_uncommitted()
+            || peers.iter().any(|message| match message.body {
+                Body::Prepare { .. } | Body::PrepareOk { .. } | Body::Commit { .. } | Body::Digests(_) => {
+                    false
+                }
+                Body::Request(_) => has_uncommitted(),
+                _ => true,
+            })
     }
 
     /// What follows the protocol's `end_turn`. False: the replica has ended.

@@ -6,6 +6,7 @@ mod engine;
 mod files;
 mod forcing;
 mod format;
+mod inline;
 mod inspection;
 mod lock;
 mod marker;
@@ -16,6 +17,7 @@ mod scan;
 mod segment;
 mod snapshots;
 mod stage;
+mod standby;
 mod subdirectories;
 #[cfg(test)]
 mod tests;
@@ -26,6 +28,8 @@ pub(crate) use backup::{read_whole, write_alone};
 use engine::Options;
 pub use files::remove_large_file;
 use files::{Directory, Files};
+pub(crate) use inline::note_other_work;
+pub use inline::with_inline_flushes;
 pub use inspection::Inspection;
 use paused::Hold;
 use stage::FileStage;
@@ -36,7 +40,7 @@ use std::{
     time::Duration,
 };
 use vsr_core::{Record, Restored, Write};
-use writer::Writer;
+use writer::{Work, Writer};
 
 /// What it means that a write is done. The record of which views a replica has promised is always flushed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -218,7 +222,7 @@ impl LogStorage for FileLog {
     }
 
     fn append(&mut self, write: Write) -> Result<Appended, StorageError> {
-        let Some(open) = &self.open else { return Err(StorageError::new("the log is not open")) };
+        let Some(open) = &mut self.open else { return Err(StorageError::new("the log is not open")) };
         if let Some(hold) = &open.hold {
             hold.until(write.id);
         }
@@ -262,7 +266,7 @@ fn open(
         persisted.note(format!("{}: {note}", directory.display()));
     }
     let hold = paused::is_paused().then(Hold::default);
-    let writer = Writer::start(opened.engine, lock, persisted, hold.clone());
+    let writer = Writer::start(Work::new(opened.engine, persisted, hold.clone()), lock);
     let writer = writer.map_err(|error| failed("start a thread for", error))?;
     Ok((Open { writer, hold, files }, opened.restored))
 }

@@ -1,13 +1,11 @@
 //! The thread that writes. Everything that waits becomes one frame, with one flush.
 //!
-//! Deliberately absent: a flush on the replica's own thread. It would save waking this one, which gains less than a tenth (docs/performance.md), and a
-//! disk that hangs would stop heartbeats, clients and probes. So would a task beside the replica's: the thread that it blocks may be the only one that
-//! waits for the runtime's sockets and timers.
+//! A write that comes alone may be [left to the replica's own thread](super::inline).
 
 use super::{
     Durability,
     engine::{Engine, Fault},
-    lock::Lock,
+    inline,
     paused::Hold,
 };
 use crate::{Persisted, StorageError};
@@ -15,7 +13,7 @@ use std::{
     fmt, io,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{
-        Arc, Condvar, Mutex, PoisonError,
+        Arc, Condvar, Mutex, MutexGuard, PoisonError,
         mpsc::{self, Receiver, RecvTimeoutError, Sender},
     },
     thread,
@@ -30,10 +28,16 @@ const BATCH_BYTES: usize = 4 << 20;
 /// How long to wait for what is missing before the next attempt.
 pub(super) const LACK_RETRY: Duration = Duration::from_millis(200);
 
+/// After a slower write the next one is not deferred: other tasks would wait long for it, and the wake-ups are little beside it.
+pub(super) const QUICK: Duration = Duration::from_millis(1);
+
 /// The thread's owner. When it is dropped what waits is not written any more; the thread ends with the flush that is under way, and the
 /// directory is locked until then.
 pub(super) struct Writer {
     writes: Option<Sender<Write>>,
+    work: SharedWork,
+    /// The last write that was handed over.
+    last: Option<WriteId>,
     abandoned: Arc<Abandoned>,
     ended: Option<oneshot::Receiver<()>>,
 }
@@ -59,33 +63,36 @@ impl Abandoned {
 }
 
 impl Writer {
-    pub(super) fn start(
-        engine: Engine,
-        lock: Lock,
-        persisted: Persisted,
-        hold: Option<Hold>,
-    ) -> io::Result<Self> {
-        let (mut work, writes) = Work::new(engine, persisted);
-        work.hold = hold;
+    /// `lock` is dropped when nobody writes to the directory any more.
+    pub(super) fn start(work: Work, lock: impl Send + 'static) -> io::Result<Self> {
+        let (writes, waiting) = mpsc::channel();
         let (end, ended) = oneshot::channel();
-        let abandoned = work.abandoned.clone();
+        let (abandoned, persisted) = (work.abandoned.clone(), work.persisted.clone());
+        let work = SharedWork::new(work);
+        let own = work.clone();
         thread::Builder::new().name("vsr-log".into()).spawn(move || {
-            let ended = catch_unwind(AssertUnwindSafe(|| work.run()));
-            let error = ended
-                .unwrap_or_else(|_| Err(StorageError::new("the log's writer panicked: please report it")));
-            if let Err(error) = error {
-                work.persisted.fail(error);
+            if let Err(error) = without_panic(|| own.run(&waiting)) {
+                persisted.fail(error);
             }
-            // The directory is free when nobody writes to it any more.
-            drop(work);
-            drop(lock);
-            drop(end);
+            *own.lock() = None;
+            drop((waiting, lock, end));
         })?;
-        Ok(Self { writes: Some(writes), abandoned, ended: Some(ended) })
+        Ok(Self { writes: Some(writes), work, last: None, abandoned, ended: Some(ended) })
     }
 
     /// Hands a write over. False if the thread has ended.
-    pub(super) fn append(&self, write: Write) -> bool {
+    pub(super) fn append(&mut self, write: Write) -> bool {
+        let before = self.last.replace(write.id);
+        if !comes_alone(&write) {
+            inline::note_other_work();
+        } else if inline::count_alone(&self.work)
+            && let Ok(mut work) = self.work.0.try_lock()
+            && let Some(work) = work.as_mut().filter(|work| work.last == before && work.may_defer())
+        {
+            work.deferred = Some(write);
+            inline::schedule(&self.work);
+            return true;
+        }
         self.writes.as_ref().is_some_and(|writes| writes.send(write).is_ok())
     }
 
@@ -113,11 +120,94 @@ impl fmt::Debug for Writer {
     }
 }
 
-/// What the thread does.
+/// Whether it is one operation and nothing else, and all before it are committed.
+fn comes_alone(write: &Write) -> bool {
+    matches!(&write.entries[..], [entry] if entry.len() == 1 && entry.last() <= write.commit.next())
+        && write.record.is_none()
+        && write.snapshot.is_none()
+}
+
+fn without_panic<T>(write: impl FnOnce() -> Result<T, StorageError>) -> Result<T, StorageError> {
+    catch_unwind(AssertUnwindSafe(write))
+        .unwrap_or_else(|_| Err(StorageError::new("the log's writer panicked: please report it")))
+}
+
+/// Locked by the thread that writes; no task ever waits for it. Nothing after an error, and after the end. Clones are the same.
+#[derive(Clone)]
+pub(super) struct SharedWork(Arc<Mutex<Option<Work>>>);
+
+impl SharedWork {
+    pub(super) fn new(work: Work) -> Self {
+        Self(Arc::new(Mutex::new(Some(work))))
+    }
+
+    pub(super) fn is(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Work>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Writes what is handed over, and flushes meanwhile when it is time, until there will be no more.
+    pub(super) fn run(&self, waiting: &Receiver<Write>) -> Result<(), StorageError> {
+        let mut flush_at = self.lock().as_ref().and_then(|work| work.flush_at);
+        loop {
+            let next = match flush_at {
+                Some(at) => waiting.recv_timeout(at.saturating_duration_since(Instant::now())),
+                None => waiting.recv().map_err(Into::into),
+            };
+            let Some(work) = &mut *self.lock() else { return Ok(()) };
+            let ends = matches!(next, Err(RecvTimeoutError::Disconnected));
+            if matches!(next, Err(RecvTimeoutError::Timeout)) {
+                work.flush()?;
+            }
+            let batch = batch(work.deferred.take().into_iter().chain(next).collect(), waiting);
+            if !batch.is_empty() && !work.write(&batch)? {
+                return Ok(());
+            }
+            if ends {
+                return work.close();
+            }
+            flush_at = work.flush_at;
+        }
+    }
+
+    /// Writes on this thread what was deferred. If the writer's thread has the lock, it writes that.
+    pub(super) fn write_deferred(&self) {
+        let Ok(mut locked) = self.0.try_lock() else { return };
+        let Some(work) = &mut *locked else { return };
+        let Some(write) = work.deferred.take() else { return };
+        match without_panic(|| work.write(&[write])) {
+            Ok(true) => return,
+            Ok(false) => {}
+            Err(error) => work.persisted.fail(error),
+        }
+        *locked = None;
+    }
+}
+
+/// Adds what waits, as far as a frame has room for it.
+fn batch(mut batch: Vec<Write>, waiting: &Receiver<Write>) -> Vec<Write> {
+    let bytes = |write: &Write| write.entries.iter().map(Entry::bytes).sum::<usize>();
+    let mut held: usize = batch.iter().map(bytes).sum();
+    while held < BATCH_BYTES
+        && let Ok(write) = waiting.try_recv()
+    {
+        held += bytes(&write);
+        batch.push(write);
+    }
+    batch
+}
+
+/// What is done with writes, on whichever thread.
 pub(super) struct Work {
     engine: Engine,
     persisted: Persisted,
-    waiting: Receiver<Write>,
+    /// Left for the replica's thread, when all before it were reported. The thread that writes next writes this first.
+    deferred: Option<Write>,
+    /// How long the last batch took.
+    took: Duration,
     pub(super) abandoned: Arc<Abandoned>,
     /// When the log is flushed, if it is neither at once nor never.
     pub(super) flush_at: Option<Instant>,
@@ -134,82 +224,50 @@ impl Drop for Work {
 }
 
 impl Work {
-    pub(super) fn new(engine: Engine, persisted: Persisted) -> (Self, Sender<Write>) {
-        let (writes, waiting) = mpsc::channel();
-        (
-            Self {
-                engine,
-                persisted,
-                waiting,
-                abandoned: Arc::default(),
-                flush_at: None,
-                last: None,
-                hold: None,
-            },
-            writes,
-        )
+    pub(super) fn new(engine: Engine, persisted: Persisted, hold: Option<Hold>) -> Self {
+        let (took, abandoned) = (Duration::ZERO, Arc::default());
+        Self { engine, persisted, deferred: None, took, abandoned, flush_at: None, last: None, hold }
     }
 
-    /// Writes what is handed over, until there will be no more.
-    pub(super) fn run(&mut self) -> Result<(), StorageError> {
-        while let Some(first) = self.next()? {
-            let batch = self.batch(first);
-            if !self.write(&batch)? {
-                return Ok(());
+    /// Not with a paused clock: what happens then must not depend on the speed of the disk.
+    fn may_defer(&self) -> bool {
+        self.took < QUICK && self.engine.options.durability == Durability::Sync && self.hold.is_none()
+    }
+
+    /// The interval is over.
+    fn flush(&mut self) -> Result<(), StorageError> {
+        match self.engine.flush() {
+            Ok(()) => {
+                self.flush_at = None;
+                self.report();
+                if let Some(last) = self.last.filter(|_| self.persisted.why_stalled().is_some()) {
+                    // Nothing new: it says that the log goes on.
+                    self.persisted.advance(last);
+                }
+            }
+            Err(Fault::Failed(error)) => return Err(error),
+            Err(Fault::Lack(error)) => {
+                self.persisted.stalled(error);
+                self.flush_at = Some(Instant::now() + LACK_RETRY);
             }
         }
+        Ok(())
+    }
+
+    fn close(&mut self) -> Result<(), StorageError> {
         self.engine.close()?;
         self.report();
         Ok(())
     }
 
-    /// Waits for a write, and flushes meanwhile when it is time. None: there will be no more.
-    fn next(&mut self) -> Result<Option<Write>, StorageError> {
-        loop {
-            let Some(at) = self.flush_at else { return Ok(self.waiting.recv().ok()) };
-            match self.waiting.recv_timeout(at.saturating_duration_since(Instant::now())) {
-                Ok(write) => return Ok(Some(write)),
-                Err(RecvTimeoutError::Disconnected) => return Ok(None),
-                Err(RecvTimeoutError::Timeout) => match self.engine.flush() {
-                    Ok(()) => {
-                        self.flush_at = None;
-                        self.report();
-                        if let Some(last) = self.last.filter(|_| self.persisted.why_stalled().is_some()) {
-                            // Nothing new: it says that the log goes on.
-                            self.persisted.advance(last);
-                        }
-                    }
-                    Err(Fault::Failed(error)) => return Err(error),
-                    Err(Fault::Lack(error)) => {
-                        self.persisted.stalled(error);
-                        self.flush_at = Some(Instant::now() + LACK_RETRY);
-                    }
-                },
-            }
-        }
-    }
-
-    /// What waits, as far as a frame has room for it.
-    fn batch(&self, first: Write) -> Vec<Write> {
-        let bytes = |write: &Write| write.entries.iter().map(Entry::bytes).sum::<usize>();
-        let mut held = bytes(&first);
-        let mut batch = vec![first];
-        while held < BATCH_BYTES
-            && let Ok(write) = self.waiting.try_recv()
-        {
-            held += bytes(&write);
-            batch.push(write);
-        }
-        batch
-    }
-
     /// Writes a batch; waits as long as something is missing for it. False if nobody wants it any more.
     pub(super) fn write(&mut self, batch: &[Write]) -> Result<bool, StorageError> {
+        let began = Instant::now();
         while !self.abandoned.wait(Duration::ZERO) {
             match self.engine.write(batch) {
                 Ok(()) => {
                     let last = batch.last().expect("a batch has a first write").id;
-                    self.last = Some(last);
+                    (self.last, self.took) = (Some(last), began.elapsed());
                     self.report();
                     self.persisted.advance(last);
                     self.hold.iter().for_each(|hold| hold.done(last));

@@ -6,6 +6,7 @@ mod damage;
 mod faults;
 mod fixture;
 mod forcing;
+mod inline;
 mod memory;
 mod mixtures;
 mod script;

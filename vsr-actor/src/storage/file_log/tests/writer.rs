@@ -1,7 +1,11 @@
 //! What the writer's thread does, on the test's own: what it reports, and when.
 
 use super::{
-    super::{Durability, engine::Options, writer::Work},
+    super::{
+        Durability,
+        engine::Options,
+        writer::{SharedWork, Work},
+    },
     holds,
     memory::{Memory, Step},
     models, open, open_with, options, script,
@@ -12,18 +16,17 @@ use std::{
     sync::{
         Arc, Mutex,
         atomic::{AtomicUsize, Ordering},
-        mpsc::Sender,
+        mpsc::channel,
     },
     time::Duration,
 };
 use vsr_core::{Restored, Write, WriteId};
 
 /// The writer of an empty directory.
-fn work(disk: &Memory, options: Options) -> (Work, Sender<Write>, Persisted) {
+fn work(disk: &Memory, options: Options) -> (Work, Persisted) {
     let (engine, _) = open_with(disk, options).expect("it is empty");
     let persisted = Persisted::default();
-    let (work, writes) = Work::new(engine, persisted.clone());
-    (work, writes, persisted)
+    (Work::new(engine, persisted.clone(), None), persisted)
 }
 
 /// The story, its writes numbered as those of one boot are; and what it comes to.
@@ -43,7 +46,7 @@ fn last(batch: &[Write]) -> u64 {
 #[test]
 fn a_write_is_reported_with_its_batch_when_that_was_flushed() {
     let disk = Memory::default();
-    let (mut work, _writes, persisted) = work(&disk, options());
+    let (mut work, persisted) = work(&disk, options());
     for (batch, before) in
         story().0.iter().scan(0, |before, batch| Some((batch, std::mem::replace(before, last(batch)))))
     {
@@ -68,11 +71,12 @@ fn what_waits_is_written_in_its_order_and_a_clean_end_flushes_it() {
     let (batches, model) = story();
     for durability in [Durability::Sync, Durability::Interval(Duration::from_secs(3600)), Durability::None] {
         let disk = Memory::default();
-        let (mut work, writes, persisted) = work(&disk, Options { durability, ..options() });
+        let (writes, waiting) = channel::<Write>();
+        let (work, persisted) = work(&disk, Options { durability, ..options() });
         let all = batches.iter().flatten();
         all.for_each(|write| writes.send(write.clone()).expect("it is taken"));
         drop(writes);
-        work.run().expect("the disk is good");
+        SharedWork::new(work).run(&waiting).expect("the disk is good");
         assert_eq!(persisted.sequence(), last(batches.last().expect("there are some")));
         disk.record();
         disk.mark(0);
@@ -87,7 +91,8 @@ fn what_waits_is_written_in_its_order_and_a_clean_end_flushes_it() {
 fn what_was_not_flushed_is_flushed_after_the_interval() {
     let disk = Memory::default();
     let options = Options { durability: Durability::Interval(Duration::ZERO), ..options() };
-    let (mut work, writes, _) = work(&disk, options);
+    let (writes, waiting) = channel::<Write>();
+    let (mut work, _) = work(&disk, options);
     let (batches, _) = story();
     let bootstrap = batches.iter().position(|batch| batch.len() > 1).expect("some waited together");
     for batch in &batches[..=bootstrap] {
@@ -101,7 +106,7 @@ fn what_was_not_flushed_is_flushed_after_the_interval() {
         }
         None
     });
-    work.run().expect("the disk is good");
+    SharedWork::new(work).run(&waiting).expect("the disk is good");
 }
 
 #[test]
@@ -111,7 +116,8 @@ fn after_an_error_nothing_is_tried_again() {
         [(Step::Write, "log-"), (Step::Sync, "log-"), (Step::Write, "record"), (Step::Sync, "record")]
     {
         let disk = Memory::default();
-        let (mut work, writes, persisted) = work(&disk, options());
+        let (writes, waiting) = channel::<Write>();
+        let (mut work, persisted) = work(&disk, options());
         work.write(&batches[0]).expect("the disk is good");
         let tried = Arc::new(AtomicUsize::new(0));
         let count = tried.clone();
@@ -122,7 +128,7 @@ fn after_an_error_nothing_is_tried_again() {
         });
         batches[1..3].iter().flatten().for_each(|write| writes.send(write.clone()).expect("it is taken"));
         drop(writes);
-        let told = work.run().expect_err("the disk has failed").to_string();
+        let told = SharedWork::new(work).run(&waiting).expect_err("the disk has failed").to_string();
         assert!(told.contains(&format!("memory/{prefix}")), "{told}");
         assert_eq!((tried.load(Ordering::Relaxed), persisted.sequence()), (1, last(&batches[0])));
         assert!(persisted.why_stalled().is_none());
@@ -132,7 +138,7 @@ fn after_an_error_nothing_is_tried_again() {
 #[test]
 fn who_waits_for_room_is_told_why_and_nothing_is_reported() {
     let disk = Memory::default();
-    let (mut work, _writes, persisted) = work(&disk, options());
+    let (mut work, persisted) = work(&disk, options());
     let (batches, _) = story();
     let abandoned = work.abandoned.clone();
     disk.rule(move |step, name| {
