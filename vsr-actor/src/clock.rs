@@ -72,11 +72,12 @@ impl TurnClock {
         Self { clock, asked: Instant::now(), read: clock.now() }
     }
 
-    /// Whether it has moved since it was asked last. One that is paused, for tests, stands still however long that is ago.
-    pub(crate) fn moves(&self) -> bool {
-        Instant::now() > self.asked
+    /// How far it has moved since it was asked last. One that is paused, for tests, stands still however long that is ago.
+    pub(crate) fn passed(&self) -> Option<Duration> {
+        Some(self.asked.elapsed()).filter(|passed| !passed.is_zero())
     }
 
+    #[inline]
     pub(crate) fn now(&mut self) -> Now {
         self.asked = Instant::now();
         let monotonic = self.clock.since_epoch(self.asked);

@@ -24,9 +24,15 @@ pub(crate) fn caught<T>(code: impl FnOnce() -> T) -> Result<T, String> {
 /// The same for a future: polled to its end or its panic.
 pub(crate) async fn caught_future<F: Future>(future: F) -> Result<F::Output, String> {
     let mut future = pin!(future);
-    poll_fn(|context| match caught(|| future.as_mut().poll(context)) {
-        Ok(polled) => polled.map(Ok),
-        Err(reason) => Poll::Ready(Err(reason)),
+    poll_fn(|context| {
+        // Not returned through the catch, which would copy it whole at each poll.
+        let mut output = None;
+        caught(|| {
+            if let Poll::Ready(ready) = future.as_mut().poll(context) {
+                output = Some(ready);
+            }
+        })?;
+        output.map_or(Poll::Pending, |output| Poll::Ready(Ok(output)))
     })
     .await
 }

@@ -9,7 +9,7 @@ use crate::{
     snapshot::{Snapshot, StagePart},
     stop::StopReason,
 };
-use alloc::{boxed::Box, sync::Arc};
+use alloc::{boxed::Box, sync::Arc, vec::Vec};
 use bytes::Bytes;
 use core::ops::Range;
 use smallvec::SmallVec;
@@ -160,4 +160,11 @@ mod tests {
     fn what_every_turn_moves_is_small() {
         assert!(size_of::<Message>() <= 112 && size_of::<Input>() <= 128 && size_of::<Effect>() <= 128);
     }
+}
+
+/// `push`, but the effect is made where it will lie. One that is made first and then copied stalls the processor: it reads in wide words what was just written
+/// in narrow ones. For the effects that every operation has.
+#[inline(always)]
+pub(crate) fn push_in_place(effects: &mut Vec<Effect>, make: impl FnOnce() -> Effect) {
+    effects.extend(core::iter::once_with(make));
 }

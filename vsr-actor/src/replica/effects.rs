@@ -48,11 +48,11 @@ impl<M: StateMachine> ReplicaTask<M> {
     pub(crate) fn carry_out(&mut self, count: usize) -> Result<(), ReplicaError> {
         let mut effects = std::mem::take(&mut self.effects);
         let mut left = effects.drain(..count);
-        // To look at the clock costs as much as to send: once for all that is sent in a row, and once between two callbacks.
+        // The clock is read once for all that is sent in a row, and once between two callbacks.
         let mut ended = None;
         loop {
             if left.as_slice().first().is_some_and(is_ready_to_send) {
-                let began = ended.unwrap_or_else(Instant::now);
+                let began = ended.unwrap_or_else(|| self.stopwatch.now());
                 let sent = self.send(from_fn(|| next_to_send(&mut left)));
                 ended = Some(self.callback_ended("send_vsr", "Message", began));
                 sent?;
@@ -74,7 +74,7 @@ impl<M: StateMachine> ReplicaTask<M> {
                     self.follow_ups.extend(durable.map(Input::Persisted));
                 }
                 Effect::Commit { entry, range } => {
-                    let began = began.unwrap_or_else(Instant::now);
+                    let began = began.unwrap_or_else(|| self.stopwatch.now());
                     self.commits_are_slow = false;
                     let committed = self.commit(&entry, range);
                     ended = Some(self.callback_ended("handle_commit", type_name::<M::Operation>(), began));
@@ -135,7 +135,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         of: &'static str,
         code: impl FnOnce(&mut Self) -> Result<T, ReplicaError>,
     ) -> Result<T, ReplicaError> {
-        let began = Instant::now();
+        let began = self.stopwatch.now();
         let result = code(self);
         self.callback_ended(callback, of, began);
         result
@@ -144,19 +144,21 @@ impl<M: StateMachine> ReplicaTask<M> {
     /// Returns when the next callback begins, if it follows at once.
     #[inline]
     fn callback_ended(&mut self, callback: &'static str, of: &'static str, began: Instant) -> Instant {
-        let now = Instant::now();
-        let took = now - began;
-        if took <= QUICK.min(self.config.slow_callback) {
+        let now = self.stopwatch.now();
+        if now == began || now - began <= QUICK.min(self.config.slow_callback) {
             return now;
         }
+        // `began` may be a tick too early, but the callback did not begin before its turn.
+        let took = (now - began).min(self.turn_clock.passed().unwrap_or(Duration::MAX));
         self.tell_if_slow(callback, of, took);
         // Observers may have taken their time.
-        Instant::now()
+        self.stopwatch.now()
     }
 
     pub(crate) fn tell_if_slow(&mut self, callback: &'static str, of: &'static str, took: Duration) {
         // With a paused clock nothing takes time: what a replica does must not depend on the speed of the machine then.
-        if took > QUICK && self.turn_clock.moves() {
+        if took > QUICK && self.turn_clock.passed().is_some() {
+self.stopwatch.be_exact();
             self.pending.may_not_wait_inline();
             self.commits_are_slow |= callback == "handle_commit";
             // The other replicas execute the same operations, and are as silent meanwhile.

@@ -16,6 +16,7 @@ mod restore;
 mod shutdown;
 pub(crate) mod state_machine;
 pub(crate) mod state_reader;
+mod stopwatch;
 pub(crate) mod task;
 pub(crate) mod types;
 mod wake_flag;

@@ -46,7 +46,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         self.machine.give_back(machine);
         self.tell_if_slow("restore", type_name::<M>(), took);
         restored?;
-        self.guarded(Self::installed)
+        self.installed()
     }
 
     /// Carries out the effects that are there, and ends the turn they belong to: at the start, and behind a state that was restored. False:

@@ -16,6 +16,7 @@ use crate::{
     replica::pending_requests::PendingRequests,
     replica::shutdown::Shutdown,
     replica::state_machine::Machine,
+replica::stopwatch::Stopwatch,
     replica::writes::Writes,
     server::Host,
     status::{Health, Publisher},
@@ -59,6 +60,7 @@ pub(crate) struct ReplicaTask<M: StateMachine> {
     pub(crate) telemetry: Telemetry,
     pub(crate) clock: Clock,
     pub(crate) turn_clock: TurnClock,
+pub(crate) stopwatch: Stopwatch,
     pub(crate) sleep: SleepWatch,
     pub(crate) pause: Arc<Pause>,
     pub(crate) config: Config,
@@ -92,7 +94,10 @@ pub(crate) struct Run<M: StateMachine> {
 pub(crate) async fn run<M: StateMachine>(run: Run<M>) {
     // Variables are dropped in the reverse order.
     let Run { publisher, mut task } = run;
-    let ended = task.work(&publisher).await.and(task.guarded(ReplicaTask::send_all_replies));
+    // A broken assertion ends the replica with its message, like everything else that ends it.
+    let bug = |reason| Err(ReplicaError::Bug { reason });
+    let ended = caught_future(task.work(&publisher)).await.unwrap_or_else(bug);
+    let ended = ended.and(caught(|| task.send_all_replies()).unwrap_or_else(bug));
     // Who was removed ends with that, and whoever removed it waits for the news.
     publisher.members(Members::of(&task.core));
     if let Some(host) = &mut task.host {
@@ -118,11 +123,11 @@ impl<M: StateMachine> ReplicaTask<M> {
     async fn work(&mut self, publisher: &Publisher) -> Result<(), ReplicaError> {
         self.telemetry.started(&self.core, &self.members);
         // The effects of the start.
-        let mut go_on = self.guarded(Self::carry_on)?;
+        let mut go_on = self.carry_on()?;
         loop {
             while let Some(large) = self.restoring.take() {
                 self.restore(large).await?;
-                go_on = self.guarded(Self::carry_on)?;
+                go_on = self.carry_on()?;
             }
             self.show(publisher);
             self.show_members(publisher)?;
@@ -136,14 +141,14 @@ impl<M: StateMachine> ReplicaTask<M> {
                 self.inbox.top_up();
             }
             let mut now = self.look_at_the_clock();
-            self.guarded(|task| task.take_inputs(now))?;
+            self.take_inputs(now)?;
             if let Some(end) = self.acknowledgement_end() {
-                self.guarded(|task| task.carry_out(end))?;
+                self.carry_out(end)?;
                 self.telemetry.turn_ended(now.monotonic);
                 to_the_end_of_the_queue().await;
                 now = self.look_at_the_clock();
             }
-            go_on = self.guarded(|task| task.finish_turn(now))?;
+            go_on = self.finish_turn(now)?;
             self.telemetry.turn_ended(now.monotonic);
         }
     }
@@ -172,14 +177,6 @@ impl<M: StateMachine> ReplicaTask<M> {
         let until = self.taken_at.after(HELD_BACK_MAX);
         let may_wait = self.writes.are_done_at_once && self.inbox.now < until;
         (may_wait && self.core.proposals_in_flight() >= PROPOSALS_MAX).then_some(until)
-    }
-
-    /// A broken assertion ends the replica with its message, like everything else that ends it.
-    pub(crate) fn guarded<T>(
-        &mut self,
-        code: impl FnOnce(&mut Self) -> Result<T, ReplicaError>,
-    ) -> Result<T, ReplicaError> {
-        caught(|| code(self)).unwrap_or_else(|reason| Err(ReplicaError::Bug { reason }))
     }
 
     #[inline]

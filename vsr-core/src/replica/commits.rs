@@ -3,7 +3,7 @@
 use super::Replica;
 use crate::{
     config::Limits,
-    effect::{Answer, Asked, Effect},
+    effect::{Answer, Asked, Effect, push_in_place},
     entry::Entry,
     event::Event,
     id::OpNumber,
@@ -196,7 +196,7 @@ impl Replica {
     fn emit_run(&mut self, entry: &Entry, range: Range<usize>) {
         if !range.is_empty() {
             self.commits.owed.push_back(Owed { entry: entry.clone(), range: range.clone() });
-            self.out.push(Effect::Commit { entry: entry.clone(), range });
+            push_in_place(&mut self.out, || Effect::Commit { entry: entry.clone(), range });
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::{Mode, Replica, rollback::NO_LOG};
 use crate::{
-    effect::{Effect, Entries, Write},
+    effect::{Effect, Entries, Write, push_in_place},
     entry::Entry,
     event::Event,
     id::{OpNumber, Time, ViewNumber, WriteId},
@@ -224,7 +224,7 @@ impl Replica {
             bytes: entries.iter().map(Entry::bytes).sum(),
             since: self.now.monotonic,
         });
-        self.out.push(Effect::Append(Write {
+        push_in_place(&mut self.out, || Effect::Append(Write {
             id: WriteId { boot: *boot, sequence: *sequence },
             record,
             reset,

@@ -2,7 +2,7 @@
 
 use super::{Mode, Replica, normal::HeartbeatInfo};
 use crate::{
-    effect::Effect,
+    effect::{Effect, push_in_place},
     event::{Event, Ignored},
     id::ReplicaId,
     message::{Body, Message},
@@ -103,16 +103,17 @@ impl Replica {
             self.durability.view() >= self.view || self.mutated(Mutation::DoViewChangeBeforePersisted),
             "no message names a view that is not durable (rule F1)"
         );
-        let message = Message {
+let epoch = self.epoch();
+        let message = || Message {
             cluster: self.config.cluster,
             group: self.config.group,
-            epoch: self.epoch(),
+            epoch,
             view: self.view,
             from: self.config.replica,
             incarnation: self.incarnation,
             body,
         };
-        self.out.push(Effect::Send { to, message });
+        push_in_place(&mut self.out, || Effect::Send { to, message: message() });
     }
 
     pub(super) fn broadcast(&mut self, body: &Body) {

@@ -86,6 +86,7 @@ impl Replica {
     }
 
     /// `None`: it would serve.
+    #[inline]
     pub(super) fn unready(&self) -> Option<Unready> {
         let applied = self.commits.last_applied();
         let is_late = match &self.mode {
