@@ -20,7 +20,7 @@ use tracing_subscriber::{
     filter::{LevelFilter, ParseError, Targets},
     prelude::*,
 };
-use vsr_actor::{Config, observe::prometheus};
+use vsr_actor::{Config, observe::prometheus, with_inline_flushes};
 
 /// A replicated key-value server that speaks the Redis protocol.
 #[derive(Debug, Parser)]
@@ -254,21 +254,26 @@ async fn dev(port: u16, admin_port: Option<u16>, data: Option<PathBuf>) -> Resul
 fn serve(flags: Flags) -> ExitCode {
     let served = flags.complete().map_err(ServeError::from).and_then(|options| {
         let runtime = options.runtime().map_err(ServeError::Threads)?;
-        let served = vsr_actor::with_inline_flushes(&runtime, serve_until_told(options));
+        with_inline_flushes(&runtime, async {
+            if let Err(error) = serve_until_told(options).await {
+                // Not by returning: the main thread may wait for a disk.
+                std::process::exit(explain(&error).into());
+            }
+        });
         // As in `complete`.
         runtime.shutdown_background();
-        served
+        Ok(())
     });
-    match served {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("error: {}", told(&error));
-            if let Some(advice) = error.advice() {
-                eprintln!("{advice}");
-            }
-            error.exit_code()
-        }
+    served.map_or_else(|error| explain(&error).into(), |()| ExitCode::SUCCESS)
+}
+
+/// Says why a replica ends. With which code.
+fn explain(error: &ServeError) -> u8 {
+    eprintln!("error: {}", told(error));
+    if let Some(advice) = error.advice() {
+        eprintln!("{advice}");
     }
+    error.code()
 }
 
 async fn serve_until_told(options: Options) -> Result<(), ServeError> {

@@ -88,7 +88,7 @@ impl ServeError {
         ExitCode::from(self.code())
     }
 
-    fn code(&self) -> u8 {
+    pub(crate) fn code(&self) -> u8 {
         match self {
             Self::Options(_)
             | Self::Tcp(TcpError::Config(_))

@@ -1,5 +1,5 @@
-//! What is done with a write, step by step: snapshot, frame, flush, record, and only then what nobody needs any more is given up. On the
-//! writer's thread; it knows nothing of threads itself, so that a test can take every step.
+//! What is done with a write, step by step: snapshot, frame, flush, record, and only then what nobody needs any more is given up. It
+//! does not know which thread it runs on, so that a test can take every step.
 
 use super::{
     Durability, batch,

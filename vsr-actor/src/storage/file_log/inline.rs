@@ -53,7 +53,7 @@ pub(super) fn count_alone(work: &SharedWork) -> bool {
     with_flusher(count) == Some(true)
 }
 
-/// Has this thread write what was deferred, after the tasks that are ready: they send what the others have to write.
+/// Has this thread write what was deferred, once the runtime has polled the tasks in its queue: they send what the others have to write.
 pub(super) fn schedule(work: &SharedWork) {
     let waker = with_flusher(|flusher| {
         flusher.due = Some(work.clone());
@@ -69,7 +69,8 @@ pub(super) fn schedule(work: &SharedWork) {
 /// time with no reads between them. In every other case the log's own thread writes, as it does without this function.
 ///
 /// Other tasks of the runtime wait for such a flush. If it hangs, a second thread runs the runtime after 5 to 10 ms and until it ends, so heartbeats,
-/// clients and `future` go on. This function returns only when the flush has ended.
+/// clients and `future` go on, without the calling thread's thread-locals. This function returns only when the flush has ended: a `future` that must end the
+/// process whatever the disk does calls `std::process::exit`.
 ///
 /// ```
 /// use vsr_actor::{FileLog, ReplicaBuilder, ReplicaId, prelude::*, with_inline_flushes};

@@ -21,6 +21,7 @@ mod standby;
 mod subdirectories;
 #[cfg(test)]
 mod tests;
+mod work;
 mod writer;
 
 use super::{Appended, LogStorage, Persisted, Stage, StorageError};
@@ -40,7 +41,8 @@ use std::{
     time::Duration,
 };
 use vsr_core::{Record, Restored, Write};
-use writer::{Work, Writer};
+use work::Work;
+use writer::Writer;
 
 /// What it means that a write is done. The record of which views a replica has promised is always flushed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -3,21 +3,19 @@
 //! A write that comes alone may be [left to the replica's own thread](super::inline).
 
 use super::{
-    Durability,
-    engine::{Engine, Fault},
     inline,
-    paused::Hold,
+    work::{Abandoned, Order, Work},
 };
-use crate::{Persisted, StorageError};
+use crate::StorageError;
 use std::{
     fmt, io,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{
-        Arc, Condvar, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard, PoisonError,
         mpsc::{self, Receiver, RecvTimeoutError, Sender},
     },
     thread,
-    time::{Duration, Instant},
+    time::Instant,
 };
 use tokio::sync::oneshot;
 use vsr_core::{Entry, Write, WriteId};
@@ -25,16 +23,10 @@ use vsr_core::{Entry, Write, WriteId};
 /// A frame takes no more writes when it has so many bytes.
 const BATCH_BYTES: usize = 4 << 20;
 
-/// How long to wait for what is missing before the next attempt.
-pub(super) const LACK_RETRY: Duration = Duration::from_millis(200);
-
-/// After a slower write the next one is not deferred: other tasks would wait long for it, and the wake-ups are little beside it.
-pub(super) const QUICK: Duration = Duration::from_millis(1);
-
 /// The thread's owner. When it is dropped what waits is not written any more; the thread ends with the flush that is under way, and the
 /// directory is locked until then.
 pub(super) struct Writer {
-    writes: Option<Sender<Write>>,
+    writes: Option<Arc<Sender<Order>>>,
     work: SharedWork,
     /// The last write that was handed over.
     last: Option<WriteId>,
@@ -42,30 +34,12 @@ pub(super) struct Writer {
     ended: Option<oneshot::Receiver<()>>,
 }
 
-/// Whether the owner is gone.
-#[derive(Default)]
-pub(super) struct Abandoned {
-    is: Mutex<bool>,
-    told: Condvar,
-}
-
-impl Abandoned {
-    pub(super) fn tell(&self) {
-        *self.is.lock().unwrap_or_else(PoisonError::into_inner) = true;
-        self.told.notify_all();
-    }
-
-    /// Waits, but not for longer than `time`.
-    fn wait(&self, time: Duration) -> bool {
-        let guard = self.is.lock().unwrap_or_else(PoisonError::into_inner);
-        *self.told.wait_timeout_while(guard, time, |is| !*is).unwrap_or_else(PoisonError::into_inner).0
-    }
-}
-
 impl Writer {
     /// `lock` is dropped when nobody writes to the directory any more.
-    pub(super) fn start(work: Work, lock: impl Send + 'static) -> io::Result<Self> {
+    pub(super) fn start(mut work: Work, lock: impl Send + 'static) -> io::Result<Self> {
         let (writes, waiting) = mpsc::channel();
+        let writes = Arc::new(writes);
+        work.thread = Arc::downgrade(&writes);
         let (end, ended) = oneshot::channel();
         let (abandoned, persisted) = (work.abandoned.clone(), work.persisted.clone());
         let work = SharedWork::new(work);
@@ -93,7 +67,7 @@ impl Writer {
             inline::schedule(&self.work);
             return true;
         }
-        self.writes.as_ref().is_some_and(|writes| writes.send(write).is_ok())
+        self.writes.as_ref().is_some_and(|writes| writes.send(Some(write)).is_ok())
     }
 
     /// Waits until all is written and flushed; on a clock that is paused, without moving it.
@@ -150,7 +124,7 @@ impl SharedWork {
     }
 
     /// Writes what is handed over, and flushes meanwhile when it is time, until there will be no more.
-    pub(super) fn run(&self, waiting: &Receiver<Write>) -> Result<(), StorageError> {
+    pub(super) fn run(&self, waiting: &Receiver<Order>) -> Result<(), StorageError> {
         let mut flush_at = self.lock().as_ref().and_then(|work| work.flush_at);
         loop {
             let next = match flush_at {
@@ -162,9 +136,12 @@ impl SharedWork {
             if matches!(next, Err(RecvTimeoutError::Timeout)) {
                 work.flush()?;
             }
-            let batch = batch(work.deferred.take().into_iter().chain(next).collect(), waiting);
-            if !batch.is_empty() && !work.write(&batch)? {
-                return Ok(());
+            // In a batch of its own: it may have been begun.
+            let deferred = work.deferred.take().map(|write| vec![write]);
+            for batch in deferred.into_iter().chain(next.ok().flatten().map(|first| batch(first, waiting))) {
+                if !work.write(&batch)? {
+                    return Ok(());
+                }
             }
             if ends {
                 return work.close();
@@ -173,125 +150,36 @@ impl SharedWork {
         }
     }
 
-    /// Writes on this thread what was deferred. If the writer's thread has the lock, it writes that.
+    /// Writes on this thread what was deferred. If the writer's thread has the lock, it writes that. It also does the waiting for room.
     pub(super) fn write_deferred(&self) {
         let Ok(mut locked) = self.0.try_lock() else { return };
         let Some(work) = &mut *locked else { return };
         let Some(write) = work.deferred.take() else { return };
-        match without_panic(|| work.write(&[write])) {
-            Ok(true) => return,
-            Ok(false) => {}
-            Err(error) => work.persisted.fail(error),
+        match without_panic(|| work.attempt(std::slice::from_ref(&write))) {
+            Ok(true) => {}
+            Ok(false) => {
+                work.deferred = Some(write);
+                // Without a sender the thread was woken already.
+                drop(work.thread.upgrade().map(|thread| thread.send(None)));
+            }
+            Err(error) => {
+                work.persisted.fail(error);
+                *locked = None;
+            }
         }
-        *locked = None;
     }
 }
 
-/// Adds what waits, as far as a frame has room for it.
-fn batch(mut batch: Vec<Write>, waiting: &Receiver<Write>) -> Vec<Write> {
+/// What waits, as far as a frame has room for it.
+fn batch(first: Write, waiting: &Receiver<Order>) -> Vec<Write> {
     let bytes = |write: &Write| write.entries.iter().map(Entry::bytes).sum::<usize>();
-    let mut held: usize = batch.iter().map(bytes).sum();
+    let mut held = bytes(&first);
+    let mut batch = vec![first];
     while held < BATCH_BYTES
-        && let Ok(write) = waiting.try_recv()
+        && let Ok(Some(write)) = waiting.try_recv()
     {
         held += bytes(&write);
         batch.push(write);
     }
     batch
-}
-
-/// What is done with writes, on whichever thread.
-pub(super) struct Work {
-    engine: Engine,
-    persisted: Persisted,
-    /// Left for the replica's thread, when all before it were reported. The thread that writes next writes this first.
-    deferred: Option<Write>,
-    /// How long the last batch took.
-    took: Duration,
-    pub(super) abandoned: Arc<Abandoned>,
-    /// When the log is flushed, if it is neither at once nor never.
-    pub(super) flush_at: Option<Instant>,
-    /// The last write that was reported.
-    last: Option<WriteId>,
-    hold: Option<Hold>,
-}
-
-/// Nothing will be written any more, whatever ended it.
-impl Drop for Work {
-    fn drop(&mut self) {
-        self.hold.iter().for_each(Hold::end);
-    }
-}
-
-impl Work {
-    pub(super) fn new(engine: Engine, persisted: Persisted, hold: Option<Hold>) -> Self {
-        let (took, abandoned) = (Duration::ZERO, Arc::default());
-        Self { engine, persisted, deferred: None, took, abandoned, flush_at: None, last: None, hold }
-    }
-
-    /// Not with a paused clock: what happens then must not depend on the speed of the disk.
-    fn may_defer(&self) -> bool {
-        self.took < QUICK && self.engine.options.durability == Durability::Sync && self.hold.is_none()
-    }
-
-    /// The interval is over.
-    fn flush(&mut self) -> Result<(), StorageError> {
-        match self.engine.flush() {
-            Ok(()) => {
-                self.flush_at = None;
-                self.report();
-                if let Some(last) = self.last.filter(|_| self.persisted.why_stalled().is_some()) {
-                    // Nothing new: it says that the log goes on.
-                    self.persisted.advance(last);
-                }
-            }
-            Err(Fault::Failed(error)) => return Err(error),
-            Err(Fault::Lack(error)) => {
-                self.persisted.stalled(error);
-                self.flush_at = Some(Instant::now() + LACK_RETRY);
-            }
-        }
-        Ok(())
-    }
-
-    fn close(&mut self) -> Result<(), StorageError> {
-        self.engine.close()?;
-        self.report();
-        Ok(())
-    }
-
-    /// Writes a batch; waits as long as something is missing for it. False if nobody wants it any more.
-    pub(super) fn write(&mut self, batch: &[Write]) -> Result<bool, StorageError> {
-        let began = Instant::now();
-        while !self.abandoned.wait(Duration::ZERO) {
-            match self.engine.write(batch) {
-                Ok(()) => {
-                    let last = batch.last().expect("a batch has a first write").id;
-                    (self.last, self.took) = (Some(last), began.elapsed());
-                    self.report();
-                    self.persisted.advance(last);
-                    self.hold.iter().for_each(|hold| hold.done(last));
-                    if let Durability::Interval(interval) = self.engine.options.durability
-                        && self.engine.unflushed > 0
-                    {
-                        self.flush_at.get_or_insert_with(|| Instant::now() + interval);
-                    }
-                    return Ok(true);
-                }
-                Err(Fault::Failed(error)) => return Err(error),
-                Err(Fault::Lack(error)) => {
-                    self.persisted.stalled(error);
-                    self.hold.iter().for_each(Hold::let_go);
-                    self.abandoned.wait(LACK_RETRY);
-                }
-            }
-        }
-        Ok(false)
-    }
-
-    fn report(&mut self) {
-        for flush in self.engine.flushes.drain(..) {
-            self.persisted.flushed(flush.bytes, flush.took);
-        }
-    }
 }

@@ -3,11 +3,7 @@
 //! A busy machine may keep any one write from being flushed inline. So tests ask until one is, or assert that none is.
 
 use super::{
-    super::{
-        Durability,
-        engine::Options,
-        writer::{QUICK, Work, Writer},
-    },
+    super::{Durability, engine::Options, work::Work, writer::Writer},
     memory::{Memory, Step},
     open_with, options, script,
 };
@@ -15,12 +11,7 @@ use crate::{
     Appended, Config, Handle, InProcessNetwork, LogStorage, Persisted, ReplicaBuilder, ReplicaId,
     StorageError, doc_example::Counter, with_inline_flushes,
 };
-use std::{
-    io::ErrorKind,
-    sync::mpsc,
-    thread,
-    time::{Duration, Instant},
-};
+use std::{io::ErrorKind, sync::mpsc, thread, time::Duration};
 use tokio::{join, runtime::Builder, select, sync::watch, task::yield_now, time::timeout};
 use vsr_core::{Restored, Write, WriteId};
 
@@ -33,22 +24,28 @@ const MANY: usize = 100;
 struct Log {
     disk: Memory,
     durability: Durability,
+    /// Stands for the speed of the disk.
+    quick: Duration,
     writer: Option<Writer>,
 }
 
 fn log(disk: &Memory) -> Log {
-    Log { disk: disk.clone(), durability: Durability::Sync, writer: None }
+    Log { disk: disk.clone(), durability: Durability::Sync, quick: Duration::MAX, writer: None }
 }
 
 #[async_trait::async_trait]
 impl LogStorage for Log {
     async fn open(&mut self, persisted: Persisted) -> Result<Restored, StorageError> {
         let (engine, restored) = open_with(&self.disk, Options { durability: self.durability, ..options() })?;
-        self.writer = Writer::start(Work::new(engine, persisted, None), ()).ok();
+        let mut work = Work::new(engine, persisted, None);
+        work.quick = self.quick;
+        self.writer = Writer::start(work, ()).ok();
         Ok(restored)
     }
 
     fn append(&mut self, write: Write) -> Result<Appended, StorageError> {
+        // On one processor the writer's thread may still have the lock with which it has reported.
+        thread::yield_now();
         assert!(self.writer.as_mut().is_some_and(|writer| writer.append(write)));
         Ok(Appended::Pending)
     }
@@ -173,7 +170,7 @@ fn a_primary_whose_flush_hangs_commits_with_the_others_and_then_gives_way() {
         }
         assert_eq!(client.request(1).await.ok(), Some(total + 1));
         let mut status = replicas[1].watch_status();
-        while status.latest().protocol.view.0 == 0 {
+        while status.latest().protocol.primary == ids[0] {
             status.next().await;
         }
         assert_eq!(replicas[1].client().request(1).await.ok(), Some(total + 2));
@@ -236,7 +233,7 @@ async fn write_until_inline(
 /// The task does not yield in between, so the writer's thread is the first to find what was deferred.
 #[test]
 fn what_was_deferred_goes_before_later_writes_and_before_the_end() {
-    for later in 0..4 {
+    for later in [0, 1, 2, MANY] {
         run(async move {
             let disk = Memory::default();
             let (mut log, persisted, mut writes) = by_hand(&disk).await;
@@ -255,17 +252,40 @@ fn what_was_deferred_goes_before_later_writes_and_before_the_end() {
 }
 
 #[test]
-fn a_write_does_not_overtake_those_that_wait_for_the_writers_thread() {
-    run(async {
-        let disk = Memory::default();
-        let (mut log, _, writes) = by_hand(&disk).await;
-        for write in writes.take(MANY).collect::<Vec<_>>() {
-            log.append(write).expect("it is taken");
-        }
-        log.close().await;
-        let (_, found) = open_with(&disk, options()).expect("it was left in order");
-        assert!(found.entries.len() > MANY / 2 && found.entries.iter().map(|entry| entry.last()).is_sorted());
-    });
+fn a_write_that_finds_no_room_is_left_to_the_writers_thread_and_later_ones_follow_it() {
+    for later in 0..2 {
+        run(async move {
+            let disk = Memory::default();
+            let (mut log, persisted, mut writes) = by_hand(&disk).await;
+            write_until_inline(&mut log, &persisted, &mut writes, None).await;
+            let (release, released) = mpsc::channel();
+            // The runtime's thread has one attempt: otherwise a full disk would keep a program from ending.
+            let mut is_first = true;
+            disk.rule(move |step, _| {
+                (is_inline() && step == Step::Sync).then(|| {
+                    let has_waited = std::mem::take(&mut is_first) && released.recv_timeout(PATIENCE).is_ok();
+                    if has_waited { ErrorKind::StorageFull } else { ErrorKind::Other }
+                })
+            });
+            let mut last = (0, 0);
+            for write in writes.take(1 + later) {
+                last = (write.id.sequence, write.entries[0].last().0);
+                log.append(write).expect("it is taken");
+                while thread::current().name() != Some("vsr-standby") {
+                    yield_now().await;
+                }
+            }
+            release.send(()).expect("the flush waits");
+            while persisted.sequence() < last.0 {
+                assert!(persisted.error().is_none());
+                persisted.changed().await;
+            }
+            log.close().await;
+            disk.no_rule();
+            let (_, found) = open_with(&disk, options()).expect("it was left in order");
+            assert!(found.entries.iter().map(|entry| entry.last().0).eq(1..=last.1), "{later}");
+        });
+    }
 }
 
 #[test]
@@ -312,13 +332,10 @@ fn the_writers_thread_writes_unless_there_is_nothing_else_to_do() {
             } else {
                 Durability::Sync
             };
+            let quick = if case == Case::SlowDisk { Duration::ZERO } else { Duration::MAX };
             let (replica, other) =
-                (alone(Log { durability, ..log(&disk) }).await, alone(log(&Memory::default())).await);
-            disk.rule(move |step, _| {
-                let began = Instant::now();
-                while case == Case::SlowDisk && step == Step::Sync && began.elapsed() < QUICK {}
-                is_inline().then_some(ErrorKind::Other)
-            });
+                (alone(Log { durability, quick, ..log(&disk) }).await, alone(log(&Memory::default())).await);
+            disk.rule(|_, _| is_inline().then_some(ErrorKind::Other));
             let (client, other) = (replica.client(), other.client());
             for _ in 0..MANY {
                 let beside = match case {

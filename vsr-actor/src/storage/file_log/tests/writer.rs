@@ -1,11 +1,7 @@
 //! What the writer's thread does, on the test's own: what it reports, and when.
 
 use super::{
-    super::{
-        Durability,
-        engine::Options,
-        writer::{SharedWork, Work},
-    },
+    super::{Durability, engine::Options, work::Work, writer::SharedWork},
     holds,
     memory::{Memory, Step},
     models, open, open_with, options, script,
@@ -71,10 +67,10 @@ fn what_waits_is_written_in_its_order_and_a_clean_end_flushes_it() {
     let (batches, model) = story();
     for durability in [Durability::Sync, Durability::Interval(Duration::from_secs(3600)), Durability::None] {
         let disk = Memory::default();
-        let (writes, waiting) = channel::<Write>();
+        let (writes, waiting) = channel();
         let (work, persisted) = work(&disk, Options { durability, ..options() });
         let all = batches.iter().flatten();
-        all.for_each(|write| writes.send(write.clone()).expect("it is taken"));
+        all.for_each(|write| writes.send(Some(write.clone())).expect("it is taken"));
         drop(writes);
         SharedWork::new(work).run(&waiting).expect("the disk is good");
         assert_eq!(persisted.sequence(), last(batches.last().expect("there are some")));
@@ -91,7 +87,7 @@ fn what_waits_is_written_in_its_order_and_a_clean_end_flushes_it() {
 fn what_was_not_flushed_is_flushed_after_the_interval() {
     let disk = Memory::default();
     let options = Options { durability: Durability::Interval(Duration::ZERO), ..options() };
-    let (writes, waiting) = channel::<Write>();
+    let (writes, waiting) = channel();
     let (mut work, _) = work(&disk, options);
     let (batches, _) = story();
     let bootstrap = batches.iter().position(|batch| batch.len() > 1).expect("some waited together");
@@ -116,7 +112,7 @@ fn after_an_error_nothing_is_tried_again() {
         [(Step::Write, "log-"), (Step::Sync, "log-"), (Step::Write, "record"), (Step::Sync, "record")]
     {
         let disk = Memory::default();
-        let (writes, waiting) = channel::<Write>();
+        let (writes, waiting) = channel();
         let (mut work, persisted) = work(&disk, options());
         work.write(&batches[0]).expect("the disk is good");
         let tried = Arc::new(AtomicUsize::new(0));
@@ -126,7 +122,10 @@ fn after_an_error_nothing_is_tried_again() {
             let meant = is == step && name.starts_with(prefix);
             (meant && count.fetch_add(1, Ordering::Relaxed) == 0).then_some(ErrorKind::Other)
         });
-        batches[1..3].iter().flatten().for_each(|write| writes.send(write.clone()).expect("it is taken"));
+        batches[1..3]
+            .iter()
+            .flatten()
+            .for_each(|write| writes.send(Some(write.clone())).expect("it is taken"));
         drop(writes);
         let told = SharedWork::new(work).run(&waiting).expect_err("the disk has failed").to_string();
         assert!(told.contains(&format!("memory/{prefix}")), "{told}");
