@@ -107,7 +107,7 @@ pub trait StateMachine: Snapshot + Sized {
     /// two to three times as long. What was written before that version is read as it was. Types with forms of their own are not touched.
     const NAMED_SINCE: Option<u32> = None;
 
-    /// How many operations [`prefetch`](Self::prefetch) is shown at a time; 16 to 32 suit today's processors. With 0 it is never called.
+    /// How many operations [`prefetch`](Self::prefetch) is shown at a time; 16 to 32 suit today's processors. Below 2 it is never called.
     const PREFETCH: usize = 0;
 
     /// Applies one committed operation. Called on every replica, once for each operation, in log order. It must not block: it
@@ -165,7 +165,8 @@ pub trait StateMachine: Snapshot + Sized {
     /// These operations are applied next: two or more, and at most [`PREFETCH`](Self::PREFETCH). A state that is larger than the processor's caches may
     /// read now what they will touch. Reads that do not depend on each other wait for memory together, where `handle_commit` would wait for each.
     ///
-    /// It is a hint: which operations are shown differs between replicas, so no reply and no part of the state may depend on it.
+    /// It is a hint: which operations are shown differs between replicas, so no reply and no part of the state may depend on it. A panic in it stops nothing.
+    /// It is not called for entries with traces, nor while each operation is logged or observed.
     ///
     /// ```
     /// # use vsr_actor::prelude::*;

@@ -73,6 +73,21 @@ impl Table {
 impl StateMachine for Table {
     type Operation = Put;
     type Reply = u64;
+    const PREFETCH: usize = 32;
+
+    fn prefetch(&self, puts: &[Put]) {
+        let shard = |put: &Put| &self.shards[(put.key % self.shards.len() as u64) as usize];
+        for put in puts {
+            std::hint::black_box(shard(put).len());
+        }
+        let mut found = [None; Self::PREFETCH];
+        for (put, found) in puts.iter().zip(&mut found) {
+            *found = shard(put).get(&put.key);
+        }
+        for value in found.into_iter().flatten() {
+            std::hint::black_box(Arc::strong_count(value));
+        }
+    }
 
     fn handle_commit(&mut self, _: &Commit, put: Put) -> u64 {
         // Copied: the operation is a part of its entry, and would keep all of it in memory.

@@ -165,7 +165,8 @@ fn next_ahead<M: StateMachine>(
         ahead.clear();
         ahead.extend(requests.map_while(read));
         if ahead.len() > 1 {
-            machine.prefetch(ahead.make_contiguous());
+            // It has changed nothing, and other replicas are shown other operations.
+            drop(caught(|| machine.prefetch(ahead.make_contiguous())));
         }
     }
     ahead.pop_front()

@@ -6,6 +6,7 @@ use vsr_actor::{Handle, Payload, PayloadError, ReplicaBuilder, ReplicaError, Rep
 
 const UNREADABLE: u8 = 200;
 const PANICS: u8 = 201;
+const NOT_TO_BE_SHOWN: u8 = 202;
 
 struct Number(u8);
 
@@ -46,6 +47,7 @@ impl StateMachine for Echo {
     const PREFETCH: usize = 4;
 
     fn prefetch(&self, operations: &[Number]) {
+        assert!(operations.iter().all(|it| it.0 != NOT_TO_BE_SHOWN));
         let Seen { shown, applied, .. } = &mut *self.seen.lock().expect("nothing panics here");
         shown.push((applied.len(), operations.iter().map(|it| it.0).collect()));
     }
@@ -106,4 +108,13 @@ async fn an_operation_that_cannot_be_read_fails_when_those_before_it_are_applied
         assert_eq!((&seen.applied[..], &seen.shown[..]), (&[0, 1, 2][..], &[(1, vec![1, 2])][..]));
         assert!(op.0 == seen.last_op + 1 && reason.contains("on purpose"), "{op:?}: {reason}");
     }
+}
+
+/// It happens on some replicas only, and has changed nothing.
+#[tokio::test(start_paused = true)]
+async fn a_panic_of_the_hint_stops_nothing() {
+    let replica = start(&Echo { reply_bytes: 1, ..Echo::default() }).await;
+    let client = replica.client();
+    let (first, second) = tokio::join!(client.request(Number(1)), client.request(Number(NOT_TO_BE_SHOWN)));
+    assert_eq!((first, second), (Ok(vec![1]), Ok(vec![NOT_TO_BE_SHOWN])));
 }
