@@ -5,9 +5,13 @@ use crate::Transport;
 use std::{
     collections::BTreeMap,
     fmt,
-    sync::{Arc, PoisonError, RwLock, Weak},
+    sync::{
+        Arc, PoisonError, RwLock, Weak,
+        atomic::{AtomicU64, Ordering},
+    },
 };
-use vsr_core::{Message, ReplicaId};
+use tokio::sync::mpsc;
+use vsr_core::{GroupId, Message, ReplicaId};
 
 /// Connects nodes of one process: for tests, and for programs that want groups but no network. Messages are handed over as they are,
 /// never encoded. Clones are the same network.
@@ -34,7 +38,14 @@ use vsr_core::{Message, ReplicaId};
 /// network.disconnect(node.id()); // cut off, until it is connected again
 /// ```
 #[derive(Clone, Default)]
-pub struct NodeNetwork(Arc<RwLock<BTreeMap<ReplicaId, Weak<node::Inner>>>>);
+pub struct NodeNetwork(Arc<Table>);
+
+#[derive(Default)]
+struct Table {
+    nodes: RwLock<BTreeMap<ReplicaId, Weak<node::Inner>>>,
+    /// Counts changes of `nodes`, after they were made.
+    version: AtomicU64,
+}
 
 impl NodeNetwork {
     /// Makes the node `id` and connects it, in the place of one that had the id before.
@@ -48,33 +59,30 @@ impl NodeNetwork {
     /// The way of node `id` to the others, for a node that is made otherwise: behind a transport that counts or delays, say.
     #[must_use]
     pub fn transport(&self, id: ReplicaId) -> NodeTransport {
-        NodeTransport { from: id, network: self.clone() }
+        NodeTransport { from: id, network: self.clone(), routes: BTreeMap::new() }
     }
 
     /// Connects a node: messages for its id go there from now on.
     pub fn connect(&self, node: &Node) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).insert(node.id(), node.downgrade());
+        self.0.nodes.write().unwrap_or_else(PoisonError::into_inner).insert(node.id(), node.downgrade());
+        self.0.version.fetch_add(1, Ordering::Release);
     }
 
     /// Cuts node `id` off: what it sends, and what is sent to it, is lost until it is connected again.
     pub fn disconnect(&self, id: ReplicaId) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).remove(&id);
+        self.0.nodes.write().unwrap_or_else(PoisonError::into_inner).remove(&id);
+        self.0.version.fetch_add(1, Ordering::Release);
     }
 
-    fn carry(&self, from: ReplicaId, to: ReplicaId, message: Message) {
-        let target = {
-            let nodes = self.0.read().unwrap_or_else(PoisonError::into_inner);
-            nodes.get(&to).filter(|_| nodes.contains_key(&from)).and_then(Weak::upgrade)
-        };
-        if let Some(node) = target {
-            let _ = node.deliver(message);
-        }
+    fn target(&self, from: ReplicaId, to: ReplicaId) -> Option<Arc<node::Inner>> {
+        let nodes = self.0.nodes.read().unwrap_or_else(PoisonError::into_inner);
+        nodes.get(&to).filter(|_| nodes.contains_key(&from)).and_then(Weak::upgrade)
     }
 }
 
 impl fmt::Debug for NodeNetwork {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let nodes = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let nodes = self.0.nodes.read().unwrap_or_else(PoisonError::into_inner);
         f.debug_tuple("NodeNetwork").field(&nodes.keys()).finish()
     }
 }
@@ -84,10 +92,35 @@ impl fmt::Debug for NodeNetwork {
 pub struct NodeTransport {
     from: ReplicaId,
     network: NodeNetwork,
+    /// Where the last message for each node went. Each group has its own clone, so groups on different workers share no lock.
+    routes: BTreeMap<ReplicaId, Route>,
+}
+
+#[derive(Clone, Debug)]
+struct Route {
+    /// Of the network, when this was looked up.
+    version: u64,
+    group: GroupId,
+    node: Weak<node::Inner>,
+    /// Closed before another replica of the group starts on that node.
+    queue: mpsc::Sender<Message>,
 }
 
 impl Transport for NodeTransport {
     fn send_vsr(&mut self, to: ReplicaId, message: Message) {
-        self.network.carry(self.from, to, message);
+        let (version, group) = (self.network.0.version.load(Ordering::Acquire), message.group);
+        if let Some(route) = self.routes.get(&to)
+            && (route.version, route.group) == (version, group)
+            && route.node.strong_count() > 0
+            && let Ok(place) = route.queue.try_reserve()
+        {
+            return place.send(message);
+        }
+        self.routes.remove(&to);
+        let Some(node) = self.network.target(self.from, to) else { return };
+        if let Some(queue) = node.queue(group) {
+            self.routes.insert(to, Route { version, group, node: Arc::downgrade(&node), queue });
+        }
+        let _ = node.deliver(message);
     }
 }

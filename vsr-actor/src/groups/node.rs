@@ -354,6 +354,11 @@ impl Inner {
         }
     }
 
+    /// Where messages for a group go now.
+    pub(super) fn queue(&self, group: GroupId) -> Option<mpsc::Sender<Message>> {
+        self.routes().get(&group).map(|route| route.queue.clone())
+    }
+
     // Changes of the table are single calls into standard collections: after a panic elsewhere it is whole.
     fn routes(&self) -> RwLockReadGuard<'_, HashMap<GroupId, Route>> {
         self.routes.read().unwrap_or_else(PoisonError::into_inner)

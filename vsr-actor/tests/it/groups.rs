@@ -197,6 +197,44 @@ async fn a_node_keeps_its_replicas_and_a_dropped_one_loses_them() {
     assert!(add(&client, 2).await.is_err(), "nobody holds them");
 }
 
+/// A transport remembers where its last message went.
+#[tokio::test(start_paused = true)]
+async fn a_transport_follows_groups_and_nodes_that_come_and_go() {
+    let network = NodeNetwork::default();
+    let (_from, to) = (network.node(IDS[1]), network.node(IDS[0]));
+    let heard = Arc::new(Mutex::new(0));
+    let start = async |node: &Node| {
+        let heard = heard.clone();
+        let count = move |record: &Record<'_>| {
+            *heard.lock().expect("nobody panics") +=
+                usize::from(record.definition().name.ends_with("ignored"));
+        };
+        node.start(GroupId(1), journal(node).observer(count)).await.expect("it is not there")
+    };
+    let mut transport = network.transport(IDS[1]);
+    let mut arrives = async |replica: &Handle<Journal>, group| {
+        transport.send_vsr(IDS[0], message_of(GroupId(group)));
+        replica.dump().await.expect("it runs");
+        std::mem::take(&mut *heard.lock().expect("nobody panics")) == 1
+    };
+    let replica = start(&to).await;
+    assert!(arrives(&replica, 1).await && arrives(&replica, 1).await);
+    assert!(!arrives(&replica, 2).await && arrives(&replica, 1).await);
+    to.stop(GroupId(1)).await.expect("it runs");
+    let replica = start(&to).await;
+    assert!(arrives(&replica, 1).await, "at the new replica");
+    network.disconnect(IDS[0]);
+    assert!(!arrives(&replica, 1).await);
+    network.connect(&to);
+    assert!(arrives(&replica, 1).await);
+    let _other = network.node(IDS[0]);
+    assert!(!arrives(&replica, 1).await, "another node has its place");
+    network.connect(&to);
+    assert!(arrives(&replica, 1).await);
+    drop(to);
+    assert!(!arrives(&replica, 1).await, "the replica has outlived its node");
+}
+
 #[derive(Default, Serialize, Deserialize)]
 struct Other;
 
