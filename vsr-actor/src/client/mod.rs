@@ -17,6 +17,7 @@ mod shards;
 #[cfg(test)]
 pub(crate) mod tests;
 mod ticket;
+mod turns;
 
 pub use primary::{PrimaryChanges, PrimaryHint};
 pub use request_id::RequestId;
@@ -32,6 +33,7 @@ use crate::{
     control::Control,
     forms,
     observe::RequestSpan,
+    replica::inbox::to_the_end_of_the_queue,
     replica::inline::Inline,
     replies::{Caller, ReplyReceiver, Waiting},
     tasks::Work,
@@ -82,6 +84,8 @@ pub struct Client<M: StateMachine> {
 struct Shared<R> {
     session: Arc<Session<R>>,
     driver: AbortHandle,
+    /// Tells it from other clients of the process.
+    number: usize,
 }
 
 impl<R> Drop for Shared<R> {
@@ -111,7 +115,7 @@ impl<M: StateMachine> Client<M> {
         let driver = Driver::new(session.clone(), endpoints, preference, config.client, custom);
         let driver: Work = Box::pin(driver.run());
         let driver = runtime.spawn(driver).abort_handle();
-        let shared = Arc::new(Shared { session, driver });
+        let shared = Arc::new(Shared { session, driver, number: turns::next_number() });
         Self { shared, way, deadline: config.client.deadline, trace: None }
     }
 
@@ -187,6 +191,9 @@ impl<M: StateMachine> Client<M> {
             drop(operation);
             if let Some(inline) = inline {
                 inline.run(|| reply.has_reply());
+                if reply.has_reply() && turns::is_over(self.shared.number) {
+                    to_the_end_of_the_queue().await;
+                }
             }
             reply.await
         }

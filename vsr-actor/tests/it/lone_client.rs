@@ -3,10 +3,13 @@
 use crate::common::{Ask, Journal, add, cluster, is_pending};
 use std::{
     pin::pin,
+    sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
+use tokio::task::JoinSet;
 use vsr_actor::{
-    Client, Cluster, Commit, Config, Health, ReplicaError, ReplicaId, RequestError, StateMachine,
+    Client, Cluster, Commit, Config, Health, Record, ReplicaError, ReplicaId, RequestError, StateMachine,
+    observe::Event,
 };
 
 /// So many requests have to come one by one before a client is taken to be alone.
@@ -59,6 +62,25 @@ async fn a_caller_is_not_alone_while_another_one_waits_for_the_worker() {
     assert_eq!(answered_at_once(&client).await, 0);
     drop(other);
     assert!(answered_at_once(&client).await > 0);
+}
+
+/// With hundreds of groups each would wait for a hundred requests of every other one.
+#[tokio::test(start_paused = true)]
+async fn lone_clients_of_several_groups_take_short_turns() {
+    let (order, mut tasks) = (Arc::new(Mutex::new(Vec::new())), JoinSet::new());
+    for (number, (cluster, client)) in [alone().await, alone().await].into_iter().enumerate() {
+        let order = order.clone();
+        tasks.spawn(async move {
+            for _ in 0..400 {
+                add(&client, 0).await.expect("all are well");
+                order.lock().expect("nobody panics").push(number);
+            }
+            drop(cluster);
+        });
+    }
+    tasks.join_all().await;
+    let order = order.lock().expect("nobody has panicked");
+    assert_eq!(order[..600].chunk_by(usize::eq).map(<[_]>::len).max(), Some(32));
 }
 
 /// Of ten requests.
@@ -135,6 +157,23 @@ async fn waits_for_busy_ones() -> bool {
         assert!(client.request(LONG).await.is_ok());
     }
     is_pending(pin!(client.request(LONG))).await
+}
+
+/// Quick callbacks are timed by a coarse clock.
+#[tokio::test]
+async fn one_slow_operation_after_many_quick_ones_is_reported() {
+    let (tell, told) = std::sync::mpsc::channel();
+    let observer = move |record: &Record<'_>| {
+        if let Event::CallbackSlow { callback: "handle_commit", duration, .. } = record.event {
+            tell.send(*duration).expect("the test listens");
+        }
+    };
+    let cluster = Cluster::builder(1, Busy::default).observer(observer).start().await.expect("it starts");
+    let (client, slow) = (cluster.client(), Config::default().slow_callback + LONG);
+    for time in [Duration::ZERO; 200].into_iter().chain([slow, Duration::ZERO]) {
+        client.request(time).await.expect("all is well");
+    }
+    assert!(told.try_iter().any(|duration| duration >= slow));
 }
 
 #[tokio::test]
