@@ -149,6 +149,13 @@ pub enum Refusal {
     Behind,
 }
 
+/// `push`, but the effect is made where it will lie. One that is made first and then copied stalls the processor: it reads in wide words what was just written
+/// in narrow ones. For the effects that every operation has.
+#[inline(always)]
+pub(crate) fn push_in_place(effects: &mut Vec<Effect>, make: impl FnOnce() -> Effect) {
+    effects.extend(core::iter::once_with(make));
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -160,11 +167,4 @@ mod tests {
     fn what_every_turn_moves_is_small() {
         assert!(size_of::<Message>() <= 112 && size_of::<Input>() <= 128 && size_of::<Effect>() <= 128);
     }
-}
-
-/// `push`, but the effect is made where it will lie. One that is made first and then copied stalls the processor: it reads in wide words what was just written
-/// in narrow ones. For the effects that every operation has.
-#[inline(always)]
-pub(crate) fn push_in_place(effects: &mut Vec<Effect>, make: impl FnOnce() -> Effect) {
-    effects.extend(core::iter::once_with(make));
 }

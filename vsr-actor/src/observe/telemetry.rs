@@ -105,10 +105,14 @@ impl Telemetry {
 
     /// Whether anybody hears of single operations and requests: asked before anything is done for them. Whoever only
     /// counts does not: what happens together is counted together.
+    #[inline]
     pub(crate) fn is_watched(&self) -> bool {
-        let anybody = self.observers.want_all()
-            || tracing::enabled!(target: "vsr::state_machine", Level::TRACE)
-            || tracing::enabled!(target: "vsr::protocol", Level::TRACE);
+        fn is_traced() -> bool {
+            tracing::enabled!(target: "vsr::state_machine", Level::TRACE)
+                || tracing::enabled!(target: "vsr::protocol", Level::TRACE)
+        }
+        let anybody =
+            self.observers.want_all() || LevelFilter::current() >= LevelFilter::TRACE && is_traced();
         anybody && !self.off
     }
 

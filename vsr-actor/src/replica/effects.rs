@@ -158,7 +158,7 @@ impl<M: StateMachine> ReplicaTask<M> {
     pub(crate) fn tell_if_slow(&mut self, callback: &'static str, of: &'static str, took: Duration) {
         // With a paused clock nothing takes time: what a replica does must not depend on the speed of the machine then.
         if took > QUICK && self.turn_clock.passed().is_some() {
-self.stopwatch.be_exact();
+            self.stopwatch.be_exact();
             self.pending.may_not_wait_inline();
             self.commits_are_slow |= callback == "handle_commit";
             // The other replicas execute the same operations, and are as silent meanwhile.
@@ -219,6 +219,7 @@ self.stopwatch.be_exact();
         Ok(())
     }
 
+    #[inline(always)]
     fn apply(&mut self, entry: &Entry, range: Range<usize>) -> Result<(), ReplicaError> {
         let start = range.start;
         self.machine.apply(entry, range).inspect_err(|error| {

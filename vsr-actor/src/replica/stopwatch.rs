@@ -27,7 +27,7 @@ impl Stopwatch {
     }
 
     /// Now, or up to one tick ago.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn now(&mut self) -> Instant {
         self.at(tick(), Instant::now)
     }
@@ -46,14 +46,14 @@ impl Stopwatch {
     }
 }
 
-/// Nanoseconds of the coarse clock.
-type Tick = i64;
+/// A reading of the coarse clock, only to be compared with another.
+type Tick = u64;
 
 #[cfg(any(target_os = "linux", target_os = "android"))]
 #[inline]
 fn tick() -> Option<Tick> {
-    use nix::{sys::time::TimeValLike, time::ClockId};
-    ClockId::CLOCK_MONOTONIC_COARSE.now().ok().map(|time| time.num_nanoseconds())
+    let time = nix::time::ClockId::CLOCK_MONOTONIC_COARSE.now().ok()?;
+    Some(((time.tv_sec() as u64) << 32) | time.tv_nsec() as u64)
 }
 
 #[cfg(not(any(target_os = "linux", target_os = "android")))]

@@ -16,7 +16,7 @@ use crate::{
     replica::pending_requests::PendingRequests,
     replica::shutdown::Shutdown,
     replica::state_machine::Machine,
-replica::stopwatch::Stopwatch,
+    replica::stopwatch::Stopwatch,
     replica::writes::Writes,
     server::Host,
     status::{Health, Publisher},
@@ -60,7 +60,7 @@ pub(crate) struct ReplicaTask<M: StateMachine> {
     pub(crate) telemetry: Telemetry,
     pub(crate) clock: Clock,
     pub(crate) turn_clock: TurnClock,
-pub(crate) stopwatch: Stopwatch,
+    pub(crate) stopwatch: Stopwatch,
     pub(crate) sleep: SleepWatch,
     pub(crate) pause: Arc<Pause>,
     pub(crate) config: Config,
@@ -240,6 +240,7 @@ impl<M: StateMachine> ReplicaTask<M> {
     }
 
     /// What follows the protocol's `end_turn`. False: the replica has ended.
+    #[inline]
     pub(crate) fn finish_turn(&mut self, now: Now) -> Result<bool, ReplicaError> {
         let go_on = self.settle(now)?;
         self.send_left_replies()?;

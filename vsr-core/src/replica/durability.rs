@@ -224,16 +224,18 @@ impl Replica {
             bytes: entries.iter().map(Entry::bytes).sum(),
             since: self.now.monotonic,
         });
-        push_in_place(&mut self.out, || Effect::Append(Write {
-            id: WriteId { boot: *boot, sequence: *sequence },
-            record,
-            reset,
-            snapshot,
-            truncate_above,
-            entries,
-            trim_through,
-            commit: self.commit,
-        }));
+        push_in_place(&mut self.out, || {
+            Effect::Append(Write {
+                id: WriteId { boot: *boot, sequence: *sequence },
+                record,
+                reset,
+                snapshot,
+                truncate_above,
+                entries,
+                trim_through,
+                commit: self.commit,
+            })
+        });
         true
     }
 

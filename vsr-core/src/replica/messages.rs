@@ -57,6 +57,7 @@ impl Replica {
         }
     }
 
+    #[inline(always)]
     fn dispatch(&mut self, sender: usize, message: Message) -> Result<(), Ignored> {
         let view = message.view;
         if sender.max(self.roles.me) >= self.roles.voters && message.body.is_for_voters() {
@@ -103,7 +104,7 @@ impl Replica {
             self.durability.view() >= self.view || self.mutated(Mutation::DoViewChangeBeforePersisted),
             "no message names a view that is not durable (rule F1)"
         );
-let epoch = self.epoch();
+        let epoch = self.epoch();
         let message = || Message {
             cluster: self.config.cluster,
             group: self.config.group,
