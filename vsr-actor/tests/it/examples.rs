@@ -16,7 +16,6 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("Snapshot::layout", "the same"),
     ("Payload::unfit", "the same"),
     ("Snapshot::unfit_state", "the same"),
-    ("Builder", "a former name"),
     ("Handle::submit", "a former name"),
     ("Node::strays", "a former name"),
     ("ClusterBuilder::without_telemetry", "hidden: it is there to measure what telemetry costs"),

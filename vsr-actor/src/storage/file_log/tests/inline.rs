@@ -8,7 +8,7 @@ use super::{
     open_with, options, script,
 };
 use crate::{
-    Appended, Config, Handle, InProcessNetwork, LogStorage, Persisted, ReplicaBuilder, ReplicaId,
+    Appended, Client, Config, Handle, InProcessNetwork, LogStorage, Persisted, ReplicaBuilder, ReplicaId,
     StorageError, doc_example::Counter, with_inline_flushes,
 };
 use std::{io::ErrorKind, sync::mpsc, thread, time::Duration};
@@ -96,8 +96,8 @@ fn watch_inline(
 }
 
 /// Adds 1 again and again, until a flush has begun inline. How often; the last time may not be answered.
-async fn ask_until_inline(replica: &Handle<Counter>, mut inline: watch::Receiver<bool>) -> i64 {
-    let (client, mut asked) = (replica.client(), 0);
+async fn ask_until_inline(client: &Client<Counter>, mut inline: watch::Receiver<bool>) -> i64 {
+    let mut asked = 0;
     while !*inline.borrow() {
         asked += 1;
         let ticket = client.submit(1).await.expect("there is room");
@@ -121,14 +121,15 @@ fn while_a_flush_hangs_the_replica_goes_on_and_answers_nothing_that_is_not_durab
     run(async {
         let disk = Memory::default();
         let (replica, mut total) = (alone(log(&disk)).await, 0);
+        // One session: requests of two have no order.
+        let client = replica.client();
         // The standby is there a second time, too.
         for _ in 0..2 {
             let (release, released) = mpsc::channel();
             let inline =
                 watch_inline(&disk, move || released.recv_timeout(PATIENCE).err().map(|_| ErrorKind::Other));
-            total += ask_until_inline(&replica, inline).await;
+            total += ask_until_inline(&client, inline).await;
             assert_eq!(thread::current().name(), Some("vsr-standby"));
-            let client = replica.client();
             let behind = client.submit(1).await.expect("there is room");
             let read = client.read_stale(|counter| counter.total).await.expect("the replica runs");
             assert_eq!(read.value, total - 1);
@@ -183,12 +184,13 @@ fn a_flush_that_fails_ends_the_replica_and_one_without_room_is_tried_again() {
     run(async {
         let disk = Memory::default();
         let replica = alone(log(&disk)).await;
-        let total = ask_until_inline(&replica, watch_inline(&disk, || Some(ErrorKind::StorageFull))).await;
+        let total =
+            ask_until_inline(&replica.client(), watch_inline(&disk, || Some(ErrorKind::StorageFull))).await;
         assert_eq!(total_after_restart(replica, &disk).await, total);
 
         let disk = Memory::default();
         let replica = alone(log(&disk)).await;
-        ask_until_inline(&replica, watch_inline(&disk, || Some(ErrorKind::Other))).await;
+        ask_until_inline(&replica.client(), watch_inline(&disk, || Some(ErrorKind::Other))).await;
         let error = replica.join().await.expect_err("the disk has failed").to_string();
         assert!(error.contains("cannot flush memory/log-"), "{error}");
     });
@@ -306,7 +308,7 @@ fn timers_fire_beside_a_client_that_never_rests() {
     run(async {
         let disk = Memory::default();
         let replica = alone(log(&disk)).await;
-        ask_until_inline(&replica, watch_inline(&disk, || None)).await;
+        ask_until_inline(&replica.client(), watch_inline(&disk, || None)).await;
         let client = replica.client();
         let asking = async { while client.request(1).await.is_ok() {} };
         timeout(Duration::from_millis(1), asking).await.expect_err("all are answered");
