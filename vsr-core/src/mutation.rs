@@ -251,6 +251,10 @@ mutations! {
     NoCommitNudge = "no-commit-nudge",
     /// B16: leave a large commit to the next proposal or heartbeat.
     LargeCommitWaits = "large-commit-waits",
+    /// B17: defer operations that a client waits for.
+    DeferWhatIsAwaited = "defer-what-is-awaited",
+    /// B17: defer operations though the log needs a snapshot of them.
+    DeferInFullLog = "defer-in-full-log",
     /// P17: forward more than the primary has room for.
     ForwardWithoutCredit = "forward-without-credit",
     /// B9: pass a forwarded request on again.

@@ -144,6 +144,8 @@ pub struct Replica {
     observed: bool,
     /// See [`set_writes_at_once`](Self::set_writes_at_once).
     writes_at_once: bool,
+    /// See [`has_deferred`](Self::has_deferred).
+    has_deferred: bool,
     rng: Rng,
     /// Draws what must differ at each start; `rng` does where there is none.
     identities: Option<Rng>,
@@ -273,6 +275,7 @@ impl Replica {
             leaving: false,
             observed: true,
             writes_at_once: false,
+            has_deferred: false,
             rng,
             identities,
             now,
@@ -350,6 +353,26 @@ impl Replica {
     /// # Panics
     /// As [`step`](Self::step).
     pub fn end_turn(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        self.end(now, false, effects);
+    }
+
+    /// [`end_turn`](Self::end_turn) on a thread that has more urgent work: a backup at which nobody waits acknowledges, and leaves what is committed to the
+    /// next `end_turn` (rule B17). [`deadline`](Self::deadline) does not ask for that turn, so the host must not end all of its turns this way.
+    ///
+    /// # Panics
+    /// As [`step`](Self::step).
+    pub fn end_turn_deferring(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        self.end(now, true, effects);
+    }
+
+    /// Whether the last turn has [deferred](Self::end_turn_deferring) committed operations.
+    #[must_use]
+    pub fn has_deferred(&self) -> bool {
+        self.has_deferred
+    }
+
+    fn end(&mut self, now: Now, defers: bool, effects: &mut Vec<Effect>) {
+        self.has_deferred = false;
         self.within(now, effects, |replica| {
             replica.mind_the_pace();
             loop {
@@ -379,6 +402,10 @@ impl Replica {
                 }
             }
             if matches!(replica.mode, Mode::Stopped) {
+                return;
+            }
+            if defers && replica.may_defer() {
+                replica.has_deferred = true;
                 return;
             }
             replica.commit_operations();
@@ -414,7 +441,9 @@ impl Replica {
     pub fn deadline(&self) -> Time {
         if matches!(self.mode, Mode::Stopped) {
             Time(u64::MAX)
-        } else if self.commits.emitted() < self.commit || self.reads.has_ready(self.commits.emitted()) {
+        } else if self.commits.emitted() < self.commit && !self.has_deferred
+            || self.reads.has_ready(self.commits.emitted())
+        {
             Time(0)
         } else {
             self.next_timer().min(self.tick_at())

@@ -34,6 +34,9 @@ pub(super) fn lines(world: &World, recording: &Recording) -> Result<Vec<String>,
     if world.hosts.iter().any(|host| host.storage == Storage::AtOnce) {
         cluster += " at-once-storage";
     }
+    if world.hosts.iter().any(|host| host.defers) {
+        cluster += " deferring";
+    }
     if world.hosts.iter().any(|host| host.snapshots == Storage::Delayed) {
         cluster += " manual-snapshots";
     }

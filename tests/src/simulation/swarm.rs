@@ -32,6 +32,8 @@ pub(super) struct Swarm {
     pub(super) limits: Limits,
     pub(super) replicated: ReplicatedLimits,
     pub(super) storage: Storage,
+    /// Backups apply as late as they may.
+    pub(super) defers: bool,
     /// Every crash takes the log; the record stays (VIEW-DURABLE).
     pub(super) forgets: bool,
     /// At most a minority is without a log at one time.
@@ -144,10 +146,12 @@ impl Swarm {
         let storage = if at_once { Storage::AtOnce } else { storage };
         // A quarter that has none of the seeds that tests name for a fault they once found: those must stay the runs they were. So must the seeds
         // that users have written down; their simulations are those that choose the interval of snapshots.
-        if options.snapshot_interval_ops.is_none() && !programs.chance(750) {
+        let may_differ = options.snapshot_interval_ops.is_none() && !programs.chance(750);
+        if may_differ {
             limits.untold_ops_max = programs.pick(&[0, 1, 3]);
         }
         Self {
+            defers: may_differ && programs.chance(750),
             versions,
             replicas,
             newcomers,

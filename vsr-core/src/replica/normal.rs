@@ -221,6 +221,9 @@ impl Replica {
     #[must_use]
     pub fn proposals_in_flight(&self) -> usize {
         let Mode::Primary(primary) = &self.mode else { return 0 };
+        if self.log.op() == self.commit {
+            return 0;
+        }
         let acked = |index: usize| {
             if index == self.roles.me { self.own_acknowledgement() } else { primary.progress[index].acked }
         };

@@ -69,6 +69,7 @@ impl Replica {
             leaving,
             observed: _,
             writes_at_once: _,
+            has_deferred: _,
             rng: _,
             identities: _,
             now: _,
