@@ -34,7 +34,7 @@ use crate::{
     forms,
     observe::RequestSpan,
     replica::inbox::to_the_end_of_the_queue,
-    replica::inline::Inline,
+    replica::inline::{Inline, Spares},
     replies::{Caller, ReplyReceiver, Waiting},
     tasks::Work,
 };
@@ -46,9 +46,10 @@ use std::{fmt, sync::Arc, time::Duration};
 use tokio::{
     runtime::Handle as Runtime,
     sync::{SemaphorePermit, TryAcquireError, mpsc},
-    task::AbortHandle,
+    task::{AbortHandle, unconstrained},
     time::{Instant, timeout_at},
 };
+use turns::{Next, Turns};
 use vsr_core::TraceContext;
 
 /// Sends requests to a replicated state machine. Clone it freely and share it between tasks.
@@ -84,8 +85,8 @@ pub struct Client<M: StateMachine> {
 struct Shared<R> {
     session: Arc<Session<R>>,
     driver: AbortHandle,
-    /// Tells it from other clients of the process.
-    number: usize,
+    turns: Turns,
+    spares: Spares,
 }
 
 impl<R> Drop for Shared<R> {
@@ -115,7 +116,12 @@ impl<M: StateMachine> Client<M> {
         let driver = Driver::new(session.clone(), endpoints, preference, config.client, custom);
         let driver: Work = Box::pin(driver.run());
         let driver = runtime.spawn(driver).abort_handle();
-        let shared = Arc::new(Shared { session, driver, number: turns::next_number() });
+        let shared = Arc::new(Shared {
+            session,
+            driver,
+            turns: Turns::new(config, runtime),
+            spares: Spares::default(),
+        });
         Self { shared, way, deadline: config.client.deadline, trace: None }
     }
 
@@ -190,9 +196,11 @@ impl<M: StateMachine> Client<M> {
             // Not kept while it is waited for.
             drop(operation);
             if let Some(inline) = inline {
-                inline.run(|| reply.has_reply());
-                if reply.has_reply() && turns::is_over(self.shared.number) {
-                    to_the_end_of_the_queue().await;
+                inline.run(&self.shared.spares, || reply.has_reply());
+                match reply.has_reply().then(|| self.shared.turns.count(since)) {
+                    Some(Next::GiveWay) => to_the_end_of_the_queue().await,
+                    Some(Next::GoOn) => return unconstrained(reply).await,
+                    Some(Next::AskTheRuntime) | None => {}
                 }
             }
             reply.await

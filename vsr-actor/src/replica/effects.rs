@@ -22,7 +22,7 @@ impl<M: StateMachine> ReplicaTask<M> {
     /// waits in a slot from which no other worker steals: the primary, or the connection to it, would wait until all is applied.
     #[inline]
     pub(crate) fn acknowledgement_end(&self) -> Option<usize> {
-        if !self.inbox.has_other_workers {
+        if !self.inbox.has_other_workers || self.core.has_deferred() || self.core.is_primary() {
             return None;
         }
         let mut acknowledges = false;

@@ -1,6 +1,6 @@
 //! What comes into a replica's task, and how the task waits for it. Knows neither the protocol nor the state machine.
 
-use crate::{Persisted, clock::Clock, replica::wake_flag::WakeFlags};
+use crate::{Persisted, clock::Clock, replica::inline::is_inline, replica::wake_flag::WakeFlags};
 use std::{
     future::{Future, poll_fn},
     pin::Pin,
@@ -62,6 +62,8 @@ pub(crate) struct Inbox<C, S, J> {
     behind: bool,
     /// For so many more turns this backup counts as one that the quorum does without.
     spare_turns: u8,
+    /// It was a backup with a log in memory when it took messages last, and there are other workers.
+    may_be_spare: bool,
     /// The runtime has several workers: to yield may let another one go on with this task.
     pub(crate) has_other_workers: bool,
 }
@@ -84,6 +86,7 @@ impl<C, S, J> Inbox<C, S, J> {
             crowded: false,
             behind: false,
             spare_turns: 0,
+            may_be_spare: false,
             has_other_workers: Runtime::try_current()
                 .is_ok_and(|runtime| runtime.metrics().num_workers() > 1),
         }
@@ -104,7 +107,8 @@ impl<C, S, J> Inbox<C, S, J> {
         }
         self.arm(deadline);
         poll_fn(|context| self.poll(context, has_room, &mut others)).await;
-        if self.spare_turns > 0 && !self.crowded {
+        let is_spare = self.spare_turns > 0 || self.may_be_spare && self.peers.len() >= SPARE_FROM;
+        if is_spare && !self.crowded && !is_inline() {
             // Behind a lone client that has yielded, too: that one keeps its worker, and another worker takes this replica.
             yield_now().await;
             self.top_up();
@@ -137,9 +141,10 @@ impl<C, S, J> Inbox<C, S, J> {
     /// A turn took so many messages. With a log `in_memory` few proposals are under way, so a backup that finds many was not needed for them.
     pub(crate) fn took_messages(&mut self, count: usize, is_backup: bool, in_memory: bool) {
         self.behind = is_backup && count > 1 && !self.has_other_workers;
-        self.spare_turns = if !(is_backup && in_memory) {
+        self.may_be_spare = is_backup && in_memory && self.has_other_workers;
+        self.spare_turns = if !self.may_be_spare {
             0
-        } else if count >= SPARE_FROM && self.has_other_workers {
+        } else if count >= SPARE_FROM {
             SPARE_TURNS
         } else {
             self.spare_turns.saturating_sub(1)

@@ -11,7 +11,7 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     pin::{Pin, pin},
     sync::{
-        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
+        Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak,
         atomic::{AtomicU8, Ordering},
     },
     task::{Context, Poll, Wake, Waker},
@@ -80,6 +80,25 @@ pub(crate) async fn one_turn() -> bool {
         Poll::Ready(has_waited)
     })
     .await
+}
+
+/// Whether a caller polls the replica that asks.
+#[inline]
+pub(crate) fn is_inline() -> bool {
+    with_caller(|caller| caller.runtime.is_some()) == Some(true)
+}
+
+/// A yield that no caller ends: what follows it is left to the runtime.
+pub(crate) async fn leave_the_caller(yielded: impl Future<Output = ()>) {
+    let mut yielded = pin!(yielded);
+    poll_fn(|context| {
+        if is_inline() {
+            context.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        yielded.as_mut().poll(context)
+    })
+    .await;
 }
 
 impl Spawned {
@@ -215,13 +234,38 @@ impl Caller {
         for (task, is_claimed) in self.woken.iter_mut().rev() {
             if last.is_some_and(|last| Arc::ptr_eq(last, task)) {
                 // Its timers and other clients must not wait for the next one's turn, which may be long.
-                *is_claimed = !task.release_if_idle();
+                *is_claimed = *is_claimed && !task.release_if_idle();
             } else if next.is_none() && task.is(WOKEN) {
                 *is_claimed = *is_claimed || task.claim();
                 next = is_claimed.then(|| task.clone());
             }
         }
         next
+    }
+}
+
+/// Replicas that a client's requests have woken and did without. Until such a one is polled no further message wakes it, so a caller who needs it after all
+/// would not learn of it.
+#[derive(Default)]
+pub(crate) struct Spares(Mutex<Vec<Weak<Task>>>);
+
+impl Spares {
+    fn known(&self) -> MutexGuard<'_, Vec<Weak<Task>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    #[cold]
+    fn note(&self, task: &Arc<Task>) {
+        let mut known = self.known();
+        known.retain(|it| it.strong_count() > 0 && it.as_ptr() != Arc::as_ptr(task));
+        known.push(Arc::downgrade(task));
+    }
+
+    /// As if those that have work were woken now.
+    #[cold]
+    fn wake(&self) {
+        let known: Vec<_> = self.known().iter().filter_map(Weak::upgrade).collect();
+        known.iter().filter(|task| task.is(WOKEN)).for_each(Wake::wake_by_ref);
     }
 }
 
@@ -247,14 +291,24 @@ impl Inline {
         if begun == Some(true) { Some(Self(())) } else { None }
     }
 
-    /// Polls the replicas that were woken, and those that they wake, until the caller has its answer.
-    pub(crate) fn run(self, is_answered: impl Fn() -> bool) {
-        let mut last = None;
+    /// Polls the replicas that were woken, and those that they wake, until the caller has its answer. Where they are not enough, the `spares`.
+    pub(crate) fn run(self, spares: &Spares, is_answered: impl Fn() -> bool) {
+        let (mut last, mut untried) = (None, Some(spares));
         for _ in 0..POLLS_MAX {
-            last = with_caller(|caller| caller.next(last.as_ref())).flatten();
-            let Some(task) = &last else { return };
-            task.poll_inline();
+            let Some(task) = with_caller(|caller| caller.next(last.as_ref())).flatten() else {
+                let Some(spares) = untried.take() else { return };
+                spares.wake();
+                continue;
+            };
+            last.insert(task).poll_inline();
             if is_answered() {
+                with_caller(|caller| {
+                    caller
+                        .woken
+                        .iter()
+                        .filter(|(task, _)| task.is(WOKEN))
+                        .for_each(|(task, _)| spares.note(task));
+                });
                 return;
             }
         }
@@ -275,238 +329,4 @@ impl Drop for Inline {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use std::sync::atomic::AtomicUsize;
-    use tokio::{
-        runtime::Builder,
-        sync::{Notify, mpsc, oneshot},
-        task::yield_now,
-    };
-
-    fn spawn(work: impl Future<Output = ()> + Send + 'static) -> tokio::task::JoinHandle<()> {
-        let runtime = Runtime::current();
-        runtime.spawn(Spawned::new(Box::pin(work), &runtime))
-    }
-
-    /// A task that hands on whatever it gets.
-    fn relay() -> (mpsc::UnboundedSender<u32>, mpsc::UnboundedReceiver<u32>) {
-        let (into, mut from) = mpsc::unbounded_channel();
-        let (to, out) = mpsc::unbounded_channel();
-        spawn(async move {
-            while let Some(message) = from.recv().await {
-                if to.send(message).is_err() {
-                    break;
-                }
-            }
-        });
-        (into, out)
-    }
-
-    #[tokio::test]
-    async fn a_caller_polls_what_it_has_woken_until_it_has_its_answer() {
-        let ((into, mut out), (late, mut later)) = (relay(), relay());
-        yield_now().await;
-        let inline = Inline::begin().expect("it is a task's thread");
-        assert!(Inline::begin().is_none(), "one at a time");
-        late.send(1).expect("the task runs");
-        into.send(2).expect("the task runs");
-        inline.run(|| !out.is_empty());
-        assert_eq!(
-            (out.try_recv(), later.is_empty()),
-            (Ok(2), true),
-            "the latest first, and no more than is needed"
-        );
-        assert_eq!(later.recv().await, Some(1), "the runtime has the rest");
-        into.send(3).expect("the task runs");
-        assert!(out.is_empty(), "nobody polls it here any more");
-        assert_eq!(out.recv().await, Some(3));
-    }
-
-    #[tokio::test]
-    async fn a_caller_polls_what_waits_for_the_runtime_already() {
-        let (first, second) = (oneshot::channel::<()>(), oneshot::channel::<()>());
-        let (tell, mut told) = oneshot::channel();
-        spawn(async move {
-            let _ = tokio::join!(first.1, second.1);
-            let _ = tell.send(());
-        });
-        yield_now().await;
-        drop(first.0);
-        let inline = Inline::begin().expect("it is a task's thread");
-        drop(second.0);
-        inline.run(|| false);
-        assert_eq!(told.try_recv(), Ok(()));
-    }
-
-    /// As a spare backup does, whose acknowledgement comes between the two turns of the primary.
-    #[tokio::test]
-    async fn a_caller_polls_again_what_another_thread_has_woken_meanwhile() {
-        for answered_after in [2, 3] {
-            let (primary, mut out) = relay();
-            let (go, gone) = oneshot::channel::<()>();
-            let from_afar = primary.clone();
-            spawn(async move {
-                let _ = gone.await;
-                let _ = std::thread::spawn(move || from_afar.send(2)).join();
-            });
-            yield_now().await;
-            let inline = Inline::begin().expect("it is a task's thread");
-            drop(go);
-            primary.send(1).expect("the task runs");
-            let polls = AtomicUsize::new(1);
-            inline.run(|| polls.fetch_add(1, Ordering::Relaxed) == answered_after);
-            assert_eq!(out.len(), answered_after - 1);
-            assert_eq!((out.recv().await, out.recv().await), (Some(1), Some(2)), "no wake-up is lost");
-        }
-    }
-
-    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn a_replica_that_has_had_its_turn_goes_on_while_the_caller_is_held_by_another() {
-        let (tell, told) = std::sync::mpsc::channel();
-        let (primary, mut from) = mpsc::unbounded_channel();
-        let (go, gone) = oneshot::channel::<()>();
-        let (end, ended) = oneshot::channel();
-        let from_afar = primary.clone();
-        let works: [Work; 2] = [
-            Box::pin(async move {
-                from.recv().await;
-                drop(go);
-                let _ = tell.send(from.recv().await);
-            }),
-            Box::pin(async move {
-                let _ = gone.await;
-                std::thread::spawn(move || from_afar.send(2));
-                let _ = end.send(told.recv_timeout(std::time::Duration::from_secs(30)));
-            }),
-        ];
-        for work in works {
-            let spawned = Spawned::new(work, &Runtime::current());
-            let task = spawned.task.clone();
-            tokio::spawn(spawned);
-            while task.is(WOKEN | CLAIMED) {
-                yield_now().await;
-            }
-        }
-        let inline = Inline::begin().expect("it is a thread of the runtime");
-        primary.send(1).expect("the task runs");
-        inline.run(|| false);
-        assert_eq!(ended.await, Ok(Ok(Some(2))));
-    }
-
-    #[tokio::test]
-    async fn tasks_that_wake_each_other_do_not_hold_a_caller() {
-        let notifies: [Arc<Notify>; 2] = Default::default();
-        for at in [0, 1] {
-            let [own, other] = [at, 1 - at].map(|at| notifies[at].clone());
-            spawn(async move {
-                loop {
-                    own.notified().await;
-                    other.notify_one();
-                }
-            });
-        }
-        yield_now().await;
-        let inline = Inline::begin().expect("it is a task's thread");
-        notifies[0].notify_one();
-        inline.run(|| false);
-        assert!(Inline::begin().is_some(), "that was all");
-    }
-
-    #[tokio::test]
-    async fn who_wakes_himself_lets_others_go_first() {
-        let (go, gone) = oneshot::channel::<()>();
-        let (tell, mut told) = oneshot::channel();
-        spawn(async move {
-            let _ = gone.await;
-            let mut first = true;
-            std::future::poll_fn(|context| {
-                context.waker().wake_by_ref();
-                if std::mem::take(&mut first) { Poll::Pending } else { Poll::Ready(()) }
-            })
-            .await;
-            let _ = tell.send(());
-        });
-        yield_now().await;
-        let inline = Inline::begin().expect("it is a task's thread");
-        drop(go);
-        inline.run(|| false);
-        assert!(told.try_recv().is_err());
-        told.await.expect("the runtime goes on with it");
-    }
-
-    #[tokio::test]
-    async fn a_caller_polls_a_replica_for_one_turn() {
-        let (go, gone) = oneshot::channel::<()>();
-        let turns = Arc::new(AtomicUsize::new(0));
-        let counted = turns.clone();
-        spawn(async move {
-            let _ = gone.await;
-            for _ in 0..3 {
-                one_turn().await;
-                counted.fetch_add(1, Ordering::Relaxed);
-            }
-        });
-        yield_now().await;
-        let inline = Inline::begin().expect("it is a task's thread");
-        drop(go);
-        inline.run(|| false);
-        assert_eq!(turns.load(Ordering::Relaxed), 1);
-        yield_now().await;
-        assert_eq!(turns.load(Ordering::Relaxed), 3, "the runtime bounds it otherwise");
-    }
-
-    #[tokio::test]
-    async fn the_end_and_a_panic_are_the_tasks_own() {
-        for panics in [false, true] {
-            let (go, gone) = oneshot::channel::<()>();
-            let task = spawn(async move {
-                let _ = gone.await;
-                assert!(!panics, "it was to panic");
-            });
-            yield_now().await;
-            let inline = Inline::begin().expect("it is a task's thread");
-            drop(go);
-            inline.run(|| false);
-            task.await.expect("the runtime hears of the end alone");
-        }
-    }
-
-    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn nothing_is_lost_where_a_caller_and_the_runtime_meet() {
-        let (into, mut out) = relay();
-        let other = into.clone();
-        let sender = Runtime::current().spawn(async move {
-            for _ in 0..20_000 {
-                other.send(1).expect("the task runs");
-                yield_now().await;
-            }
-        });
-        let mut sum = 0;
-        for _ in 0..20_000 {
-            let inline = Inline::begin().expect("it is a thread of the runtime");
-            into.send(1).expect("the task runs");
-            inline.run(|| !out.is_empty());
-            sum += out.recv().await.expect("the task runs");
-        }
-        sender.await.expect("it does not panic");
-        while sum < 40_000 {
-            sum += out.recv().await.expect("the task runs");
-        }
-    }
-
-    #[test]
-    fn a_task_runs_on_its_own_runtime() {
-        let runtime = || Builder::new_current_thread().build().expect("a runtime needs nothing");
-        let (its_own, other) = (runtime(), runtime());
-        let (into, mut out) = its_own.block_on(async { relay() });
-        its_own.block_on(yield_now());
-        other.block_on(async {
-            let inline = Inline::begin().expect("it is a task's thread");
-            into.send(1).expect("the task runs");
-            inline.run(|| !out.is_empty());
-            assert!(out.is_empty());
-        });
-        assert_eq!(its_own.block_on(out.recv()), Some(1));
-    }
-}
+mod tests;

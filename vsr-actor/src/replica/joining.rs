@@ -154,6 +154,7 @@ impl<M: StateMachine> JoiningReplica<M> {
             follow_ups: Vec::new(),
             restoring: None,
             commits_are_slow: false,
+            deferred_since: None,
             config,
         }
     }

@@ -12,7 +12,7 @@ use crate::{
     panics::{called, caught, caught_future},
     replica::background::Background,
     replica::inbox::{self, Inbox, to_the_end_of_the_queue},
-    replica::inline::one_turn,
+    replica::inline::{is_inline, leave_the_caller, one_turn},
     replica::pending_requests::PendingRequests,
     replica::shutdown::Shutdown,
     replica::state_machine::Machine,
@@ -23,6 +23,7 @@ use crate::{
     storage::note_other_work,
 };
 use std::{future::Future, pin::pin, sync::Arc, task::Context, time::Duration};
+use tokio::task::yield_now;
 use vsr_core::{
     Body, Effect, Input, Now, Refusal, Replica, ReplicaId, Request, Snapshot, StatusName, StopReason, Time,
 };
@@ -34,6 +35,10 @@ use vsr_core::{
 const PROPOSALS_MAX: usize = 2;
 /// Requests wait no longer than this for proposals under way: acknowledgements may come from far away.
 const HELD_BACK_MAX: Duration = Duration::from_millis(4);
+
+/// For so long a backup that a lone client runs only acknowledges. Then another worker applies what has gathered, and another backup stands in. That costs
+/// the client about as much as twenty requests.
+const DEFERRED_MAX: Duration = Duration::from_millis(4);
 
 /// The queues into a replica's task.
 pub(crate) type Mailbox<R> = inbox::Mailbox<Control<R>, SessionReady<R>, ReadJob>;
@@ -75,6 +80,8 @@ pub(crate) struct ReplicaTask<M: StateMachine> {
     pub(crate) held: Duration,
     /// The latest commit took longer than it takes to wake a thread.
     pub(crate) commits_are_slow: bool,
+    /// When the first of the turns began that have all deferred committed operations.
+    pub(crate) deferred_since: Option<Time>,
     /// What is to be carried out, in order. Empty between two turns, except at the start. Within a turn some are left while a state is restored, and
     /// while a backup [lets its acknowledgement go first](Self::acknowledgement_end).
     pub(crate) effects: Vec<Effect>,
@@ -129,7 +136,9 @@ impl<M: StateMachine> ReplicaTask<M> {
                 self.restore(large).await?;
                 go_on = self.carry_on()?;
             }
-            self.show(publisher);
+            if !go_on || !self.is_within_a_call() {
+                self.show(publisher);
+            }
             self.show_members(publisher)?;
             self.telemetry.check()?;
             if !go_on {
@@ -145,7 +154,7 @@ impl<M: StateMachine> ReplicaTask<M> {
             if let Some(end) = self.acknowledgement_end() {
                 self.carry_out(end)?;
                 self.telemetry.turn_ended(now.monotonic);
-                to_the_end_of_the_queue().await;
+                leave_the_caller(to_the_end_of_the_queue()).await;
                 now = self.look_at_the_clock();
             }
             go_on = self.finish_turn(now)?;
@@ -155,6 +164,13 @@ impl<M: StateMachine> ReplicaTask<M> {
 
     /// Waits until there is something to do.
     async fn wait(&mut self) {
+        let now = self.inbox.now;
+        self.deferred_since = self.core.has_deferred().then(|| self.deferred_since.unwrap_or(now));
+        if self.deferred_since.is_some_and(|since| since.after(DEFERRED_MAX) <= now) {
+            // Behind the client, which keeps its worker: another one takes this replica.
+            leave_the_caller(yield_now()).await;
+            return self.inbox.top_up();
+        }
         let held_until = self.held_back_until();
         let has_room = held_until.is_none() && self.core.room() > 0;
         let Self { core, inbox, background, host, shutdown, pending, .. } = self;
@@ -191,6 +207,7 @@ impl<M: StateMachine> ReplicaTask<M> {
 
     /// Hands what is in the queues to the protocol, in the order of their importance. What follows from it is in `effects` then.
     fn take_inputs(&mut self, now: Now) -> Result<(), ReplicaError> {
+        let defers = self.is_only_to_acknowledge();
         self.core.set_observed(self.telemetry.is_heard());
         if !self.held.is_zero() {
             self.core.was_held(now, std::mem::take(&mut self.held));
@@ -220,8 +237,22 @@ impl<M: StateMachine> ReplicaTask<M> {
         let reads = self.take_reads(now);
         let waiting = || self.inbox.mailbox.clients.len();
         self.telemetry.mailbox_taken(&self.core, messages, requests, reads, waiting);
-        self.core.end_turn(now, &mut self.effects);
+        if defers {
+            self.core.end_turn_deferring(now, &mut self.effects);
+        } else {
+            self.core.end_turn(now, &mut self.effects);
+        }
         Ok(())
+    }
+
+    /// Whether a caller runs this turn for its acknowledgement, another worker could apply, and nobody here looks at the state. If the caller does not come
+    /// back, the turn of the next heartbeat applies.
+    #[inline]
+    fn is_only_to_acknowledge(&self) -> bool {
+        let Inbox { control, reads, has_other_workers, .. } = &self.inbox;
+        let is_unwatched =
+            self.pending.are_unused() && self.host.is_none() && control.is_empty() && reads.is_empty();
+        is_unwatched && *has_other_workers && self.writes.are_done_at_once && is_inline()
     }
 
     /// Whether something has come that should not wait for an [inline flush](crate::with_inline_flushes): reads, or a second client.
@@ -297,6 +328,14 @@ impl<M: StateMachine> ReplicaTask<M> {
             Duration::ZERO
         };
         self.shutdown = Some(Shutdown::new(&status, now.monotonic, wait));
+    }
+
+    /// Whether a caller has run this turn to propose or to acknowledge. What that changes is shown with the turn that applies, or with the next heartbeat.
+    #[inline]
+    fn is_within_a_call(&self) -> bool {
+        let has_proposed =
+            || self.taken_at == self.inbox.now && self.members.len() > 1 && self.core.is_primary();
+        self.core.has_deferred() || self.inbox.has_other_workers && has_proposed() && is_inline()
     }
 
     /// Tells clients and whoever watches this replica what has changed about it.

@@ -6,6 +6,7 @@ mod busy_client;
 mod client;
 mod common;
 mod deadlines;
+mod deferred;
 mod determinism;
 mod divergence;
 mod examples;
