@@ -185,7 +185,7 @@ impl<M: StateMachine> Cluster<M> {
         self.slot_of(id)?.state().handle.clone().ok_or(ClusterError::NotRunning { id })
     }
 
-    /// What each replica knows of itself, or knew when it crashed, in the order of their ids.
+    /// The [status](Handle::status) of each replica, or its last one before it crashed, in the order of their ids.
     #[must_use]
     pub fn statuses(&self) -> Vec<Status> {
         let status = |slot: &Slot<M>| {

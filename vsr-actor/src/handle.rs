@@ -87,7 +87,8 @@ impl<M: StateMachine> Handle<M> {
     }
 
     /// What the replica knew of itself at the end of its last turn: a copy, never a lock. `protocol.primary` is the primary of
-    /// the view that the replica is in, or changes to.
+    /// the view that the replica is in, or changes to. Turns in which a lone client has the replica propose or acknowledge are left out: a backup's status
+    /// may be 20 ms behind for that, and that of a primary without a quorum one heartbeat.
     #[must_use]
     pub fn status(&self) -> Status {
         self.inner.status.see(Status::clone)

@@ -40,6 +40,9 @@ const HELD_BACK_MAX: Duration = Duration::from_millis(4);
 /// the client about as much as twenty requests.
 const DEFERRED_MAX: Duration = Duration::from_millis(4);
 
+/// If the client does not come back, a timer ends it after so long. A shorter one would go off often while the client is there.
+const DEFERRED_UNASKED_MAX: Duration = Duration::from_millis(20);
+
 /// The queues into a replica's task.
 pub(crate) type Mailbox<R> = inbox::Mailbox<Control<R>, SessionReady<R>, ReadJob>;
 
@@ -173,9 +176,14 @@ impl<M: StateMachine> ReplicaTask<M> {
         }
         let held_until = self.held_back_until();
         let has_room = held_until.is_none() && self.core.room() > 0;
+        let deferred_until = self.deferred_since.map(|since| since.after(DEFERRED_UNASKED_MAX));
         let Self { core, inbox, background, host, shutdown, pending, .. } = self;
-        let others =
-            [held_until, shutdown.as_ref().map(Shutdown::deadline), host.as_ref().and_then(Host::deadline)];
+        let others = [
+            held_until,
+            deferred_until,
+            shutdown.as_ref().map(Shutdown::deadline),
+            host.as_ref().and_then(Host::deadline),
+        ];
         let deadline = others.into_iter().flatten().fold(core.deadline(), Time::min);
         let beside = |context: &mut Context<'_>| {
             let called = host.as_mut().is_some_and(|host| pin!(host.next()).poll(context).is_ready());
@@ -245,8 +253,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         Ok(())
     }
 
-    /// Whether a caller runs this turn for its acknowledgement, another worker could apply, and nobody here looks at the state. If the caller does not come
-    /// back, the turn of the next heartbeat applies.
+    /// Whether a caller runs this turn for its acknowledgement, another worker could apply, and nobody here looks at the state.
     #[inline]
     fn is_only_to_acknowledge(&self) -> bool {
         let Inbox { control, reads, has_other_workers, .. } = &self.inbox;
@@ -330,11 +337,11 @@ impl<M: StateMachine> ReplicaTask<M> {
         self.shutdown = Some(Shutdown::new(&status, now.monotonic, wait));
     }
 
-    /// Whether a caller has run this turn to propose or to acknowledge. What that changes is shown with the turn that applies, or with the next heartbeat.
+    /// Whether a caller has run this turn to propose or to acknowledge. What that changes is shown with the turn that applies; without a quorum, with the
+    /// next heartbeat.
     #[inline]
     fn is_within_a_call(&self) -> bool {
-        let has_proposed =
-            || self.taken_at == self.inbox.now && self.members.len() > 1 && self.core.is_primary();
+        let has_proposed = || self.taken_at == self.inbox.now && self.core.proposals_in_flight() > 0;
         self.core.has_deferred() || self.inbox.has_other_workers && has_proposed() && is_inline()
     }
 

@@ -1,12 +1,15 @@
 //! With several workers, a backup that a lone client runs only acknowledges; the runtime applies.
 
+use crate::common::is_pending;
 use std::{
+    pin::pin,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
+use tokio::time::timeout;
 use vsr_actor::{Cluster, Commit, Config, ReplicaId, StateMachine};
 
 tokio::task_local! {
@@ -64,7 +67,7 @@ async fn ask(cluster: &Cluster<Tally>, goes_on: impl Fn(u64) -> bool + Send + 's
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn backups_apply_elsewhere_and_the_rest_with_the_next_heartbeat() {
+async fn backups_apply_everything_and_nothing_within_a_request() {
     for (replicas, down) in [(3, None), (3, Some(ReplicaId(2))), (5, None)] {
         let cluster = cluster(replicas, Duration::from_millis(20)).await;
         if let Some(id) = down {
@@ -79,12 +82,62 @@ async fn backups_apply_elsewhere_and_the_rest_with_the_next_heartbeat() {
     }
 }
 
-/// No heartbeat comes here, and no other backup stands in.
+/// No heartbeat comes within a test.
+const NEVER: Duration = Duration::from_secs(100);
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_does_not_defer_for_long_nor_for_a_reader() {
-    let cluster = cluster(2, Duration::from_secs(100)).await;
+async fn a_backup_does_not_defer_for_long_whether_the_client_goes_on_or_not() {
+    let cluster = cluster(2, NEVER).await;
     let backup = cluster.handle(BACKUP).expect("it runs");
+    let mut status = backup.watch_status();
     let last = ask(&cluster, move |_| backup.status().protocol.applied.0 < 100).await;
     assert!(last < Config::default().limits.turn_ops_max, "only the protocol's limit has ended it");
+    let last = ask(&cluster, move |reply| reply < last + 20).await;
+    let op = cluster.handle(PRIMARY).expect("it runs").dump().await.expect("it runs").protocol.op;
+    while status.latest().protocol.applied.next() < op {
+        timeout(NEVER / 4, status.next()).await.expect("the backup applies what it knows to be committed");
+    }
     assert_eq!(tally(&cluster, BACKUP).await, (last - 1, 0));
+}
+
+/// The read waits in the worker's slot from which nobody steals, so it is the caller's turn that finds it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_does_not_defer_in_a_turn_that_reads() {
+    let cluster = cluster(2, NEVER).await;
+    let [client, reader] = [PRIMARY, BACKUP].map(|id| cluster.handle(id).expect("it runs").client());
+    let rounds = async move {
+        for _ in 0..20 {
+            let mut last = 0;
+            for _ in 0..9 {
+                last = client.request(()).await.expect("all are well");
+            }
+            let mut read = pin!(reader.read_stale(|it| it.applied));
+            if is_pending(read.as_mut()).await {
+                client.request(()).await.expect("all are well");
+                let seen = read.await.expect("it runs").value;
+                assert!(seen + 1 >= last, "{seen} of {last}");
+            }
+        }
+    };
+    tokio::spawn(rounds).await.expect("all reads are fresh");
+}
+
+/// Its only voter applies in the turn that proposes.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_primary_with_a_learner_shows_what_it_has_applied() {
+    let cluster = Cluster::in_process(1, Tally::default).await.expect("it starts");
+    let primary = cluster.handle(PRIMARY).expect("it runs");
+    cluster.join(BACKUP).await.expect("it starts");
+    primary.change(primary.members().now.change().learner(BACKUP, "")).await.expect("nothing else changes");
+    let (client, count) = (primary.client(), |it: &Tally| it.inline.clone());
+    let inline = client.read_stale(count).await.expect("it runs").value;
+    let requests = async move {
+        while inline.load(Ordering::Relaxed) < 10 {
+            let (before, applied) =
+                (inline.load(Ordering::Relaxed), primary.dump().await.expect("it runs").protocol.applied);
+            client.request(()).await.expect("it needs nobody");
+            assert!(inline.load(Ordering::Relaxed) == before || primary.status().protocol.applied > applied);
+        }
+    };
+    tokio::spawn(CALLER.scope((), requests)).await.expect("all was shown");
 }
