@@ -196,7 +196,7 @@ impl<M: StateMachine> Client<M> {
             // Not kept while it is waited for.
             drop(operation);
             if let Some(inline) = inline {
-                inline.run(&self.shared.spares, || reply.has_reply());
+                inline.run(&self.shared.spares, self.shared.turns.is_undisputed(), || reply.has_reply());
                 match reply.has_reply().then(|| self.shared.turns.count(since)) {
                     Some(Next::GiveWay) => to_the_end_of_the_queue().await,
                     Some(Next::GoOn) => return unconstrained(reply).await,

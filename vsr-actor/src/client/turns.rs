@@ -24,7 +24,7 @@ const QUICK_ONES: u32 = 3;
 const MAILBOX_MIN: usize = 1024;
 
 thread_local! {
-    /// The client that ran its replicas on this thread last, how often in a row, and when. One that nobody takes turns with passes the end of a turn only once.
+    /// The client that ran its replicas on this thread last, how often in a row, and when. One that nobody takes turns with is beyond the end of a turn.
     static LAST: Cell<Option<(usize, u32, Instant)>> = const { Cell::new(None) };
 }
 
@@ -51,6 +51,12 @@ impl Turns {
         Self { client: NEXT.fetch_add(1, Ordering::Relaxed), may_be_long }
     }
 
+    /// Whether no other client has taken a turn on this thread lately. Otherwise all workers are likely to have work.
+    #[inline]
+    pub(super) fn is_undisputed(&self) -> bool {
+        LAST.get().is_none_or(|(client, requests, _)| client == self.client && requests > TURN)
+    }
+
     /// Counts a request for which the client has run its replicas.
     #[inline]
     pub(super) fn count(&self, began: Instant) -> Next {
@@ -58,7 +64,8 @@ impl Turns {
             Some((client, requests, before)) if client == self.client => {
                 (requests.wrapping_add(1), began < before + QUICK)
             }
-            _ => (1, false),
+            Some(_) => (1, false),
+            None => (TURN + 1, false),
         };
         LAST.set(Some((self.client, requests, began)));
         let has_backlog = || Runtime::current().metrics().global_queue_depth() >= BACKLOG;
@@ -83,7 +90,9 @@ mod tests {
         let _entered = runtime.enter();
         let clients = [(); 2].map(|()| Turns::new(&Config::default(), runtime.handle()));
         let turn = |at: usize| (1..1000).find(|_| clients[at].count(Instant::now()) == Next::GiveWay);
-        assert_eq!([0, 0, 1, 0].map(turn), [Some(TURN), None, Some(TURN), Some(TURN)]);
+        assert_eq!([0, 0, 1, 0].map(turn), [None, None, Some(TURN), Some(TURN)]);
+        assert!(!clients.iter().any(Turns::is_undisputed));
+        assert_eq!((turn(0), clients.each_ref().map(Turns::is_undisputed)), (None, [true, false]));
         (0..BACKLOG).for_each(|_| drop(runtime.spawn(async {})));
         assert_eq!(turn(1), Some(SHORT_TURN));
     }

@@ -48,7 +48,7 @@ pub(crate) struct Spawned {
 }
 
 thread_local! {
-    static CALLER: RefCell<Caller> = const { RefCell::new(Caller { runtime: None, woken: Vec::new(), had_turn: false }) };
+    static CALLER: RefCell<Caller> = const { RefCell::new(Caller { runtime: None, woken: Vec::new(), had_turn: false, is_undisputed: false }) };
 }
 
 /// A caller on this thread who polls replicas.
@@ -59,6 +59,8 @@ struct Caller {
     woken: Vec<(Arc<Task>, bool)>,
     /// The one that is polled has had the one turn that it gets.
     had_turn: bool,
+    /// No other caller takes turns with it, so another worker may be idle.
+    is_undisputed: bool,
 }
 
 /// Calls back with the caller of this thread. Nothing may be woken or dropped meanwhile. A thread that ends has none any more.
@@ -86,6 +88,12 @@ pub(crate) async fn one_turn() -> bool {
 #[inline]
 pub(crate) fn is_inline() -> bool {
     with_caller(|caller| caller.runtime.is_some()) == Some(true)
+}
+
+/// The same, and another worker may be idle.
+#[inline]
+pub(crate) fn is_inline_undisputed() -> bool {
+    with_caller(|caller| caller.runtime.is_some() && caller.is_undisputed) == Some(true)
 }
 
 /// A yield that no caller ends: what follows it is left to the runtime.
@@ -292,7 +300,8 @@ impl Inline {
     }
 
     /// Polls the replicas that were woken, and those that they wake, until the caller has its answer. Where they are not enough, the `spares`.
-    pub(crate) fn run(self, spares: &Spares, is_answered: impl Fn() -> bool) {
+    pub(crate) fn run(self, spares: &Spares, is_undisputed: bool, is_answered: impl Fn() -> bool) {
+        with_caller(|caller| caller.is_undisputed = is_undisputed);
         let (mut last, mut untried) = (None, Some(spares));
         for _ in 0..POLLS_MAX {
             let Some(task) = with_caller(|caller| caller.next(last.as_ref())).flatten() else {

@@ -12,7 +12,7 @@ use crate::{
     panics::{called, caught, caught_future},
     replica::background::Background,
     replica::inbox::{self, Inbox, to_the_end_of_the_queue},
-    replica::inline::{is_inline, leave_the_caller, one_turn},
+    replica::inline::{is_inline, is_inline_undisputed, leave_the_caller, one_turn},
     replica::pending_requests::PendingRequests,
     replica::shutdown::Shutdown,
     replica::state_machine::Machine,
@@ -259,7 +259,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         let Inbox { control, reads, has_other_workers, .. } = &self.inbox;
         let is_unwatched =
             self.pending.are_unused() && self.host.is_none() && control.is_empty() && reads.is_empty();
-        is_unwatched && *has_other_workers && self.writes.are_done_at_once && is_inline()
+        is_unwatched && *has_other_workers && self.writes.are_done_at_once && is_inline_undisputed()
     }
 
     /// Whether something has come that should not wait for an [inline flush](crate::with_inline_flushes): reads, or a second client.

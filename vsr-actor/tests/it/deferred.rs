@@ -9,8 +9,8 @@ use std::{
     },
     time::Duration,
 };
-use tokio::time::timeout;
-use vsr_actor::{Cluster, Commit, Config, ReplicaId, StateMachine};
+use tokio::{runtime::Builder, time::timeout};
+use vsr_actor::{Client, Cluster, Commit, Config, ReplicaId, StateMachine};
 
 tokio::task_local! {
     static CALLER: ();
@@ -53,8 +53,8 @@ async fn tally(cluster: &Cluster<Tally>, id: ReplicaId) -> (u64, u64) {
 }
 
 /// Requests of one task of the runtime, one after the other, for as long as `goes_on` says of the last reply. The last reply.
-async fn ask(cluster: &Cluster<Tally>, goes_on: impl Fn(u64) -> bool + Send + 'static) -> u64 {
-    let client = cluster.handle(PRIMARY).expect("it runs").client();
+async fn ask(client: &Client<Tally>, goes_on: impl Fn(u64) -> bool + Send + 'static) -> u64 {
+    let client = client.clone();
     let requests = async move {
         loop {
             let reply = client.request(()).await.expect("a quorum is there");
@@ -66,19 +66,23 @@ async fn ask(cluster: &Cluster<Tally>, goes_on: impl Fn(u64) -> bool + Send + 's
     tokio::spawn(CALLER.scope((), requests)).await.expect("nobody panics")
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn backups_apply_everything_and_nothing_within_a_request() {
+#[test]
+fn backups_apply_everything_and_nothing_within_a_request() {
     for (replicas, down) in [(3, None), (3, Some(ReplicaId(2))), (5, None)] {
-        let cluster = cluster(replicas, Duration::from_millis(20)).await;
-        if let Some(id) = down {
-            cluster.crash(id).await.expect("it runs");
-        }
-        ask(&cluster, |reply| reply < 2000).await;
-        cluster.await_convergence().await.expect("all are well");
-        assert!(tally(&cluster, PRIMARY).await.1 > 0, "the client was alone");
-        for id in (1..replicas as u32).map(ReplicaId).filter(|id| Some(*id) != down) {
-            assert_eq!(tally(&cluster, id).await, (2000, 0), "{id} of {replicas}");
-        }
+        // Threads that have seen no other client.
+        let runtime = Builder::new_multi_thread().worker_threads(2).enable_time().build();
+        runtime.expect("it needs threads").block_on(async {
+            let cluster = cluster(replicas, Duration::from_millis(20)).await;
+            if let Some(id) = down {
+                cluster.crash(id).await.expect("it runs");
+            }
+            ask(&cluster.handle(PRIMARY).expect("it runs").client(), |reply| reply < 2000).await;
+            cluster.await_convergence().await.expect("all are well");
+            assert!(tally(&cluster, PRIMARY).await.1 > 0, "the client was alone");
+            for id in (1..replicas as u32).map(ReplicaId).filter(|id| Some(*id) != down) {
+                assert_eq!(tally(&cluster, id).await, (2000, 0), "{id} of {replicas}");
+            }
+        });
     }
 }
 
@@ -89,10 +93,10 @@ const NEVER: Duration = Duration::from_secs(100);
 async fn a_backup_does_not_defer_for_long_whether_the_client_goes_on_or_not() {
     let cluster = cluster(2, NEVER).await;
     let backup = cluster.handle(BACKUP).expect("it runs");
-    let mut status = backup.watch_status();
-    let last = ask(&cluster, move |_| backup.status().protocol.applied.0 < 100).await;
+    let (mut status, client) = (backup.watch_status(), cluster.handle(PRIMARY).expect("it runs").client());
+    let last = ask(&client, move |_| backup.status().protocol.applied.0 < 100).await;
     assert!(last < Config::default().limits.turn_ops_max, "only the protocol's limit has ended it");
-    let last = ask(&cluster, move |reply| reply < last + 20).await;
+    let last = ask(&client, move |reply| reply < last + 20).await;
     let op = cluster.handle(PRIMARY).expect("it runs").dump().await.expect("it runs").protocol.op;
     while status.latest().protocol.applied.next() < op {
         timeout(NEVER / 4, status.next()).await.expect("the backup applies what it knows to be committed");

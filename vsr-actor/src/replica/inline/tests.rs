@@ -35,7 +35,7 @@ async fn a_caller_polls_what_it_has_woken_until_it_has_its_answer() {
     assert!(Inline::begin().is_none(), "one at a time");
     late.send(1).expect("the task runs");
     into.send(2).expect("the task runs");
-    inline.run(&Spares::default(), || !out.is_empty());
+    inline.run(&Spares::default(), true, || !out.is_empty());
     assert_eq!(
         (out.try_recv(), later.is_empty()),
         (Ok(2), true),
@@ -54,11 +54,11 @@ async fn a_caller_who_is_not_answered_polls_what_an_earlier_call_did_without() {
     let inline = Inline::begin().expect("it is a task's thread");
     spare.send(1).expect("the task runs");
     into.send(1).expect("the task runs");
-    inline.run(&spares, || !out.is_empty());
+    inline.run(&spares, true, || !out.is_empty());
     for (spares, relayed) in [(&Spares::default(), 0), (&spares, 3)] {
         let inline = Inline::begin().expect("it is a task's thread");
         spare.send(2).expect("the task runs");
-        inline.run(spares, || !spare_out.is_empty());
+        inline.run(spares, true, || !spare_out.is_empty());
         assert_eq!(spare_out.len(), relayed);
     }
 }
@@ -78,7 +78,7 @@ async fn a_task_that_leaves_its_caller_goes_on_with_the_runtime_only() {
     for is_answered in [true, false, false] {
         let inline = Inline::begin().expect("it is a task's thread");
         drop(go.take());
-        inline.run(&spares, || is_answered);
+        inline.run(&spares, true, || is_answered);
     }
     assert_eq!(told.await, Ok((true, false)));
 }
@@ -95,7 +95,7 @@ async fn a_caller_polls_what_waits_for_the_runtime_already() {
     drop(first.0);
     let inline = Inline::begin().expect("it is a task's thread");
     drop(second.0);
-    inline.run(&Spares::default(), || false);
+    inline.run(&Spares::default(), true, || false);
     assert_eq!(told.try_recv(), Ok(()));
 }
 
@@ -115,7 +115,7 @@ async fn a_caller_polls_again_what_another_thread_has_woken_meanwhile() {
         drop(go);
         primary.send(1).expect("the task runs");
         let polls = AtomicUsize::new(1);
-        inline.run(&Spares::default(), || polls.fetch_add(1, Ordering::Relaxed) == answered_after);
+        inline.run(&Spares::default(), true, || polls.fetch_add(1, Ordering::Relaxed) == answered_after);
         assert_eq!(out.len(), answered_after - 1);
         assert_eq!((out.recv().await, out.recv().await), (Some(1), Some(2)), "no wake-up is lost");
     }
@@ -150,7 +150,7 @@ async fn a_replica_that_has_had_its_turn_goes_on_while_the_caller_is_held_by_ano
     }
     let inline = Inline::begin().expect("it is a thread of the runtime");
     primary.send(1).expect("the task runs");
-    inline.run(&Spares::default(), || false);
+    inline.run(&Spares::default(), true, || false);
     assert_eq!(ended.await, Ok(Ok(Some(2))));
 }
 
@@ -169,7 +169,7 @@ async fn tasks_that_wake_each_other_do_not_hold_a_caller() {
     yield_now().await;
     let inline = Inline::begin().expect("it is a task's thread");
     notifies[0].notify_one();
-    inline.run(&Spares::default(), || false);
+    inline.run(&Spares::default(), true, || false);
     assert!(Inline::begin().is_some(), "that was all");
 }
 
@@ -190,7 +190,7 @@ async fn who_wakes_himself_lets_others_go_first() {
     yield_now().await;
     let inline = Inline::begin().expect("it is a task's thread");
     drop(go);
-    inline.run(&Spares::default(), || false);
+    inline.run(&Spares::default(), true, || false);
     assert!(told.try_recv().is_err());
     told.await.expect("the runtime goes on with it");
 }
@@ -210,7 +210,7 @@ async fn a_caller_polls_a_replica_for_one_turn() {
     yield_now().await;
     let inline = Inline::begin().expect("it is a task's thread");
     drop(go);
-    inline.run(&Spares::default(), || false);
+    inline.run(&Spares::default(), true, || false);
     assert_eq!(turns.load(Ordering::Relaxed), 1);
     yield_now().await;
     assert_eq!(turns.load(Ordering::Relaxed), 3, "the runtime bounds it otherwise");
@@ -227,7 +227,7 @@ async fn the_end_and_a_panic_are_the_tasks_own() {
         yield_now().await;
         let inline = Inline::begin().expect("it is a task's thread");
         drop(go);
-        inline.run(&Spares::default(), || false);
+        inline.run(&Spares::default(), true, || false);
         task.await.expect("the runtime hears of the end alone");
     }
 }
@@ -246,7 +246,7 @@ async fn nothing_is_lost_where_a_caller_and_the_runtime_meet() {
     for _ in 0..20_000 {
         let inline = Inline::begin().expect("it is a thread of the runtime");
         into.send(1).expect("the task runs");
-        inline.run(&Spares::default(), || !out.is_empty());
+        inline.run(&Spares::default(), true, || !out.is_empty());
         sum += out.recv().await.expect("the task runs");
     }
     sender.await.expect("it does not panic");
@@ -264,7 +264,7 @@ fn a_task_runs_on_its_own_runtime() {
     other.block_on(async {
         let inline = Inline::begin().expect("it is a task's thread");
         into.send(1).expect("the task runs");
-        inline.run(&Spares::default(), || !out.is_empty());
+        inline.run(&Spares::default(), true, || !out.is_empty());
         assert!(out.is_empty());
     });
     assert_eq!(its_own.block_on(out.recv()), Some(1));
