@@ -44,6 +44,7 @@ fn all() -> Vec<Goal> {
     let target = |clients, figure, beside, bound| goal("target", clients, figure, beside, bound);
     let floor = One(System::Floor);
     let mut goals = vec![
+        must(1, THROUGHPUT, BestPeer, AtLeast(0.9)),
         must(1, THROUGHPUT, One(System::ViewstampedReplication), AtLeast(1.03)),
         must(1, THROUGHPUT, One(System::OpenraftNine), AtLeast(8.0)),
         must(1, THROUGHPUT, One(System::OpenraftTen), AtLeast(8.0)),
@@ -60,6 +61,7 @@ fn all() -> Vec<Goal> {
         target(256, ALLOCATIONS, Nothing, AtMost(1.1)),
     ];
     for clients in [64, 256, 1024] {
+        goals.push(must(clients, THROUGHPUT, BestPeer, AtLeast(1.0)));
         goals.push(must(clients, TAIL, Nothing, AtMost(2.0)));
         goals.push(target(clients, TAIL, Nothing, AtMost(1.8)));
     }
