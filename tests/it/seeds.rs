@@ -28,6 +28,12 @@ fn a_tick_has_all_its_consequences_in_the_turn_that_makes_it_due() {
     }
 }
 
+/// A new primary applies ticks of earlier views, and cannot propose its own yet.
+#[test]
+fn one_tick_at_most_waits_in_the_queue() {
+    assert_eq!(run(912_269_278, Options::default()).violation, None);
+}
+
 #[test]
 fn fixed_seeds_hold_all_properties() {
     let mut totals = Totals::default();

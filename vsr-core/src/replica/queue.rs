@@ -342,9 +342,11 @@ impl Queue {
         given_up
     }
 
-    /// A tick goes first and takes nobody's room.
+    /// A tick goes first and takes nobody's room. One at most waits: a new primary may ask again whenever it has applied a tick of an earlier view.
     pub(crate) fn push_tick(&mut self, from: usize) {
-        self.ready.push_front(Ready { origin: Origin::Tick, bytes: 0, trace: None, from });
+        if !matches!(self.ready.front(), Some(Ready { origin: Origin::Tick, .. })) {
+            self.ready.push_front(Ready { origin: Origin::Tick, bytes: 0, trace: None, from });
+        }
     }
 
     pub(crate) fn len(&self) -> usize {
