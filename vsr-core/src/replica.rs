@@ -1,4 +1,4 @@
-//! The replica: the only thing that changes, and the four calls that change it.
+//! The replica: the only thing that changes, its start, and the calls that take inputs.
 
 mod bootstrap;
 mod changes;
@@ -33,6 +33,7 @@ mod status;
 mod test_hooks;
 mod timers;
 mod transfer;
+mod turn;
 mod versions;
 mod view_change;
 mod violations;
@@ -43,7 +44,7 @@ use crate::{
     event::Event,
     id::{
         ClientId, EpochNumber, Hash, Incarnation, Now, OpNumber, ReplicaId, RequestNumber, SessionId,
-        StageId, Time, ViewNumber,
+        StageId, ViewNumber,
     },
     input::{Input, LogState, Restored},
     log::{Log, Point},
@@ -345,109 +346,6 @@ impl Replica {
     /// As [`step`](Self::step), and when `run` was deserialized and its heads do not fit its body.
     pub fn step_run(&mut self, now: Now, run: Run, effects: &mut Vec<Effect>) {
         self.within(now, effects, |replica| replica.on_run(run));
-    }
-
-    /// Ends a turn: all requests of the turn become one entry, all acknowledgements one message, all writes one write, and what is
-    /// committed goes to the state machine.
-    ///
-    /// # Panics
-    /// As [`step`](Self::step).
-    pub fn end_turn(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        self.end(now, false, effects);
-    }
-
-    /// [`end_turn`](Self::end_turn) on a thread that has more urgent work: a backup at which nobody waits acknowledges, and leaves what is committed to the
-    /// next `end_turn` (rule B17). [`deadline`](Self::deadline) does not ask for that turn, so the host must not end all of its turns this way.
-    ///
-    /// # Panics
-    /// As [`step`](Self::step).
-    pub fn end_turn_deferring(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        self.end(now, true, effects);
-    }
-
-    /// Whether the last turn has [deferred](Self::end_turn_deferring) committed operations.
-    #[must_use]
-    pub fn has_deferred(&self) -> bool {
-        self.has_deferred
-    }
-
-    fn end(&mut self, now: Now, defers: bool, effects: &mut Vec<Effect>) {
-        self.has_deferred = false;
-        self.within(now, effects, |replica| {
-            replica.mind_the_pace();
-            loop {
-                replica.advance_commit();
-                if replica.ends_epoch {
-                    replica.enter_next_epoch();
-                    if matches!(replica.mode, Mode::Stopped) {
-                        return;
-                    }
-                }
-                if replica.hands_over() {
-                    replica.hand_over_when_ready();
-                }
-                replica.propose();
-                replica.acknowledge();
-                replica.answer_probe();
-                if !replica.reads.is_empty() {
-                    replica.ask_for_reads();
-                }
-                replica.forward();
-                replica.tell_commit();
-                // What was proposed, or has to wait for that, may be the end of a quiet time.
-                replica.mind_the_pace();
-                let written = replica.flush();
-                if !replica.writes_at_once || !written || !replica.has_written() {
-                    break;
-                }
-            }
-            if matches!(replica.mode, Mode::Stopped) {
-                return;
-            }
-            if defers && replica.may_defer() {
-                replica.has_deferred = true;
-                return;
-            }
-            replica.commit_operations();
-            if !replica.reads.is_empty() {
-                replica.serve_reads();
-            }
-        });
-    }
-
-    /// The latest write is durable as soon as the host has come to it, so what waits for it may come behind it. Whether more may follow than that.
-    fn has_written(&mut self) -> bool {
-        let views_are_durable = self.durability.formation() == Formation::Formed
-            && self.durability.view() == self.view
-            && self.durability.log_view() == Some(self.log_view);
-        self.on_persisted(self.durability.latest());
-        let more = match self.mode {
-            Mode::Stopped => false,
-            // Nothing but the end of the log was not durable: that is to be acknowledged.
-            Mode::Backup(_) if views_are_durable => {
-                self.acknowledge();
-                self.ends_epoch || !self.durability.is_clean()
-            }
-            // It needs the others, and they have not heard of it.
-            Mode::Primary(_) if views_are_durable && self.replicas() > 1 => !self.durability.is_clean(),
-            _ => true,
-        };
-        self.write_last_if_mutated();
-        more
-    }
-
-    /// When to say [`Input::Timer`] next. A time that is past means: there is work left, end another turn.
-    #[must_use]
-    pub fn deadline(&self) -> Time {
-        if matches!(self.mode, Mode::Stopped) {
-            Time(u64::MAX)
-        } else if self.commits.emitted() < self.commit && !self.has_deferred
-            || self.reads.has_ready(self.commits.emitted())
-        {
-            Time(0)
-        } else {
-            self.next_timer().min(self.tick_at())
-        }
     }
 
     /// How many client requests it has room for now. The rest is best left in the mailbox.
