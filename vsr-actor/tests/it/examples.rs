@@ -16,6 +16,7 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("Snapshot::layout", "the same"),
     ("Payload::unfit", "the same"),
     ("Snapshot::unfit_state", "the same"),
+    ("Builder", "a former name"),
     ("Handle::submit", "a former name"),
     ("Node::strays", "a former name"),
     ("ClusterBuilder::without_telemetry", "hidden: it is there to measure what telemetry costs"),
@@ -155,6 +156,8 @@ fn declarations(file: &str) -> (Vec<&str>, Vec<Function>) {
 fn everything_public_is_shown_in_an_example() {
     let modules = modules();
     let everywhere: String = modules.iter().map(|module| module.examples.as_str()).collect();
+    // That of tokio is no example of ours.
+    let everywhere = everywhere.replace("runtime::Builder", "");
     let words: BTreeSet<&str> = everywhere.split(|letter| !is_of_a_name(letter)).collect();
     let mut missing = BTreeSet::new();
     for module in &modules {
