@@ -36,8 +36,8 @@ const PROPOSALS_MAX: usize = 2;
 /// Requests wait no longer than this for proposals under way: acknowledgements may come from far away.
 const HELD_BACK_MAX: Duration = Duration::from_millis(4);
 
-/// For so long a backup that a lone client runs only acknowledges. Then another worker applies what has gathered, and another backup stands in. That costs
-/// the client about as much as twenty requests.
+/// For so long a backup that a lone client runs only acknowledges. Then another worker applies what has gathered, and another backup stands in. With a
+/// shorter time those changes cost the client most of what it saves.
 const DEFERRED_MAX: Duration = Duration::from_millis(4);
 
 /// If the client does not come back, a timer ends it after so long. A shorter one would go off often while the client is there.
