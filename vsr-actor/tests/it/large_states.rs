@@ -349,9 +349,23 @@ async fn a_piece_that_cannot_be_read_is_not_sent_and_asked_for_again() {
 }
 
 /// On a real disk; so time is not paused.
-#[tokio::test]
-async fn a_state_travels_from_one_directory_to_another() {
+#[test]
+fn a_state_travels_from_one_directory_to_another() {
     let directory = Directory::new();
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("it needs little");
+    runtime.block_on(fetch_a_state(&directory));
+    // Waits for its blocking threads: a snapshot that is being written outlives the shutdown.
+    drop(runtime);
+    for file in directory.files("replica-2", "snapshot-") {
+        let bytes = file.metadata().expect("it is there").len();
+        assert!(bytes >= STATE_BYTES as u64, "{}: {bytes} bytes", file.display());
+    }
+    assert_eq!(directory.files("replica-2", "stage-").len(), 0, "nothing half is left");
+    assert_ne!(directory.files("replica-2", "snapshot-").len(), 0);
+}
+
+async fn fetch_a_state(directory: &Directory) {
     let cluster = Cluster::builder(3, Large::default).config(config()).data_dir(&directory.0);
     let cluster = cluster.start().await.expect("the directory is new");
     let client = cluster.client();
@@ -373,10 +387,4 @@ async fn a_state_travels_from_one_directory_to_another() {
     let status = cluster.handle(late).expect("it runs").status().protocol;
     assert!(status.applied.0 >= 21, "{status:?}");
     cluster.shutdown().await.expect("nothing failed");
-    for file in directory.files("replica-2", "snapshot-") {
-        let bytes = file.metadata().expect("it is there").len();
-        assert!(bytes >= STATE_BYTES as u64, "{}: {bytes} bytes", file.display());
-    }
-    assert_eq!(directory.files("replica-2", "stage-").len(), 0, "nothing half is left");
-    assert_ne!(directory.files("replica-2", "snapshot-").len(), 0);
 }
