@@ -1,6 +1,7 @@
 //! The clocks a replica is given.
 
 use crate::Config;
+use crate::hint::unlikely;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
 use vsr_core::{Now, Time};
@@ -83,6 +84,7 @@ impl TurnClock {
         let monotonic = self.clock.since_epoch(self.asked);
         let passed = monotonic.0.saturating_sub(self.read.monotonic.0);
         if passed >= Self::READ_AGAIN {
+            unlikely();
             self.read = self.clock.now();
             return self.read;
         }
@@ -125,6 +127,7 @@ impl SleepWatch {
         if self.ahead.wrapping_sub(before).cast_signed() < Self::NOTICED.as_nanos() as i64 {
             return false;
         }
+        unlikely();
         // Or somebody has set the clock.
         let before = std::mem::replace(&mut self.slept, self.sleep.so_far());
         self.slept > before + Self::NOTICED / 2

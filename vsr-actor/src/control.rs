@@ -1,6 +1,6 @@
 //! What the owner of a replica tells its task.
 
-use crate::{Dump, Frozen, LogStorage, ReplicaError, ReplyTo, RequestError};
+use crate::{Dump, Frozen, LogStorage, ReplicaError, ReplyTo, RequestError, hint::unlikely};
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::{Notify, oneshot};
 use vsr_core::{Change, ChangeError, EpochNumber, HandOverError, ProtocolPart, Record, ReplicaId};
@@ -65,6 +65,7 @@ impl Pause {
     pub(crate) async fn passed(&self) -> bool {
         let mut waited = false;
         while self.paused.load(Ordering::Acquire) {
+            unlikely();
             self.resumed.notified().await;
             waited = true;
         }

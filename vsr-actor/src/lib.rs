@@ -25,6 +25,7 @@ mod error;
 pub mod forms;
 mod groups;
 mod handle;
+mod hint;
 pub mod linearizability;
 mod members;
 pub mod observe;

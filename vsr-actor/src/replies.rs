@@ -1,6 +1,6 @@
 //! How clients get their replies.
 
-use crate::{Outcome, RequestError};
+use crate::{Outcome, RequestError, hint::seldom};
 use bytes::Bytes;
 use std::{
     fmt,
@@ -39,7 +39,7 @@ impl<R> ReplyTo<R> {
     pub(crate) fn send_compact(self, reply: Compact<R>) {
         match self {
             Self::Waiter(Waiting(Who::Caller(caller))) => drop(caller.send(reply)),
-            other => other.send(reply.map_err(|error| *error)),
+            other => seldom(|| other.send(reply.map_err(|error| *error))),
         }
     }
 

@@ -263,6 +263,8 @@ impl Fields {
         self.len += N;
     }
 
+    #[cold]
+    #[inline(never)]
     fn pass_on(&mut self) {
         self.hasher.get_or_insert_with(Xxh3::new).update(&self.bytes[..self.len]);
         self.len = 0;
@@ -276,6 +278,11 @@ impl Fields {
             rest.copy_from_slice(body);
             return xxh3_128(&self.bytes[..self.len + body.len()]);
         }
+        self.finish_long(body)
+    }
+
+    #[inline(never)]
+    fn finish_long(&mut self, body: &[u8]) -> u128 {
         self.pass_on();
         let hasher = self.hasher.get_or_insert_with(Xxh3::new);
         hasher.update(body);

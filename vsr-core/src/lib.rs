@@ -129,6 +129,7 @@ mod config;
 mod effect;
 mod entry;
 mod event;
+mod hint;
 mod id;
 mod input;
 mod log;

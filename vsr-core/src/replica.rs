@@ -7,6 +7,7 @@ mod digests;
 mod durability;
 mod epochs;
 mod hand_over;
+mod heartbeats;
 mod invariants;
 mod leases;
 mod memory_loss;
@@ -350,6 +351,7 @@ impl Replica {
 
     /// How many client requests it has room for now. The rest is best left in the mailbox.
     #[must_use]
+    #[inline]
     pub fn room(&self) -> usize {
         match &self.mode {
             Mode::Primary(primary) => primary.queue.room(self.roles.me, &self.config.limits),
@@ -400,6 +402,7 @@ impl Replica {
         self.log.hash_at(op)
     }
 
+    #[inline(always)]
     fn within(&mut self, now: Now, effects: &mut Vec<Effect>, act: impl FnOnce(&mut Self)) {
         assert!(!self.commits.owes_replies(), "all replies of a turn are handed in before the next input");
         assert!(!self.digests.are_owed(), "all digests of a turn are handed in before the next input");
@@ -415,21 +418,29 @@ impl Replica {
         core::mem::swap(&mut self.out, effects);
     }
 
+    #[inline(always)]
     fn on_input(&mut self, input: Input) {
         match input {
             Input::Message(message) => self.on_message(message),
-            // They commit nothing, and there are many.
-            Input::Request(request) => return self.on_request(&request),
-            Input::Read { id, kind } => return self.on_read(id, kind),
+            other => self.on_other_input(other),
+        }
+        if self.ends_epoch {
+            self.enter_next_epoch();
+        }
+    }
+
+    #[inline(never)]
+    fn on_other_input(&mut self, input: Input) {
+        match input {
+            Input::Message(message) => self.on_message(message),
+            Input::Request(request) => self.on_request(&request),
+            Input::Read { id, kind } => self.on_read(id, kind),
             Input::Persisted(write) => self.on_persisted(write),
             Input::Timer => self.on_timer(),
             Input::SnapshotTaken { op, state } => self.on_snapshot_taken(op, state),
             Input::Staged { id, result } => self.on_staged(id, result),
             Input::NextTick(at) => self.next_tick = at,
             Input::Leave => self.on_leave(),
-        }
-        if self.ends_epoch {
-            self.enter_next_epoch();
         }
     }
 
@@ -453,6 +464,7 @@ impl Replica {
         }
     }
 
+    #[cold]
     fn stop(&mut self, reason: StopReason) {
         self.set_mode(Mode::Stopped);
         self.transfer = None;
@@ -467,6 +479,7 @@ impl Replica {
         }
     }
 
+    #[cold]
     fn answer(&mut self, of: Asked, answer: Answer) {
         self.out.push(Effect::Answer { of, answer });
     }

@@ -109,6 +109,13 @@ impl Run {
         Self { heads, traces, body }
     }
 
+    /// A copy of one operation without a trace. An entry is kept for long, so it shares no memory with a request.
+    #[inline(always)]
+    pub(crate) fn of_one(origin: Origin, operation: &[u8]) -> Self {
+        let heads = alloc::vec![Head { origin, end: operation.len() as u32 }];
+        Self { heads, traces: None, body: Bytes::copy_from_slice(operation) }
+    }
+
     /// Operations without traces. Nothing if there are none, or if the ends in `heads` do not divide `body`.
     #[must_use]
     pub fn from_parts(heads: Vec<Head>, body: Bytes) -> Option<Self> {

@@ -1,6 +1,6 @@
 //! Where clients find replicas: shared by the replicas of a group that live in this process and the clients that know them.
 
-use crate::{ReplicaError, client::SessionReady, client::read_job::ReadJob};
+use crate::{ReplicaError, client::SessionReady, client::read_job::ReadJob, hint::unlikely};
 use std::{fmt, sync::Arc};
 use tokio::sync::{mpsc, watch};
 use vsr_core::{ReplicaId, ViewNumber};
@@ -76,6 +76,7 @@ impl<R> EndpointGuard<R> {
     /// Tells clients that a view has started.
     pub(crate) fn announce(&mut self, view: ViewNumber, primary: ReplicaId) {
         if self.started != Some((view, primary)) {
+            unlikely();
             self.started = Some((view, primary));
             self.endpoints.send_modify(|endpoints| endpoints[self.index].started = Some((view, primary)));
         }
@@ -84,6 +85,7 @@ impl<R> EndpointGuard<R> {
     /// Tells clients which version of the state machine is in force.
     pub(crate) fn announce_version(&mut self, version: u32) {
         if self.version != version {
+            unlikely();
             self.version = version;
             self.endpoints.send_modify(|endpoints| endpoints[self.index].version = version);
         }

@@ -32,6 +32,8 @@ use crate::{
     client::endpoints::{EndpointsView, version},
     control::Control,
     forms,
+    hint::seldom,
+    hint::unlikely,
     observe::RequestSpan,
     replica::inbox::to_the_end_of_the_queue,
     replica::inline::{Inline, Spares},
@@ -289,6 +291,7 @@ impl<M: StateMachine> Client<M> {
         if let Ok(permit) = room.try_acquire() {
             return Ok((permit, now));
         }
+        unlikely();
         // Behind a pointer: the futures of all other requests are smaller for it.
         match Box::pin(timeout_at(queue::after(now, self.deadline), room.acquire())).await {
             Ok(Ok(permit)) => Ok((permit, now)),
@@ -313,7 +316,7 @@ impl<M: StateMachine> Client<M> {
     }
 
     /// The same in a busy session. An error comes where the reply would.
-    #[inline]
+    #[inline(never)]
     fn enter_batch(
         &self,
         operation: &M::Operation,
@@ -369,7 +372,7 @@ impl<M: StateMachine> Client<M> {
         let mut write = || forms::write_operation::<M>(operation, in_force, into);
         let encoded = match span {
             None => write(),
-            Some(span) => span.in_scope(write),
+            Some(span) => seldom(|| span.in_scope(write)),
         };
         let (bytes, bytes_max) = (into.len(), self.shared.session.operation_bytes_max);
         if bytes > bytes_max {

@@ -216,8 +216,11 @@ impl<R> Queue<R> {
 
     /// What is answered leaves, as far as nothing unanswered is before it. How many that were.
     pub(super) fn let_go(&mut self) -> usize {
-        let freed = self.items.iter().take_while(|item| item.answered).count();
-        self.items.drain(..freed);
+        let mut freed = 0;
+        while self.items.front().is_some_and(|item| item.answered) {
+            self.items.pop_front();
+            freed += 1;
+        }
         self.base += freed as u64;
         if self.items.is_empty() {
             self.earliest_deadline = None;

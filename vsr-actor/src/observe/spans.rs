@@ -21,6 +21,8 @@ impl RequestSpan {
         tracing::enabled!(target: "vsr::request", Level::DEBUG).then(|| Box::new(Self::begin(trace)))
     }
 
+    #[cold]
+    #[inline(never)]
     fn begin(trace: Option<&Arc<TraceContext>>) -> Self {
         let trace = trace.cloned().or_else(fresh);
         let ids = trace.as_ref().map(|trace| (TraceId(trace.trace_id()), SpanId(trace.span_id())));

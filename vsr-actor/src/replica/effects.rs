@@ -1,17 +1,19 @@
 //! Carries out what the protocol asks for: messages, writes, commits, reads and snapshots.
 
 use crate::{
-    ReplicaError, StateMachine, observe::commit_span, panics::called, replica::task::ReplicaTask,
+    ReplicaError, StateMachine,
+    hint::{seldom, unlikely},
+    observe::commit_span,
+    panics::called,
+    replica::task::ReplicaTask,
     server::PeerState,
 };
 use std::{
     any::type_name,
-    iter::from_fn,
     ops::Range,
     time::{Duration, Instant},
-    vec::Drain,
 };
-use vsr_core::{Body, Effect, Entry, Event, Input, Message, ReplicaId};
+use vsr_core::{Body, Effect, Entry, Event, Input, Message, ReplicaId, Write};
 
 /// A client may run the replicas itself as long as their callbacks are quicker than this. Slower ones had better run side by side, and to wake a thread for
 /// them is cheap.
@@ -49,81 +51,105 @@ impl<M: StateMachine> ReplicaTask<M> {
         let mut effects = std::mem::take(&mut self.effects);
         let mut left = effects.drain(..count);
         // The clock is read once for all that is sent in a row, and once between two callbacks.
-        let mut ended = None;
-        loop {
-            if left.as_slice().first().is_some_and(is_ready_to_send) {
-                let began = ended.unwrap_or_else(|| self.stopwatch.now());
-                let sent = self.send(from_fn(|| next_to_send(&mut left)));
-                ended = Some(self.callback_ended("send_vsr", "Message", began));
-                sent?;
-            }
-            let Some(effect) = left.next() else { break };
-            let began = ended.take();
+        let mut read = None;
+        while let Some(effect) = left.next() {
+            let began = read.take();
             match effect {
-                // A piece of a state, which is still to be read.
-                Effect::Send { to, message } => self.background.pieces.read(to, message),
-                Effect::Append(write) => {
-                    if let Some(snapshot) = &write.snapshot {
-                        self.background.replaced.watch(snapshot);
-                    }
-                    let gives_up = write.trim_through.is_some() || write.snapshot.is_some();
-                    let durable = self.writes.append(write)?;
-                    if gives_up {
-                        self.background.replaced.free();
-                    }
-                    self.follow_ups.extend(durable.map(Input::Persisted));
+                Effect::Send { to, message } if message.is_loaded() => {
+                    let began = began.unwrap_or_else(|| self.stopwatch.now());
+                    let sent = self.send(to, message);
+                    let goes_on = sent.is_ok() && left.as_slice().first().is_some_and(is_ready_to_send);
+                    read =
+                        Some(if goes_on { began } else { self.callback_ended("send_vsr", "Message", began) });
+                    sent?;
                 }
+                Effect::Append(write) => self.append(write)?,
                 Effect::Commit { entry, range } => {
                     let began = began.unwrap_or_else(|| self.stopwatch.now());
                     self.commits_are_slow = false;
                     let committed = self.commit(&entry, range);
-                    ended = Some(self.callback_ended("handle_commit", type_name::<M::Operation>(), began));
+                    read = Some(self.callback_ended("handle_commit", type_name::<M::Operation>(), began));
                     committed?;
                 }
-                Effect::Answer { of, answer } => self.answer(of, answer, true)?,
-                Effect::Read { id, at } => {
-                    if let Some(job) = self.readers.take(id) {
-                        job.run(self.machine.state(), at);
-                    }
-                }
-                Effect::ReadRefused { id, reason } => {
-                    if let Some(job) = self.readers.take(id) {
-                        job.refuse(reason);
-                    }
-                }
-                Effect::TakeSnapshot { op } => {
-                    self.send_all_replies()?;
-                    self.take_snapshot(op)?;
-                }
-                Effect::Stage(part) => {
-                    let fresh = || called("stage", || self.writes.storage.stage());
-                    self.background.staging.add(*part, fresh)?;
-                }
-                Effect::Unstage => self.background.staging.give_up(),
-                Effect::TakeDigest { op } => self.core.digested(op, self.machine.digest()?),
-                Effect::InstallSnapshot(snapshot) => {
-                    self.send_all_replies()?;
-                    self.background.replaced.watch(&snapshot);
-                    self.install(snapshot)?;
+                other => {
+                    self.carry_out_other(other)?;
                     if self.restoring.is_some() {
                         self.effects = left.collect();
                         self.effects.append(&mut effects);
                         return Ok(());
                     }
                 }
-                // It was told to end, and says so already.
-                Effect::Observe(Event::Abdicated { .. }) if self.shutdown.is_some() => {}
-                Effect::Observe(event) => {
-                    self.telemetry.event(&self.core, &event);
-                    self.monitor(&event);
-                }
-                Effect::Stop(reason) => return Err(reason.into()),
             }
         }
         drop(left);
         self.effects = effects;
         if let Some(next) = self.machine.next_tick_changed()? {
+            unlikely();
             self.follow_ups.push(Input::NextTick(next));
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn append(&mut self, write: Write) -> Result<(), ReplicaError> {
+        if let Some(snapshot) = &write.snapshot {
+            unlikely();
+            self.background.replaced.watch(snapshot);
+        }
+        let gives_up = write.trim_through.is_some() || write.snapshot.is_some();
+        let durable = self.writes.append(write)?;
+        if gives_up {
+            unlikely();
+            self.background.replaced.free();
+        }
+        if let Some(id) = durable {
+            unlikely();
+            self.follow_ups.push(Input::Persisted(id));
+        }
+        Ok(())
+    }
+
+    /// The effects that not every write has.
+    #[cold]
+    #[inline(never)]
+    fn carry_out_other(&mut self, effect: Effect) -> Result<(), ReplicaError> {
+        match effect {
+            // A piece of a state, which is still to be read.
+            Effect::Send { to, message } => self.background.pieces.read(to, message),
+            Effect::Append(_) | Effect::Commit { .. } => unreachable!("every write has these"),
+            Effect::Answer { of, answer } => self.answer(of, answer, true)?,
+            Effect::Read { id, at } => {
+                if let Some(job) = self.readers.take(id) {
+                    job.run(self.machine.state(), at);
+                }
+            }
+            Effect::ReadRefused { id, reason } => {
+                if let Some(job) = self.readers.take(id) {
+                    job.refuse(reason);
+                }
+            }
+            Effect::TakeSnapshot { op } => {
+                self.send_all_replies()?;
+                self.take_snapshot(op)?;
+            }
+            Effect::Stage(part) => {
+                let fresh = || called("stage", || self.writes.storage.stage());
+                self.background.staging.add(*part, fresh)?;
+            }
+            Effect::Unstage => self.background.staging.give_up(),
+            Effect::TakeDigest { op } => self.core.digested(op, self.machine.digest()?),
+            Effect::InstallSnapshot(snapshot) => {
+                self.send_all_replies()?;
+                self.background.replaced.watch(&snapshot);
+                self.install(snapshot)?;
+            }
+            // It was told to end, and says so already.
+            Effect::Observe(Event::Abdicated { .. }) if self.shutdown.is_some() => {}
+            Effect::Observe(event) => {
+                self.telemetry.event(&self.core, &event);
+                self.monitor(&event);
+            }
+            Effect::Stop(reason) => return Err(reason.into()),
         }
         Ok(())
     }
@@ -142,10 +168,16 @@ impl<M: StateMachine> ReplicaTask<M> {
     }
 
     /// Returns when the next callback begins, if it follows at once.
-    #[inline]
+    #[inline(always)]
     fn callback_ended(&mut self, callback: &'static str, of: &'static str, began: Instant) -> Instant {
         let now = self.stopwatch.now();
-        if now == began || now - began <= QUICK.min(self.config.slow_callback) {
+        if now == began { now } else { self.callback_took(callback, of, began..now) }
+    }
+
+    #[cold]
+    fn callback_took(&mut self, callback: &'static str, of: &'static str, time: Range<Instant>) -> Instant {
+        let Range { start: began, end: now } = time;
+        if now - began <= QUICK.min(self.config.slow_callback) {
             return now;
         }
         // `began` may be a tick too early, but the callback did not begin before its turn.
@@ -178,7 +210,7 @@ impl<M: StateMachine> ReplicaTask<M> {
             self.machine.version = self.core.version_at(entry.first());
         }
         let applied = if self.telemetry.is_watched() || !entry.run().traces().is_empty() {
-            range.into_iter().try_for_each(|index| self.apply_watched(entry, index))
+            seldom(|| range.into_iter().try_for_each(|index| self.apply_watched(entry, index)))
         } else {
             self.apply_run(entry, range)
         };
@@ -240,19 +272,13 @@ impl<M: StateMachine> ReplicaTask<M> {
         }
     }
 
-    pub(crate) fn send(
-        &mut self,
-        messages: impl IntoIterator<Item = (ReplicaId, Message)>,
-    ) -> Result<(), ReplicaError> {
+    #[inline]
+    pub(crate) fn send(&mut self, to: ReplicaId, message: Message) -> Result<(), ReplicaError> {
         let Self { host, machine, transport, .. } = self;
-        called("send_vsr", || {
-            for (to, message) in messages {
-                match host {
-                    None => transport.send_vsr(to, message),
-                    Some(host) => {
-                        host.hooks().send_vsr(machine.state_mut(), to, message, &mut **transport);
-                    }
-                }
+        called("send_vsr", || match host {
+            None => transport.send_vsr(to, message),
+            Some(host) => {
+                seldom(|| host.hooks().send_vsr(machine.state_mut(), to, message, &mut **transport))
             }
         })
     }
@@ -260,13 +286,4 @@ impl<M: StateMachine> ReplicaTask<M> {
 
 fn is_ready_to_send(effect: &Effect) -> bool {
     matches!(effect, Effect::Send { message, .. } if message.is_loaded())
-}
-
-#[inline]
-fn next_to_send(left: &mut Drain<'_, Effect>) -> Option<(ReplicaId, Message)> {
-    left.as_slice().first().filter(|effect| is_ready_to_send(effect))?;
-    match left.next() {
-        Some(Effect::Send { to, message }) => Some((to, message)),
-        _ => None,
-    }
 }

@@ -40,10 +40,9 @@ impl<M: StateMachine> ReplicaTask<M> {
     }
 
     /// What the background has got done since the last turn.
+    #[cold]
+    #[inline(never)]
     pub(crate) fn hear_background(&mut self, now: Now) -> Result<(), ReplicaError> {
-        if !self.background.is_busy() {
-            return Ok(());
-        }
         if let Some((op, written)) = self.background.snapshots.take() {
             let state = written?.map(|snapshot| {
                 let state = snapshot.state().clone();
@@ -57,7 +56,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         }
         while let Some((to, message)) = self.background.pieces.take() {
             match message {
-                Ok(message) => self.timed("send_vsr", "Message", |task| task.send([(to, message)]))?,
+                Ok(message) => self.timed("send_vsr", "Message", |task| task.send(to, message))?,
                 Err(reason) => self.telemetry.piece_unreadable(&self.core, to, &reason),
             }
         }

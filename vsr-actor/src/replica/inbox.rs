@@ -1,6 +1,8 @@
 //! What comes into a replica's task, and how the task waits for it. Knows neither the protocol nor the state machine.
 
-use crate::{Persisted, clock::Clock, replica::inline::is_inline, replica::wake_flag::WakeFlags};
+use crate::{
+    Persisted, clock::Clock, hint::unlikely, replica::inline::is_inline, replica::wake_flag::WakeFlags,
+};
 use std::{
     future::{Future, poll_fn},
     pin::Pin,
@@ -101,6 +103,7 @@ impl<C, S, J> Inbox<C, S, J> {
         mut others: impl FnMut(&mut Context<'_>) -> bool,
     ) {
         if deadline <= self.now || (has_room && !self.clients.is_empty()) {
+            unlikely();
             // There is work already; everybody else gets a chance in between.
             yield_now().await;
             return self.top_up();
@@ -109,10 +112,12 @@ impl<C, S, J> Inbox<C, S, J> {
         poll_fn(|context| self.poll(context, has_room, &mut others)).await;
         let is_spare = self.spare_turns > 0 || self.may_be_spare && self.peers.len() >= SPARE_FROM;
         if is_spare && !self.crowded && !is_inline() {
+            unlikely();
             // Behind a lone client that has yielded, too: that one keeps its worker, and another worker takes this replica.
             yield_now().await;
             self.top_up();
         } else if self.crowded || self.behind {
+            unlikely();
             to_the_end_of_the_queue().await;
             if self.crowded {
                 let_others_go_first(self.clock).await;
@@ -151,9 +156,17 @@ impl<C, S, J> Inbox<C, S, J> {
         };
     }
 
+    #[inline]
     fn arm(&mut self, deadline: Time) {
+        if !matches!(&self.timer, Some((armed, sleep)) if *armed <= deadline && !sleep.is_elapsed()) {
+            self.arm_anew(deadline);
+        }
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn arm_anew(&mut self, deadline: Time) {
         match &mut self.timer {
-            Some((armed, sleep)) if *armed <= deadline && !sleep.is_elapsed() => return,
             Some((armed, sleep)) => {
                 *armed = deadline;
                 sleep.as_mut().reset(self.clock.instant(deadline));
@@ -164,6 +177,7 @@ impl<C, S, J> Inbox<C, S, J> {
     }
 
     /// Adds what has come since the queues were polled.
+    #[inline(never)]
     pub(crate) fn top_up(&mut self) {
         let Self { mailbox, wake_flags, .. } = self;
         if wake_flags.seldom.is_set() {
@@ -179,6 +193,7 @@ impl<C, S, J> Inbox<C, S, J> {
     }
 
     /// Polls the queues whose flag is set.
+    #[inline(always)]
     fn poll(
         &mut self,
         context: &mut Context<'_>,
@@ -197,6 +212,8 @@ impl<C, S, J> Inbox<C, S, J> {
         if ready { Poll::Ready(()) } else { Poll::Pending }
     }
 
+    #[cold]
+    #[inline(never)]
     fn poll_seldom(&mut self) -> bool {
         let Self { mailbox, wake_flags, storage, timer, .. } = self;
         let context = &mut Context::from_waker(wake_flags.seldom.waker());

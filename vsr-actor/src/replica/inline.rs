@@ -33,8 +33,8 @@ const CLAIMED: u8 = 2;
 const ENDED: u8 = 4;
 
 struct Task {
-    /// Locked by whoever has claimed the task, and to drop it. Nothing after that.
-    work: Mutex<Option<Work>>,
+    /// Locked by whoever has claimed the task, and to drop it. Nothing after that: the waker in it keeps this alive.
+    work: Mutex<Option<(Work, Waker)>>,
     state: AtomicU8,
     /// Wakes the runtime's task, from its first poll on.
     spawned: OnceLock<Waker>,
@@ -44,7 +44,6 @@ struct Task {
 /// What the runtime polls. Dropped, it drops the work.
 pub(crate) struct Spawned {
     task: Arc<Task>,
-    waker: Waker,
 }
 
 thread_local! {
@@ -64,6 +63,7 @@ struct Caller {
 }
 
 /// Calls back with the caller of this thread. Nothing may be woken or dropped meanwhile. A thread that ends has none any more.
+#[inline(always)]
 fn with_caller<T>(act: impl FnOnce(&mut Caller) -> T) -> Option<T> {
     CALLER.try_with(|caller| act(&mut caller.borrow_mut())).ok()
 }
@@ -113,12 +113,13 @@ impl Spawned {
     /// To be spawned on this runtime.
     pub(crate) fn new(work: Work, runtime: &Runtime) -> Self {
         let task = Arc::new(Task {
-            work: Mutex::new(Some(work)),
+            work: Mutex::new(None),
             state: AtomicU8::new(WOKEN),
             spawned: OnceLock::new(),
             runtime: runtime.id(),
         });
-        Self { waker: task.waker(), task }
+        *task.work() = Some((work, Waker::from(task.clone())));
+        Self { task }
     }
 }
 
@@ -126,14 +127,14 @@ impl Future for Spawned {
     type Output = ();
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        let Self { task, waker } = &*self;
+        let task = &self.task;
         task.spawned.get_or_init(|| context.waker().clone());
         // A caller may have done what it was woken for.
         if !task.is(WOKEN | ENDED) || !task.claim() {
             return Poll::Pending;
         }
         // At its end it stays claimed: nobody polls it again.
-        if task.poll(waker).is_ready() {
+        if task.poll().is_ready() {
             return Poll::Ready(());
         }
         task.release();
@@ -150,20 +151,15 @@ impl Drop for Spawned {
 }
 
 impl Task {
-    /// Made in one place: two wakers of a task are known to be the same by the code that they were compiled to.
-    #[inline(never)]
-    fn waker(self: &Arc<Self>) -> Waker {
-        Waker::from(self.clone())
-    }
-
     /// Leaves it to the runtime.
+    #[cold]
     fn schedule(&self) {
         if let Some(spawned) = self.spawned.get() {
             spawned.wake_by_ref();
         }
     }
 
-    fn work(&self) -> MutexGuard<'_, Option<Work>> {
+    fn work(&self) -> MutexGuard<'_, Option<(Work, Waker)>> {
         self.work.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -187,20 +183,20 @@ impl Task {
     }
 
     /// For whoever has claimed it.
-    fn poll(&self, waker: &Waker) -> Poll<()> {
+    #[inline(always)]
+    fn poll(&self) -> Poll<()> {
         let has_ended = self.state.fetch_and(!WOKEN, Ordering::AcqRel) & ENDED != 0;
         match &mut *self.work() {
-            Some(work) if !has_ended => work.as_mut().poll(&mut Context::from_waker(waker)),
+            Some((work, waker)) if !has_ended => work.as_mut().poll(&mut Context::from_waker(waker)),
             _ => Poll::Ready(()),
         }
     }
 
     /// For a caller who has claimed it.
-    fn poll_inline(self: &Arc<Self>) {
-        let waker = self.waker();
+    fn poll_inline(&self) {
         // What a replica receives is no part of what its caller may receive before it has to let others go first. It has one turn.
-        let turn = pin!(unconstrained(poll_fn(|context| self.poll(context.waker()))));
-        let poll = || turn.poll(&mut Context::from_waker(&waker)).is_ready();
+        let turn = pin!(unconstrained(poll_fn(|_| self.poll())));
+        let poll = || turn.poll(&mut Context::from_waker(Waker::noop())).is_ready();
         // A replica's panic is not its caller's.
         if catch_unwind(AssertUnwindSafe(poll)).unwrap_or(true) {
             self.state.fetch_or(ENDED, Ordering::AcqRel);
@@ -228,14 +224,19 @@ impl Caller {
             return false;
         }
         let known = self.woken.iter().position(|(woken, _)| Arc::ptr_eq(woken, task));
-        let (task, is_claimed) = known.map_or_else(|| (task.clone(), false), |at| self.woken.remove(at));
-        let is_claimed = is_claimed || task.claim();
-        self.woken.push((task, is_claimed));
+        match known {
+            None => self.woken.push((task.clone(), false)),
+            Some(at) => (at + 1..self.woken.len()).for_each(|at| self.woken.swap(at - 1, at)),
+        }
+        if let Some((task, is_claimed)) = self.woken.last_mut() {
+            *is_claimed = *is_claimed || task.claim();
+        }
         true
     }
 
     /// The latest first: an acknowledgement goes before the next backup, which is not needed for the answer. None twice in a row: one that wakes
     /// itself wants others to go first.
+    #[inline(always)]
     fn next(&mut self, last: Option<&Arc<Task>>) -> Option<Arc<Task>> {
         self.had_turn = false;
         let mut next = None;
@@ -331,7 +332,8 @@ impl Drop for Inline {
             take(&mut caller.woken)
         });
         let Some(mut left) = left else { return };
-        left.drain(..).filter(|(_, is_claimed)| *is_claimed).for_each(|(task, _)| task.release());
+        left.iter().filter(|(_, is_claimed)| *is_claimed).for_each(|(task, _)| task.release());
+        left.clear();
         // For its capacity.
         with_caller(|caller| caller.woken = left);
     }

@@ -1,7 +1,13 @@
 //! Who waits at this replica for which request, and the replies that are on their way there. Knows neither the protocol nor the state
 //! machine.
 
-use crate::{ReplyTo, RequestError, client::SessionRef, replica::due_replies::DueReplies, replies::Compact};
+use crate::{
+    ReplyTo, RequestError,
+    client::SessionRef,
+    hint::{seldom, unlikely},
+    replica::due_replies::DueReplies,
+    replies::Compact,
+};
 use std::{
     collections::{HashMap, VecDeque},
     mem::take,
@@ -90,6 +96,8 @@ impl<R> PendingRequests<R> {
     }
 
     /// A client waits here for its session. Comes back if there is no room.
+    #[cold]
+    #[inline(never)]
     pub(crate) fn register(
         &mut self,
         client: ClientId,
@@ -111,6 +119,7 @@ impl<R> PendingRequests<R> {
     }
 
     /// Requests of a session are about to [wait](Self::insert) here.
+    #[inline(always)]
     pub(crate) fn open(&mut self, session: SessionId, session_ref: SessionRef<R>) -> Opened<R> {
         let index = session.slot as usize;
         if index >= self.sessions_max {
@@ -118,7 +127,7 @@ impl<R> PendingRequests<R> {
         }
         if index >= self.slots.len() {
             let empty = || Slot { session: OpNumber(0), session_ref: None, waiting: VecDeque::new() };
-            self.slots.resize_with(index + 1, empty);
+            seldom(|| self.slots.resize_with(index + 1, empty));
         }
         if self.latest != session {
             (self.latest, self.in_a_row) = (session, 0);
@@ -132,6 +141,7 @@ impl<R> PendingRequests<R> {
         if slot.session == session.number {
             return Opened::Ready;
         }
+        unlikely();
         let outdated = SessionId { number: std::mem::replace(&mut slot.session, session.number), ..session };
         match before.filter(|_| !slot.waiting.is_empty()) {
             Some(session_ref) => Opened::Evicted(outdated, session_ref, take(&mut slot.waiting)),
@@ -141,13 +151,14 @@ impl<R> PendingRequests<R> {
     }
 
     /// One more waits in a session that is [open](Self::open). Another copy of the same request is replaced.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn insert(&mut self, session: SessionId, waiting: PendingRequest) {
         let Some(slot) = self.slot(session) else { return };
         if slot.waiting.back().is_none_or(|last| last.request < waiting.request) {
             slot.waiting.push_back(waiting);
             return;
         }
+        unlikely();
         match slot.waiting.binary_search_by_key(&waiting.request, |old| old.request) {
             Ok(at) => {
                 slot.waiting[at] = waiting;
@@ -184,6 +195,7 @@ impl<R> PendingRequests<R> {
         if front.request == request {
             return slot.waiting.pop_front();
         }
+        unlikely();
         let at = slot.waiting.binary_search_by_key(&request, |waiting| waiting.request).ok()?;
         slot.waiting.remove(at)
     }
@@ -194,7 +206,7 @@ impl<R> PendingRequests<R> {
     }
 
     /// A request that was [taken](Self::take) has its reply, which is due with the others of its run.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn reply_is_due(
         &mut self,
         session: SessionId,
@@ -246,7 +258,7 @@ impl<R> PendingRequests<R> {
         let Self { slots, due, callers, .. } = self;
         let replies = due.take(|session, numbers| match session_ref(slots, session) {
             Some(session_ref) => session_ref.complete(numbers, op, is_alone, callers),
-            None => callers.extend(numbers.map(|_| None)),
+            None => seldom(|| callers.extend(numbers.map(|_| None))),
         });
         let replies = replies.zip(callers.drain(..));
         replies.filter_map(|(due, caller)| Some((caller?, due)))

@@ -4,6 +4,7 @@ use crate::{
     InProcessReplies, ReplicaError, Replies, ReplyTo, RequestError, StateMachine,
     client::{Deferred, SessionRef},
     forms,
+    hint::{seldom, unlikely},
     panics::called,
     replica::inbox::CLIENTS_MAX,
     replica::pending_requests::{Opened, PendingRequest},
@@ -46,6 +47,7 @@ impl<M: StateMachine> ReplicaTask<M> {
     }
 
     /// Hands requests of one client to the protocol.
+    #[inline(always)]
     fn hand_in(
         &mut self,
         now: Now,
@@ -54,6 +56,7 @@ impl<M: StateMachine> ReplicaTask<M> {
     ) -> Result<(), ReplicaError> {
         match requests.first().map(|request| request.origin) {
             Some(Origin::Register { client }) => {
+                unlikely();
                 if let Err(session_ref) = self.pending.register(client, session_ref) {
                     session_ref.refuse_registration(Refusal::Overloaded);
                     return Ok(());
@@ -73,9 +76,11 @@ impl<M: StateMachine> ReplicaTask<M> {
             self.pending.insert(session, PendingRequest { request: number, checksum, since: now.monotonic });
             count += 1;
             if watched {
+                unlikely();
                 self.telemetry.request_started(&self.core, session, number);
             }
             if let Some(trace) = &request.trace {
+                unlikely();
                 self.telemetry.traced_request(&self.core, session, number, trace);
             }
         }
@@ -117,11 +122,24 @@ impl<M: StateMachine> ReplicaTask<M> {
         requests: impl Iterator<Item = Origin>,
     ) -> Result<bool, ReplicaError> {
         if !self.pending.due.is_empty() && self.pending.session_ref(session).is_none() {
+            unlikely();
             // It may take the slot of a session that they belong to.
             self.send_all_replies()?;
         }
-        let numbers = requests.filter_map(number);
         match self.pending.open(session, session_ref) {
+            Opened::Ready => Ok(true),
+            other => self.open_anew(other, requests.filter_map(number)),
+        }
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn open_anew(
+        &mut self,
+        opened: Opened<M::Reply>,
+        numbers: impl Iterator<Item = u64>,
+    ) -> Result<bool, ReplicaError> {
+        match opened {
             Opened::Ready => Ok(true),
             Opened::Evicted(before, session_ref, waiting) => {
                 for waiting in waiting {
@@ -164,6 +182,7 @@ impl<M: StateMachine> ReplicaTask<M> {
             let Some(waiting) = pending.take(session, request) else { continue };
             let same = waiting.checksum == checksum;
             if watched || !same {
+                unlikely();
                 let what = (session, request, waiting.since);
                 telemetry.request_answered(core, what, (!same).then_some("Conflict"));
             } else {
@@ -274,7 +293,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         if are_plain {
             return called("send_reply", || due.by_ref().for_each(|(to, reply)| to.send_compact(reply)));
         }
-        send(host, machine, replies, due.map(|(to, reply)| (to, reply.map_err(|error| *error))))
+        seldom(|| send(host, machine, replies, due.map(|(to, reply)| (to, reply.map_err(|error| *error)))))
     }
 
     fn tell(&mut self, deferred: Deferred<M::Reply>) -> Result<(), ReplicaError> {

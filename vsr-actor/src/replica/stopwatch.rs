@@ -3,6 +3,7 @@
 //! The exact clock takes longer to read than a small callback takes to run. So while callbacks are quick it is read only when the system's coarse clock has
 //! ticked. A callback that is longer than a tick is always noticed; shorter ones are noticed when a tick falls into one, and are timed exactly from then on.
 
+use crate::hint::seldom;
 use std::time::{Duration, Instant};
 
 /// So many readings are exact at the start, and after a callback that was not quick.
@@ -35,7 +36,9 @@ impl Stopwatch {
     #[inline]
     fn at(&mut self, tick: Option<Tick>, now: impl FnOnce() -> Instant) -> Instant {
         if self.exact != Some(0) || tick != self.tick {
-            *self = Self { read: now(), tick, exact: self.exact.map(|left| left.saturating_sub(1)) };
+            seldom(|| {
+                *self = Self { read: now(), tick, exact: self.exact.map(|left| left.saturating_sub(1)) }
+            });
         }
         self.read
     }

@@ -7,6 +7,7 @@ use crate::{
     client::read_job::{ReadJob, Readers},
     clock::{Clock, SleepWatch, TurnClock},
     control::{Control, Order, Pause},
+    hint::{seldom, unlikely},
     members::Members,
     observe::Telemetry,
     panics::{called, caught, caught_future},
@@ -42,6 +43,8 @@ const DEFERRED_MAX: Duration = Duration::from_millis(4);
 
 /// If the client does not come back, a timer ends it after so long. A shorter one would go off often while the client is there.
 const DEFERRED_UNASKED_MAX: Duration = Duration::from_millis(20);
+
+const NEVER: Time = Time(u64::MAX);
 
 /// The queues into a replica's task.
 pub(crate) type Mailbox<R> = inbox::Mailbox<Control<R>, SessionReady<R>, ReadJob>;
@@ -107,6 +110,7 @@ pub(crate) async fn run<M: StateMachine>(run: Run<M>) {
     // A broken assertion ends the replica with its message, like everything else that ends it.
     let bug = |reason| Err(ReplicaError::Bug { reason });
     let ended = caught_future(task.work(&publisher)).await.unwrap_or_else(bug);
+    unlikely();
     let ended = ended.and(caught(|| task.send_all_replies()).unwrap_or_else(bug));
     // Who was removed ends with that, and whoever removed it waits for the news.
     publisher.members(Members::of(&task.core));
@@ -136,25 +140,31 @@ impl<M: StateMachine> ReplicaTask<M> {
         let mut go_on = self.carry_on()?;
         loop {
             while let Some(large) = self.restoring.take() {
+                unlikely();
                 self.restore(large).await?;
                 go_on = self.carry_on()?;
             }
             if !go_on || !self.is_within_a_call() {
                 self.show(publisher);
             }
-            self.show_members(publisher)?;
+            if self.members_seen != Some(self.core.members_version()) {
+                self.show_members(publisher)?;
+            }
             self.telemetry.check()?;
             if !go_on {
+                unlikely();
                 return Ok(());
             }
             self.wait().await;
             // The pause last: nothing that came after it began is taken.
             if one_turn().await | self.pause.passed().await {
+                unlikely();
                 self.inbox.top_up();
             }
             let mut now = self.look_at_the_clock();
             self.take_inputs(now)?;
             if let Some(end) = self.acknowledgement_end() {
+                unlikely();
                 self.carry_out(end)?;
                 self.telemetry.turn_ended(now.monotonic);
                 leave_the_caller(to_the_end_of_the_queue()).await;
@@ -170,6 +180,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         let now = self.inbox.now;
         self.deferred_since = self.core.has_deferred().then(|| self.deferred_since.unwrap_or(now));
         if self.deferred_since.is_some_and(|since| since.after(DEFERRED_MAX) <= now) {
+            unlikely();
             // Behind the client, which keeps its worker: another one takes this replica.
             leave_the_caller(yield_now()).await;
             return self.inbox.top_up();
@@ -178,20 +189,22 @@ impl<M: StateMachine> ReplicaTask<M> {
         let has_room = held_until.is_none() && self.core.room() > 0;
         let deferred_until = self.deferred_since.map(|since| since.after(DEFERRED_UNASKED_MAX));
         let Self { core, inbox, background, host, shutdown, pending, .. } = self;
-        let others = [
-            held_until,
-            deferred_until,
-            shutdown.as_ref().map(Shutdown::deadline),
-            host.as_ref().and_then(Host::deadline),
-        ];
-        let deadline = others.into_iter().flatten().fold(core.deadline(), Time::min);
+        let mut deadline =
+            core.deadline().min(deferred_until.unwrap_or(NEVER)).min(held_until.unwrap_or(NEVER));
+        if shutdown.is_some() || host.is_some() {
+            let others =
+                || [shutdown.as_ref().map(Shutdown::deadline), host.as_ref().and_then(Host::deadline)];
+            deadline = seldom(|| others().into_iter().flatten().fold(deadline, Time::min));
+        }
         let beside = |context: &mut Context<'_>| {
-            let called = host.as_mut().is_some_and(|host| pin!(host.next()).poll(context).is_ready());
-            called | (background.is_busy() && pin!(background.done()).poll(context).is_ready())
+            let called =
+                host.as_mut().is_some_and(|host| seldom(|| pin!(host.next()).poll(context).is_ready()));
+            called | (background.is_busy() && seldom(|| pin!(background.done()).poll(context).is_ready()))
         };
         if pending.due.is_empty() {
             inbox.ready(deadline, has_room, beside).await;
         } else {
+            unlikely();
             inbox.look_after_others(has_room, beside).await;
         }
     }
@@ -200,7 +213,7 @@ impl<M: StateMachine> ReplicaTask<M> {
     pub(crate) fn held_back_until(&self) -> Option<Time> {
         let until = self.taken_at.after(HELD_BACK_MAX);
         let may_wait = self.writes.are_done_at_once && self.inbox.now < until;
-        (may_wait && self.core.proposals_in_flight() >= PROPOSALS_MAX).then_some(until)
+        (may_wait && self.core.has_proposals_in_flight(PROPOSALS_MAX)).then_some(until)
     }
 
     #[inline]
@@ -208,6 +221,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         let now = self.turn_clock.now();
         self.inbox.now = now.monotonic;
         if self.sleep.has_slept(now) {
+            unlikely();
             self.core.on_wake_up();
         }
         now
@@ -218,20 +232,26 @@ impl<M: StateMachine> ReplicaTask<M> {
         let defers = self.is_only_to_acknowledge();
         self.core.set_observed(self.telemetry.is_heard());
         if !self.held.is_zero() {
+            unlikely();
             self.core.was_held(now, std::mem::take(&mut self.held));
         }
         // This crate's tests have virtual time, and so one worker.
         if (self.inbox.has_other_workers || cfg!(test)) && self.replies_are_plain() {
             self.pending.due.limit(now.monotonic);
         }
-        self.obey(now)?;
+        if !self.inbox.control.is_empty() {
+            self.obey(now)?;
+        }
         if !self.writes.are_done_at_once && self.has_work_beside_a_write() {
             note_other_work();
         }
         self.hear_storage(now)?;
-        self.hear_background(now)?;
+        if self.background.is_busy() {
+            self.hear_background(now)?;
+        }
         let messages = self.take_messages(now);
         if self.core.deadline() <= now.monotonic {
+            unlikely();
             self.core.step(now, Input::Timer, &mut self.effects);
         }
         let requests = self.take_requests(now)?;
@@ -242,7 +262,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         if messages > 0 {
             self.inbox.took_messages(messages, !self.core.is_primary(), self.writes.are_done_at_once);
         }
-        let reads = self.take_reads(now);
+        let reads = if self.inbox.reads.is_empty() { 0 } else { self.take_reads(now) };
         let waiting = || self.inbox.mailbox.clients.len();
         self.telemetry.mailbox_taken(&self.core, messages, requests, reads, waiting);
         if defers {
@@ -265,7 +285,7 @@ impl<M: StateMachine> ReplicaTask<M> {
     /// Whether something has come that should not wait for an [inline flush](crate::with_inline_flushes): reads, or a second client.
     fn has_work_beside_a_write(&self) -> bool {
         let Inbox { reads, clients, peers, .. } = &self.inbox;
-        let has_uncommitted = || self.core.proposals_in_flight() > 0;
+        let has_uncommitted = || self.core.has_proposals_in_flight(1);
         !reads.is_empty()
             || !clients.is_empty() && has_uncommitted()
             || peers.iter().any(|message| match message.body {
@@ -278,21 +298,24 @@ impl<M: StateMachine> ReplicaTask<M> {
     }
 
     /// What follows the protocol's `end_turn`. False: the replica has ended.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn finish_turn(&mut self, now: Now) -> Result<bool, ReplicaError> {
         let go_on = self.settle(now)?;
         self.send_left_replies()?;
         if self.restoring.is_none() {
-            self.serve_stale();
-            self.call_back(now)?;
+            if !self.stale.is_empty() {
+                self.serve_stale();
+            }
+            if self.host.is_some() {
+                self.call_back(now)?;
+            }
         }
         Ok(go_on)
     }
 
+    #[cold]
+    #[inline(never)]
     fn obey(&mut self, now: Now) -> Result<(), ReplicaError> {
-        if self.inbox.control.is_empty() {
-            return Ok(());
-        }
         for control in std::mem::take(&mut self.inbox.control) {
             match control {
                 Control::Shutdown { hand_over } => self.leave(now, hand_over),
@@ -341,7 +364,7 @@ impl<M: StateMachine> ReplicaTask<M> {
     /// next heartbeat.
     #[inline]
     fn is_within_a_call(&self) -> bool {
-        let has_proposed = || self.taken_at == self.inbox.now && self.core.proposals_in_flight() > 0;
+        let has_proposed = || self.taken_at == self.inbox.now && self.core.has_proposals_in_flight(1);
         self.core.has_deferred() || self.inbox.has_other_workers && has_proposed() && is_inline()
     }
 
@@ -358,12 +381,10 @@ impl<M: StateMachine> ReplicaTask<M> {
     }
 
     /// The transport follows the members of the group by itself.
+    #[cold]
+    #[inline(never)]
     fn show_members(&mut self, publisher: &Publisher) -> Result<(), ReplicaError> {
-        let version = Some(self.core.members_version());
-        if version == self.members_seen {
-            return Ok(());
-        }
-        self.members_seen = version;
+        self.members_seen = Some(self.core.members_version());
         let members = Members::of(&self.core);
         if members.now.epoch.0 > 0 {
             self.members = members.now.everybody().map(|it| it.id).collect();
@@ -374,6 +395,8 @@ impl<M: StateMachine> ReplicaTask<M> {
     }
 
     /// Runs the actor's callbacks that are due: behind everything else, when the state is that of the op that the protocol calls applied.
+    #[cold]
+    #[inline(never)]
     fn call_back(&mut self, now: Now) -> Result<(), ReplicaError> {
         let Some(host) = &mut self.host else { return Ok(()) };
         host.run(self.machine.state_mut(), now.monotonic, self.core.status(), &mut self.telemetry)?;
@@ -384,30 +407,38 @@ impl<M: StateMachine> ReplicaTask<M> {
     }
 
     /// Effects and what follows from them, until nothing does, or until a state is to be restored first.
+    #[inline(always)]
     fn settle(&mut self, now: Now) -> Result<bool, ReplicaError> {
         loop {
             if !self.effects.is_empty() {
                 self.carry_out(self.effects.len())?;
             }
             if self.follow_ups.is_empty() || self.restoring.is_some() {
-                let has_left = |shutdown: &Shutdown| shutdown.is_over(&self.core.status(), now.monotonic);
+                let has_left =
+                    |shutdown: &Shutdown| seldom(|| shutdown.is_over(&self.core.status(), now.monotonic));
                 return Ok(!self.shutdown.as_ref().is_some_and(has_left));
             }
-            let mut follow_ups = std::mem::take(&mut self.follow_ups);
-            for input in follow_ups.drain(..) {
-                self.core.step(now, input, &mut self.effects);
-            }
-            self.follow_ups = follow_ups;
-            self.core.end_turn(now, &mut self.effects);
+            self.follow_up(now);
         }
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn follow_up(&mut self, now: Now) {
+        for input in self.follow_ups.drain(..) {
+            self.core.step(now, input, &mut self.effects);
+        }
+        self.core.end_turn(now, &mut self.effects);
     }
 
     fn hear_storage(&mut self, now: Now) -> Result<(), ReplicaError> {
         if let Some(news) = self.writes.persisted.take_news() {
+            unlikely();
             self.telemetry.storage(&self.core, &news);
             self.writes.stalled = news.stalled;
         }
         if let Some(error) = self.writes.persisted.error() {
+            unlikely();
             return Err(error.clone().into());
         }
         if let Some(id) = self.writes.newly_durable() {
@@ -431,6 +462,8 @@ impl<M: StateMachine> ReplicaTask<M> {
     }
 
     /// Hands reads to the protocol, behind the requests of the turn. How many there were.
+    #[cold]
+    #[inline(never)]
     fn take_reads(&mut self, now: Now) -> usize {
         let count = self.inbox.reads.len();
         for job in self.inbox.reads.drain(..) {
@@ -445,10 +478,9 @@ impl<M: StateMachine> ReplicaTask<M> {
     }
 
     /// After all effects of the turn: only then is the state that of the op that the protocol calls applied.
+    #[cold]
+    #[inline(never)]
     fn serve_stale(&mut self) {
-        if self.stale.is_empty() {
-            return;
-        }
         let status = self.core.status();
         for job in self.stale.drain(..) {
             if status.status == StatusName::Recovering {

@@ -29,6 +29,7 @@ pub(crate) struct WakeFlags {
 }
 
 impl WakeFlags {
+    #[cold]
     pub(crate) fn new(task: &Waker) -> Self {
         Self { peers: WakeFlag::new(task), clients: WakeFlag::new(task), seldom: WakeFlag::new(task) }
     }
@@ -70,6 +71,7 @@ impl WakeFlag {
     }
 
     /// Takes up to `max` messages from a queue, if this flag is set.
+    #[inline(always)]
     pub(crate) fn poll_queue<T>(
         &self,
         queue: &mut mpsc::Receiver<T>,

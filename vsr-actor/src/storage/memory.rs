@@ -43,6 +43,41 @@ struct Kept {
     log: LogState,
 }
 
+impl Kept {
+    /// What a write changes before it adds entries.
+    #[cold]
+    #[inline(never)]
+    fn replace(
+        &mut self,
+        reset: bool,
+        record: Option<Box<Record>>,
+        snapshot: Option<Arc<Snapshot>>,
+        truncate_above: Option<OpNumber>,
+    ) {
+        if reset {
+            *self = Self { record: self.record.take(), ..Self::default() };
+        }
+        if let Some(record) = record {
+            self.record = Some(*record);
+        }
+        if let Some(snapshot) = snapshot {
+            self.snapshot = Some(snapshot);
+        }
+        if let Some(above) = truncate_above {
+            while self.entries.back().is_some_and(|entry| entry.last() > above) {
+                self.entries.pop_back();
+            }
+        }
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn trim(&mut self, through: OpNumber) {
+        let count = self.entries.partition_point(|entry| entry.last() <= through);
+        self.entries.drain(..count);
+    }
+}
+
 impl MemoryStorage {
     /// Forgets everything. The replica that uses it must be stopped.
     pub fn wipe(&self) {
@@ -77,26 +112,17 @@ impl LogStorage for MemoryStorage {
 
     fn append(&mut self, write: Write) -> Result<Appended, StorageError> {
         let mut kept = self.kept();
-        if write.reset {
-            *kept = Kept { record: kept.record.take(), ..Kept::default() };
+        let Write { reset, record, snapshot, truncate_above, entries, trim_through, commit, .. } = write;
+        if reset || record.is_some() || snapshot.is_some() || truncate_above.is_some() {
+            kept.replace(reset, record, snapshot, truncate_above);
         }
-        if let Some(record) = write.record {
-            kept.record = Some(*record);
+        for entry in entries {
+            kept.entries.push_back(entry);
         }
-        if let Some(snapshot) = write.snapshot {
-            kept.snapshot = Some(snapshot);
+        if let Some(through) = trim_through {
+            kept.trim(through);
         }
-        if let Some(above) = write.truncate_above {
-            while kept.entries.back().is_some_and(|entry| entry.last() > above) {
-                kept.entries.pop_back();
-            }
-        }
-        kept.entries.extend(write.entries);
-        if let Some(through) = write.trim_through {
-            let count = kept.entries.partition_point(|entry| entry.last() <= through);
-            kept.entries.drain(..count);
-        }
-        kept.commit = kept.commit.max(write.commit);
+        kept.commit = kept.commit.max(commit);
         Ok(Appended::Done)
     }
 

@@ -1,6 +1,7 @@
 //! The network between the replicas of one process, and what tests may do to it.
 
 use super::Transport;
+use crate::hint::seldom;
 use std::{
     collections::BTreeMap,
     fmt,
@@ -147,6 +148,16 @@ struct Route {
     sender: mpsc::Sender<Message>,
 }
 
+impl Route {
+    /// A full mailbox loses messages, like any network.
+    #[inline(always)]
+    fn send(&self, message: Message) {
+        if let Ok(place) = self.sender.try_reserve() {
+            place.send(message);
+        }
+    }
+}
+
 /// One replica's end of the network. Never encodes: messages are shared, not copied.
 pub(crate) struct InProcess {
     from: ReplicaId,
@@ -159,6 +170,22 @@ pub(crate) struct InProcess {
 impl InProcess {
     pub(crate) fn new(from: ReplicaId, network: Arc<Network>) -> Self {
         Self { from, network, version: u64::MAX, routes: Vec::new(), rules: Vec::new() }
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn send_by_rules(&self, route: Option<&Route>, to: ReplicaId, message: Message) {
+        let verdict = self.verdict(to, &message);
+        let Some(route) = route else { return };
+        match verdict {
+            Verdict::Drop => {}
+            Verdict::Delay(delay) => self.network.delay(self.from, to, message, delay),
+            Verdict::Duplicate => {
+                route.send(message.clone());
+                route.send(message);
+            }
+            Verdict::Deliver => route.send(message),
+        }
     }
 
     /// The strictest of all rules' verdicts counts: lost before delayed before doubled.
@@ -179,21 +206,13 @@ impl Transport for InProcess {
         let version = self.network.version.load(Ordering::Acquire);
         if version != self.version {
             self.version = version;
-            (self.routes, self.rules) = self.network.routes_of(self.from);
+            seldom(|| (self.routes, self.rules) = self.network.routes_of(self.from));
         }
-        let verdict = if self.rules.is_empty() { Verdict::Deliver } else { self.verdict(to, &message) };
-        let Some(route) = self.routes.iter().find(|route| route.to == to) else { return };
-        // A full mailbox loses messages, like any network.
-        match verdict {
-            Verdict::Drop => {}
-            Verdict::Delay(delay) => self.network.delay(self.from, to, message, delay),
-            Verdict::Duplicate => {
-                let _ = route.sender.try_send(message.clone());
-                let _ = route.sender.try_send(message);
-            }
-            Verdict::Deliver => {
-                let _ = route.sender.try_send(message);
-            }
+        let route = self.routes.iter().find(|route| route.to == to);
+        if !self.rules.is_empty() {
+            self.send_by_rules(route, to, message);
+        } else if let Some(route) = route {
+            route.send(message);
         }
     }
 }

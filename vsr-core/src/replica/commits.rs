@@ -6,6 +6,7 @@ use crate::{
     effect::{Answer, Asked, Effect, push_in_place},
     entry::Entry,
     event::Event,
+    hint::{seldom, unlikely},
     id::OpNumber,
     log::Point,
     mutation::Mutation,
@@ -190,13 +191,13 @@ impl Replica {
                 self.sessions.begin_consecutive(&heads[done..=until], next)
             };
             if consecutive == 0 && !self.commit_operation(next, entry.timestamp(done), heads[done].origin) {
-                self.emit_run(entry, begin..done);
+                seldom(|| self.emit_run(entry, begin..done));
                 begin = done + 1;
             }
             done += consecutive.max(1);
             let op = entry.op(done - 1);
             if op.0 == digest_at {
-                self.emit_run(entry, begin..done);
+                seldom(|| self.emit_run(entry, begin..done));
                 begin = done;
                 self.digests.expect(op);
                 self.out.push(Effect::TakeDigest { op });
@@ -206,6 +207,7 @@ impl Replica {
         self.emit_run(entry, begin..entry.len());
     }
 
+    #[inline(always)]
     fn emit_run(&mut self, entry: &Entry, range: Range<usize>) {
         if !range.is_empty() {
             self.commits.owed.push_back(Owed { entry: entry.clone(), range: range.clone() });
@@ -217,6 +219,7 @@ impl Replica {
     fn commit_operation(&mut self, op: OpNumber, timestamp: u64, origin: Origin) -> bool {
         match origin {
             Origin::Change => {
+                unlikely();
                 if let Some(next) = self.log.entry_with(op).and_then(Entry::decides) {
                     self.changes_over(op, next.version);
                 }
@@ -226,11 +229,13 @@ impl Replica {
                 false
             }
             Origin::Tick => {
+                unlikely();
                 self.next_tick.take_if(|at| *at <= timestamp);
                 self.tick_committed();
                 true
             }
             Origin::Register { client } => {
+                unlikely();
                 self.settled(Asked::Register(client));
                 let Registered { session, fresh, evicted } = self.sessions.register(client, op);
                 if let Some(session) = evicted {
@@ -246,6 +251,7 @@ impl Replica {
                 let of = Asked::Request(session, request);
                 // Only a backup has any, and most have none.
                 if self.credits.are_used() {
+                    unlikely();
                     self.settled(of);
                 }
                 let anybody = self.mutated(Mutation::AnySessionInSlot);
@@ -311,6 +317,7 @@ impl Replica {
         {
             return false;
         }
+        unlikely();
         let op = entry.last();
         self.commits.last_due = op;
         self.commits.bytes_since_due = 0;
@@ -388,6 +395,7 @@ impl Replica {
     }
 
     /// The replies of the turn that froze the state are in: the session table is what it was there.
+    #[cold]
     pub(super) fn capture_sessions(&mut self) {
         let Some(Writing { at, protocol: Protocol::Awaited }) = self.commits.writing else { return };
         let Some(membership) = self.membership.clone() else { return };
@@ -479,6 +487,7 @@ impl Replica {
     }
 
     /// More is known to be committed; never less (rule B7).
+    #[inline]
     pub(super) fn set_commit(&mut self, to: OpNumber) {
         if to < self.commit && self.mutated(Mutation::LowerCommit) {
             let to = to.max(self.log.base());

@@ -131,7 +131,7 @@ impl Replica {
         if self.digests.tellings_left > 0 && may_speak {
             self.digests.tellings_left -= 1;
             let body = Body::Digests(self.digests.own.iter().copied().collect());
-            self.broadcast(&body);
+            self.broadcast(|| body.clone());
             self.compare_digests();
         }
     }

@@ -5,6 +5,7 @@ use crate::{
     effect::{Effect, Entries, Write, push_in_place},
     entry::Entry,
     event::Event,
+    hint::seldom,
     id::{OpNumber, Time, ViewNumber, WriteId},
     membership::Record,
     mutation::Mutation,
@@ -30,7 +31,7 @@ pub(crate) enum Formation {
 pub(crate) struct Durability {
     boot: u64,
     sequence: u64,
-    durable: State,
+    durable: Durable,
     in_flight: VecDeque<InFlight>,
     /// What the next write will hold.
     dirty: Dirty,
@@ -39,7 +40,7 @@ pub(crate) struct Durability {
 
 /// A state of the storage.
 #[derive(Clone, Copy, Debug, Hash)]
-struct State {
+pub(super) struct Durable {
     formation: Formation,
     view: ViewNumber,
     /// None where the log was lost: then nothing that the storage holds is a log.
@@ -51,7 +52,7 @@ struct State {
 #[derive(Clone, Debug)]
 struct InFlight {
     sequence: u64,
-    state: State,
+    state: Durable,
     snapshot: Option<Arc<Snapshot>>,
     bytes: usize,
     since: Time,
@@ -75,7 +76,7 @@ impl Durability {
         log_view: Option<ViewNumber>,
         op: OpNumber,
     ) -> Self {
-        let durable = State {
+        let durable = Durable {
             formation: if formation == Formation::Known { Formation::Unknown } else { formation },
             view,
             log_view,
@@ -87,11 +88,6 @@ impl Durability {
     /// Names this start of the replica.
     pub(crate) fn boot(&self) -> u64 {
         self.boot
-    }
-
-    /// The latest write.
-    pub(crate) fn latest(&self) -> WriteId {
-        WriteId { boot: self.boot, sequence: self.sequence }
     }
 
     /// How far the group is formed, durably.
@@ -130,7 +126,11 @@ impl Durability {
     }
 
     pub(crate) fn bytes_in_flight(&self) -> usize {
-        self.in_flight.iter().map(|write| write.bytes).sum()
+        if self.in_flight.is_empty() {
+            0
+        } else {
+            seldom(|| self.in_flight.iter().map(|write| write.bytes).sum())
+        }
     }
 
     /// The op of the newest snapshot that is not durable yet.
@@ -203,27 +203,45 @@ impl Hash for InFlight {
 }
 
 impl Replica {
-    /// One write for all that changed since the last. Whether anything did.
+    /// One write for all that changed since the last.
+    pub(super) fn flush(&mut self) {
+        if let Some(write) = self.begin_write() {
+            self.durability.in_flight.push_back(write);
+        }
+    }
+
+    /// The same for a host whose writes are [durable at once](Self::set_writes_at_once). What was durable before, if anything has changed.
     #[inline(always)]
-    pub(super) fn flush(&mut self) -> bool {
+    pub(super) fn flush_at_once(&mut self) -> Option<Durable> {
+        let write = self.begin_write()?;
+        let before = self.durability.durable;
+        if !self.durability.in_flight.is_empty() {
+            seldom(|| self.note_durable_through(write.sequence));
+        }
+        self.note_durable(write);
+        Some(before)
+    }
+
+    #[inline(always)]
+    fn begin_write(&mut self) -> Option<InFlight> {
         if self.durability.is_clean() {
-            return false;
+            return None;
         }
         let record = self.durability.dirty.record.then(|| Box::new(self.record()));
         if self.mutated(Mutation::LeaveOldTail) {
             self.durability.dirty.truncate_above = None;
         }
         let log_view = (!matches!(self.mode, Mode::Recovering(_))).then_some(self.log_view);
-        let Durability { boot, sequence, in_flight, dirty, formation, .. } = &mut self.durability;
+        let Durability { boot, sequence, dirty, formation, .. } = &mut self.durability;
         *sequence += 1;
         let Dirty { reset, snapshot, truncate_above, entries, trim_through, .. } = core::mem::take(dirty);
-        in_flight.push_back(InFlight {
+        let write = InFlight {
             sequence: *sequence,
-            state: State { formation: *formation, view: self.view, log_view, op: self.log.op() },
+            state: Durable { formation: *formation, view: self.view, log_view, op: self.log.op() },
             snapshot: snapshot.clone(),
             bytes: entries.iter().map(Entry::bytes).sum(),
             since: self.now.monotonic,
-        });
+        };
         push_in_place(&mut self.out, || {
             Effect::Append(Write {
                 id: WriteId { boot: *boot, sequence: *sequence },
@@ -236,7 +254,7 @@ impl Replica {
                 commit: self.commit,
             })
         });
-        true
+        Some(write)
     }
 
     /// P11: a watermark. What waited for it happens now.
@@ -244,14 +262,31 @@ impl Replica {
         if write.boot != self.durability.boot && !self.mutated(Mutation::PersistedOfAnyBoot) {
             return;
         }
-        let State { op: before, formation, view, .. } = self.durability.durable;
-        while self.durability.in_flight.front().is_some_and(|first| first.sequence <= write.sequence) {
+        let before = self.durability.durable;
+        self.note_durable_through(write.sequence);
+        self.on_durable(before);
+    }
+
+    #[inline(always)]
+    fn note_durable_through(&mut self, sequence: u64) {
+        while self.durability.in_flight.front().is_some_and(|first| first.sequence <= sequence) {
             let Some(done) = self.durability.in_flight.pop_front() else { break };
-            self.durability.durable = done.state;
-            if let Some(snapshot) = done.snapshot {
-                self.on_snapshot_durable(snapshot);
-            }
+            self.note_durable(done);
         }
+    }
+
+    #[inline(always)]
+    fn note_durable(&mut self, write: InFlight) {
+        self.durability.durable = write.state;
+        if let Some(snapshot) = write.snapshot {
+            self.on_snapshot_durable(snapshot);
+        }
+    }
+
+    /// More is durable than `before`.
+    #[inline(always)]
+    pub(super) fn on_durable(&mut self, before: Durable) {
+        let Durable { op: before, formation, view, .. } = before;
         let durable = self.durability.durable.op;
         if self.news.due {
             self.tell_what_is_due();
@@ -263,6 +298,7 @@ impl Replica {
         }
         match &mut self.mode {
             Mode::Bootstrapping(_) => self.continue_bootstrap(formation),
+            Mode::Primary(primary) if primary.announced => {}
             Mode::Primary(_) => self.announce_if_durable(),
             Mode::Backup(backup) => backup.ack_due |= durable > before,
             Mode::ViewChange(_) => self.send_do_view_change(),
@@ -271,6 +307,7 @@ impl Replica {
     }
 
     /// The log may be trimmed once the snapshot that covers it is durable, never before (rule E1).
+    #[cold]
     fn on_snapshot_durable(&mut self, snapshot: Arc<Snapshot>) {
         let op = snapshot.op();
         self.snapshot = Some(snapshot);
@@ -283,6 +320,7 @@ impl Replica {
 
     /// What a replica a little behind may ask for stays (rule E2), and what somebody is fetching, as long as the log has room for it:
     /// a slow replica never makes the others wait.
+    #[cold]
     pub(super) fn trim_behind(&mut self, snapshot: OpNumber) {
         let limits = &self.config.limits;
         let kept = self.log.trim_point(snapshot, limits.log_keep_ops, limits.log_keep_bytes);
@@ -310,6 +348,7 @@ impl Replica {
     }
 
     /// Whether nothing may be added: the storage is slow, or a snapshot does not get done and the log cannot be trimmed.
+    #[inline(always)]
     pub(super) fn has_no_room(&mut self) -> bool {
         if self.storage_is_behind() {
             return true;
@@ -317,6 +356,12 @@ impl Replica {
         if !self.log_is_oversized() || self.mutated(Mutation::GrowWithoutBound) {
             return false;
         }
+        self.stays_full()
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn stays_full(&mut self) -> bool {
         if let Some(snapshot) = &self.snapshot {
             self.trim_behind(snapshot.op());
         }
@@ -348,6 +393,7 @@ impl Replica {
         if self.mutated(Mutation::OwnVoteBeforePersisted) { self.log.op() } else { self.durability.op() }
     }
 
+    #[cold]
     fn record(&self) -> Record {
         Record {
             cluster: self.config.cluster,

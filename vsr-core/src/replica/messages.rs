@@ -70,10 +70,21 @@ impl Replica {
             return Err(Ignored::Recovering);
         }
         match message.body {
-            Body::Bootstrap(body) => self.on_bootstrap(sender, message.incarnation, *body),
-            Body::Request(run) => self.on_forwarded(sender, view, &run),
             Body::Prepare { entry, commit, beat } => self.on_prepare(sender, view, entry, commit, beat),
             Body::PrepareOk { op, hash } => self.on_prepare_ok(sender, view, op, hash),
+            _ => self.dispatch_other(sender, message),
+        }
+    }
+
+    /// The messages that not every write has.
+    #[cold]
+    #[inline(never)]
+    fn dispatch_other(&mut self, sender: usize, message: Message) -> Result<(), Ignored> {
+        let view = message.view;
+        match message.body {
+            Body::Prepare { .. } | Body::PrepareOk { .. } => unreachable!("every write has these"),
+            Body::Bootstrap(body) => self.on_bootstrap(sender, message.incarnation, *body),
+            Body::Request(run) => self.on_forwarded(sender, view, &run),
             Body::Commit { commit, beat, pace, heard } => {
                 self.on_commit(sender, view, commit, beat, HeartbeatInfo { pace, heard: Some(heard) })
             }
@@ -100,6 +111,12 @@ impl Replica {
     }
 
     pub(super) fn send_to(&mut self, to: ReplicaId, body: Body) {
+        self.send_made(to, || body);
+    }
+
+    /// For the messages that every operation has: see [`push_in_place`].
+    #[inline(always)]
+    pub(super) fn send_made(&mut self, to: ReplicaId, body: impl FnOnce() -> Body) {
         assert!(
             self.durability.view() >= self.view || self.mutated(Mutation::DoViewChangeBeforePersisted),
             "no message names a view that is not durable (rule F1)"
@@ -112,14 +129,15 @@ impl Replica {
             view: self.view,
             from: self.config.replica,
             incarnation: self.incarnation,
-            body,
+            body: body(),
         };
         push_in_place(&mut self.out, || Effect::Send { to, message: message() });
     }
 
-    pub(super) fn broadcast(&mut self, body: &Body) {
+    #[inline(always)]
+    pub(super) fn broadcast(&mut self, body: impl Fn() -> Body) {
         for to in self.others() {
-            self.send(to, body.clone());
+            self.send_made(self.id_of(to), &body);
         }
     }
 }

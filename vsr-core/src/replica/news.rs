@@ -164,6 +164,7 @@ impl Replica {
     }
 
     /// An epoch was entered, and its record is durable: now the others may hear of it.
+    #[cold]
     pub(super) fn tell_what_is_due(&mut self) {
         if self.may_tell() {
             self.news.due = false;

@@ -4,6 +4,7 @@ use super::{Mode, Replica, pace::Pace, queue::Queue, reads::Probes, rollback::WR
 use crate::{
     entry::Entry,
     event::{Event, Ignored},
+    hint::unlikely,
     id::{Hash, OpNumber, Time, ViewNumber},
     log::Point,
     message::Body,
@@ -13,11 +14,6 @@ use crate::{
 use alloc::{boxed::Box, vec, vec::Vec};
 use core::cmp::Ordering;
 
-/// A primary that gave up because of its storage, and whose place nobody could take, tries that again after so many time-outs.
-const WENT_ON_TIMEOUTS: u32 = 10;
-/// Whoever wants to leave, and can, has voted long before.
-const VAIN_TIMEOUTS: u32 = 4;
-
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Primary {
     /// The view's record and log are durable and its start was sent: only now may it propose (rule C7).
@@ -25,9 +21,9 @@ pub(crate) struct Primary {
     /// It has voted itself out, and is silent so that the backups' votes stand.
     pub(crate) abdicated: bool,
     /// When it did, last.
-    abdicated_at: Time,
+    pub(super) abdicated_at: Time,
     /// When it went on after that, last: nobody else could lead then.
-    went_on_at: Option<Time>,
+    pub(super) went_on_at: Option<Time>,
     /// What each replica has acknowledged in this view (rule B4).
     pub(super) progress: Vec<Progress>,
     /// Who is silent since before this may not have been asked.
@@ -50,7 +46,7 @@ pub(crate) struct Primary {
     /// The newest op that a backup's client asked for: its commit is told at once (P17).
     pub(super) forwarded_through: OpNumber,
     /// Where the log ended at the last heartbeat: what is older and not acknowledged is taken for lost.
-    op_at_heartbeat: OpNumber,
+    pub(super) op_at_heartbeat: OpNumber,
     /// The commit-number broadcast last.
     pub(super) commit_told: OpNumber,
     /// Bytes of the uncommitted entries.
@@ -117,11 +113,24 @@ impl Primary {
         self.progress.iter().map(|progress| progress.acked)
     }
 
-    /// The highest op that so many voters have acknowledged (rule R5).
-    fn acknowledged_by(&self, quorum: usize, voters: usize) -> OpNumber {
-        let acked = || self.progress[..voters].iter().map(|progress| progress.acked);
-        let by_quorum = |op: &OpNumber| acked().filter(|acked| acked >= op).count() >= quorum;
-        acked().filter(by_quorum).max().unwrap_or_default()
+    /// The highest op that so many voters have acknowledged (rule R5), if that is above `known`. Replica `me` has `own`.
+    #[inline(always)]
+    fn acknowledged_by(
+        &self,
+        (quorum, voters): (usize, usize),
+        (me, own): (usize, OpNumber),
+        known: OpNumber,
+    ) -> OpNumber {
+        let voters = &self.progress[..voters];
+        let acked = |index: usize| if index == me { own } else { voters[index].acked };
+        let mut highest = known;
+        for op in (0..voters.len()).map(acked) {
+            if op > highest && (0..voters.len()).filter(|index| acked(*index) >= op).nth(quorum - 1).is_some()
+            {
+                highest = op;
+            }
+        }
+        highest
     }
 
     pub(crate) fn pipeline_bytes(&self) -> usize {
@@ -190,13 +199,11 @@ impl Replica {
         if self.news.awaits_quorum() {
             self.note_entered();
         }
-        let Mode::Primary(primary) = &mut self.mode else { return };
-        // Most turns bring no quorum for anything new.
-        if primary.progress[..voters].iter().filter(|progress| progress.acked > self.commit).count() < quorum
-        {
+        let Mode::Primary(primary) = &self.mode else { return };
+        if self.commit == self.log.op() {
             return;
         }
-        let op = primary.acknowledged_by(quorum, voters);
+        let op = primary.acknowledged_by((quorum, voters), (me, own), self.commit);
         if self.mutated(Mutation::CommitOwnViewOnly)
             && self.log.entry_with(op).is_some_and(|entry| entry.view() < self.view)
         {
@@ -224,12 +231,16 @@ impl Replica {
         if self.log.op() == self.commit {
             return 0;
         }
-        let acked = |index: usize| {
-            if index == self.roles.me { self.own_acknowledgement() } else { primary.progress[index].acked }
-        };
-        let has_quorum =
-            |op: OpNumber| (0..self.replicas()).filter(|i| acked(*i) >= op).count() >= self.commit_quorum();
-        self.log.newest().take_while(|entry| entry.last() > self.commit && !has_quorum(entry.last())).count()
+        let (voters, own) = ((self.commit_quorum(), self.replicas()), self.own_acknowledgement());
+        let acknowledged = primary.acknowledged_by(voters, (self.roles.me, own), self.commit);
+        self.log.newest().take_while(|entry| entry.last() > acknowledged).count()
+    }
+
+    /// Whether at least so many [proposals are in flight](Self::proposals_in_flight): cheaper to ask.
+    #[must_use]
+    #[inline]
+    pub fn has_proposals_in_flight(&self, count: usize) -> bool {
+        self.log.op().0 - self.commit.0 >= count as u64 && self.proposals_in_flight() >= count
     }
 
     /// By the configuration, whoever is connected (rule A6).
@@ -237,6 +248,7 @@ impl Replica {
         if self.mutated(Mutation::QuorumOfConnected) { self.heard() / 2 + 1 } else { self.quorum() }
     }
 
+    #[inline(always)]
     pub(super) fn append(&mut self, entry: Entry) {
         self.observe_step(Event::Appended { first: entry.first(), last: entry.last() });
         self.remember_at_append_if_mutated(&entry);
@@ -266,6 +278,7 @@ impl Replica {
         let mut result = Ok(());
         if first == end.op.next() {
             if entry.parent() != end.hash {
+                unlikely();
                 if self.mutated(Mutation::StopAtBrokenChain) {
                     self.stop(StopReason::Divergence { op: first });
                 }
@@ -285,6 +298,7 @@ impl Replica {
         self.learn_commit(commit);
         self.follow();
         if first > end.op.next() {
+            unlikely();
             self.fetch_missing(from, OpNumber(first.0 - 1));
         }
         result
@@ -321,6 +335,7 @@ impl Replica {
 
     /// What every broadcast of a primary means, whatever it holds: a sign of life, or of a view that has started (rule B3). Whether
     /// it is news.
+    #[inline(always)]
     fn heed_primary(
         &mut self,
         from: usize,
@@ -334,6 +349,7 @@ impl Replica {
         // Who lost its log and has no vote takes that of any view from its own on (rule R8).
         let between = matches!(self.mode, Mode::ViewChange(_) | Mode::Recovering(_));
         if (view > self.view || between) && !self.takes_any_view(view) {
+            unlikely();
             self.learn_of_view(view, from);
             return Err(Ignored::NewerView);
         }
@@ -359,6 +375,7 @@ impl Replica {
     }
 
     /// Rule B6: never beyond the log installed in this view.
+    #[inline(always)]
     pub(super) fn learn_commit(&mut self, commit: OpNumber) {
         let op = self.log.op();
         if let Mode::Backup(backup) = &mut self.mode {
@@ -387,8 +404,9 @@ impl Replica {
             backup.ack_due = false;
             let to = self.primary_of(view);
             self.observe_step(Event::PrepareOkSent { to: self.id_of(to), op });
-            self.send(to, Body::PrepareOk { op, hash });
+            self.send_made(self.id_of(to), || Body::PrepareOk { op, hash });
         } else if backup.excused < backup.beat && self.durability.view() == view {
+            unlikely();
             backup.excused = backup.beat;
             let Point { op: after, hash, .. } = self.log.end();
             if !self.mutated(Mutation::RequestIsNoLife) {
@@ -436,162 +454,5 @@ impl Replica {
         }
         self.remind_if_behind(from, op);
         Err(Ignored::NothingNew)
-    }
-
-    /// What a primary does at every heartbeat interval: see who answers, speak, repeat what was not acknowledged.
-    pub(super) fn on_heartbeat(&mut self) {
-        self.go_on_if_nobody_leaves();
-        self.choose_pace();
-        self.look_at_peers();
-        if (self.hears_too_few() || self.holds_others_up()) && !self.mutated(Mutation::NoAbdication) {
-            self.abdicate();
-        }
-        let now = self.now.monotonic;
-        let Mode::Primary(primary) = &mut self.mode else { return };
-        if primary.abdicated {
-            return self.send_vote_again();
-        }
-        if primary.announced {
-            primary.beat_at = now;
-            self.broadcast_commit(true);
-            self.retransmit();
-            self.expire_held();
-            self.forget_attempts_if_view_lasts();
-            self.tell_former_members();
-            self.mind_the_version();
-        }
-    }
-
-    /// A primary that could not commit anything must not keep the backups waiting (P2, C11).
-    fn hears_too_few(&self) -> bool {
-        let Mode::Primary(primary) = &self.mode else { return false };
-        primary.announced && !primary.abdicated && self.heard() < self.quorum()
-    }
-
-    /// Whether a write has been under way for so long that the storage may never answer.
-    pub(super) fn storage_hangs(&self) -> bool {
-        let bound = self.config.heartbeat_timeout * 2;
-        self.durability.waiting_since().is_some_and(|since| self.now.monotonic >= since.after(bound))
-    }
-
-    /// Nor must one whose storage hangs: sooner or later it can propose nothing. But where the others wait for theirs as well nobody could do
-    /// better, and reads go on here.
-    fn holds_others_up(&self) -> bool {
-        let Mode::Primary(primary) = &self.mode else { return false };
-        let pause = self.config.heartbeat_timeout * WENT_ON_TIMEOUTS;
-        let tried = primary.went_on_at.is_some_and(|at| self.now.monotonic < at.after(pause));
-        self.storage_hangs() && !tried && (self.others_keep_up() || self.mutated(Mutation::AbdicateForNobody))
-    }
-
-    /// Whether a quorum of others has written what waits for the own storage, or what waits could not even be proposed.
-    fn others_keep_up(&self) -> bool {
-        let Mode::Primary(primary) = &self.mode else { return false };
-        let next = self.durability.op().next();
-        let waits = self.log.op() >= next || primary.queue.len() > 0;
-        let kept = self
-            .other_voters()
-            .filter(|other| primary.progress[*other].acked >= next.min(self.log.op()))
-            .count();
-        primary.announced && !primary.abdicated && waits && kept >= self.quorum()
-    }
-
-    /// A quorum follows still, a time-out after this primary gave up, and says so: the others can leave as little as it can lead. Or a quorum is there,
-    /// and for a long time too few of it have voted: the rest could enter no view. Then it goes on (rule C18).
-    fn go_on_if_nobody_leaves(&mut self) {
-        let (now, timeout, quorum) = (self.now.monotonic, self.config.heartbeat_timeout, self.quorum());
-        let voters = self.roles.voters;
-        let stays = self.leaving || self.mutated(Mutation::AbdicateForGood);
-        let voted = |voter: usize| self.votes.stands(voter, self.roles.me, now, timeout);
-        let Mode::Primary(primary) = &mut self.mode else { return };
-        let follows = |voter: usize| {
-            let heard = primary.progress[voter].heard;
-            heard.is_some_and(|it| it >= primary.abdicated_at.after(timeout) && now < it.after(timeout))
-        };
-        let follow = (0..voters).filter(|it| follows(*it)).count();
-        // This one has voted, too.
-        let here = (0..voters).filter(|it| follows(*it) || voted(*it)).count();
-        let in_vain = now >= primary.abdicated_at.after(timeout * VAIN_TIMEOUTS) && here >= quorum;
-        if primary.abdicated && !stays && (follow + 1 >= quorum || in_vain) {
-            primary.abdicated = false;
-            primary.went_on_at = Some(now);
-            self.observe(Event::LeadershipStarted { view: self.view });
-            self.hear_all_now();
-            self.cancel_vote();
-        }
-    }
-
-    pub(super) fn abdicate(&mut self) {
-        let now = self.now.monotonic;
-        if let Mode::Primary(primary) = &mut self.mode {
-            primary.abdicated = true;
-            primary.abdicated_at = now;
-            let led = primary.announced;
-            self.observe(Event::Abdicated { view: self.view });
-            if led {
-                self.observe(Event::LeadershipStopped { view: self.view });
-            }
-            self.cast_vote();
-        }
-    }
-
-    /// The host is about to stop this replica (P2: hand-over). Where nobody can be chosen to lead, the others find out by votes.
-    pub(super) fn on_leave(&mut self) {
-        self.leaving = true;
-        let leads = matches!(&self.mode, Mode::Primary(primary) if !primary.abdicated);
-        if leads && (self.mutated(Mutation::LeaveToAnybody) || self.choose_successor(None).is_err()) {
-            self.abdicate();
-        }
-    }
-
-    pub(super) fn broadcast_commit(&mut self, heartbeat: bool) {
-        let commit = if self.mutated(Mutation::HeartbeatWithoutCommit) { OpNumber(0) } else { self.commit };
-        let heard = self.heard_peers();
-        let Mode::Primary(primary) = &mut self.mode else { return };
-        primary.beat += 1;
-        primary.commit_told = self.commit;
-        let beat = primary.beat;
-        let pace = self.promised_pace();
-        self.observe_step(Event::CommitSent { commit, heartbeat });
-        self.broadcast(&Body::Commit { commit, beat, pace, heard });
-    }
-
-    /// P17: a backup's client must not wait for the next heartbeat. Nor do backups that have much to apply: they do it while the primary does (rule B16).
-    pub(super) fn tell_commit(&mut self) {
-        let Mode::Primary(primary) = &self.mode else { return };
-        let untold = primary.commit_told.min(self.commit);
-        let waited_for = untold < primary.forwarded_through && !self.mutated(Mutation::NoCommitNudge);
-        // Of this view: a new primary has told nothing yet, however much the backups know.
-        let is_large = self.commit.0.saturating_sub(untold.max(self.start_op).0)
-            > self.config.limits.untold_ops_max
-            && !self.mutated(Mutation::LargeCommitWaits);
-        if untold < self.commit && (waited_for || is_large) && !primary.abdicated {
-            if is_large {
-                self.note_work();
-            }
-            self.broadcast_commit(false);
-        }
-    }
-
-    /// Rule B11: what a backup has not acknowledged within a heartbeat interval is sent again. One that is far behind asks by
-    /// itself, and one that is silent gets heartbeats alone until it answers.
-    fn retransmit(&mut self) {
-        let op = self.log.op();
-        let Mode::Primary(primary) = &mut self.mode else { return };
-        let until = core::mem::replace(&mut primary.op_at_heartbeat, op);
-        if self.mutated(Mutation::NoRetransmission) {
-            return;
-        }
-        for to in self.others() {
-            let Mode::Primary(primary) = &self.mode else { return };
-            let (acked, beat) = (primary.progress[to].acked, primary.beat);
-            let after = self.log.point_at(acked).filter(|after| after.op < until);
-            let Some(after) = after.filter(|_| self.is_awaited(to)) else { continue };
-            let lost = self.log.suffix(after, until, self.config.limits.retransmit_bytes_max);
-            self.observe(Event::Retransmitted { to: self.id_of(to), after: acked });
-            for entry in lost.entries {
-                let commit = self.commit.min(entry.last());
-                self.send(to, Body::Prepare { entry, commit, beat });
-            }
-        }
     }
 }

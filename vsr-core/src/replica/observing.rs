@@ -18,6 +18,8 @@ impl Replica {
     }
 
     /// Tells of a change.
+    #[cold]
+    #[inline(never)]
     pub(super) fn observe(&mut self, event: Event) {
         self.out.push(Effect::Observe(event));
     }

@@ -103,7 +103,7 @@ impl Replica {
         }
         self.expect_the_usual_pace();
         if self.durability.view() >= self.view && !self.mutated(Mutation::WakeNobody) {
-            self.broadcast(&Body::Wake);
+            self.broadcast(|| Body::Wake);
         }
     }
 
@@ -189,6 +189,7 @@ impl Replica {
     }
 
     /// Whether the repeat timer has anything to do. A backup that waits for nothing sleeps until its primary is overdue.
+    #[inline(always)]
     pub(super) fn has_to_repeat(&self) -> bool {
         match &self.mode {
             Mode::Backup(backup) => {

@@ -4,6 +4,7 @@ use super::{Mode, Replica, normal::Primary};
 use crate::{
     entry::Entry,
     event::Event,
+    hint::unlikely,
     id::{OpNumber, Time},
     message::Body,
     mutation::Mutation,
@@ -37,7 +38,7 @@ impl Replica {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn propose_run(&mut self, run: Run) {
         let (end, timestamp) = (self.log.end(), self.replicated_now());
         self.compare_clocks(timestamp);
@@ -50,7 +51,7 @@ impl Replica {
         self.append(entry.clone());
         let (first, last, commit) = (entry.first(), entry.last(), self.commit);
         self.observe_step(Event::PrepareSent { first, last, commit });
-        self.broadcast(&Body::Prepare { entry, commit, beat });
+        self.broadcast(|| Body::Prepare { entry: entry.clone(), commit, beat });
     }
 
     /// A run of the first requests in the queue, as many as pipeline, entry, log and storage have room for.
@@ -59,9 +60,11 @@ impl Replica {
         if !wanted || self.has_no_room() || self.awaits_version() {
             return None;
         }
-        if let Some(run) = self.take_admitted_run() {
-            return Some(run);
-        }
+        self.take_admitted_run().or_else(|| self.take_lined_up())
+    }
+
+    #[inline(never)]
+    fn take_lined_up(&mut self) -> Option<Run> {
         let (me, first) = (self.roles.me, self.log.op().next());
         let (ops, bytes) = self.room_for_run();
         let Mode::Primary(primary) = &mut self.mode else { return None };
@@ -160,9 +163,16 @@ impl Replica {
     }
 
     /// P16: replicated time moves on when the state machine asked for it.
+    #[inline(always)]
     fn want_tick(&mut self) {
-        let me = self.roles.me;
-        let due = self.wanted_tick().is_some_and(|at| at <= self.replicated_now());
+        if let Some(at) = self.wanted_tick() {
+            self.want_tick_at(at);
+        }
+    }
+
+    #[inline(never)]
+    fn want_tick_at(&mut self, at: u64) {
+        let (me, due) = (self.roles.me, at <= self.replicated_now());
         if let Mode::Primary(primary) = &mut self.mode
             && due
             && primary.announced
@@ -178,9 +188,11 @@ impl Replica {
     }
 
     /// When the host must call for the next tick's sake.
+    #[inline(always)]
     pub(super) fn tick_at(&self) -> Time {
         match (&self.mode, self.wanted_tick()) {
             (Mode::Primary(primary), Some(at)) if primary.announced && !primary.tick_under_way => {
+                unlikely();
                 let left = if self.mutated(Mutation::TimeStandsStill) {
                     at.saturating_sub(self.now.unix)
                 } else {

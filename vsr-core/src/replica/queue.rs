@@ -3,6 +3,7 @@
 use crate::{
     config::{Config, Limits},
     effect::Asked,
+    hint::seldom,
     id::{ClientId, RequestNumber, SessionId, Time},
     run::{Origin, Request, Run},
     trace_context::TraceContext,
@@ -117,10 +118,11 @@ impl Queue {
         }
     }
 
+    #[inline(always)]
     fn note_admitted(&mut self, session: SessionId, request: RequestNumber) {
         let slot = session.slot as usize;
         if self.admitted.len() <= slot {
-            self.admitted.resize(slot + 1, None);
+            seldom(|| self.admitted.resize(slot + 1, None));
         }
         let known = self.admitted[slot].filter(|(found, _)| *found == session).map(|(_, known)| known);
         self.admitted[slot] = Some((session, known.map_or(request, |known| known.max(request))));
@@ -173,7 +175,7 @@ impl Queue {
 
     /// How many of the first `requests` continue `session`, whose highest number is `highest`, within the window and the limits of this replica's
     /// own clients.
-    #[inline]
+    #[inline(always)]
     fn consecutive(
         &self,
         (session, highest): (SessionId, RequestNumber),
@@ -201,7 +203,7 @@ impl Queue {
     }
 
     /// Counts [`consecutive`](Self::consecutive) requests as admitted. They are to be lined up next.
-    #[inline]
+    #[inline(always)]
     fn note_consecutive(&mut self, (session, highest): (SessionId, RequestNumber), new: Waiting, me: usize) {
         self.unpack();
         self.waiting[me].ops += new.ops;
@@ -231,6 +233,7 @@ impl Queue {
     }
 
     /// Admits a run that is [`consecutive`](Self::consecutive) as a whole, or gives it back.
+    #[inline(always)]
     pub(super) fn admit_run(
         &mut self,
         highest: (SessionId, RequestNumber),
@@ -255,6 +258,7 @@ impl Queue {
         }
     }
 
+    #[cold]
     #[inline(never)] // A turn with one request pays nothing for it.
     fn unpack_run(&mut self) {
         let Some((run, from)) = self.run.take() else { return };

@@ -60,6 +60,7 @@ struct Answer {
 
 impl Replica {
     /// What a replica without a log listens to. One that has no vote has promised nothing: it hears of a started view, and takes its log (rule R8).
+    #[cold]
     pub(super) fn concerns_recovery(&self, body: &Body) -> bool {
         match body {
             Body::Bootstrap(_) | Body::Recovery { .. } | Body::RecoveryResponse(_) | Body::NewState(_) => {
@@ -125,7 +126,8 @@ impl Replica {
         if !self.has_vote() {
             return self.ask_for_any_log();
         }
-        self.broadcast(&Body::Recovery { nonce, boot: self.durability.boot() });
+        let boot = self.durability.boot();
+        self.broadcast(|| Body::Recovery { nonce, boot });
     }
 
     /// Who has no vote waits for nobody's answers.

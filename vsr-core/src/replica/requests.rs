@@ -66,6 +66,14 @@ fn asked(origin: Origin) -> Option<Asked> {
 impl Replica {
     /// [`on_request`](Self::on_request) for each of them.
     pub(super) fn on_requests(&mut self, mut requests: &[Request]) {
+        // It is likely to become an entry by itself, and need not be lined up first.
+        if let ([request], Mode::Primary(primary)) = (requests, &self.mode)
+            && !primary.queue.has_admitted()
+            && request.trace.is_none()
+            && request.operation.len() <= self.config.limits.operation_bytes_max
+        {
+            return self.on_run(Run::of_one(request.origin, &request.operation));
+        }
         while let Some(first) = requests.first() {
             self.rest_if_idle();
             let admitted = self.admit_consecutive(requests);
@@ -77,6 +85,7 @@ impl Replica {
     }
 
     /// [`on_request`](Self::on_request) for each of its requests.
+    #[inline(always)]
     pub(super) fn on_run(&mut self, run: Run) {
         assert_eq!(run.trailing_len(), run.body().len(), "a run has its body");
         let Some(first) = run.heads().first() else { return };
@@ -87,10 +96,18 @@ impl Replica {
             }
             _ => Some(run),
         };
-        refused.iter().flat_map(Run::requests).for_each(|request| self.on_request(&request));
+        if let Some(run) = refused {
+            self.on_each_request(&run);
+        }
+    }
+
+    #[cold]
+    fn on_each_request(&mut self, run: &Run) {
+        run.requests().for_each(|request| self.on_request(&request));
     }
 
     /// The usual case: new requests of one session, in order. How many of the first ones are such, and admitted.
+    #[inline(never)]
     fn admit_consecutive(&mut self, requests: &[Request]) -> usize {
         let highest = requests.first().and_then(|first| self.highest_admitted(first.origin));
         let (Some(highest), Mode::Primary(primary)) = (highest, &mut self.mode) else { return 0 };
@@ -98,7 +115,7 @@ impl Replica {
     }
 
     /// The session of a request and its highest number, at a primary that admits requests and holds none back.
-    #[inline]
+    #[inline(always)]
     fn highest_admitted(&self, origin: Origin) -> Option<(SessionId, RequestNumber)> {
         #[cfg(feature = "inject")]
         if !self.appended.is_empty() {

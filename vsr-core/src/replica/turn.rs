@@ -28,6 +28,7 @@ impl Replica {
 
     /// Whether the last turn has [deferred](Self::end_turn_deferring) committed operations.
     #[must_use]
+    #[inline]
     pub fn has_deferred(&self) -> bool {
         self.has_deferred
     }
@@ -57,8 +58,11 @@ impl Replica {
                 replica.tell_commit();
                 // What was proposed, or has to wait for that, may be the end of a quiet time.
                 replica.mind_the_pace();
-                let written = replica.flush();
-                if !replica.writes_at_once || !written || !replica.has_written() {
+                if !replica.writes_at_once {
+                    replica.flush();
+                    break;
+                }
+                if !replica.write_at_once() {
                     break;
                 }
             }
@@ -76,12 +80,13 @@ impl Replica {
         });
     }
 
-    /// The latest write is durable as soon as the host has come to it, so what waits for it may come behind it. Whether more may follow than that.
-    fn has_written(&mut self) -> bool {
+    /// Writes what has changed. That is durable as soon as the host has come to it, so what waits for it may come behind it. Whether more may follow than that.
+    fn write_at_once(&mut self) -> bool {
         let views_are_durable = self.durability.formation() == Formation::Formed
             && self.durability.view() == self.view
             && self.durability.log_view() == Some(self.log_view);
-        self.on_persisted(self.durability.latest());
+        let Some(before) = self.flush_at_once() else { return false };
+        self.on_durable(before);
         let more = match self.mode {
             Mode::Stopped => false,
             // Nothing but the end of the log was not durable: that is to be acknowledged.
@@ -99,6 +104,7 @@ impl Replica {
 
     /// When to say [`Input::Timer`](crate::Input::Timer) next. A time that is past means: there is work left, end another turn.
     #[must_use]
+    #[inline]
     pub fn deadline(&self) -> Time {
         if matches!(self.mode, Mode::Stopped) {
             Time(u64::MAX)

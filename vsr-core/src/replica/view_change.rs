@@ -113,9 +113,10 @@ impl Replica {
         }
     }
 
+    #[cold]
     pub(super) fn send_vote_again(&mut self) {
         if self.votes.has(self.roles.me) && self.may_vote() {
-            self.broadcast(&Body::StartViewChange);
+            self.broadcast(|| Body::StartViewChange);
         }
     }
 
@@ -235,6 +236,7 @@ impl Replica {
 
     /// The own log, to the primary of the view; not before all of it and the view are durable (P3). Repeated until the
     /// view starts.
+    #[cold]
     pub(super) fn send_do_view_change(&mut self) {
         let Mode::ViewChange(change) = &self.mode else { return };
         let (to, calls_all) = (self.primary_of(self.view), change.calls_all);
@@ -455,6 +457,7 @@ impl Replica {
     }
 
     /// The view starts when its record and its log are durable here (rule C7).
+    #[cold]
     pub(super) fn announce_if_durable(&mut self) {
         let ready = self.durability.log_view() == Some(self.view) && self.durability.op() >= self.start_op
             || self.mutated(Mutation::StartViewBeforePersisted);

@@ -71,8 +71,9 @@ impl Replica {
 
     /// Says first what the write was to come before.
     pub(super) fn write_last_if_mutated(&mut self) {
-        let write = self.out.iter().rposition(|effect| matches!(effect, Effect::Append(_)));
-        if let Some(at) = write.filter(|_| self.mutated(Mutation::WriteLast)) {
+        if self.mutated(Mutation::WriteLast)
+            && let Some(at) = self.out.iter().rposition(|effect| matches!(effect, Effect::Append(_)))
+        {
             self.out[at..].rotate_left(1);
         }
     }

@@ -16,7 +16,7 @@ use std::{
     time::Duration,
 };
 use tokio::time::Instant;
-use vsr_core::{Run, checksum};
+use vsr_core::{Run, SessionId, checksum};
 
 /// So many requests under way make a session busy. It stays so while the home comes a few more times: it may come for the first caller of many.
 const BUSY_FROM: usize = 16;
@@ -85,6 +85,11 @@ impl<R> Session<R> {
     #[inline]
     pub(super) fn hand_out_batch(&self, state: &mut State<R>, max: usize) -> Option<Run> {
         let id = state.id.filter(|_| state.batches.has_unsent())?;
+        self.hand_out_shards(state, id, max)
+    }
+
+    #[inline(never)]
+    fn hand_out_shards(&self, state: &mut State<R>, id: SessionId, max: usize) -> Option<Run> {
         let run = state.batches.hand_out(self.shards(), id, &state.queue, max);
         if run.is_none() {
             self.unpack(state);

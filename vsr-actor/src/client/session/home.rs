@@ -1,7 +1,7 @@
 //! A session as its home sees it: where requests are taken from, and where to tell what became of them.
 
 use super::{Pumped, Session, State};
-use crate::{ReplyTo, client::queue::Deferred};
+use crate::{ReplyTo, client::queue::Deferred, hint::unlikely};
 use std::{
     ops::Range,
     sync::{Arc, MutexGuard, atomic::Ordering},
@@ -62,6 +62,7 @@ impl<R> SessionReady<R> {
 impl<R> Drop for SessionReady<R> {
     fn drop(&mut self) {
         let Some(session) = self.session.take() else { return };
+        unlikely();
         {
             let mut state = session.state();
             if state.home_number != self.home {
@@ -123,6 +124,7 @@ impl<R> SessionRef<R> {
         let freed = {
             let mut state = self.session.state_with_batches();
             if state.generation != self.generation {
+                unlikely();
                 return callers.extend(numbers.map(|_| None));
             }
             state.progress = true;

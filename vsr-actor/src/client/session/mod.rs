@@ -17,7 +17,12 @@ use super::{
     scratch::store,
     shards::Shards,
 };
-use crate::{Outcome, PrimaryHint, ReplyTo, RequestError, random::entropy, replies::ReplyReceiver};
+use crate::{
+    Outcome, PrimaryHint, ReplyTo, RequestError,
+    hint::{seldom, unlikely},
+    random::entropy,
+    replies::ReplyReceiver,
+};
 use bytes::Bytes;
 use std::{
     mem::take,
@@ -242,7 +247,7 @@ impl<R> State<R> {
         // A place is reserved first: a notification that came back from a full queue would be dropped here.
         let ready = || SessionReady::new(session, self.home_number);
         match permit {
-            Some(permit) => drop(permit.send(ready())),
+            Some(permit) => seldom(|| drop(permit.send(ready()))),
             None => match queue.try_reserve() {
                 Ok(permit) => permit.send(ready()),
                 Err(mpsc::error::TrySendError::Full(())) => return Pumped::Full,
@@ -265,6 +270,7 @@ impl<R> State<R> {
     /// Gives out what was not sent, in order.
     fn hand_out(&mut self, max: usize, into: &mut Vec<Request>) {
         let Some(id) = self.id else {
+            unlikely();
             if self.has_unsent() && max > 0 {
                 self.registering = true;
                 into.push(Request::new(Origin::Register { client: self.client }, Bytes::new()));

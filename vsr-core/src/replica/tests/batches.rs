@@ -146,6 +146,10 @@ fn requests_are_admitted_together_as_one_by_one() {
             let (mut one_by_one, mut expected, mut effects) = (replica.clone(), Vec::new(), Vec::new());
             requests.iter().for_each(|it| one_by_one.step(now, Input::Request(it.clone()), &mut expected));
             replica.step_requests(now, &requests, &mut effects);
+            if let Mode::Primary(primary) = &mut replica.mode {
+                // A lone request waits as a run.
+                primary.queue.unpack();
+            }
             assert_eq!(
                 format!("{effects:?} {replica:?}"),
                 format!("{expected:?} {one_by_one:?}"),

@@ -1,0 +1,168 @@
+//! What a primary does between proposals: heartbeats, commit-numbers, what is sent again, and giving up its view (rules B11, B16, C11 and C18).
+
+use super::{Mode, Replica};
+use crate::{event::Event, id::OpNumber, message::Body, mutation::Mutation};
+
+/// A primary that gave up because of its storage, and whose place nobody could take, tries that again after so many time-outs.
+const WENT_ON_TIMEOUTS: u32 = 10;
+/// Whoever wants to leave, and can, has voted long before.
+const VAIN_TIMEOUTS: u32 = 4;
+
+impl Replica {
+    /// What a primary does at every heartbeat interval: see who answers, speak, repeat what was not acknowledged.
+    pub(super) fn on_heartbeat(&mut self) {
+        self.go_on_if_nobody_leaves();
+        self.choose_pace();
+        self.look_at_peers();
+        if (self.hears_too_few() || self.holds_others_up()) && !self.mutated(Mutation::NoAbdication) {
+            self.abdicate();
+        }
+        let now = self.now.monotonic;
+        let Mode::Primary(primary) = &mut self.mode else { return };
+        if primary.abdicated {
+            return self.send_vote_again();
+        }
+        if primary.announced {
+            primary.beat_at = now;
+            self.broadcast_commit(true);
+            self.retransmit();
+            self.expire_held();
+            self.forget_attempts_if_view_lasts();
+            self.tell_former_members();
+            self.mind_the_version();
+        }
+    }
+
+    /// A primary that could not commit anything must not keep the backups waiting (P2, C11).
+    fn hears_too_few(&self) -> bool {
+        let Mode::Primary(primary) = &self.mode else { return false };
+        primary.announced && !primary.abdicated && self.heard() < self.quorum()
+    }
+
+    /// Whether a write has been under way for so long that the storage may never answer.
+    pub(super) fn storage_hangs(&self) -> bool {
+        let bound = || self.config.heartbeat_timeout * 2;
+        self.durability.waiting_since().is_some_and(|since| self.now.monotonic >= since.after(bound()))
+    }
+
+    /// Nor must one whose storage hangs: sooner or later it can propose nothing. But where the others wait for theirs as well nobody could do
+    /// better, and reads go on here.
+    fn holds_others_up(&self) -> bool {
+        let Mode::Primary(primary) = &self.mode else { return false };
+        let pause = self.config.heartbeat_timeout * WENT_ON_TIMEOUTS;
+        let tried = primary.went_on_at.is_some_and(|at| self.now.monotonic < at.after(pause));
+        self.storage_hangs() && !tried && (self.others_keep_up() || self.mutated(Mutation::AbdicateForNobody))
+    }
+
+    /// Whether a quorum of others has written what waits for the own storage, or what waits could not even be proposed.
+    fn others_keep_up(&self) -> bool {
+        let Mode::Primary(primary) = &self.mode else { return false };
+        let next = self.durability.op().next();
+        let waits = self.log.op() >= next || primary.queue.len() > 0;
+        let kept = self
+            .other_voters()
+            .filter(|other| primary.progress[*other].acked >= next.min(self.log.op()))
+            .count();
+        primary.announced && !primary.abdicated && waits && kept >= self.quorum()
+    }
+
+    /// A quorum follows still, a time-out after this primary gave up, and says so: the others can leave as little as it can lead. Or a quorum is there,
+    /// and for a long time too few of it have voted: the rest could enter no view. Then it goes on (rule C18).
+    fn go_on_if_nobody_leaves(&mut self) {
+        let (now, timeout, quorum) = (self.now.monotonic, self.config.heartbeat_timeout, self.quorum());
+        let voters = self.roles.voters;
+        let stays = self.leaving || self.mutated(Mutation::AbdicateForGood);
+        let voted = |voter: usize| self.votes.stands(voter, self.roles.me, now, timeout);
+        let Mode::Primary(primary) = &mut self.mode else { return };
+        let follows = |voter: usize| {
+            let heard = primary.progress[voter].heard;
+            heard.is_some_and(|it| it >= primary.abdicated_at.after(timeout) && now < it.after(timeout))
+        };
+        let follow = (0..voters).filter(|it| follows(*it)).count();
+        // This one has voted, too.
+        let here = (0..voters).filter(|it| follows(*it) || voted(*it)).count();
+        let in_vain = now >= primary.abdicated_at.after(timeout * VAIN_TIMEOUTS) && here >= quorum;
+        if primary.abdicated && !stays && (follow + 1 >= quorum || in_vain) {
+            primary.abdicated = false;
+            primary.went_on_at = Some(now);
+            self.observe(Event::LeadershipStarted { view: self.view });
+            self.hear_all_now();
+            self.cancel_vote();
+        }
+    }
+
+    pub(super) fn abdicate(&mut self) {
+        let now = self.now.monotonic;
+        if let Mode::Primary(primary) = &mut self.mode {
+            primary.abdicated = true;
+            primary.abdicated_at = now;
+            let led = primary.announced;
+            self.observe(Event::Abdicated { view: self.view });
+            if led {
+                self.observe(Event::LeadershipStopped { view: self.view });
+            }
+            self.cast_vote();
+        }
+    }
+
+    /// The host is about to stop this replica (P2: hand-over). Where nobody can be chosen to lead, the others find out by votes.
+    pub(super) fn on_leave(&mut self) {
+        self.leaving = true;
+        let leads = matches!(&self.mode, Mode::Primary(primary) if !primary.abdicated);
+        if leads && (self.mutated(Mutation::LeaveToAnybody) || self.choose_successor(None).is_err()) {
+            self.abdicate();
+        }
+    }
+
+    pub(super) fn broadcast_commit(&mut self, heartbeat: bool) {
+        let commit = if self.mutated(Mutation::HeartbeatWithoutCommit) { OpNumber(0) } else { self.commit };
+        let heard = self.heard_peers();
+        let Mode::Primary(primary) = &mut self.mode else { return };
+        primary.beat += 1;
+        primary.commit_told = self.commit;
+        let beat = primary.beat;
+        let pace = self.promised_pace();
+        self.observe_step(Event::CommitSent { commit, heartbeat });
+        self.broadcast(|| Body::Commit { commit, beat, pace, heard });
+    }
+
+    /// P17: a backup's client must not wait for the next heartbeat. Nor do backups that have much to apply: they do it while the primary does (rule B16).
+    pub(super) fn tell_commit(&mut self) {
+        let Mode::Primary(primary) = &self.mode else { return };
+        let untold = primary.commit_told.min(self.commit);
+        let waited_for = untold < primary.forwarded_through && !self.mutated(Mutation::NoCommitNudge);
+        // Of this view: a new primary has told nothing yet, however much the backups know.
+        let is_large = self.commit.0.saturating_sub(untold.max(self.start_op).0)
+            > self.config.limits.untold_ops_max
+            && !self.mutated(Mutation::LargeCommitWaits);
+        if untold < self.commit && (waited_for || is_large) && !primary.abdicated {
+            if is_large {
+                self.note_work();
+            }
+            self.broadcast_commit(false);
+        }
+    }
+
+    /// Rule B11: what a backup has not acknowledged within a heartbeat interval is sent again. One that is far behind asks by
+    /// itself, and one that is silent gets heartbeats alone until it answers.
+    fn retransmit(&mut self) {
+        let op = self.log.op();
+        let Mode::Primary(primary) = &mut self.mode else { return };
+        let until = core::mem::replace(&mut primary.op_at_heartbeat, op);
+        if self.mutated(Mutation::NoRetransmission) {
+            return;
+        }
+        for to in self.others() {
+            let Mode::Primary(primary) = &self.mode else { return };
+            let (acked, beat) = (primary.progress[to].acked, primary.beat);
+            let after = self.log.point_at(acked).filter(|after| after.op < until);
+            let Some(after) = after.filter(|_| self.is_awaited(to)) else { continue };
+            let lost = self.log.suffix(after, until, self.config.limits.retransmit_bytes_max);
+            self.observe(Event::Retransmitted { to: self.id_of(to), after: acked });
+            for entry in lost.entries {
+                let commit = self.commit.min(entry.last());
+                self.send(to, Body::Prepare { entry, commit, beat });
+            }
+        }
+    }
+}
