@@ -7,7 +7,7 @@ use std::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
-    time::Duration,
+    time::{Duration, Instant},
 };
 use tokio::{runtime::Builder, time::timeout};
 use vsr_actor::{Client, Cluster, Commit, Config, ReplicaId, StateMachine};
@@ -102,6 +102,33 @@ async fn a_backup_does_not_defer_for_long_whether_the_client_goes_on_or_not() {
         timeout(NEVER / 4, status.next()).await.expect("the backup applies what it knows to be committed");
     }
     assert_eq!(tally(&cluster, BACKUP).await, (last - 1, 0));
+}
+
+/// The timer for a client that has stopped would end it, too, but five times later.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_that_goes_on_leaves_the_backup_to_the_runtime_after_four_milliseconds() {
+    let cluster = cluster(2, NEVER).await;
+    let [primary, backup] = [PRIMARY, BACKUP].map(|id| cluster.handle(id).expect("it runs"));
+    let client = primary.client();
+    let rounds = async move {
+        let request = async || client.request(()).await.expect("all are well");
+        for _ in 0..10 {
+            request().await;
+            let committed = primary.status().protocol.commit;
+            // It tells the backup that.
+            request().await;
+            let told = Instant::now();
+            while told.elapsed() < Duration::from_millis(4) {
+                request().await;
+            }
+            // The backup notices, the runtime applies, and the turn after that begins.
+            for _ in 0..3 {
+                request().await;
+            }
+            assert!(backup.status().protocol.applied >= committed);
+        }
+    };
+    tokio::spawn(rounds).await.expect("the backup kept up");
 }
 
 /// The read waits in the worker's slot from which nobody steals, so it is the caller's turn that finds it.
