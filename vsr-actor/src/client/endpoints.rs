@@ -82,6 +82,10 @@ impl<R> EndpointGuard<R> {
         }
     }
 
+    pub(crate) fn has_announced(&self, view: ViewNumber) -> bool {
+        self.started.is_some_and(|(started, _)| started == view)
+    }
+
     /// Tells clients which version of the state machine is in force.
     pub(crate) fn announce_version(&mut self, version: u32) {
         if self.version != version {

@@ -213,7 +213,7 @@ impl<M: StateMachine> ReplicaTask<M> {
     pub(crate) fn held_back_until(&self) -> Option<Time> {
         let until = self.taken_at.after(HELD_BACK_MAX);
         let may_wait = self.writes.are_done_at_once && self.inbox.now < until;
-        (may_wait && self.core.has_proposals_in_flight(PROPOSALS_MAX)).then_some(until)
+        (may_wait && self.core.proposals_in_flight() >= PROPOSALS_MAX).then_some(until)
     }
 
     #[inline]
@@ -285,7 +285,7 @@ impl<M: StateMachine> ReplicaTask<M> {
     /// Whether something has come that should not wait for an [inline flush](crate::with_inline_flushes): reads, or a second client.
     fn has_work_beside_a_write(&self) -> bool {
         let Inbox { reads, clients, peers, .. } = &self.inbox;
-        let has_uncommitted = || self.core.has_proposals_in_flight(1);
+        let has_uncommitted = || self.core.proposals_in_flight() > 0;
         !reads.is_empty()
             || !clients.is_empty() && has_uncommitted()
             || peers.iter().any(|message| match message.body {
@@ -361,11 +361,13 @@ impl<M: StateMachine> ReplicaTask<M> {
     }
 
     /// Whether a caller has run this turn to propose or to acknowledge. What that changes is shown with the turn that applies; without a quorum, with the
-    /// next heartbeat.
+    /// next heartbeat. A new view does not wait.
     #[inline]
     fn is_within_a_call(&self) -> bool {
-        let has_proposed = || self.taken_at == self.inbox.now && self.core.has_proposals_in_flight(1);
-        self.core.has_deferred() || self.inbox.has_other_workers && has_proposed() && is_inline()
+        let has_proposed = || self.taken_at == self.inbox.now && self.core.proposals_in_flight() > 0;
+        let is_within =
+            self.core.has_deferred() || self.inbox.has_other_workers && has_proposed() && is_inline();
+        is_within && self.endpoint.has_announced(self.core.view())
     }
 
     /// Tells clients and whoever watches this replica what has changed about it.

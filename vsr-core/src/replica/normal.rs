@@ -236,13 +236,6 @@ impl Replica {
         self.log.newest().take_while(|entry| entry.last() > acknowledged).count()
     }
 
-    /// Whether at least so many [proposals are in flight](Self::proposals_in_flight): cheaper to ask.
-    #[must_use]
-    #[inline]
-    pub fn has_proposals_in_flight(&self, count: usize) -> bool {
-        self.log.op().0 - self.commit.0 >= count as u64 && self.proposals_in_flight() >= count
-    }
-
     /// By the configuration, whoever is connected (rule A6).
     fn commit_quorum(&self) -> usize {
         if self.mutated(Mutation::QuorumOfConnected) { self.heard() / 2 + 1 } else { self.quorum() }

@@ -88,6 +88,12 @@ impl Replica {
         matches!(&self.mode, Mode::Primary(primary) if primary.announced && !primary.abdicated)
     }
 
+    /// The view it is in.
+    #[must_use]
+    pub fn view(&self) -> ViewNumber {
+        self.view
+    }
+
     /// A copy of what it knows of itself.
     #[must_use]
     #[inline(always)]

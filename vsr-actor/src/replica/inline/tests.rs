@@ -1,7 +1,11 @@
 //! Callers and the runtime poll tasks that stand for replicas.
 
 use super::*;
-use std::sync::atomic::AtomicUsize;
+use crate::{Cluster, Config, ReplicaId, Verdict, doc_example::Counter};
+use std::{
+    sync::atomic::{AtomicBool, AtomicUsize},
+    time::Duration,
+};
 use tokio::{
     runtime::Builder,
     sync::{Notify, mpsc, oneshot},
@@ -268,4 +272,56 @@ fn a_task_runs_on_its_own_runtime() {
         assert!(out.is_empty());
     });
     assert_eq!(its_own.block_on(out.recv()), Some(1));
+}
+
+/// A backup that only acknowledges shows nothing new for a while. Clients must not wait that long to hear of a new primary.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_view_that_starts_in_a_callers_turn_is_shown_at_once() {
+    // Until the runtime does not happen to have the backup at that moment.
+    for _ in 0..100 {
+        if tokio::spawn(start_a_view_inline()).await.expect("the view was shown") {
+            return;
+        }
+    }
+    panic!("no caller ran the backup");
+}
+
+/// Whether it was the caller who ran the turn.
+async fn start_a_view_inline() -> bool {
+    let [first, next, late] = [0, 1, 2].map(ReplicaId);
+    let mut config = Config::default();
+    (config.heartbeat_interval, config.heartbeat_timeout) =
+        (Duration::from_secs(100), Duration::from_secs(600));
+    config.idle_heartbeat_interval = None;
+    let cluster = Cluster::builder(3, Counter::default).config(config).start().await.expect("it starts");
+    let handle = |id| cluster.handle(id).expect("it runs");
+    handle(first).client().request(1).await.expect("all are well");
+    for id in [next, late] {
+        let mut status = handle(id).watch_status();
+        while status.latest().protocol.op < handle(first).status().protocol.op {
+            status.next().await;
+        }
+    }
+    let (held, was_inline) = (Arc::new(Mutex::new(Vec::new())), Arc::new(AtomicBool::new(false)));
+    let (hold, note) = (held.clone(), was_inline.clone());
+    let _rule = cluster.rule(move |from, to, message| {
+        note.fetch_or(from == late && is_inline(), Ordering::Relaxed);
+        if to != late {
+            return Verdict::Deliver;
+        }
+        hold.lock().expect("nobody panics").push(message.clone());
+        Verdict::Drop
+    });
+    handle(first).hand_over(Some(next)).await.expect("it has everything");
+    let client = handle(next).client();
+    for _ in 0..2 {
+        client.request(1).await.expect("a quorum is there");
+    }
+    let (backup, held) = (handle(late), take(&mut *held.lock().expect("nobody panics")));
+    let inline = Inline::begin().expect("it is a task's thread");
+    held.into_iter().for_each(|message| backup.deliver(message));
+    inline.run(&Spares::default(), true, || was_inline.load(Ordering::Relaxed));
+    let was_inline = was_inline.load(Ordering::Relaxed);
+    assert!(!was_inline || backup.status().protocol.primary == next);
+    was_inline
 }
