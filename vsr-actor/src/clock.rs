@@ -1,7 +1,6 @@
 //! The clocks a replica is given.
 
-use crate::Config;
-use crate::hint::unlikely;
+use crate::{Config, hint::unlikely};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
 use vsr_core::{Now, Time};

@@ -1,8 +1,9 @@
-//! Tells the compiler what an ordinary write does not do, so that it keeps that code apart.
+//! Keeps code apart that a plain write does not run: one operation, a log in memory, and nobody who listens.
 //!
-//! A lone write runs through more code than a processor's first cache holds, and waits for instructions more than for anything else.
+//! Such a write runs through more code than a processor's first cache holds, so its time depends on how closely that code lies together. Marked code
+//! need not be rare: it costs a jump or a call more.
 
-/// The branch that calls this is not taken by an ordinary write. `core::hint::cold_path` needs Rust 1.95.
+/// A plain write does not take the branch that calls this. `core::hint::cold_path` needs Rust 1.95.
 #[cold]
 #[inline]
 pub(crate) fn unlikely() {}

@@ -33,7 +33,8 @@ const CLAIMED: u8 = 2;
 const ENDED: u8 = 4;
 
 struct Task {
-    /// Locked by whoever has claimed the task, and to drop it. Nothing after that: the waker in it keeps this alive.
+    /// Locked by whoever has claimed the task, and to drop it. Nothing after that. The waker refers to this task: a cycle, which dropping
+    /// [`Spawned`] breaks.
     work: Mutex<Option<(Work, Waker)>>,
     state: AtomicU8,
     /// Wakes the runtime's task, from its first poll on.

@@ -215,10 +215,14 @@ impl Replica {
     pub(super) fn flush_at_once(&mut self) -> Option<Durable> {
         let write = self.begin_write()?;
         let before = self.durability.durable;
-        if !self.durability.in_flight.is_empty() {
-            seldom(|| self.note_durable_through(write.sequence));
+        if self.durability.in_flight.is_empty() {
+            self.note_durable(write);
+        } else {
+            seldom(|| {
+                self.durability.in_flight.push_back(write);
+                self.note_durable_through(u64::MAX);
+            });
         }
-        self.note_durable(write);
         Some(before)
     }
 

@@ -1,4 +1,4 @@
-//! Normal operation: prepare, prepare-ok, commit (rules B1–B13).
+//! Normal operation: prepare, prepare-ok, commit (rules B1–B13). What a primary repeats is in [`heartbeats`](super::heartbeats).
 
 use super::{Mode, Replica, pace::Pace, queue::Queue, reads::Probes, rollback::WRITING};
 use crate::{

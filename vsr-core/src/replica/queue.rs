@@ -259,7 +259,7 @@ impl Queue {
     }
 
     #[cold]
-    #[inline(never)] // A turn with one request pays nothing for it.
+    #[inline(never)]
     fn unpack_run(&mut self) {
         let Some((run, from)) = self.run.take() else { return };
         self.operations.extend_from_slice(run.body());
