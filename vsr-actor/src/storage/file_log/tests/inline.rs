@@ -253,6 +253,25 @@ fn what_was_deferred_goes_before_later_writes_and_before_the_end() {
     }
 }
 
+/// They come faster than the writer's thread wakes up, so the lock is free while earlier ones wait for it.
+#[test]
+fn no_write_is_deferred_past_those_that_wait_for_the_writers_thread() {
+    for _ in 0..MANY {
+        run(async {
+            let disk = Memory::default();
+            let (mut log, _, writes) = by_hand(&disk).await;
+            let (writer, mut last) = (log.writer.as_mut().expect("it is open"), 0);
+            for write in writes.take(20).collect::<Vec<_>>() {
+                last = write.entries.last().map_or(last, |entry| entry.last().0);
+                assert!(writer.append(write));
+            }
+            log.close().await;
+            let (_, found) = open_with(&disk, options()).expect("it was left in order");
+            assert!(found.entries.iter().map(|entry| entry.last().0).eq(1..=last));
+        });
+    }
+}
+
 #[test]
 fn a_write_that_finds_no_room_is_left_to_the_writers_thread_and_later_ones_follow_it() {
     for later in 0..2 {
