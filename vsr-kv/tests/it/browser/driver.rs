@@ -144,19 +144,20 @@ impl Page<'_> {
         ))
     }
 
-    /// Clicks where the middle of an element is, as a hand would.
+    /// Waits for an element, and clicks where its middle is, as a hand would.
     pub(super) fn click(&mut self, selector: &str) {
-        let place = format!(
-            "(() => {{ const it = document.querySelector({}); it.scrollIntoView({{ block: 'center', behavior: 'instant' }});
-                const {{ x, y, width, height }} = it.getBoundingClientRect(); return [x + width / 2, y + height / 2]; }})()",
-            json!(selector)
-        );
-        let place = self.value(&place);
+        let element = format!("document.querySelector({})", json!(selector));
+        let place = self.until(&format!(
+            "(it => {{ if (!it) return; it.scrollIntoView({{ block: 'center', behavior: 'instant' }});
+                window.wasHit = false; it.addEventListener('click', () => window.wasHit = true, {{ once: true }});
+                const {{ x, y, width, height }} = it.getBoundingClientRect(); return [x + width / 2, y + height / 2]; }})({element})"
+        ));
         for kind in ["mousePressed", "mouseReleased"] {
             let event =
                 json!({ "type": kind, "x": place[0], "y": place[1], "button": "left", "clickCount": 1 });
             self.ask("Input.dispatchMouseEvent", event);
         }
+        assert_eq!(self.value("wasHit"), true, "the click missed {selector}: it has moved, or is covered");
     }
 
     /// Types text where the focus is.

@@ -2,6 +2,7 @@
 
 use super::driver::{Browser, Page};
 use crate::patient_dev;
+use serde_json::{Value, json};
 use std::net::SocketAddr;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -21,12 +22,17 @@ async fn shown() -> (Dev, SocketAddr) {
     (dev, page)
 }
 
+/// Clicks the button that gives an order, as soon as the page offers it. A button changes its order with the state of its replica.
+fn order(page: &mut Page<'_>, what: &str, replica: &Value) {
+    page.click(&format!("[data-order='{what} {}']", replica.as_str().expect("text")));
+}
+
 /// Types a command, and returns everything that was replied so far.
 fn ask(page: &mut Page<'_>, line: &str) -> String {
     page.click("#line");
     page.text(line);
     page.key("Enter");
-    let asked = serde_json::json!(format!("> {line}\n"));
+    let asked = json!(format!("> {line}\n"));
     page.until(&format!("document.querySelector('#replies').textContent.includes({asked})"));
     page.value("document.querySelector('#replies').textContent").as_str().expect("text").to_owned()
 }
@@ -43,7 +49,7 @@ async fn a_click_crashes_the_primary_and_the_page_shows_who_takes_over() {
         page.click("#write");
         page.until("/[1-9]\\d* written/.test(document.querySelector('#written').textContent)");
         // By its number: on a busy machine the primary may have changed by itself.
-        page.click(&format!("[data-replica={first}] button"));
+        order(&mut page, "crash", &first);
         let next = page.until(&format!("{REPLICA} !== {first} && {REPLICA}"));
         println!("shown {} ms after the view began", page.value("Date.now() - views.at(-1).at"));
         page.until(&format!(
@@ -63,7 +69,7 @@ async fn a_click_crashes_the_primary_and_the_page_shows_who_takes_over() {
         page.picture("live.png", "seconds.length > 15");
         page.look(390, 1400, true);
         assert_eq!(page.value("document.documentElement.scrollWidth"), 390, "nothing is wider than a phone");
-        assert_eq!(page.errors(), Vec::<serde_json::Value>::new());
+        assert_eq!(page.errors(), Vec::<Value>::new());
         (first, next)
     });
     let (first, next) = seen.await.expect("no panic");
@@ -79,27 +85,76 @@ async fn a_replica_is_paused_and_cut_off_and_comes_back() {
     let seen = spawn_blocking(move || {
         let mut browser = Browser::start("pause");
         let mut page = browser.open(&format!("http://{address}/"));
-        page.until(REPLICA);
         // The others do not wait for a primary that stands still, nor does the page.
         let first = page.until(REPLICA);
-        page.click(&format!("[data-replica={first}] button:nth-of-type(2)"));
+        order(&mut page, "pause", &first);
         page.until(&format!("{REPLICA} !== {first} && {REPLICA}"));
-        page.click(&format!("[data-replica={first}] button:nth-of-type(2)"));
+        order(&mut page, "resume", &first);
         page.until("!document.querySelector('#replicas').innerText.includes('paused')");
         let replica = "document.querySelector('[data-replica=\"2\"]').innerText";
-        page.click("[data-replica=\"2\"] button:nth-of-type(2)");
+        order(&mut page, "pause", &json!("2"));
         page.until(&format!("{replica}.includes('paused')"));
-        page.click("[data-replica=\"2\"] button:nth-of-type(2)");
+        order(&mut page, "resume", &json!("2"));
         page.until(&format!("!{replica}.includes('paused')"));
         // The primary, too: the page does not go by what it still believes.
         let first = page.until(REPLICA);
-        page.click(&format!("[data-replica={first}] button:nth-of-type(3)"));
+        order(&mut page, "cut", &first);
         page.until(&format!("{REPLICA} !== {first} && {REPLICA}"));
         page.until("document.querySelector('#replicas').innerText.includes('cut off')");
-        page.click(&format!("[data-replica={first}] button:nth-of-type(3)"));
+        order(&mut page, "heal", &first);
         page.until("!document.querySelector('#replicas').innerText.includes('cut off')");
         page.until(&format!("{replica}.includes('R0 R1')"));
-        assert_eq!(page.errors(), Vec::<serde_json::Value>::new());
+        assert_eq!(page.errors(), Vec::<Value>::new());
+    });
+    seen.await.expect("no panic");
+    dev.shutdown().await.expect("no replica had stopped by itself");
+}
+
+/// People click most while a failover changes what is shown.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Chromium: see .ci/browser"]
+async fn no_control_moves_when_news_arrive() {
+    let (dev, address) = shown().await;
+    let seen = spawn_blocking(move || {
+        let mut browser = Browser::start("still");
+        let mut page = browser.open(&format!("http://{address}/"));
+        page.until(REPLICA);
+        // From here on the page hears only this test.
+        page.value("source.close(); heard = Infinity");
+        let calm = ("normal", None, 1, "at R0: 1 written");
+        let long = "no quorum: this primary heard too few of the others, and gave up its view. ".repeat(3);
+        let failed = format!("failed: {long}");
+        let troubles = [
+            ("cut off", Some(&long), 1, "at R0: 1 written"),
+            ("paused", None, 1, "at R0: 1 written"),
+            ("crashed", None, 1, &long),
+            (&failed, None, 100, "at R0: 1 written"),
+        ];
+        for width in [1200, 700, 390] {
+            page.look(width, 1400, false);
+            let mut places = |(state, unready, events, written): (&str, Option<&String>, usize, &str)| {
+                let replicas = [0, 1, 2].map(|id| {
+                    json!({ "id": id, "role": "voter", "is_primary": id == 0 && state == "normal", "state": state, "unready": unready,
+                        "address": "", "view": "v1", "op": 1, "commit": 1, "applied": 1, "behind": 0, "hears": [] })
+                });
+                let event = json!({ "at": 0, "replica": 0, "level": "INFO", "name": "", "meaning": "something", "fields": "" });
+                let news = json!({ "first": true, "dev": true, "epoch": 0, "settled": true, "replicas": replicas, "seconds": [],
+                    "events": vec![event; events] });
+                page.value(&format!(
+                    "news({news}); say($('written'), {});
+                    [...document.querySelectorAll('button, input, select')].map(it => it.getBoundingClientRect())
+                        .map(it => [it.x + scrollX, it.y + scrollY, it.width, it.height].join(' '))",
+                    json!(written)
+                ))
+            };
+            let before = places(calm);
+            assert_eq!(before.as_array().map(Vec::len), Some(14));
+            for trouble in troubles {
+                assert_eq!(places(trouble), before, "{width} pixels wide, {trouble:?}");
+            }
+        }
+        assert!(page.value("$('replicas').innerText").to_string().contains(failed.trim()), "why it failed");
+        assert_eq!(page.errors(), Vec::<Value>::new());
     });
     seen.await.expect("no panic");
     dev.shutdown().await.expect("no replica had stopped by itself");
