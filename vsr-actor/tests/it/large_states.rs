@@ -13,8 +13,8 @@ use std::{
 };
 use tokio::{sync::mpsc, task::JoinSet, time::timeout};
 use vsr_actor::{
-    Appended, Client, Config, Frozen, Handle, InProcessNetwork, LogStorage, MemoryStorage, Persisted, Record,
-    ReplicaBuilder, ReplicaId, Stage, StorageError,
+    Appended, Client, Config, FileLog, Frozen, Handle, InProcessNetwork, LogStorage, MemoryStorage,
+    Persisted, Record, ReplicaBuilder, ReplicaId, Stage, StorageError,
     prelude::*,
     vsr_core::{Blob, BlobError, Restored, State, StateDigest, Write},
 };
@@ -349,23 +349,9 @@ async fn a_piece_that_cannot_be_read_is_not_sent_and_asked_for_again() {
 }
 
 /// On a real disk; so time is not paused.
-#[test]
-fn a_state_travels_from_one_directory_to_another() {
+#[tokio::test]
+async fn a_state_travels_from_one_directory_to_another() {
     let directory = Directory::new();
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("it needs little");
-    runtime.block_on(fetch_a_state(&directory));
-    // Waits for its blocking threads: a snapshot that is being written outlives the shutdown.
-    drop(runtime);
-    for file in directory.files("replica-2", "snapshot-") {
-        let bytes = file.metadata().expect("it is there").len();
-        assert!(bytes >= STATE_BYTES as u64, "{}: {bytes} bytes", file.display());
-    }
-    assert_eq!(directory.files("replica-2", "stage-").len(), 0, "nothing half is left");
-    assert_ne!(directory.files("replica-2", "snapshot-").len(), 0);
-}
-
-async fn fetch_a_state(directory: &Directory) {
     let cluster = Cluster::builder(3, Large::default).config(config()).data_dir(&directory.0);
     let cluster = cluster.start().await.expect("the directory is new");
     let client = cluster.client();
@@ -387,4 +373,29 @@ async fn fetch_a_state(directory: &Directory) {
     let status = cluster.handle(late).expect("it runs").status().protocol;
     assert!(status.applied.0 >= 21, "{status:?}");
     cluster.shutdown().await.expect("nothing failed");
+    for file in directory.files("replica-2", "snapshot-") {
+        let bytes = file.metadata().expect("it is there").len();
+        assert!(bytes >= STATE_BYTES as u64, "{}: {bytes} bytes", file.display());
+    }
+    assert_eq!(directory.files("replica-2", "stage-").len(), 0, "nothing half is left");
+    assert_ne!(directory.files("replica-2", "snapshot-").len(), 0);
+}
+
+/// The thread that writes a state out is the user's, and is not waited for. Who copies or removes the directory after a shutdown must not meet it.
+#[tokio::test]
+async fn a_state_under_way_leaves_the_directory_alone_once_the_log_is_closed() {
+    let directory = Directory::new();
+    let mut log = FileLog::new(directory.0.join("log"));
+    log.open(Persisted::default()).await.expect("the directory is new");
+    let (mut begun, late) = (log.stage(), log.stage());
+    begun.write_all(&vec![7; 4 * PIECE_BYTES]).expect("there is room");
+    assert_eq!(directory.files("log", "stage-").len(), 1);
+
+    log.close().await;
+    let files = directory.files("log", "");
+    assert_eq!(directory.files("log", "stage-").len(), 0, "nothing half is left");
+    let refused = late.finish().expect_err("it would have to make a file");
+    assert_eq!(refused.to_string(), "the log is closed");
+    let _state = begun.finish();
+    assert_eq!(directory.files("log", ""), files);
 }

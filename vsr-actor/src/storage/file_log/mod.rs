@@ -33,7 +33,7 @@ pub(crate) use inline::note_other_work;
 pub use inline::with_inline_flushes;
 pub use inspection::Inspection;
 use paused::Hold;
-use stage::FileStage;
+use stage::Stages;
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -98,7 +98,7 @@ struct Open {
     writer: Writer,
     /// If the clock of the runtime is paused.
     hold: Option<Hold>,
-    files: Arc<dyn Files>,
+    stages: Stages,
 }
 
 impl FileLog {
@@ -237,7 +237,7 @@ impl LogStorage for FileLog {
 
     fn stage(&mut self) -> Box<dyn Stage> {
         match &self.open {
-            Some(open) => Box::new(FileStage::new(open.files.clone())),
+            Some(open) => Box::new(open.stages.stage()),
             None => Box::new(super::MemoryStage::default()),
         }
     }
@@ -268,7 +268,13 @@ fn open(
         persisted.note(format!("{}: {note}", directory.display()));
     }
     let hold = paused::is_paused().then(Hold::default);
-    let writer = Writer::start(Work::new(opened.engine, persisted, hold.clone()), lock);
+    let stages = Stages::new(files);
+    let left = stages.clone();
+    let release = move || {
+        left.close();
+        drop(lock);
+    };
+    let writer = Writer::start(Work::new(opened.engine, persisted, hold.clone()), release);
     let writer = writer.map_err(|error| failed("start a thread for", error))?;
-    Ok((Open { writer, hold, files }, opened.restored))
+    Ok((Open { writer, hold, stages }, opened.restored))
 }

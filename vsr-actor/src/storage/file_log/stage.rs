@@ -10,7 +10,7 @@ use std::{
     fmt,
     io::{self, Write},
     sync::{
-        Arc, LazyLock,
+        Arc, Mutex, PoisonError,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::{Duration, Instant},
@@ -31,18 +31,53 @@ pub(super) const FLUSHED_AT_ONCE: usize = 128 << 10;
 const FLUSHED_AT_ONCE_MAX: usize = 1 << 20;
 const SLOW_FLUSH: Duration = Duration::from_millis(4);
 
-/// No two stages have the same name: one that a replica has left behind may still be under way when the next one starts, in this process
-/// or in another. So each process begins somewhere else.
-static COUNTER: LazyLock<AtomicU64> = LazyLock::new(|| AtomicU64::new(entropy()));
-
 /// Whether it is a temporary file, which a crash has left.
 pub(super) fn is_stage(name: &str) -> bool {
     name.starts_with(PREFIX)
 }
 
+/// The stages that one start of a log hands out. Their threads run the user's code, so the log's end does not wait for them. Clones are the same.
+#[derive(Clone, Debug)]
+pub(super) struct Stages {
+    files: Arc<dyn Files>,
+    /// How their names begin. Drawn: a stage may be dropped when the next start runs, in this process or in another.
+    prefix: String,
+    /// How many files they have made; nothing once they may make no more. Locked while one is made.
+    made: Arc<Mutex<Option<u64>>>,
+}
+
+impl Stages {
+    pub(super) fn new(files: Arc<dyn Files>) -> Self {
+        Self { files, prefix: format!("{PREFIX}{:016x}", entropy()), made: Arc::new(Mutex::new(Some(0))) }
+    }
+
+    pub(super) fn stage(&self) -> FileStage {
+        let (buffer, at_once) = (Vec::new(), FLUSHED_AT_ONCE);
+        FileStage { of: self.clone(), file: None, buffer, at_once, written: 0, digest: StateDigest::new() }
+    }
+
+    /// Removes their files, and lets them make no more: who copies or removes the directory next meets none.
+    pub(super) fn close(&self) {
+        *self.made.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        // What fails here is left to the next start.
+        for name in self.files.list().iter().flatten().filter(|name| name.starts_with(&self.prefix)) {
+            let _ = self.files.remove(name);
+        }
+    }
+
+    fn create(&self) -> io::Result<FileBlob> {
+        let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
+        let made = made.as_mut().ok_or_else(|| io::Error::other("the log is closed"))?;
+        *made += 1;
+        let name = format!("{}{made:x}", self.prefix);
+        let (files, file) = (self.files.clone(), self.files.create(&name)?);
+        Ok(FileBlob { files, file, name, temporary: AtomicBool::new(true), bytes: AtomicU64::new(0) })
+    }
+}
+
 /// Takes a state in.
 pub(super) struct FileStage {
-    files: Arc<dyn Files>,
+    of: Stages,
     /// Made with the first byte: a stage is handed out where nothing may block.
     file: Option<Arc<FileBlob>>,
     buffer: Vec<u8>,
@@ -63,19 +98,16 @@ pub(super) struct FileBlob {
 }
 
 impl FileStage {
+    /// For a caller who waits for it.
     pub(super) fn new(files: Arc<dyn Files>) -> Self {
-        let (buffer, at_once) = (Vec::new(), FLUSHED_AT_ONCE);
-        Self { files, file: None, buffer, at_once, written: 0, digest: StateDigest::new() }
+        Stages::new(files).stage()
     }
 
     fn file(&mut self) -> io::Result<Arc<FileBlob>> {
         if let Some(file) = &self.file {
             return Ok(file.clone());
         }
-        let (files, name) =
-            (self.files.clone(), format!("{PREFIX}{:016x}", COUNTER.fetch_add(1, Ordering::Relaxed)));
-        let file = files.create(&name)?;
-        let blob = FileBlob { files, file, name, temporary: AtomicBool::new(true), bytes: AtomicU64::new(0) };
+        let blob = self.of.create()?;
         Ok(self.file.insert(Arc::new(blob)).clone())
     }
 

@@ -35,8 +35,8 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    /// `lock` is dropped when nobody writes to the directory any more.
-    pub(super) fn start(mut work: Work, lock: impl Send + 'static) -> io::Result<Self> {
+    /// `release` is called when the log is written no more.
+    pub(super) fn start(mut work: Work, release: impl FnOnce() + Send + 'static) -> io::Result<Self> {
         let (writes, waiting) = mpsc::channel();
         let writes = Arc::new(writes);
         work.thread = Arc::downgrade(&writes);
@@ -49,7 +49,9 @@ impl Writer {
                 persisted.fail(error);
             }
             *own.lock() = None;
-            drop((waiting, lock, end));
+            drop(waiting);
+            release();
+            drop(end);
         })?;
         Ok(Self { writes: Some(writes), work, last: None, abandoned, ended: Some(ended) })
     }

@@ -39,7 +39,7 @@ impl LogStorage for Log {
         let (engine, restored) = open_with(&self.disk, Options { durability: self.durability, ..options() })?;
         let mut work = Work::new(engine, persisted, None);
         work.quick = self.quick;
-        self.writer = Writer::start(work, ()).ok();
+        self.writer = Writer::start(work, || ()).ok();
         Ok(restored)
     }
 
