@@ -118,9 +118,11 @@ impl End {
         peers.into_iter().find(|peer| peer.id.0 == id).expect("it is a peer")
     }
 
-    /// Sends a number to a peer until it has arrived there.
+    /// Sends a number to a peer until it has arrived there. More of the same may follow.
     async fn reach(&self, to: &mut End, number: u64) {
         let arrival = async {
+            // One too many from the start: a slow machine brings that about, and no test may mind.
+            self.send(to.id.0, number);
             loop {
                 self.send(to.id.0, number);
                 // Whatever else arrives is of before.

@@ -91,7 +91,8 @@ async fn a_connection_that_the_peer_closed_is_made_again() {
 async fn what_is_queued_at_shutdown_arrives() {
     let addresses = Addresses::default();
     let (low, mut high) = (end(config(0), &addresses).await, end(config(1), &addresses).await);
-    low.reach(&mut high, 0).await;
+    low.send(1, 0);
+    assert_eq!(high.next().await, (0, 0));
     (1..=1000).for_each(|number| low.send(1, number));
     low.tcp.shutdown().await;
     low.send(1, 2000);
