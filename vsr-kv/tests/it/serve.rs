@@ -164,16 +164,15 @@ fn the_admin_port_answers_and_settings_come_from_a_file() {
     let others = [group.start(1), group.start(2)];
     first.await_ready();
     others.iter().for_each(Replica::await_ready);
-    let status = first.status();
-    assert_eq!(
-        (&status["replica"], &status["ready"], &status["storage"]["durability"]),
-        (&0.into(), &true.into(), &"sync".into())
-    );
+    // On a busy machine the view may change at any time.
+    let status = until(|| Some(first.status()).filter(|status| status["ready"] == true), || first.log());
+    assert_eq!((&status["replica"], &status["storage"]["durability"]), (&0.into(), &"sync".into()));
     assert_eq!(status["peers"][0]["id"], 1);
     assert!(status["peers"][0]["transport"]["bytes_out"].as_u64() > Some(0), "{status}");
-    let (code, metrics) = first.get("/metrics");
+    let normal = "vsr_status{group=\"0\",replica=\"0\",status=\"normal\"} 1";
+    let metrics = || Some(first.get("/metrics")).filter(|(_, metrics)| metrics.contains(normal));
+    let (code, metrics) = until(metrics, || first.get("/metrics").1);
     assert_eq!(code, 200);
-    assert!(metrics.contains("vsr_status{group=\"0\",replica=\"0\",status=\"normal\"} 1"), "{metrics}");
     assert!(metrics.contains("vsr_kv_errors_total{replica=\"0\",error=\"LOADING\"} 1"), "{metrics}");
     let (code, head, body) = first.ask("HEAD", "/status").expect("an answer");
     assert!(code == 200 && body.is_empty() && head.contains("content-length"), "{head}");
