@@ -72,8 +72,12 @@ impl WatchMembers {
     }
 }
 
-/// How long a change waits for what it can wait for: a replica that is to answer, and the quorum of the next epoch.
+/// How long a change that was proposed waits for the quorum of the next epoch.
 const PATIENCE_TIMEOUTS: u32 = 20;
+
+/// A change is asked for again so often, five times in a time-out, while a replica is still to answer. Counted, and not timed: when the machine has stood
+/// still, the replicas have had no time either, and the refusal would name a cause that is none.
+const RETRIES_MAX: u32 = 20;
 
 impl<M: StateMachine> Handle<M> {
     /// Who belongs to the group, as this replica knows it.
@@ -122,8 +126,8 @@ impl<M: StateMachine> Handle<M> {
     /// Why it cannot be, and what to do.
     pub async fn change(&self, change: Change) -> Result<Membership, ChangeError> {
         let timeout = self.heartbeat_timeout();
+        let epoch = self.propose(&change, timeout).await?;
         let until = Instant::now() + timeout * PATIENCE_TIMEOUTS;
-        let epoch = self.propose(&change, timeout, until).await?;
         let mut watch = self.watch_members();
         let arrived = async {
             let mut members = watch.latest();
@@ -141,13 +145,8 @@ impl<M: StateMachine> Handle<M> {
     }
 
     /// Some answers are true only now: who was asked a moment ago may have answered by then.
-    async fn propose(
-        &self,
-        change: &Change,
-        timeout: Duration,
-        until: Instant,
-    ) -> Result<EpochNumber, ChangeError> {
-        let until = until.min(Instant::now() + timeout * 4);
+    async fn propose(&self, change: &Change, timeout: Duration) -> Result<EpochNumber, ChangeError> {
+        let mut retries = 0..RETRIES_MAX;
         loop {
             let (tell, told) = oneshot::channel();
             self.tell(Control::Members(Order::Change(change.clone(), tell))).await;
@@ -163,7 +162,7 @@ impl<M: StateMachine> Handle<M> {
                     | ChangeError::NoRoom
                     | ChangeError::NotPrimary { primary: None })
             );
-            if !may_pass || Instant::now() >= until {
+            if !may_pass || retries.next().is_none() {
                 return answer;
             }
             sleep(timeout / 5).await;

@@ -2,7 +2,10 @@
 
 use crate::file_log::Directory;
 use std::time::Duration;
-use tokio::{net::TcpListener, time::Instant};
+use tokio::{
+    net::TcpListener,
+    time::{Instant, advance, sleep},
+};
 use vsr_actor::{
     ChangeError, Cluster, FileLog, Handle, ReplicaBuilder, ReplicaError, ReplicaId, StaticAddresses, Tcp,
     TcpConfig,
@@ -142,4 +145,22 @@ async fn a_cluster_on_directories_starts_the_members_that_it_has_now() {
     assert_eq!(cluster.ids(), [1, 2, 3].map(ReplicaId));
     assert_eq!(cluster.client().request(7).await, Ok(12));
     cluster.shutdown().await.expect("all run");
+}
+
+/// A primary that stood still waits anew for its backups. The one that is gone is then asked for its version, and must not be taken for an old program.
+#[tokio::test(start_paused = true)]
+async fn a_change_is_not_refused_because_the_machine_stood_still() {
+    for still in [1, 2, 3, 60].map(Duration::from_secs) {
+        let cluster = Cluster::in_process(3, Counter::default).await.expect("it starts");
+        let client = cluster.client();
+        assert_eq!(client.request(1).await.expect("all are there"), 1);
+        let stands_still = async {
+            sleep(Duration::from_millis(10)).await;
+            advance(still).await;
+        };
+        let (replaced, ()) = tokio::join!(cluster.replace(ReplicaId(2)), stands_still);
+        replaced.unwrap_or_else(|error| panic!("after {still:?}: {error}"));
+        assert_eq!(client.request(1).await.expect("all are there"), 2);
+        cluster.shutdown().await.expect("nothing failed");
+    }
 }
