@@ -67,7 +67,8 @@ fn add_one(connection: &mut Connection, key: &str) -> RedisResult<()> {
 fn expire_scan_and_transact(mut connection: Connection, prefix: &str) -> RedisResult<()> {
     let key = |name: &str| format!("{prefix}:{name}");
     let () = connection.set_ex(key("e"), "value", 100)?;
-    assert_eq!(connection.ttl::<_, i64>(key("e"))?, 100);
+    let left = connection.ttl::<_, i64>(key("e"))?;
+    assert!((40..=100).contains(&left), "{left}");
     assert!(connection.persist::<_, bool>(key("e"))?);
     assert_eq!(connection.ttl::<_, i64>(key("e"))?, -1);
     assert!(connection.expire::<_, bool>(key("e"), -1)?);

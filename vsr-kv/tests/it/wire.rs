@@ -105,12 +105,14 @@ async fn every_command_reaches_the_store() {
         ("GETDEL k", "$-1"),
         ("EXPIRE k 1", ":0"),
         ("SET k v EX 100", "+OK"),
-        ("TTL k", ":100"),
-        ("PERSIST k", ":1"),
-        ("GETSET k w", "$1"),
     ] {
         assert_eq!(peer.ask(request).await, reply, "{request}");
     }
+    // Real time passes here. The tests of the store have the exact figures.
+    let left = peer.ask("TTL k").await;
+    assert!((40..=100).any(|seconds| left == format!(":{seconds}")), "{left}");
+    assert_eq!(peer.ask("PERSIST k").await, ":1");
+    assert_eq!(peer.ask("GETSET k w").await, "$1");
     assert_eq!(peer.line().await, "v");
     peer.send(b"MSET a 1 b 2\r\nMGET a x b\r\nHELLO 3\r\n").await;
     peer.expect("+OK\r\n*3\r\n$1\r\n1\r\n$-1\r\n$1\r\n2\r\n%7\r\n").await;
