@@ -117,3 +117,49 @@ fn render(
         [&strict, &lenient].into_iter().find_map(|text| scenario::run(text, Switches::default()).ok());
     passes.unwrap_or(lenient)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{scenario::replay_world, world::World};
+
+    /// A seed can be shrunk only if its recording does the same, whatever it is going to break. What a recording gets wrong shows as a message, a
+    /// request or a write that is not there when its line comes.
+    #[test]
+    fn a_recording_does_what_its_seed_did() {
+        let positions = |world: &World| -> Vec<_> {
+            world.hosts.iter().map(|host| host.status().map(|it| (it.view, it.op, it.commit))).collect()
+        };
+        for (circumstance, seed) in [
+            ("two probes with one number are under way", 6),
+            ("a log in memory, whose snapshots take time", 19),
+            ("programs of two versions", 44),
+            ("a client is told of a second session", 46),
+            ("the first founder joins again", 48),
+            ("the later of two equal pieces is damaged", 63),
+            ("a crash during a start", 147),
+            ("a clock that began a moment ago", 229),
+            ("a group of one that crashes again and again", 912_269_278),
+        ] {
+            let (_, (lines, recorded)) = record(seed, Options::default(), |configs, world, recording| {
+                (script::lines(configs, world, recording).expect("scenarios can say it"), positions(world))
+            });
+            let (replay, world) = replay_world(&lines, Switches::default());
+            let skipped = lines.iter().enumerate().filter(|(at, _)| replay.done.binary_search(at).is_err());
+            // The seed may have found nothing to rot either.
+            let mut skipped =
+                skipped.filter(|(_, line)| !["rot ", "zero "].iter().any(|it| line.starts_with(it)));
+            assert_eq!(skipped.next(), None, "{circumstance}");
+            assert_eq!(positions(&world), recorded, "{circumstance}");
+        }
+    }
+
+    /// In the seed it was one of the inputs of a turn, behind the others.
+    #[test]
+    fn leaving_waits_for_its_turn() {
+        let lines = ["cluster 3 manual-turns", "leave R0", "turn R0"];
+        let [before, told, after] =
+            [1, 2, 3].map(|count| replay_world(&lines[..count], Switches::default()).1.steps);
+        assert!(told == before && after > before, "steps: {before}, {told}, {after}");
+    }
+}

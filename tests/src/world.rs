@@ -13,7 +13,7 @@ use crate::{
     subject::Subject,
     trace::Trace,
 };
-use std::{mem, rc::Rc};
+use std::{collections::BTreeMap, mem, rc::Rc};
 use vsr_core::{Config, Input, Message, Now, WriteId};
 
 /// Replicas, checkers and trace.
@@ -29,6 +29,8 @@ pub struct World {
     pub steps: u64,
     /// All that was done, if somebody writes it down.
     pub recording: Option<Recording>,
+    /// The steps of the recording in which a replica crashed during its start, and after how many effects.
+    pub(crate) cut_starts: BTreeMap<usize, u64>,
     /// The same for people, if somebody wants to see it.
     diagram: Option<Diagram>,
     pub(crate) members: Members,
@@ -55,6 +57,7 @@ impl World {
             trace,
             steps: 0,
             recording: None,
+            cut_starts: BTreeMap::new(),
             diagram: None,
             members: Members::default(),
             seed,
@@ -88,7 +91,12 @@ impl World {
         let seed = mix(self.seed ^ mix((replica as u64) << 32 | self.hosts[replica].boots));
         self.trace.tell(|| format!("R{replica} starts"));
         let (host, mut watch) = self.watch(replica);
+        let crash_after = host.crash_after;
         let result = host.start(now, seed, out, &mut watch);
+        let cut = crash_after.filter(|_| !host.is_up());
+        if let Some((recording, effects)) = self.recording.as_ref().zip(cut) {
+            self.cut_starts.insert(recording.steps.len() - 1, effects);
+        }
         self.note_outcome(replica, out, None);
         result?;
         self.checkers.on_sent(replica, self.hosts[replica].boots, now, &out.sent)?;

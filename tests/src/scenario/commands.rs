@@ -74,7 +74,7 @@ pub(super) fn execute(stage: &mut Stage, line: &str) -> Result<(), String> {
         ["forge", ref rest @ ..] => {
             let split = rest.iter().position(|word| *word == "with").ok_or("forge … with view=7")?;
             let (which, changes) = (Selector::parse(&rest[..split])?, &rest[split + 1..]);
-            let found = stage.flights.iter().find(|flight| flight.is_meant(&which));
+            let found = stage.flights.iter().filter(|flight| flight.is_meant(&which)).nth(which.skip);
             let mut copy = found.ok_or("no such message")?.clone();
             stage.world.checkers.lies_allowed |= changes.iter().any(|change| change.starts_with("start_op="));
             changes.iter().try_for_each(|change| forge(stage, &mut copy.message, change))?;
@@ -179,7 +179,7 @@ pub(super) fn execute(stage: &mut Stage, line: &str) -> Result<(), String> {
             stage.world.bewitch(replica(at)?);
             Ok(())
         }
-        ["leave", at] => stage.act(replica(at)?, Some(Input::Leave)).map(drop),
+        ["leave", at] => stage.put(replica(at)?, Input::Leave),
         ["partition", ref sides @ ..] => partition(stage, sides),
         ["cut", link] => {
             let (from, to) = link.split_once("->").ok_or("cut R0->R1")?;
@@ -404,7 +404,7 @@ fn lose(stage: &mut Stage, which: &[&str], all: bool) -> Result<(), String> {
 fn damage(stage: &mut Stage, which: &[&str]) -> Result<(), String> {
     let selector = Selector::parse(which)?;
     let matching = |f: &&mut Flight| selector.matches(f.from, f.to, &f.message);
-    let flight = stage.flights.iter_mut().find(matching).ok_or("no such message")?;
+    let flight = stage.flights.iter_mut().filter(matching).nth(selector.skip).ok_or("no such message")?;
     if damage_piece(&mut flight.message) { Ok(()) } else { Err("it has no piece of a snapshot".into()) }
 }
 

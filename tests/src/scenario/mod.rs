@@ -31,7 +31,7 @@
 //!   `turn R0`; all storages are manual, snapshots wait for `snapshot R0 5` (all up to op 5; `snapshot R0 5 failed`: there is no room), and parts of states for `staged R0`; a command that finds nothing to act on does nothing.
 //! - `deliver R0->R1 Commit #3`: the third of such messages. `timer R0`: the replica is told that its timer went off, `fire R0`: its clock moves
 //!   there first. `pass R0 12ms`: its clock moves, and no timer goes off.
-//! - `write R0`: the oldest write becomes durable, `told R0`: the replica hears of one. `crash R0 after 3 effects` of its next turns.
+//! - `write R0`: the oldest write becomes durable, `told R0`: the replica hears of one. `crash R0 after 3 effects` of its next turns, or of its next start.
 //!   `crash R0 drawn 7`: chance decides what is left of what was not flushed. `rot R0 frame-at 3`: the frame at that position.
 //! - `invoke c1 put x 1`: asked, and lost on the way. `unheard c1`: the answer to its registration got lost. `acked c1 4`: from now on c1 says that all below #4 are answered.
 
@@ -46,6 +46,8 @@ mod replay;
 pub(crate) mod select;
 pub(crate) mod stage;
 
+#[cfg(test)]
+pub(crate) use replay::replay_world;
 pub use replay::{Replay, replay};
 
 use crate::{

@@ -18,11 +18,8 @@ pub(super) fn execute(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
         ["fire", at] => stage.due(replica(at)?),
         ["crash", at, "after", effects, "effects"] => {
             let effects = effects.parse().map_err(|_| "after how many?".to_string())?;
-            let host = &mut stage.world.hosts[replica(at)?];
-            if !host.is_up() {
-                return Err("it is down".into());
-            }
-            host.crash_after = Some(effects);
+            // If it is down, those of its next start count.
+            stage.world.hosts[replica(at)?].crash_after = Some(effects);
             Ok(())
         }
         ["snapshot", at, op, ref outcome @ ..] => {

@@ -3,6 +3,7 @@
 use super::{commands, guarded, stage::Stage};
 use crate::checkers::Violation;
 use crate::disk::Switches;
+use crate::world::World;
 
 /// What came of some lines.
 #[derive(Clone, Debug)]
@@ -15,6 +16,11 @@ pub struct Replay {
 
 /// Runs lines without a transcript; those that find nothing to act on are left out.
 pub fn replay<L: AsRef<str>>(lines: &[L], switches: impl Into<Switches>) -> Replay {
+    replay_world(lines, switches).0
+}
+
+/// The same, and the world as they leave it.
+pub(crate) fn replay_world<L: AsRef<str>>(lines: &[L], switches: impl Into<Switches>) -> (Replay, World) {
     let mut stage = Stage::new(switches.into());
     stage.mute();
     let mut done = Vec::new();
@@ -29,5 +35,5 @@ pub fn replay<L: AsRef<str>>(lines: &[L], switches: impl Into<Switches>) -> Repl
             break;
         }
     }
-    Replay { done, violation: stage.violation }
+    (Replay { done, violation: stage.violation }, stage.world)
 }

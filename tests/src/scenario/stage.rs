@@ -209,7 +209,8 @@ impl Stage {
 
     pub(super) fn crash(&mut self, replica: usize, fate: Fate) -> Result<(), String> {
         let host = &self.world.hosts[replica];
-        if !host.is_up() && host.stopped.is_none() && !self.fallen[replica] {
+        // In a recording a machine may crash whose replica did not get through its start, and that changes its disk.
+        if !host.is_up() && host.stopped.is_none() && !self.fallen[replica] && !self.manual_turns {
             return Err("it is down".into());
         }
         self.fallen[replica] = false;

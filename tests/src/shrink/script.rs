@@ -18,14 +18,14 @@ use std::{
     collections::{HashMap, VecDeque},
     time::Duration,
 };
-use vsr_core::{ClientId, Input, Message, Now, Origin, ReadKind, Request, SessionId, WriteId};
+use vsr_core::{ClientId, Config, Input, Message, Now, Origin, ReadKind, Request, SessionId, WriteId};
 
-/// The lines that do again what was done to `world`.
+/// The lines that do again what was done to `world`, whose replicas began with `configs`: programs and members change on the way.
 ///
 /// # Errors
 /// What of it scenarios have no words for.
-pub(super) fn lines(world: &World, recording: &Recording) -> Result<Vec<String>, String> {
-    let config = &world.hosts[0].config;
+pub(super) fn lines(configs: &[Config], world: &World, recording: &Recording) -> Result<Vec<String>, String> {
+    let config = &configs[0];
     let (replicas, spares) = (config.members.len(), world.hosts.len() - config.members.len());
     let mut cluster = format!("cluster {replicas} unformed manual-turns");
     if world.hosts.iter().any(|host| host.storage == Storage::Delayed) {
@@ -37,10 +37,10 @@ pub(super) fn lines(world: &World, recording: &Recording) -> Result<Vec<String>,
     if world.hosts.iter().any(|host| host.defers) {
         cluster += " deferring";
     }
-    if world.hosts.iter().any(|host| host.snapshots == Storage::Delayed) {
+    if world.hosts.iter().any(|host| host.snapshots != Storage::Immediate) {
         cluster += " manual-snapshots";
     }
-    if world.hosts.iter().any(|host| host.stages == Storage::Delayed) {
+    if world.hosts.iter().any(|host| host.stages != Storage::Immediate) {
         cluster += " manual-stages";
     }
     if world.hosts.iter().any(|host| host.disk.forgets()) {
@@ -55,7 +55,15 @@ pub(super) fn lines(world: &World, recording: &Recording) -> Result<Vec<String>,
     }
     let mut script = Script::new(world, recording);
     script.lines.push(cluster);
-    recording.steps.iter().try_for_each(|step| script.step(step))?;
+    for (replica, own) in configs.iter().enumerate().filter(|(_, own)| own.version != config.version) {
+        script.lines.push(format!("program R{replica} {}", own.version));
+    }
+    for (position, step) in recording.steps.iter().enumerate() {
+        if let Some(effects) = world.cut_starts.get(&position) {
+            script.lines.push(format!("crash R{} after {effects} effects", step.replica));
+        }
+        script.step(step)?;
+    }
     Ok(script.lines)
 }
 
@@ -69,8 +77,8 @@ struct Flight {
 
 /// What the stage will know when it comes to the next line.
 struct Site {
-    /// By how much its recorded clock is ahead of the stage's.
-    offset: Option<u64>,
+    /// What its recorded clock showed first, when the stage's showed `CLOCK_START`.
+    first: Option<u64>,
     clock: u64,
     wall: i64,
     untold: VecDeque<WriteId>,
@@ -91,7 +99,7 @@ struct Script<'a> {
     sites: Vec<Site>,
     people: HashMap<ClientId, Person>,
     clients: HashMap<SessionId, ClientId>,
-    /// The session that each client uses, of those it was told of.
+    /// The session that each client uses, of those it was told of; until it is told of that one. Then it hears of no other anyway.
     used: HashMap<ClientId, SessionId>,
     operations: HashMap<(SessionId, u64), Bytes>,
 }
@@ -115,7 +123,7 @@ impl<'a> Script<'a> {
                 _ => {}
             }
         }
-        let site = || Site { offset: None, clock: CLOCK_START, wall: 0, untold: VecDeque::new() };
+        let site = || Site { first: None, clock: CLOCK_START, wall: 0, untold: VecDeque::new() };
         Self {
             world,
             lines: Vec::new(),
@@ -168,7 +176,9 @@ impl<'a> Script<'a> {
             Deed::RollBack => self.lines.push(format!("roll-back R{replica}")),
         }
         for (session, client) in &step.sessions {
-            if self.used.get(client).is_some_and(|used| used != session) {
+            if self.used.get(client) == Some(session) {
+                self.used.remove(client);
+            } else if self.used.contains_key(client) {
                 let name = &self.person(*client).name;
                 let line = format!("unheard {name}");
                 self.lines.push(line);
@@ -185,8 +195,8 @@ impl<'a> Script<'a> {
     /// Moves the stage's clocks to where the recorded ones were.
     fn clocks(&mut self, replica: usize, now: Now) {
         let site = &mut self.sites[replica];
-        let offset = *site.offset.get_or_insert(now.monotonic.0.saturating_sub(CLOCK_START));
-        let clock = now.monotonic.0.saturating_sub(offset);
+        let first = *site.first.get_or_insert(now.monotonic.0);
+        let clock = CLOCK_START + now.monotonic.0.saturating_sub(first);
         if clock > site.clock {
             let time = render(Duration::from_nanos(clock - site.clock));
             self.lines.push(format!("pass R{replica} {time}"));
@@ -271,7 +281,8 @@ impl<'a> Script<'a> {
     /// Says which of the messages under way is meant, in as few words as possible.
     fn selector(&self, position: usize) -> String {
         let wanted = &self.flights[position];
-        let words: Vec<&str> = words_of(&wanted.text).collect();
+        // The number of a probe or a read would be taken for a count.
+        let words: Vec<&str> = words_of(&wanted.text).filter(|word| !word.starts_with('#')).collect();
         let link = format!("R{}->R{}", wanted.from, wanted.to);
         let before = |words: &[&str]| {
             let all: Vec<&str> = [&[&link[..]], words].concat();

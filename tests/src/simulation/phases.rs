@@ -14,7 +14,7 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     rc::Rc,
 };
-use vsr_core::{Status, StatusName, Unready};
+use vsr_core::{Config, Status, StatusName, Unready};
 
 /// Every run takes at least this many steps for each operation that it must execute.
 const STEPS_PER_OPERATION_MIN: u64 = 50;
@@ -51,17 +51,18 @@ pub(crate) fn run_subject(seed: u64, options: Options, subject: Rc<dyn Subject>)
     finish(seed, &mut Course::new(seed, options, subject))
 }
 
-/// Runs a seed, and gives what was done to its world to somebody.
+/// Runs a seed, and gives to somebody how its replicas were configured at first, and what was done to its world.
 pub(crate) fn record<T>(
     seed: u64,
     options: Options,
-    read: impl FnOnce(&World, &Recording) -> T,
+    read: impl FnOnce(&[Config], &World, &Recording) -> T,
 ) -> (Report, T) {
     let mut course = Course::new(seed, options, Rc::new(Numbers));
     course.world.recording = Some(Recording::default());
+    let configs: Vec<_> = course.world.hosts.iter().map(|host| host.config.clone()).collect();
     let report = finish(seed, &mut course);
     let recording = course.world.recording.take().unwrap_or_default();
-    (report, read(&course.world, &recording))
+    (report, read(&configs, &course.world, &recording))
 }
 
 /// Runs a seed, and makes a page of what happened.
