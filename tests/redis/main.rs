@@ -66,9 +66,12 @@ fn add_one(connection: &mut Connection, key: &str) -> RedisResult<()> {
 
 fn expire_scan_and_transact(mut connection: Connection, prefix: &str) -> RedisResult<()> {
     let key = |name: &str| format!("{prefix}:{name}");
+    let began = std::time::Instant::now();
     let () = connection.set_ex(key("e"), "value", 100)?;
     let left = connection.ttl::<_, i64>(key("e"))?;
-    assert!((40..=100).contains(&left), "{left}");
+    // Exactly 100, unless the machine stood still.
+    let passed = (began.elapsed().as_millis() as i64 + 600) / 1000;
+    assert!((100 - passed..=100).contains(&left), "{left} after {passed} s");
     assert!(connection.persist::<_, bool>(key("e"))?);
     assert_eq!(connection.ttl::<_, i64>(key("e"))?, -1);
     assert!(connection.expire::<_, bool>(key("e"), -1)?);

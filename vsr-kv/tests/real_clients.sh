@@ -129,7 +129,10 @@ for port in map(int, sys.argv[1:]):
         assert len(client.execute_command("VSR.STATUS")) == 3
 
         # Keys that end.
-        assert client.set("e", "v", ex=100) and 40 <= client.ttl("e") <= 100 and client.getex("e", persist=True) == text("v")
+        began = time.monotonic()
+        assert client.set("e", "v", ex=100)
+        left = client.ttl("e")  # exactly 100, unless the machine stood still
+        assert 100 - int(time.monotonic() - began + 0.6) <= left <= 100 and client.getex("e", persist=True) == text("v")
         assert client.ttl("e") == -1 and client.expire("e", 50, nx=True) and not client.expire("e", 10, gt=True)
         assert client.persist("e") and client.pexpire("e", 30) and client.set("e2", "v", px=30)
         until = time.monotonic() + 10

@@ -104,13 +104,15 @@ async fn every_command_reaches_the_store() {
         ("DBSIZE", ":0"),
         ("GETDEL k", "$-1"),
         ("EXPIRE k 1", ":0"),
-        ("SET k v EX 100", "+OK"),
     ] {
         assert_eq!(peer.ask(request).await, reply, "{request}");
     }
-    // Real time passes here. The tests of the store have the exact figures.
+    let began = std::time::Instant::now();
+    assert_eq!(peer.ask("SET k v EX 100").await, "+OK");
     let left = peer.ask("TTL k").await;
-    assert!((40..=100).any(|seconds| left == format!(":{seconds}")), "{left}");
+    // Exactly 100, unless the machine stood still. It is rounded, and replicated time may go a little faster.
+    let passed = (began.elapsed().as_millis() + 600) / 1000;
+    assert!((0..=passed).any(|gone| left == format!(":{}", 100 - gone)), "{left} after {passed} s");
     assert_eq!(peer.ask("PERSIST k").await, ":1");
     assert_eq!(peer.ask("GETSET k w").await, "$1");
     assert_eq!(peer.line().await, "v");
