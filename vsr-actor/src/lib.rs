@@ -17,6 +17,7 @@ mod changes;
 mod client;
 mod clock;
 mod cluster;
+mod coarse_clock;
 mod codec;
 mod config;
 mod control;

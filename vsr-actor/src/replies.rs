@@ -1,6 +1,10 @@
 //! How clients get their replies.
 
-use crate::{Outcome, RequestError, hint::seldom};
+use crate::{
+    Outcome, RequestError,
+    client::{SlotSender, Wakers},
+    hint::seldom,
+};
 use bytes::Bytes;
 use std::{
     fmt,
@@ -25,6 +29,7 @@ impl<R> ReplyTo<R> {
     pub(crate) fn is_awaited(&self) -> bool {
         match self {
             Self::Waiter(Waiting(Who::Caller(caller))) => !caller.is_closed(),
+            Self::Waiter(Waiting(Who::Batched(caller))) => !caller.is_closed(),
             Self::Waiter(Waiting(Who::Callback(_))) | Self::Custom(_) => true,
             Self::Nobody => false,
         }
@@ -32,13 +37,15 @@ impl<R> ReplyTo<R> {
 
     /// Whether it is a caller of a client that can resolve the request later.
     pub(crate) fn is_caller(&self) -> bool {
-        matches!(self, Self::Waiter(Waiting(Who::Caller(_))))
+        matches!(self, Self::Waiter(Waiting(Who::Caller(_) | Who::Batched(_))))
     }
 
+    /// A caller of a batch is added to `to_wake`.
     #[inline]
-    pub(crate) fn send_compact(self, reply: Compact<R>) {
+    pub(crate) fn send_compact(self, reply: Compact<R>, to_wake: &mut Wakers) {
         match self {
             Self::Waiter(Waiting(Who::Caller(caller))) => drop(caller.send(reply)),
+            Self::Waiter(Waiting(Who::Batched(caller))) => caller.send_among(reply, to_wake),
             other => seldom(|| other.send(reply.map_err(|error| *error))),
         }
     }
@@ -56,14 +63,16 @@ pub struct Waiting<R>(Who<R>);
 
 enum Who<R> {
     Caller(oneshot::Sender<Compact<R>>),
+    /// A caller in a busy session.
+    Batched(SlotSender<R>),
     Callback(Box<dyn FnOnce(Result<R, RequestError>) + Send>),
 }
 
 impl<R> Waiting<R> {
     /// A caller, and where it waits.
     pub(crate) fn caller() -> (Self, ReplyReceiver<R>) {
-        let (Caller(caller), reply) = Caller::new();
-        (Self(Who::Caller(caller)), reply)
+        let (caller, reply) = oneshot::channel();
+        (Self(Who::Caller(caller)), ReplyReceiver(reply))
     }
 
     /// Whoever is told by a call.
@@ -75,6 +84,7 @@ impl<R> Waiting<R> {
     pub fn send(self, reply: Result<R, RequestError>) {
         match self.0 {
             Who::Caller(caller) => drop(caller.send(reply.map_err(Box::new))),
+            Who::Batched(caller) => caller.send(reply.map_err(Box::new)),
             Who::Callback(told) => told(reply),
         }
     }
@@ -83,21 +93,10 @@ impl<R> Waiting<R> {
 /// A reply on its way between threads. An error is rare, and would make each a cache line longer.
 pub(crate) type Compact<R> = Result<R, Box<RequestError>>;
 
-/// A [`ReplyTo`] that is known to be a caller, in the room of one pointer.
-pub(crate) struct Caller<R>(oneshot::Sender<Compact<R>>);
-
-impl<R> Caller<R> {
-    /// A caller, and where it waits.
+impl<R> From<SlotSender<R>> for ReplyTo<R> {
     #[inline]
-    pub(crate) fn new() -> (Self, ReplyReceiver<R>) {
-        let (caller, reply) = oneshot::channel();
-        (Self(caller), ReplyReceiver(reply))
-    }
-}
-
-impl<R> From<Caller<R>> for ReplyTo<R> {
-    fn from(caller: Caller<R>) -> Self {
-        Self::Waiter(Waiting(Who::Caller(caller.0)))
+    fn from(caller: SlotSender<R>) -> Self {
+        Self::Waiter(Waiting(Who::Batched(caller)))
     }
 }
 

@@ -2,9 +2,10 @@
 
 use crate::{
     codec::decode_value,
+    heads::Head,
     id::{Hash, OpNumber, ViewNumber},
     membership::Membership,
-    run::{Head, Origin, Run},
+    run::{Origin, Run},
     trace_context::TraceContext,
 };
 use alloc::sync::Arc;
@@ -59,7 +60,7 @@ impl Entry {
 
     /// Op-number of its last operation.
     #[must_use]
-    #[inline]
+    #[inline(always)]
     pub fn last(&self) -> OpNumber {
         OpNumber(self.0.first.0 + self.0.run.len() as u64 - 1)
     }
@@ -72,6 +73,7 @@ impl Entry {
 
     /// Time of its last operation, in nanoseconds since 1970: see [`ReplicatedTime`](crate::ReplicatedTime).
     #[must_use]
+    #[inline(always)]
     pub fn last_timestamp(&self) -> u64 {
         self.timestamp(self.len() - 1)
     }
@@ -113,10 +115,10 @@ impl Entry {
         self.0.run.body().len()
     }
 
-    /// What its operations take beside their bytes, about.
+    /// What its operations take beside their bytes, about; as much in either form of the heads.
     pub(crate) fn heads_bytes(&self) -> usize {
         let run = &self.0.run;
-        size_of_val(run.heads()) + size_of_val(run.traces())
+        run.len() * size_of::<Head>() + size_of_val(run.traces())
     }
 
     /// Op-number of the operation at `index`.
@@ -130,7 +132,7 @@ impl Entry {
     #[must_use]
     #[inline]
     pub fn origin(&self, index: usize) -> Origin {
-        self.0.run.heads()[index].origin
+        self.0.run.origin(index)
     }
 
     /// The bytes of the operation at `index`.
@@ -147,8 +149,9 @@ impl Entry {
 
     /// Whether it is a boundary: the one operation that ends an epoch (rule R1).
     #[must_use]
+    #[inline(always)]
     pub fn is_boundary(&self) -> bool {
-        matches!(self.0.run.heads(), [Head { origin: Origin::Change, .. }])
+        self.len() == 1 && matches!(self.origin(0), Origin::Change)
     }
 
     /// The membership that it decides, if it is a boundary.
@@ -201,8 +204,8 @@ impl Link {
         fields.put(&self.first.0.to_le_bytes());
         fields.put(&self.view.0.to_le_bytes());
         fields.put(&self.timestamp.to_le_bytes());
-        for head in self.run.heads() {
-            fields.put(&head_fields(head));
+        for head in self.run.each_head() {
+            fields.put(&head_fields(&head));
         }
         for (place, trace) in self.run.traces() {
             let mut trace_fields = [0u8; 32];

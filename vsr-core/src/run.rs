@@ -1,6 +1,7 @@
 //! A run of operations: heads that say where each came from, and one buffer with all their bytes.
 
 use crate::{
+    heads::{Batch, Consecutive, Head, Heads},
     id::{ClientId, RequestNumber, SessionId},
     trace_context::TraceContext,
 };
@@ -60,19 +61,10 @@ impl Request {
     }
 }
 
-/// Origin of one operation of a run, and where its bytes end.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Head {
-    /// Where the operation comes from.
-    pub origin: Origin,
-    /// End of its bytes in the run's body; they begin where those of the operation before it end.
-    pub end: u32,
-}
-
 /// Operations side by side. Their bytes travel behind the message, outside of the codec.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Run {
-    heads: Vec<Head>,
+    heads: Heads,
     /// Of those operations that belong to a trace: most do not, and without any this is one byte of a message.
     traces: Option<Box<Traces>>,
     body: Bytes,
@@ -106,24 +98,31 @@ impl Run {
             end += bytes as u32;
             Head { origin, end }
         }));
-        Self { heads, traces, body }
+        Self { heads: Heads::Listed(heads), traces, body }
     }
 
     /// A copy of one operation without a trace. An entry is kept for long, so it shares no memory with a request.
     #[inline(always)]
     pub(crate) fn of_one(origin: Origin, operation: &[u8]) -> Self {
-        let heads = alloc::vec![Head { origin, end: operation.len() as u32 }];
+        let heads = Heads::Listed(alloc::vec![Head { origin, end: operation.len() as u32 }]);
         Self { heads, traces: None, body: Bytes::copy_from_slice(operation) }
     }
 
     /// Operations without traces. Nothing if there are none, or if the ends in `heads` do not divide `body`.
     #[must_use]
     pub fn from_parts(heads: Vec<Head>, body: Bytes) -> Option<Self> {
-        Some(Self { heads, traces: None, body }).filter(Self::is_well_formed)
+        Some(Self { heads: Heads::Listed(heads), traces: None, body }).filter(Self::is_well_formed)
+    }
+
+    /// [`from_parts`](Self::from_parts) for the requests of a batch. Nothing also if their numbers would pass the highest there is.
+    #[must_use]
+    pub fn from_batch(batch: Batch, body: Bytes) -> Option<Self> {
+        Some(Self { heads: Heads::of_batch(batch)?, traces: None, body }).filter(Self::is_well_formed)
     }
 
     /// How many operations.
     #[must_use]
+    #[inline(always)]
     pub fn len(&self) -> usize {
         self.heads.len()
     }
@@ -131,13 +130,36 @@ impl Run {
     /// Whether there are none.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.heads.is_empty()
+        self.len() == 0
     }
 
-    /// All heads, in order.
+    /// All heads, in order. A run of a [`Batch`] lists them for this, and keeps the list: [`origin`](Self::origin) and [`part`](Self::part) cost no memory.
     #[must_use]
     pub fn heads(&self) -> &[Head] {
-        &self.heads
+        self.heads.listed()
+    }
+
+    /// The same without a list.
+    #[inline(always)]
+    pub(crate) fn each_head(&self) -> impl ExactSizeIterator<Item = Head> {
+        self.heads.iter()
+    }
+
+    /// Where the operation at `index` comes from.
+    #[must_use]
+    #[inline(always)]
+    pub fn origin(&self, index: usize) -> Origin {
+        self.heads.get(index).origin
+    }
+
+    /// The first operations of `range`, as far as they are requests of one session whose numbers follow each other. Nothing if it begins with no request.
+    ///
+    /// # Panics
+    /// When the run ends before `range` does.
+    #[must_use]
+    #[inline]
+    pub fn consecutive(&self, range: Range<usize>) -> Option<Consecutive<'_>> {
+        self.heads.consecutive(range)
     }
 
     /// The bytes of all operations, one after the other.
@@ -156,8 +178,8 @@ impl Run {
     #[must_use]
     #[inline]
     pub fn part(&self, index: usize) -> Range<usize> {
-        let start = if index == 0 { 0 } else { self.heads[index - 1].end as usize };
-        start..self.heads[index].end as usize
+        let start = if index == 0 { 0 } else { self.heads.get(index - 1).end as usize };
+        start..self.heads.get(index).end as usize
     }
 
     /// The trace that the operation at `index` belongs to.
@@ -177,7 +199,7 @@ impl Run {
     /// The operations, in order.
     pub fn requests(&self) -> impl Iterator<Item = Request> + '_ {
         (0..self.len()).map(|i| Request {
-            origin: self.heads[i].origin,
+            origin: self.origin(i),
             operation: self.operation(i),
             trace: self.trace(i).map(Arc::new),
         })
@@ -190,22 +212,18 @@ impl Run {
     }
 
     /// Whether heads and body fit together; what came from outside is asked before it is used.
+    #[inline]
     pub(crate) fn is_well_formed(&self) -> bool {
-        let mut end = 0;
-        for head in &self.heads {
-            if head.end < end {
-                return false;
-            }
-            end = head.end;
-        }
-        !self.heads.is_empty()
-            && end as usize == self.body.len()
+        !self.is_empty()
+            && self.heads.are_in_order()
+            && self.trailing_len() == self.body.len()
             && self.traces.as_ref().is_none_or(|traces| traces.is_well_formed(self.len()))
     }
 
     /// What the codec must put behind (or find behind) the message.
+    #[inline(always)]
     pub(crate) fn trailing_len(&self) -> usize {
-        self.heads.last().map_or(0, |head| head.end as usize)
+        self.len().checked_sub(1).map_or(0, |last| self.heads.get(last).end as usize)
     }
 
     pub(crate) fn attach(&mut self, body: Bytes) {
@@ -241,7 +259,7 @@ impl RunBuilder {
     /// What was collected; the next run begins.
     pub(crate) fn finish(&mut self) -> Run {
         let Self { heads, traces, body } = core::mem::take(self);
-        Run { heads, traces, body: body.into() }
+        Run { heads: Heads::Listed(heads), traces, body: body.into() }
     }
 }
 
@@ -259,8 +277,7 @@ impl Serialize for Run {
 impl<'de> Deserialize<'de> for Run {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         if deserializer.is_human_readable() {
-            let (heads, traces, text) =
-                <(Vec<Head>, Option<Box<Traces>>, String)>::deserialize(deserializer)?;
+            let (heads, traces, text) = <(Heads, Option<Box<Traces>>, String)>::deserialize(deserializer)?;
             let body = from_hex(&text).ok_or_else(|| D::Error::custom("the body is not hexadecimal"))?;
             Ok(Self { heads, traces, body })
         } else {

@@ -3,11 +3,12 @@
 use crate::{
     config::ReplicatedLimits,
     id::{ClientId, OpNumber, RequestNumber, SessionId},
-    run::{Head, Origin},
+    run::{Origin, Run},
     shared::Shared,
 };
 use alloc::{collections::VecDeque, sync::Arc, vec::Vec};
 use bytes::Bytes;
+use core::ops::Range;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// All sessions. Replicated: it changes with the log and with nothing else (rule H3).
@@ -184,39 +185,25 @@ impl Sessions {
         Begin::Execute
     }
 
-    /// [`begin`](Self::begin) for the first of `heads`, from `first` on, as far as they are the next requests of one session: all of those are
+    /// [`begin`](Self::begin) for the first operations of `range`, from op `first` on, as far as they are the next requests of one session: all of those are
     /// to be executed. How many they are.
     #[inline(never)] // A turn with one request pays nothing for it.
-    pub(crate) fn begin_consecutive(&mut self, heads: &[Head], first: OpNumber) -> usize {
+    pub(crate) fn begin_consecutive(&mut self, run: &Run, range: Range<usize>, first: OpNumber) -> usize {
         let window = u64::from(self.limits.window);
-        let [Head { origin: Origin::Request { session: id, .. }, .. }, _, ..] = *heads else { return 0 };
-        let Some(found) = self.get_mut(id) else { return 0 };
-        let (mut count, mut kept) = (0, found.kept.len());
-        for (head, next) in heads.iter().zip(found.last.0 + 1..) {
-            match head.origin {
-                Origin::Request { session, request, acked_below, .. }
-                    if session == id && request.0 == next =>
-                {
-                    kept = kept_max(request, acked_below, window).min(kept + 1);
-                    count += 1;
-                }
-                _ => break,
-            }
-        }
-        if count == 0 {
-            return 0;
-        }
+        let Origin::Request { session, request, .. } = run.origin(range.start) else { return 0 };
+        // Before the rest is looked at: who comes for each of many duplicates would look at it each time.
+        let Some(found) = self.get_mut(session).filter(|it| request.0 == it.last.0 + 1) else { return 0 };
+        let Some(requests) = run.consecutive(range) else { return 0 };
+        let count = requests.len();
+        found.last.0 += count as u64;
+        let kept = kept_max(found.last, requests.acked_below, window).min(found.kept.len() + count);
         let new = kept.min(count);
         let forgotten = found.kept.len() - (kept - new);
         found.kept_bytes -= found.kept.range(..forgotten).map(Kept::bytes).sum::<u64>();
         found.kept.drain(..forgotten);
-        found.kept.extend(heads[count - new..count].iter().map(|head| {
-            let Origin::Request { checksum, .. } = head.origin else {
-                unreachable!("only requests were counted")
-            };
-            Kept { checksum, reply: Stored::Pending }
-        }));
-        found.last.0 += count as u64;
+        found.kept.extend(requests.checksums().map(|checksum| Kept { checksum, reply: Stored::Pending }));
+        // Those that later ones among them have acknowledged.
+        (new..count).for_each(|_| found.forget_oldest());
         found.last_op = OpNumber(first.0 + count as u64 - 1);
         count
     }
@@ -231,22 +218,26 @@ impl Sessions {
         found.keep_at_most(bytes_max);
     }
 
-    /// [`finish`](Self::finish) for `heads`, which were begun in a row, as far as there are `replies`. Takes none unless all are of one session and
-    /// have their places.
+    /// [`finish`](Self::finish) for the operations of `range`, which were begun in a row, as far as there are `replies`. Takes none unless all are of one
+    /// session and have their places.
     #[inline]
-    pub(crate) fn finish_consecutive<'a>(&mut self, heads: &[Head], replies: impl Iterator<Item = &'a [u8]>) {
+    pub(crate) fn finish_consecutive<'a>(
+        &mut self,
+        run: &Run,
+        range: Range<usize>,
+        replies: impl Iterator<Item = &'a [u8]>,
+    ) {
         let bytes_max = u64::from(self.limits.session_reply_bytes_max);
-        let [first, .., last] = heads else { return };
-        let Origin::Request { session: id, request: first, .. } = first.origin else { return };
+        let Some(last) = range.clone().next_back().map(|last| run.origin(last)) else { return };
+        let Origin::Request { session: id, request: first, .. } = run.origin(range.start) else { return };
         // A session's requests are begun without a gap: there is no room for others in between.
-        let expected = (id, first.0 + heads.len() as u64 - 1);
-        if !matches!(last.origin, Origin::Request { session, request, .. } if (session, request.0) == expected)
-        {
+        let expected = (id, first.0 + range.len() as u64 - 1);
+        if !matches!(last, Origin::Request { session, request, .. } if (session, request.0) == expected) {
             return;
         }
         let Some(found) = self.get_mut(id) else { return };
         let Some(index) = found.kept_index(first) else { return };
-        let places = found.kept.range_mut(index..index + heads.len());
+        let places = found.kept.range_mut(index..index + range.len());
         found.kept_bytes +=
             places.zip(replies).map(|(kept, reply)| kept.store(reply, bytes_max)).sum::<u64>();
         found.keep_at_most(bytes_max);

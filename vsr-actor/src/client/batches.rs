@@ -5,13 +5,14 @@
 
 use super::{
     queue::{Queue, after},
+    reply_slots::SlotReceiver,
     scratch::store,
-    shards::{Call, Collector, Shards},
+    shards::{Call, Collector, NewCall, Shards},
 };
 use crate::ReplyTo;
 use bytes::Bytes;
 use std::{collections::VecDeque, time::Duration};
-use vsr_core::{Head, Origin, RequestNumber, Run, SessionId};
+use vsr_core::{Batch, RequestNumber, Run, SessionId};
 
 pub(super) struct Batches<R> {
     /// That of all calls, counted from the `since` of each.
@@ -50,10 +51,10 @@ impl<R> Batches<R> {
         self.are_unused() || self.deadline == deadline
     }
 
-    /// Takes a call whose deadline is [accepted](Self::accept), and lets this thread leave more in its shard.
-    pub(super) fn open(&mut self, shards: &Shards<R>, call: Call<R>, operation: &[u8], deadline: Duration) {
-        self.deadline = deadline;
-        self.unsent.open(shards, call, operation, deadline);
+    /// Takes a call whose deadline is [accepted](Self::accept), and lets this thread leave more in its shard. Where its reply will be.
+    pub(super) fn open(&mut self, shards: &Shards<R>, call: NewCall<'_>) -> SlotReceiver<R> {
+        self.deadline = call.deadline;
+        self.unsent.open(shards, call)
     }
 
     /// Gives out all that is unsent, unless it is more than `max`.
@@ -65,17 +66,20 @@ impl<R> Batches<R> {
         max: usize,
     ) -> Option<Run> {
         let (count, bytes) = self.unsent.collect(shards, max)?;
+        let first = RequestNumber(queue.end() + self.sent.len() as u64);
         // No larger than they have to be: the log keeps them.
-        let (mut heads, mut body) = (Vec::with_capacity(count), Vec::with_capacity(bytes));
-        let (acked_below, first) = (RequestNumber(queue.base()), queue.end());
-        self.unsent.merge(|call, operation| {
-            let request = RequestNumber(first + self.sent.len() as u64);
-            body.extend_from_slice(operation);
-            let origin = Origin::Request { session, request, acked_below, checksum: call.checksum };
-            heads.push(Head { origin, end: body.len() as u32 });
-            self.sent.push_back(call);
+        let mut batch = Batch::new(session, first, RequestNumber(queue.base()), count);
+        let mut body = Vec::with_capacity(bytes);
+        self.unsent.merge(|calls, operations| {
+            let (mut end, before) = (body.len(), self.sent.len());
+            self.sent.extend(calls);
+            for call in self.sent.range(before..) {
+                end += call.bytes;
+                batch.push(call.checksum, end as u32);
+            }
+            body.extend_from_slice(operations);
         });
-        let run = Run::from_parts(heads, body.into()).expect("an open shard has a call");
+        let run = Run::from_batch(batch, body.into()).expect("an open shard has a call");
         self.bodies.push_back((count, run.body().clone()));
         self.unsent.close_empty(shards);
         Some(run)
@@ -109,7 +113,12 @@ impl<R> Batches<R> {
                 push(call, operation);
             }
         }
-        self.unsent.close(shards, |call, operation| push(call, store(operation)));
+        self.unsent.close(shards, |calls, mut operations| {
+            for call in calls {
+                let operation = operations.split_off(..call.bytes).expect("each call has its operation");
+                push(call, store(operation));
+            }
+        });
         (before..before + sent).for_each(|index| queue.at(index).went_out(home));
         sent
     }

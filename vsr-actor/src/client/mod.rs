@@ -9,6 +9,7 @@ mod primary;
 mod queue;
 pub(crate) mod read_job;
 mod reads;
+mod reply_slots;
 mod request_id;
 mod resolve;
 mod scratch;
@@ -25,27 +26,30 @@ pub use ticket::Ticket;
 
 pub(crate) use driver::Preference;
 pub(crate) use queue::Deferred;
+pub(crate) use reply_slots::{SlotSender, Wakers};
 pub(crate) use session::{SessionReady, SessionRef};
 
 use crate::{
     Config, Outcome, PayloadError, ReplyTo, RequestError, StateMachine,
     client::endpoints::{EndpointsView, version},
+    coarse_clock::{TICKS_APART_MAX, lately},
     control::Control,
     forms,
     hint::{seldom, unlikely},
     observe::RequestSpan,
     replica::inbox::to_the_end_of_the_queue,
     replica::inline::{Inline, Spares},
-    replies::{Caller, ReplyReceiver, Waiting},
+    replies::{ReplyReceiver, Waiting},
     tasks::Work,
 };
 use driver::Driver;
 use reads::Way;
+use reply_slots::SlotReceiver;
 use scratch::Scratch;
 use session::Session;
 use std::{fmt, sync::Arc, time::Duration};
 use tokio::{
-    runtime::Handle as Runtime,
+    runtime::{Handle as Runtime, RuntimeFlavor},
     sync::{SemaphorePermit, TryAcquireError, mpsc},
     task::{AbortHandle, unconstrained},
     time::{Instant, timeout_at},
@@ -88,6 +92,8 @@ struct Shared<R> {
     driver: AbortHandle,
     turns: Turns,
     spares: Spares,
+    /// The clock of the driver's runtime cannot be paused.
+    has_real_time: bool,
 }
 
 impl<R> Drop for Shared<R> {
@@ -96,6 +102,9 @@ impl<R> Drop for Shared<R> {
         drop(self.session.close());
     }
 }
+
+/// From this deadline on, the calls of a batch are timed by the coarse clock: that is wrong by a hundredth of it at most.
+const COARSE_FROM: Duration = TICKS_APART_MAX.saturating_mul(100);
 
 /// Where the reply to a request will be, and what the request is called.
 type Entered<R> = (ReplyReceiver<R>, RequestId);
@@ -122,13 +131,15 @@ impl<M: StateMachine> Client<M> {
             driver,
             turns: Turns::new(config, runtime),
             spares: Spares::default(),
+            has_real_time: runtime.runtime_flavor() == RuntimeFlavor::MultiThread,
         });
         Self { shared, way, deadline: config.client.deadline, trace: None }
     }
 
     /// The same session, with another deadline: this is how a single call gets one of its own. It costs two reference counts, and goes
     /// for everything that is asked of the returned clone: requests, the wait for room in the window, reads of every kind,
-    /// [`resolve`](Self::resolve). The default is [`ClientConfig::deadline`]; `Duration::MAX` is none.
+    /// [`resolve`](Self::resolve). The default is [`ClientConfig::deadline`]; `Duration::MAX` is none. In a client with many requests under way, on a
+    /// multi-threaded runtime, one of 2 s or more may pass up to 20 ms late.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -178,6 +189,13 @@ impl<M: StateMachine> Client<M> {
     #[expect(clippy::manual_async_fn, reason = "the future of an `async fn` would hold the operation twice")]
     pub fn request(&self, operation: M::Operation) -> impl Future<Output = Result<M::Reply, RequestError>> {
         async move {
+            // Apart from the rest, so that many callers keep little while they wait: theirs is memory that the processor has to fetch again.
+            if self.shared.session.is_busy()
+                && let Some(reply) = self.try_enter_batch(&operation)
+            {
+                drop(operation);
+                return reply.await.map_err(|error| *error);
+            }
             let span = RequestSpan::new(self.trace.as_ref());
             if M::VERSION > 0 && M::introduced_in(&operation) > self.in_force() {
                 // Behind a pointer: all other requests are smaller for it.
@@ -187,7 +205,7 @@ impl<M: StateMachine> Client<M> {
             if self.shared.session.is_busy() && span.is_none() && self.trace.is_none() {
                 let reply = self.enter_batch(&operation, room, since);
                 drop(operation);
-                return reply.await;
+                return reply.await.map_err(|error| *error);
             }
             // Not so for `submit`, whose caller need not wait for anything: a loop of it would never let others go on.
             let lone = self.shared.session.lone_caller();
@@ -314,23 +332,44 @@ impl<M: StateMachine> Client<M> {
         Ok((reply, id))
     }
 
-    /// The same in a busy session. An error comes where the reply would.
+    /// [`enter_batch`](Self::enter_batch), unless there is something to wait for or to trace.
+    #[inline(never)]
+    fn try_enter_batch(&self, operation: &M::Operation) -> Option<SlotReceiver<M::Reply>> {
+        if self.trace.is_some() || RequestSpan::is_wanted() || M::introduced_in(operation) > self.in_force() {
+            return None;
+        }
+        let since = if self.has_coarse_batches() { lately().into() } else { Instant::now() };
+        Some(self.enter_batch(operation, self.shared.session.room.try_acquire().ok()?, since))
+    }
+
+    fn has_coarse_batches(&self) -> bool {
+        self.shared.has_real_time && self.deadline >= COARSE_FROM
+    }
+
+    /// [`enter`](Self::enter) in a busy session. An error comes where the reply would.
     #[inline(never)]
     fn enter_batch(
         &self,
         operation: &M::Operation,
         room: SemaphorePermit<'_>,
         since: Instant,
-    ) -> ReplyReceiver<M::Reply> {
+    ) -> SlotReceiver<M::Reply> {
         let session = &self.shared.session;
         let order = session.next_call();
-        let (mut scratch, (caller, reply)) = (Scratch::new(), Caller::new());
-        let sent = match self.encode(operation, None, &mut scratch.0) {
-            Ok(()) => {
-                session.add_to_batch(order, &scratch.0, caller, since, self.deadline).or_else(|caller| {
-                    session.submit(&scratch.0, caller.into(), since, self.deadline, None).map(drop)
-                })
-            }
+        // `since` may be too early, and the deadline must not be.
+        let margin = if self.has_coarse_batches() { TICKS_APART_MAX } else { Duration::ZERO };
+        let deadline = self.deadline.saturating_add(margin);
+        let mut scratch = Scratch::new();
+        let encoded = self.encode(operation, None, &mut scratch.0);
+        if encoded.is_ok()
+            && let Some(reply) = session.add_to_batch(order, &scratch.0, since, deadline)
+        {
+            room.forget();
+            return reply;
+        }
+        let (caller, reply) = reply_slots::single();
+        let sent = match encoded {
+            Ok(()) => session.submit(&scratch.0, caller.into(), since, deadline, None).map(drop),
             Err(error) => Err((caller.into(), error)),
         };
         match sent {

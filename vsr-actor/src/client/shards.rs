@@ -2,15 +2,17 @@
 //!
 //! A shard takes requests only while it is open. It is opened, emptied and closed under the session's lock, which is taken first.
 
-use crate::replies::Caller;
+use super::reply_slots::{ReplySlots, SlotReceiver, SlotSender};
 use std::{
     array,
-    mem::{swap, take},
+    iter::Take,
+    mem::{replace, swap},
     sync::{
         Mutex, MutexGuard, PoisonError,
         atomic::{AtomicUsize, Ordering},
     },
     time::Duration,
+    vec,
 };
 use tokio::time::Instant;
 
@@ -24,9 +26,22 @@ pub(super) struct Call<R> {
     /// The length of its operation.
     pub(super) bytes: usize,
     pub(super) checksum: u64,
-    pub(super) caller: Caller<R>,
+    pub(super) caller: SlotSender<R>,
     pub(super) since: Instant,
 }
+
+/// A [`Call`] before it has its place in a shard, and one for its reply.
+#[derive(Clone, Copy)]
+pub(super) struct NewCall<'a> {
+    pub(super) order: u64,
+    pub(super) operation: &'a [u8],
+    pub(super) checksum: u64,
+    pub(super) since: Instant,
+    pub(super) deadline: Duration,
+}
+
+/// Calls of one shard that follow each other. All must be taken.
+pub(super) type InARow<'a, 'b, R> = Take<&'a mut vec::Drain<'b, Call<R>>>;
 
 /// Calls, and their operations one behind the other.
 struct Calls<R> {
@@ -40,19 +55,27 @@ impl<R> Default for Calls<R> {
     }
 }
 
-impl<R> Calls<R> {
-    #[inline]
-    fn push(&mut self, call: Call<R>, operation: &[u8]) {
-        self.calls.push(call);
-        self.operations.extend_from_slice(operation);
-    }
-}
-
 struct Shard<R> {
     /// It takes calls with this deadline that began no earlier than this: one that has waited for room may be due before the driver looks. Nothing: it
     /// is closed, and empty.
     open_for: Option<(Duration, Instant)>,
     content: Calls<R>,
+    slots: ReplySlots<R>,
+}
+
+impl<R> Shard<R> {
+    fn closed() -> Self {
+        Self { open_for: None, content: Calls::default(), slots: ReplySlots::default() }
+    }
+
+    #[inline(always)]
+    fn push(&mut self, call: NewCall<'_>) -> SlotReceiver<R> {
+        let NewCall { order, operation, checksum, since, .. } = call;
+        let (caller, reply) = self.slots.next();
+        self.content.calls.push(Call { order, bytes: operation.len(), checksum, caller, since });
+        self.content.operations.extend_from_slice(operation);
+        reply
+    }
 }
 
 /// Processors fetch cache lines in pairs.
@@ -74,8 +97,7 @@ fn own() -> usize {
 
 impl<R> Shards<R> {
     pub(super) fn new() -> Self {
-        let closed = |_| Padded(Mutex::new(Shard { open_for: None, content: Calls::default() }));
-        Self(Box::new(array::from_fn(closed)))
+        Self(Box::new(array::from_fn(|_| Padded(Mutex::new(Shard::closed())))))
     }
 
     #[inline]
@@ -85,13 +107,10 @@ impl<R> Shards<R> {
 
     /// Leaves a call in this thread's shard, if that is open for it.
     #[inline]
-    pub(super) fn push(&self, call: Call<R>, operation: &[u8], deadline: Duration) -> Result<(), Call<R>> {
+    pub(super) fn push(&self, call: NewCall<'_>) -> Option<SlotReceiver<R>> {
         let mut shard = self.lock(own());
-        if shard.open_for.is_none_or(|(of, since)| of != deadline || call.since < since) {
-            return Err(call);
-        }
-        shard.content.push(call, operation);
-        Ok(())
+        let is_open = shard.open_for.is_some_and(|(of, since)| of == call.deadline && since <= call.since);
+        is_open.then(|| shard.push(call))
     }
 }
 
@@ -122,15 +141,15 @@ impl<R> Collector<R> {
     }
 
     /// Opens this thread's shard with a call.
-    pub(super) fn open(&mut self, shards: &Shards<R>, call: Call<R>, operation: &[u8], deadline: Duration) {
+    pub(super) fn open(&mut self, shards: &Shards<R>, call: NewCall<'_>) -> SlotReceiver<R> {
         let index = own();
         match self.used.iter_mut().find(|used| used.index == index) {
             Some(used) => used.is_open = true,
             None => self.used.push(Used { index, is_open: true, collected: Calls::default() }),
         }
         let mut shard = shards.lock(index);
-        shard.open_for = Some((deadline, call.since));
-        shard.content.push(call, operation);
+        shard.open_for = Some((call.deadline, call.since));
+        shard.push(call)
     }
 
     /// Empties the shards, unless they have more than `max` calls. How many calls and bytes there are to [`merge`](Self::merge).
@@ -150,21 +169,26 @@ impl<R> Collector<R> {
         Some((count, self.used.iter().map(|used| used.collected.operations.len()).sum()))
     }
 
-    /// Gives out what was collected, in order.
+    /// Gives out what was collected, in order: calls, and their operations one behind the other.
     #[inline]
-    pub(super) fn merge(&mut self, mut each: impl FnMut(Call<R>, &[u8])) {
+    pub(super) fn merge(&mut self, mut each: impl FnMut(InARow<'_, '_, R>, &[u8])) {
         let collected = self.used.iter_mut().map(|used| &mut used.collected);
         let mut left: Vec<_> = collected
             .filter(|it| !it.calls.is_empty())
             .map(|it| (it.calls.drain(..), it.operations.as_slice()))
             .collect();
-        let first = |calls: &[Call<R>]| calls.first().map_or(u64::MAX, |call| call.order);
-        while let Some((calls, operations)) = left.iter_mut().min_by_key(|(calls, _)| first(calls.as_slice()))
-            && let Some(call) = calls.next()
-        {
-            let (operation, rest) = operations.split_at(call.bytes);
-            *operations = rest;
-            each(call, operation);
+        let first = |calls: &vec::Drain<'_, Call<R>>| calls.as_slice()[0].order;
+        while !left.is_empty() {
+            left.sort_unstable_by_key(|(calls, _)| first(calls));
+            let until = left.get(1).map_or(u64::MAX, |(calls, _)| first(calls));
+            let (calls, operations) = &mut left[0];
+            let in_a_row = calls.as_slice().iter().take_while(|call| call.order <= until);
+            let (count, bytes) =
+                in_a_row.fold((0, 0), |(count, bytes), call| (count + 1, bytes + call.bytes));
+            each(calls.take(count), operations.split_off(..bytes).expect("each call has its operation"));
+            if calls.len() == 0 {
+                left.swap_remove(0);
+            }
         }
         drop(left);
         self.used.iter_mut().for_each(|used| used.collected.operations.clear());
@@ -181,10 +205,9 @@ impl<R> Collector<R> {
     }
 
     /// Closes all shards, gives out their calls in order, and frees their memory. One by one will do: who finds a shard closed waits for the session.
-    pub(super) fn close(&mut self, shards: &Shards<R>, each: impl FnMut(Call<R>, &[u8])) {
+    pub(super) fn close(&mut self, shards: &Shards<R>, each: impl FnMut(InARow<'_, '_, R>, &[u8])) {
         for used in &mut self.used {
-            let mut shard = shards.lock(used.index);
-            (shard.open_for, used.collected) = (None, take(&mut shard.content));
+            used.collected = replace(&mut *shards.lock(used.index), Shard::closed()).content;
         }
         self.merge(each);
         self.used.clear();

@@ -2,19 +2,24 @@
 //! own making has one.
 
 use super::{
+    COARSE_FROM, Client, Preference,
+    endpoints::endpoints,
     queue::{Deferred, after},
     session::{Pumped, Session, SessionReady, SessionRef},
 };
 use crate::{
-    ClientConfig, Outcome, ReplyTo, RequestError,
+    ClientConfig, Config, Outcome, ReplyTo, RequestError,
+    coarse_clock::{TICKS_APART_MAX, lately},
+    doc_example::Counter,
     replies::{ReplyReceiver, Waiting},
 };
 use std::{sync::Arc, time::Duration};
 use tokio::{
+    runtime::Handle,
     sync::mpsc,
     time::{Instant, timeout},
 };
-use vsr_core::{OpNumber, Origin, Refusal, SessionId};
+use vsr_core::{OpNumber, Origin, Refusal, ReplicaId, SessionId};
 
 const WINDOW: usize = 5;
 const BYTES_MAX: usize = 10;
@@ -303,4 +308,35 @@ fn a_request_that_is_sent_again_shares_no_memory_with_others() {
     let operation = home.session.state().queue.at(0).operation();
     home.close();
     assert_eq!(operation.try_into_mut().map(|own| own.capacity()), Ok(20));
+}
+
+/// By how much the deadline of a call that is meant for a batch comes late, at least and at most. It must not come early.
+fn lateness_in_a_batch(deadline: Duration) -> (Duration, Duration) {
+    let endpoints = endpoints([ReplicaId(0)]);
+    let (config, runtime) = (Config::default(), Handle::current());
+    let client =
+        Client::<Counter>::start(&config, endpoints.subscribe(), Preference::Primary, &runtime, None);
+    let client = client.with_deadline(deadline);
+    // What the coarse clock says is older than the call then.
+    lately();
+    let before = Instant::now();
+    let _reply = client.try_enter_batch(&1).expect("the window has room");
+    let due = client.shared.session.state().queue.earliest_deadline().expect("the request waits") - deadline;
+    (
+        due.saturating_duration_since(Instant::now()),
+        due.checked_duration_since(before).expect("it is not early"),
+    )
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn with_real_time_a_long_deadline_in_a_batch_is_a_little_late_and_a_short_one_is_not() {
+    let (at_least, _) = lateness_in_a_batch(Duration::from_secs(3600));
+    assert!(at_least <= TICKS_APART_MAX, "{at_least:?}");
+    assert_eq!(lateness_in_a_batch(COARSE_FROM - Duration::from_millis(1)).0, Duration::ZERO);
+}
+
+#[tokio::test(start_paused = true)]
+async fn with_virtual_time_a_deadline_in_a_batch_is_exact() {
+    tokio::time::advance(Duration::from_secs(1000)).await;
+    assert_eq!(lateness_in_a_batch(Duration::from_secs(3600)), (Duration::ZERO, Duration::ZERO));
 }

@@ -18,7 +18,12 @@ impl RequestSpan {
     /// Nothing, if nobody listens. Behind a pointer: it is part of the future of every request.
     #[inline]
     pub(crate) fn new(trace: Option<&Arc<TraceContext>>) -> Option<Box<Self>> {
-        tracing::enabled!(target: "vsr::request", Level::DEBUG).then(|| Box::new(Self::begin(trace)))
+        Self::is_wanted().then(|| Box::new(Self::begin(trace)))
+    }
+
+    #[inline(always)]
+    pub(crate) fn is_wanted() -> bool {
+        tracing::enabled!(target: "vsr::request", Level::DEBUG)
     }
 
     #[cold]

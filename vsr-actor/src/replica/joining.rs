@@ -3,6 +3,7 @@
 use crate::{
     Config, Dump, Health, LogStorage, Persisted, ReplicaError, Replies, StateMachine, Transport,
     client::SessionReady,
+    client::Wakers,
     client::endpoints::{EndpointGuard, Endpoints},
     client::read_job::{ReadJob, Readers},
     clock::{Clock, SleepWatch, TurnClock},
@@ -135,6 +136,7 @@ impl<M: StateMachine> JoiningReplica<M> {
             inbox: Inbox::new(mailbox, &persisted, clock),
             writes: Writes::new(storage, persisted),
             requests: Vec::new(),
+            to_wake: Wakers::default(),
             pending: PendingRequests::new(config.replicated.sessions_max),
             readers: Readers::default(),
             stale: Vec::new(),

@@ -12,7 +12,7 @@ use std::{
     collections::{HashMap, VecDeque},
     mem::take,
 };
-use vsr_core::{ClientId, Head, OpNumber, Origin, RequestNumber, SessionId, Time};
+use vsr_core::{ClientId, Consecutive, OpNumber, RequestNumber, Run, SessionId, Time};
 
 pub(crate) struct PendingRequests<R> {
     /// By session slot, so that a request is found without hashing. Never more than `sessions_max`.
@@ -170,14 +170,16 @@ impl<R> PendingRequests<R> {
         }
     }
 
-    /// [`insert`](Self::insert) for requests whose numbers rise.
-    pub(crate) fn insert_all(&mut self, session: SessionId, heads: &[Head], since: Time) {
-        let requests = heads.iter().map(|head| match head.origin {
-            Origin::Request { request, checksum, .. } => PendingRequest { request, checksum, since },
-            _ => unreachable!("a batch has only requests"),
+    /// [`insert`](Self::insert) for each of them.
+    pub(crate) fn insert_all(&mut self, requests: &Consecutive<'_>, since: Time) {
+        let Consecutive { session, first, .. } = *requests;
+        let requests = requests.checksums().enumerate().map(|(index, checksum)| PendingRequest {
+            request: RequestNumber(first.0 + index as u64),
+            checksum,
+            since,
         });
-        let (Some(slot), Some(first)) = (self.slot(session), requests.clone().next()) else { return };
-        if slot.waiting.back().is_none_or(|last| last.request < first.request) {
+        let Some(slot) = self.slot(session) else { return };
+        if slot.waiting.back().is_none_or(|last| last.request < first) {
             slot.waiting.extend(requests);
         } else {
             requests.for_each(|waiting| self.insert(session, waiting));
@@ -216,22 +218,28 @@ impl<R> PendingRequests<R> {
         self.due.push(session, request.0, reply.map_err(Box::new));
     }
 
-    /// [`take`](Self::take) and [`reply_is_due`](Self::reply_is_due) for all of `heads`, if they are the oldest that wait in one session and came
-    /// together. When that was; otherwise nothing has changed.
+    /// [`take`](Self::take) and [`reply_is_due`](Self::reply_is_due) for all `replies`, which are those to the operations from `start` on, if these are the
+    /// oldest that wait in one session and came together. When that was; otherwise nothing has changed.
     #[inline(never)] // A turn with one request pays nothing for it.
-    pub(crate) fn answer_all(&mut self, heads: &[Head], replies: &mut Vec<Option<R>>) -> Option<Time> {
-        let Origin::Request { session: id, request: first, .. } = heads.first()?.origin else { return None };
+    pub(crate) fn answer_all(
+        &mut self,
+        run: &Run,
+        start: usize,
+        replies: &mut Vec<Option<R>>,
+    ) -> Option<Time> {
+        let count = replies.len();
+        let requests = run.consecutive(start..start + count).filter(|requests| requests.len() == count)?;
+        let Consecutive { session: id, first, .. } = requests;
         let waiting = &mut self.slot(id)?.waiting;
-        let last = *waiting.get(heads.len() - 1)?;
-        let is_meant = |(head, it): (&Head, &PendingRequest)| {
-            matches!(head.origin, Origin::Request { session, request, checksum, .. }
-                if session == id && request == it.request && checksum == it.checksum && it.since == last.since)
-        };
-        if !heads.iter().zip(&*waiting).all(is_meant) {
+        let last = *waiting.get(count - 1)?;
+        // Numbers rise, so those between the two are the right ones.
+        let are_the_oldest = waiting[0].request == first && last.request.0 - first.0 == count as u64 - 1;
+        let is_meant =
+            |(checksum, it): (u64, &PendingRequest)| checksum == it.checksum && it.since == last.since;
+        if !(are_the_oldest && requests.checksums().zip(&*waiting).all(is_meant)) {
             return None;
         }
-        waiting.drain(..heads.len());
-        // A session's requests are executed without a gap.
+        waiting.drain(..count);
         self.due.extend(
             id,
             first.0,
@@ -309,7 +317,7 @@ fn session_ref<R>(slots: &[Slot<R>], session: SessionId) -> Option<&SessionRef<R
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::tests::Fixture;
+    use crate::client::{Wakers, tests::Fixture};
 
     const CHECKSUM: u64 = 7;
 
@@ -402,7 +410,9 @@ mod tests {
             table.reply_is_due(session, RequestNumber(request), Ok(number));
         }
         assert!(table.has_replies());
-        table.take_replies(OpNumber(9)).for_each(|(to, reply)| to.send_compact(reply));
+        table
+            .take_replies(OpNumber(9))
+            .for_each(|(to, reply)| to.send_compact(reply, &mut Wakers::default()));
         assert_eq!((replies[0].try_recv(), replies[1].try_recv()), (Ok(Ok(10)), Ok(Ok(11))));
         assert_eq!(others[0].try_recv(), Ok(Ok(12)), "and nobody waits in a session that is not here");
         assert!(!table.has_replies());
@@ -421,7 +431,9 @@ mod tests {
                 }
                 table.take(session(0, 1), RequestNumber(request));
                 table.reply_is_due(session(0, 1), RequestNumber(request), Ok(request));
-                table.take_replies(OpNumber(request)).for_each(|(to, reply)| to.send_compact(reply));
+                table
+                    .take_replies(OpNumber(request))
+                    .for_each(|(to, reply)| to.send_compact(reply, &mut Wakers::default()));
             }
             assert_eq!(client.is_alone(), !is_slow);
         }

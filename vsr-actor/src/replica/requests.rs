@@ -99,14 +99,12 @@ impl<M: StateMachine> ReplicaTask<M> {
         session_ref: SessionRef<M::Reply>,
         run: Run,
     ) -> Result<(), ReplicaError> {
-        let origins = run.heads().iter().map(|head| head.origin);
-        let (Some(Origin::Request { session, .. }), false) =
-            (origins.clone().next(), self.telemetry.is_watched())
-        else {
+        let whole = run.consecutive(0..run.len()).filter(|requests| requests.len() == run.len());
+        let Some(requests) = whole.filter(|_| !self.telemetry.is_watched()) else {
             return self.hand_in(now, session_ref, &run.requests().collect::<Vec<_>>());
         };
-        if self.open(session, session_ref, origins)? {
-            self.pending.insert_all(session, run.heads(), now.monotonic);
+        if self.open(requests.session, session_ref, (0..run.len()).map(|index| run.origin(index)))? {
+            self.pending.insert_all(&requests, now.monotonic);
             self.telemetry.requests_started(run.len());
             self.core.step_run(now, run, &mut self.effects);
         }
@@ -167,15 +165,16 @@ impl<M: StateMachine> ReplicaTask<M> {
             return;
         }
         let watched = telemetry.is_watched();
-        let heads = &entry.run().heads()[start..][..applied.replies.len()];
-        if heads.len() > 1
+        let count = applied.replies.len();
+        if count > 1
             && !watched
-            && let Some(since) = pending.answer_all(heads, &mut applied.replies)
+            && let Some(since) = pending.answer_all(entry.run(), start, &mut applied.replies)
         {
-            telemetry.requests_stopped(since, heads.len());
+            telemetry.requests_stopped(since, count);
         }
-        for (head, reply) in heads.iter().zip(applied.replies.drain(..)) {
-            let (Some(reply), Origin::Request { session, request, checksum, .. }) = (reply, head.origin)
+        for (index, reply) in (start..).zip(applied.replies.drain(..)) {
+            let (Some(reply), Origin::Request { session, request, checksum, .. }) =
+                (reply, entry.origin(index))
             else {
                 continue;
             };
@@ -288,10 +287,13 @@ impl<M: StateMachine> ReplicaTask<M> {
     /// Answers those whose requests were executed by `op`, as many as the turn may.
     pub(crate) fn send_replies(&mut self, op: OpNumber) -> Result<(), ReplicaError> {
         let are_plain = self.replies_are_plain();
-        let Self { host, machine, replies, pending, .. } = self;
+        let Self { host, machine, replies, pending, to_wake, .. } = self;
         let mut due = pending.take_replies(op);
         if are_plain {
-            return called("send_reply", || due.by_ref().for_each(|(to, reply)| to.send_compact(reply)));
+            return called("send_reply", || {
+                due.by_ref().for_each(|(to, reply)| to.send_compact(reply, to_wake));
+                to_wake.wake();
+            });
         }
         seldom(|| send(host, machine, replies, due.map(|(to, reply)| (to, reply.map_err(|error| *error)))))
     }

@@ -1,12 +1,14 @@
 //! The user's state machine, and what happens when it fails (P15).
 
 use crate::{
-    Commit, Frozen, ReplicaError, StateMachine, StorageError, forms,
+    Commit, Frozen, PayloadError, ReplicaError, StateMachine, StorageError, forms,
+    hint::seldom,
     panics::{called, caught},
     replica::state_reader::StateReader,
 };
+use bytes::Bytes;
 use std::{collections::VecDeque, ops::Range};
-use vsr_core::Entry;
+use vsr_core::{Entry, Origin, Run};
 
 pub(crate) struct Machine<M: StateMachine> {
     /// Nothing while it is [lent](Self::lend).
@@ -156,20 +158,33 @@ fn next_ahead<M: StateMachine>(
     ahead: &mut VecDeque<M::Operation>,
 ) -> Option<M::Operation> {
     if ahead.is_empty() && range.len() > 1 {
-        let run = entry.run();
-        let requests =
-            range.take(M::PREFETCH).take_while(|index| Commit::of(entry, *index).request.is_some());
-        // One that cannot be read fails in its turn, when those before it are applied.
-        let read = |index| caught(|| forms::read_operation::<M>(run.body(), run.part(index))).ok()?.ok();
         // Begins at the front of its memory again, so that nothing is moved below.
         ahead.clear();
-        ahead.extend(requests.map_while(read));
+        // One that cannot be read fails in its turn, when those before it are applied.
+        drop(caught(|| read_ahead::<M>(entry.run(), range, ahead)));
         if ahead.len() > 1 {
             // It has changed nothing, and other replicas are shown other operations.
             drop(caught(|| machine.prefetch(ahead.make_contiguous())));
         }
     }
     ahead.pop_front()
+}
+
+/// Reads the first operations of `range`, as far as they are requests and can be read.
+#[inline]
+fn read_ahead<M: StateMachine>(run: &Run, range: Range<usize>, ahead: &mut VecDeque<M::Operation>) {
+    let is_request = |index: &usize| matches!(run.origin(*index), Origin::Request { .. });
+    for index in range.take(M::PREFETCH).take_while(is_request) {
+        let Ok(operation) = read::<M>(run.body(), run.part(index)) else { return };
+        ahead.push_back(operation);
+    }
+}
+
+/// Neither inlined nor to be followed by `?`: the compiler would cut a large operation into the fields of the error that shares its place, and the processor
+/// waits long for such pieces.
+#[inline(never)]
+fn read<M: StateMachine>(body: &Bytes, part: Range<usize>) -> Result<M::Operation, PayloadError> {
+    forms::read_operation::<M>(body, part)
 }
 
 #[inline]
@@ -188,11 +203,13 @@ fn apply_one<M: StateMachine>(
         return Ok(());
     }
     let run = entry.run();
-    let operation = match decoded {
-        Some(operation) => operation,
-        None => forms::read_operation::<M>(run.body(), run.part(index)).map_err(|error| error.to_string())?,
+    let reply = match decoded {
+        Some(operation) => machine.handle_commit(&commit, operation),
+        None => match read::<M>(run.body(), run.part(index)) {
+            Ok(operation) => machine.handle_commit(&commit, operation),
+            Err(ref error) => return Err(seldom(|| error.to_string())),
+        },
     };
-    let reply = machine.handle_commit(&commit, operation);
     forms::write_reply::<M>(&reply, version, &mut applied.bytes);
     applied.push(Some(reply));
     Ok(())

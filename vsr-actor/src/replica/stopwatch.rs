@@ -3,13 +3,14 @@
 //! The exact clock takes longer to read than a small callback takes to run. So while callbacks are quick it is read only when the system's coarse clock has
 //! ticked. A callback that is longer than a tick is always noticed; shorter ones are noticed when a tick falls into one, and are timed exactly from then on.
 
-use crate::hint::seldom;
+use crate::{
+    coarse_clock::{TICKS_APART_MAX, Tick, tick},
+    hint::seldom,
+};
 use std::time::{Duration, Instant};
 
 /// So many readings are exact at the start, and after a callback that was not quick.
 const EXACT_READINGS: u8 = 64;
-/// Twice the longest tick that Linux has.
-const NOTICED_FROM: Duration = Duration::from_millis(20);
 
 pub(crate) struct Stopwatch {
     /// The last exact reading, and the coarse clock just before it.
@@ -23,7 +24,7 @@ impl Stopwatch {
     /// One that notices every callback that takes longer than `threshold`.
     pub(crate) fn new(threshold: Duration) -> Self {
         let tick = tick();
-        let exact = (threshold >= NOTICED_FROM && tick.is_some()).then_some(EXACT_READINGS);
+        let exact = (threshold >= TICKS_APART_MAX && tick.is_some()).then_some(EXACT_READINGS);
         Self { read: Instant::now(), tick, exact }
     }
 
@@ -49,21 +50,6 @@ impl Stopwatch {
     }
 }
 
-/// A reading of the coarse clock, only to be compared with another.
-type Tick = u64;
-
-#[cfg(any(target_os = "linux", target_os = "android"))]
-#[inline]
-fn tick() -> Option<Tick> {
-    let time = nix::time::ClockId::CLOCK_MONOTONIC_COARSE.now().ok()?;
-    Some(((time.tv_sec() as u64) << 32) | time.tv_nsec() as u64)
-}
-
-#[cfg(not(any(target_os = "linux", target_os = "android")))]
-fn tick() -> Option<Tick> {
-    None
-}
-
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
@@ -79,7 +65,7 @@ mod tests {
 
     #[test]
     fn it_is_exact_at_the_start_after_a_tick_and_after_a_slow_callback() {
-        let mut stopwatch = Stopwatch::new(NOTICED_FROM);
+        let mut stopwatch = Stopwatch::new(TICKS_APART_MAX);
         assert_eq!([1, 1, 2].map(|tick| exact_readings(&mut stopwatch, tick)), [EXACT_READINGS.into(), 0, 1]);
         stopwatch.be_exact();
         assert_eq!(exact_readings(&mut stopwatch, 2), usize::from(EXACT_READINGS));

@@ -2,9 +2,9 @@
 
 use crate::{
     AlreadyRunning, Config, ReplicaError, Replies, StateMachine, Transport,
-    client::SessionReady,
     client::endpoints::EndpointGuard,
     client::read_job::{ReadJob, Readers},
+    client::{SessionReady, Wakers},
     clock::{Clock, SleepWatch, TurnClock},
     control::{Control, Order, Pause},
     hint::{seldom, unlikely},
@@ -64,6 +64,8 @@ pub(crate) struct ReplicaTask<M: StateMachine> {
     /// Requests on their way from a session to the protocol. Empty between two sessions.
     pub(crate) requests: Vec<Request>,
     pub(crate) pending: PendingRequests<M::Reply>,
+    /// Empty except while replies are sent, and after a panic there.
+    pub(crate) to_wake: Wakers,
     pub(crate) readers: Readers,
     /// Stale reads of this turn: they see the state at its end.
     pub(crate) stale: Vec<ReadJob>,

@@ -10,7 +10,7 @@ use std::{
     io::{self, Write},
     path::{Path, PathBuf},
 };
-use vsr_core::{Entry, Head, Origin, Restored, Snapshot};
+use vsr_core::{Entry, Origin, Restored, Snapshot};
 
 /// Compares how operations and the state lie in their bytes with what an earlier program has noted, and notes it. Where all that is stored has names there is
 /// nothing to compare. What an operator should know: it could not be noted.
@@ -60,9 +60,9 @@ pub(crate) fn unfit<M: StateMachine>() -> Option<String> {
 fn all_have_names(snapshot: Option<&Snapshot>, entries: &[Entry]) -> bool {
     let has_names = |entry: &Entry| {
         let run = entry.run();
-        let is_request = |head: &Head| matches!(head.origin, Origin::Request { .. });
-        let mut requests = run.heads().iter().enumerate().filter(|(_, head)| is_request(head));
-        requests.all(|(index, _)| is_named(&run.body()[run.part(index)]))
+        let mut requests =
+            (0..run.len()).filter(|index| matches!(run.origin(*index), Origin::Request { .. }));
+        requests.all(|index| is_named(&run.body()[run.part(index)]))
     };
     let state = snapshot.map(|snapshot| snapshot.state().read(0, MARK_BYTES));
     // What cannot be read is told by whoever needs it.

@@ -10,7 +10,7 @@ use crate::{
     id::OpNumber,
     log::Point,
     mutation::Mutation,
-    run::{Head, Origin},
+    run::Origin,
     session::{Begin, Registered, Sessions},
     snapshot::{Arrived, ProtocolPart, Replicated, Snapshot},
     state::{BlobError, State},
@@ -130,10 +130,6 @@ impl Owed {
     fn next(&self) -> OpNumber {
         OpNumber(self.entry.first().0 + self.range.start as u64)
     }
-
-    fn heads(&self) -> &[Head] {
-        &self.entry.run().heads()[self.range.clone()]
-    }
 }
 
 impl Replica {
@@ -180,17 +176,17 @@ impl Replica {
         let mut digest_at = entry.first().0.next_multiple_of(interval);
         // Where the operations begin that the host was not given yet.
         let mut begin = 0;
-        let (heads, mut done) = (entry.run().heads(), 0);
-        while done < heads.len() {
+        let (count, mut done) = (entry.len(), 0);
+        while done < count {
             let next = entry.op(done);
             // Credits are given back one by one.
-            let consecutive = if done + 1 == heads.len() || self.credits.are_used() {
+            let consecutive = if done + 1 == count || self.credits.are_used() {
                 0
             } else {
-                let until = done + ((heads.len() - done - 1) as u64).min(digest_at - next.0) as usize;
-                self.sessions.begin_consecutive(&heads[done..=until], next)
+                let until = done + ((count - done - 1) as u64).min(digest_at - next.0) as usize;
+                self.sessions.begin_consecutive(entry.run(), done..until + 1, next)
             };
-            if consecutive == 0 && !self.commit_operation(next, entry.timestamp(done), heads[done].origin) {
+            if consecutive == 0 && !self.commit_operation(next, entry.timestamp(done), entry.origin(done)) {
                 seldom(|| self.emit_run(entry, begin..done));
                 begin = done + 1;
             }
@@ -288,19 +284,20 @@ impl Replica {
     pub fn applied_all<'a>(&mut self, first: OpNumber, replies: impl IntoIterator<Item = &'a [u8]>) {
         let anybody = self.mutated(Mutation::AnySessionInSlot);
         let Self { commits, digests, sessions, .. } = self;
-        let (heads, mut replies, mut count) = (commits.owed_from(first).heads(), replies.into_iter(), 0);
+        let Owed { entry, range } = commits.owed_from(first);
+        let (mut replies, mut count) = (replies.into_iter(), 0);
         if replies.size_hint().0 > 1 {
             let rolled = replies.by_ref().inspect(|reply| {
                 digests.roll(OpNumber(first.0 + count), reply);
                 count += 1;
             });
-            sessions.finish_consecutive(heads, rolled);
+            sessions.finish_consecutive(entry.run(), range.clone(), rolled);
         }
-        let mut heads = heads[count as usize..].iter();
+        let mut places = range.start + count as usize..range.end;
         for reply in replies {
-            let head = heads.next().expect("there is a reply for each operation, and no other");
+            let index = places.next().expect("there is a reply for each operation, and no other");
             digests.roll(OpNumber(first.0 + count), reply);
-            if let Origin::Request { session, request, .. } = head.origin {
+            if let Origin::Request { session, request, .. } = entry.origin(index) {
                 sessions.finish(sessions.meant(session, anybody), request, reply);
             }
             count += 1;

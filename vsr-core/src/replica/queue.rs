@@ -375,7 +375,7 @@ impl Queue {
     /// Where all that waits comes from, and through which replica.
     pub(super) fn origins(&self) -> impl Iterator<Item = (Origin, usize)> {
         let ready = self.ready.iter().map(|ready| (ready.origin, ready.from));
-        let run = self.run.iter().flat_map(|(run, from)| run.heads().iter().map(|head| (head.origin, *from)));
+        let run = self.run.iter().flat_map(|(run, from)| run.each_head().map(|head| (head.origin, *from)));
         ready.chain(run).chain(self.held.values().map(|held| (held.request.origin, held.from)))
     }
 

@@ -88,7 +88,7 @@ impl Replica {
     #[inline(always)]
     pub(super) fn on_run(&mut self, run: Run) {
         assert_eq!(run.trailing_len(), run.body().len(), "a run has its body");
-        let Some(first) = run.heads().first() else { return };
+        let Some(first) = run.each_head().next() else { return };
         self.rest_if_idle();
         let refused = match (self.highest_admitted(first.origin), &mut self.mode) {
             (Some(highest), Mode::Primary(primary)) => {

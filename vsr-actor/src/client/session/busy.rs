@@ -5,10 +5,10 @@ use crate::{
     ReplyTo,
     client::{
         queue::after,
+        reply_slots::SlotReceiver,
         scratch::SHARED_BYTES_MAX,
-        shards::{Call, Shards},
+        shards::{NewCall, Shards},
     },
-    replies::Caller,
 };
 use std::{
     ops::Range,
@@ -33,52 +33,44 @@ impl<R> Session<R> {
         self.shards.get_or_init(Shards::new)
     }
 
-    /// The [order](Call::order) of a call that begins. To be asked right after its permit of `room` was taken, which is in the same cache line.
+    /// The [order](NewCall::order) of a call that begins. To be asked right after its permit of `room` was taken, which is in the same cache line.
     #[inline]
     pub(in crate::client) fn next_call(&self) -> u64 {
         self.calls.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// [`submit`](Self::submit) for a request without a trace, whose name nobody needs. One that cannot be part of a batch comes back.
+    /// [`submit`](Self::submit) for a request without a trace, whose name nobody needs. Nothing, if it cannot be part of a batch.
     #[inline]
     pub(in crate::client) fn add_to_batch(
         self: &Arc<Self>,
         order: u64,
         operation: &[u8],
-        caller: Caller<R>,
         since: Instant,
         deadline: Duration,
-    ) -> Result<(), Caller<R>> {
+    ) -> Option<SlotReceiver<R>> {
         // It would be copied under the lock.
         if operation.len() > SHARED_BYTES_MAX {
-            return Err(caller);
+            return None;
         }
-        let call = Call { order, bytes: operation.len(), checksum: checksum(operation), caller, since };
-        self.shards()
-            .push(call, operation, deadline)
-            .or_else(|call| self.open_shard(call, operation, deadline))
+        let call = NewCall { order, operation, checksum: checksum(operation), since, deadline };
+        self.shards().push(call).or_else(|| self.open_shard(call))
     }
 
     #[inline(never)]
-    fn open_shard(
-        self: &Arc<Self>,
-        call: Call<R>,
-        operation: &[u8],
-        deadline: Duration,
-    ) -> Result<(), Caller<R>> {
+    fn open_shard(self: &Arc<Self>, call: NewCall<'_>) -> Option<SlotReceiver<R>> {
         let mut state = self.state_with_batches();
         // Then also for the calls that follow it in the shard: the driver closes that when it looks.
-        let driver_is_in_time = state.wake_at.is_some_and(|at| at <= after(call.since, deadline));
-        if !(self.is_busy() && driver_is_in_time && state.batches.accept(deadline)) {
-            return Err(call.caller);
+        let driver_is_in_time = state.wake_at.is_some_and(|at| at <= after(call.since, call.deadline));
+        if !(self.is_busy() && driver_is_in_time && state.batches.accept(call.deadline)) {
+            return None;
         }
-        state.batches.open(self.shards(), call, operation, deadline);
+        let reply = state.batches.open(self.shards(), call);
         let pumped = state.pump(self, None);
         drop(state);
         if pumped == Pumped::Full {
             self.nudge.notify_one();
         }
-        Ok(())
+        Some(reply)
     }
 
     /// What is in the shards, as one run. If that would have more than `max` requests, they are in the queue afterwards.

@@ -1,8 +1,17 @@
 //! A session that makes batches is not to be told from one that does not.
 
 use super::*;
-use crate::replies::Caller;
-use std::{collections::VecDeque, fmt::Write, thread};
+use crate::{
+    client::reply_slots::{SlotReceiver, single},
+    replies::Compact,
+};
+use std::{
+    collections::VecDeque,
+    fmt::Write,
+    pin::Pin,
+    task::{Context, Poll, Waker},
+    thread,
+};
 
 const WINDOW: usize = 64;
 const DEADLINE: Duration = Duration::from_secs(1);
@@ -14,7 +23,8 @@ struct World {
     ready: Option<SessionReady<u64>>,
     /// The copies that the home has.
     copies: VecDeque<(Arc<SessionRef<u64>>, Range<u64>)>,
-    replies: Vec<ReplyReceiver<u64>>,
+    /// Nothing where the reply has come.
+    replies: Vec<Option<SlotReceiver<u64>>>,
     runs: usize,
 }
 
@@ -30,7 +40,7 @@ impl World {
 
     fn busy(now: Instant) -> Self {
         let mut world = Self::new(now);
-        world.replies.extend((0..20).filter_map(|_| call(&world.session, &[], now, DEADLINE, false)));
+        world.replies.extend((0..20).map(|_| call(&world.session, &[], now, DEADLINE, false)));
         assert_eq!((world.take(WINDOW).len(), world.take(WINDOW).len()), (0, 20), "after the registration");
         assert!(world.session.is_busy());
         world
@@ -96,17 +106,21 @@ fn call(
     now: Instant,
     deadline: Duration,
     may_batch: bool,
-) -> Option<ReplyReceiver<u64>> {
+) -> Option<SlotReceiver<u64>> {
     session.room.try_acquire().ok()?.forget();
-    let (caller, reply) = Caller::new();
-    let added = if may_batch {
-        session.add_to_batch(session.next_call(), operation, caller, now, deadline)
-    } else {
-        Err(caller)
-    };
-    if let Err(caller) = added {
+    let added = may_batch.then(|| session.add_to_batch(session.next_call(), operation, now, deadline));
+    added.flatten().or_else(|| {
+        let (caller, reply) = single();
         session.submit(operation, caller.into(), now, deadline, None).expect("the session is open");
-    }
+        Some(reply)
+    })
+}
+
+fn received(from: &mut Option<SlotReceiver<u64>>) -> Option<Compact<u64>> {
+    let Poll::Ready(reply) = Pin::new(from.as_mut()?).poll(&mut Context::from_waker(Waker::noop())) else {
+        return None;
+    };
+    *from = None;
     Some(reply)
 }
 
@@ -161,7 +175,7 @@ fn history(mut seed: u64, may_batch: bool) -> (Vec<String>, usize) {
                     let operation =
                         vec![below(256) as u8; if below(200) == 0 { 3000 } else { below(4) as usize }];
                     let deadline = if below(100) == 0 { DEADLINE / 4 } else { DEADLINE };
-                    world.replies.extend(call(
+                    world.replies.push(call(
                         &session,
                         &operation,
                         now,
@@ -171,10 +185,11 @@ fn history(mut seed: u64, may_batch: bool) -> (Vec<String>, usize) {
                 }
             }
         }
-        for (caller, reply) in world.replies.iter_mut().enumerate().filter(|(_, it)| it.has_reply()) {
-            let _ = match reply.try_recv() {
+        for (caller, reply) in world.replies.iter_mut().enumerate() {
+            let Some(reply) = received(reply) else { continue };
+            let _ = match reply.map_err(|error| *error) {
                 // Names differ.
-                Ok(Err(RequestError::Deadline { waited, .. })) => write!(line, " {caller}: {waited:?}"),
+                Err(RequestError::Deadline { waited, .. }) => write!(line, " {caller}: {waited:?}"),
                 reply => write!(line, " {caller}: {reply:?}"),
             };
         }
@@ -218,10 +233,10 @@ fn calls_from_one_thread_after_another_keep_their_order() {
 fn replies_to_the_queue_and_to_a_batch_at_once_leave_the_session_busy() {
     let now = Instant::now();
     let mut world = World::busy(now);
-    let mut reply = call(&world.session, &[], now, DEADLINE, true).expect("there is room");
+    let mut reply = call(&world.session, &[], now, DEADLINE, true);
     world.take(WINDOW);
     world.settle(21, answer);
-    assert_eq!((reply.try_recv(), world.session.is_busy()), (Ok(Ok(21)), true));
+    assert_eq!((received(&mut reply), world.session.is_busy()), (Some(Ok(21)), true));
     for _ in 0..4 {
         call(&world.session, &[], now, DEADLINE, true);
         world.take(WINDOW);
@@ -235,7 +250,7 @@ fn a_deadline_that_the_driver_would_miss_is_kept_in_the_queue() {
     for wake_at in [None, Some(now + DEADLINE * 2)] {
         let world = World::busy(now);
         world.session.state_with_batches().wake_at = wake_at;
-        assert!(world.session.add_to_batch(0, &[], Caller::new().0, now, DEADLINE).is_err());
+        assert!(world.session.add_to_batch(0, &[], now, DEADLINE).is_none());
     }
 }
 
@@ -244,6 +259,6 @@ fn an_open_shard_does_not_hide_the_deadline_of_a_caller_who_has_waited_for_room(
     let began = Instant::now();
     let now = began + DEADLINE / 2;
     let session = World::busy(now + DEADLINE).session;
-    assert!(session.add_to_batch(0, &[], Caller::new().0, now, DEADLINE).is_ok());
-    assert!(session.add_to_batch(1, &[], Caller::new().0, began, DEADLINE).is_err());
+    assert!(session.add_to_batch(0, &[], now, DEADLINE).is_some());
+    assert!(session.add_to_batch(1, &[], began, DEADLINE).is_none());
 }

@@ -1,14 +1,15 @@
 //! Requests that are admitted or committed together come to the same as one by one.
 
 use crate::{
-    ClientId, Config, Effect, Entry, Input, Limits, Now, OpNumber, Origin, Replica, ReplicaId,
-    ReplicatedLimits, Request, RequestNumber, Restored, SessionId, TraceContext,
+    Batch, ClientId, Config, Effect, Entry, Head, Input, Limits, Now, OpNumber, Origin, Replica, ReplicaId,
+    ReplicatedLimits, Request, RequestNumber, Restored, Run, SessionId, TraceContext,
     replica::Mode,
     rng::Rng,
-    run::{Head, RunBuilder},
+    run::RunBuilder,
     session::{Begin, Sessions},
 };
 use alloc::{format, sync::Arc, vec, vec::Vec};
+use bytes::Bytes;
 
 const WINDOW: u32 = 6;
 
@@ -36,6 +37,21 @@ fn draw(rng: &mut Rng, sessions: &Sessions) -> Vec<Origin> {
         Origin::Request { session: ids[of], request, acked_below, checksum: below(3) }
     };
     (0..count).map(one).collect()
+}
+
+/// Empty operations: every other time as a batch, with the session and numbers that follow from the first.
+fn draw_run(rng: &mut Rng, sessions: &Sessions) -> Option<Run> {
+    let origins = draw(rng, sessions);
+    match *origins.first()? {
+        Origin::Request { session, request, acked_below, .. } if rng.next().is_multiple_of(2) => {
+            let mut batch = Batch::new(session, request, acked_below, 0);
+            origins.iter().for_each(|_| batch.push(rng.next(), 0));
+            Run::from_batch(batch, Bytes::new())
+        }
+        _ => {
+            Run::from_parts(origins.into_iter().map(|origin| Head { origin, end: 0 }).collect(), Bytes::new())
+        }
+    }
 }
 
 /// Ends turns of a group of one until all is applied. The entries that were committed.
@@ -171,9 +187,8 @@ fn requests_are_committed_together_as_one_by_one() {
     together.register(ClientId(2), OpNumber(2));
     let (mut one_by_one, mut op, mut finished) = (together.clone(), OpNumber(3), 0);
     for _ in 0..2000 {
-        let heads: Vec<_> =
-            draw(&mut rng, &together).into_iter().map(|origin| Head { origin, end: 0 }).collect();
-        let count = together.begin_consecutive(&heads, op);
+        let Some(run) = draw_run(&mut rng, &together) else { continue };
+        let (heads, count) = (run.heads(), together.begin_consecutive(&run, 0..run.len(), op));
         let mut begun = Vec::new();
         for head in &heads[..count] {
             let Origin::Request { session, request, acked_below, checksum } = head.origin else {
@@ -187,7 +202,7 @@ fn requests_are_committed_together_as_one_by_one() {
         let replies: Vec<_> =
             (0..count).map(|at| vec![at as u8; [0, 3, 22, 23, 61][rng.next() as usize % 5]]).collect();
         let mut left = replies.iter().map(Vec::as_slice);
-        together.finish_consecutive(&heads[..count], left.by_ref().take(rng.next() as usize % 12));
+        together.finish_consecutive(&run, 0..count, left.by_ref().take(rng.next() as usize % 12));
         let taken = count - left.len();
         finished += taken;
         for (at, ((session, request), reply)) in begun.into_iter().zip(&replies).enumerate() {
