@@ -22,11 +22,12 @@ struct Pending {
     answered: bool,
 }
 
-/// The trace that a request belongs to: every other one has its own.
+/// The trace that a request belongs to: every other one has its own, except in the second half of each sixteen. Only those without one can travel
+/// in a batch.
 #[must_use]
 pub fn trace_of(session: SessionId, request: RequestNumber, checksum: u64) -> Option<TraceContext> {
     let trace_id = u128::from(checksum) << 64 | u128::from(session.number.0) << 32 | u128::from(request.0);
-    let traced = !request.0.is_multiple_of(2);
+    let traced = !request.0.is_multiple_of(2) && request.0 % 16 < 8;
     TraceContext::new(trace_id, request.0, TraceContext::SAMPLED).filter(|_| traced)
 }
 
