@@ -123,6 +123,7 @@ extern crate alloc;
 #[cfg(feature = "inject")]
 #[doc(hidden)]
 pub mod alone;
+mod byte_ring;
 mod change;
 mod codec;
 mod config;
@@ -133,6 +134,7 @@ mod heads;
 mod hint;
 mod id;
 mod input;
+mod kept_replies;
 mod log;
 mod membership;
 mod message;

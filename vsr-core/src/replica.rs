@@ -1,5 +1,6 @@
 //! The replica: the only thing that changes, its start, and the calls that take inputs.
 
+mod applied;
 mod bootstrap;
 mod changes;
 mod commits;

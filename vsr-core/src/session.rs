@@ -3,13 +3,14 @@
 use crate::{
     config::ReplicatedLimits,
     id::{ClientId, OpNumber, RequestNumber, SessionId},
+    kept_replies::{Kept, KeptReplies, Stored},
     run::{Origin, Run},
     shared::Shared,
 };
-use alloc::{collections::VecDeque, sync::Arc, vec::Vec};
+use alloc::vec::Vec;
 use bytes::Bytes;
 use core::ops::Range;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 /// All sessions. Replicated: it changes with the log and with nothing else (rule H3).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -20,6 +21,7 @@ pub struct Sessions {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(into = "Written", try_from = "Written")]
 struct Session {
     client: ClientId,
     number: OpNumber,
@@ -28,24 +30,19 @@ struct Session {
     /// The op of the last change: the session with the lowest one is evicted first (rule H3).
     last_op: OpNumber,
     /// The newest executed requests, up to `last`; a reply that is not in yet is pending.
-    kept: VecDeque<Kept>,
+    kept: KeptReplies,
+}
+
+/// A session in a snapshot.
+#[derive(Serialize, Deserialize)]
+#[serde(rename = "Session")]
+struct Written {
+    client: ClientId,
+    number: OpNumber,
+    last: RequestNumber,
+    last_op: OpNumber,
+    kept: Vec<Kept>,
     kept_bytes: u64,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-struct Kept {
-    checksum: u64,
-    reply: Stored,
-}
-
-/// What is there of a reply.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-enum Stored {
-    /// The host owes it.
-    Pending,
-    Here(Reply),
-    /// Too large to be kept.
-    Gone,
 }
 
 /// What the table knows of a request.
@@ -114,14 +111,12 @@ impl Sessions {
         if request > found.last {
             return Lookup::New;
         }
-        match found.kept_index(request).map(|index| &found.kept[index]) {
+        match found.kept_index(request).map(|index| found.kept.get(index)) {
             None => Lookup::Gone,
             Some(kept) if kept.checksum != checksum => Lookup::Conflict,
             Some(Kept { reply: Stored::Pending, .. }) => Lookup::Pending,
             Some(Kept { reply: Stored::Gone, .. }) => Lookup::Gone,
-            Some(Kept { reply: Stored::Here(reply), .. }) => {
-                Lookup::Reply(Bytes::copy_from_slice(reply.as_slice()))
-            }
+            Some(Kept { reply: Stored::Here(reply), .. }) => Lookup::Reply(reply),
         }
     }
 
@@ -140,14 +135,8 @@ impl Sessions {
         if let Some(session) = self.of_client(client) {
             return Registered { session, fresh: false, evicted: None };
         }
-        let fresh = Session {
-            client,
-            number: op,
-            last: RequestNumber(0),
-            last_op: op,
-            kept: VecDeque::new(),
-            kept_bytes: 0,
-        };
+        let fresh =
+            Session { client, number: op, last: RequestNumber(0), last_op: op, kept: KeptReplies::default() };
         let (slot, evicted) = if self.slots.len() < self.limits.sessions_max as usize {
             self.slots.push(fresh.into());
             (self.slots.len() - 1, None)
@@ -178,10 +167,8 @@ impl Sessions {
         assert_eq!(request.0, found.last.0 + 1, "the primary admits the requests of a session without a gap");
         found.last = request;
         found.last_op = op;
-        found.kept.push_back(Kept { checksum, reply: Stored::Pending });
-        while found.kept.len() > kept_max(request, acked_below, window) {
-            found.forget_oldest();
-        }
+        found.kept.keep(kept_max(request, acked_below, window) - 1);
+        found.kept.begin_one(checksum);
         Begin::Execute
     }
 
@@ -196,14 +183,11 @@ impl Sessions {
         let Some(requests) = run.consecutive(range) else { return 0 };
         let count = requests.len();
         found.last.0 += count as u64;
-        let kept = kept_max(found.last, requests.acked_below, window).min(found.kept.len() + count);
-        let new = kept.min(count);
-        let forgotten = found.kept.len() - (kept - new);
-        found.kept_bytes -= found.kept.range(..forgotten).map(Kept::bytes).sum::<u64>();
-        found.kept.drain(..forgotten);
-        found.kept.extend(requests.checksums().map(|checksum| Kept { checksum, reply: Stored::Pending }));
+        let kept = kept_max(found.last, requests.acked_below, window);
+        found.kept.keep(kept.saturating_sub(count));
+        found.kept.begin(requests.checksums());
         // Those that later ones among them have acknowledged.
-        (new..count).for_each(|_| found.forget_oldest());
+        found.kept.keep(kept);
         found.last_op = OpNumber(first.0 + count as u64 - 1);
         count
     }
@@ -211,36 +195,29 @@ impl Sessions {
     /// Stores the reply of a request, unless its session or its place in the window is gone.
     #[inline]
     pub(crate) fn finish(&mut self, session: SessionId, request: RequestNumber, reply: &[u8]) {
-        let bytes_max = u64::from(self.limits.session_reply_bytes_max);
-        let Some(found) = self.get_mut(session) else { return };
-        let Some(index) = found.kept_index(request) else { return };
-        found.kept_bytes += found.kept[index].store(reply, bytes_max);
-        found.keep_at_most(bytes_max);
+        let bytes_max = self.limits.session_reply_bytes_max as usize;
+        if let Some(found) = self.get_mut(session).filter(|found| found.owes_first(request)) {
+            found.kept.store(reply, bytes_max);
+        }
     }
 
-    /// [`finish`](Self::finish) for the operations of `range`, which were begun in a row, as far as there are `replies`. Takes none unless all are of one
-    /// session and have their places.
-    #[inline]
-    pub(crate) fn finish_consecutive<'a>(
+    /// [`finish`](Self::finish) for the operations from `start` on, which were begun in a row and whose `replies` have these `ends`. False, and nothing is
+    /// stored, unless all are of one session and are kept beside what it has.
+    pub(crate) fn finish_consecutive(
         &mut self,
         run: &Run,
-        range: Range<usize>,
-        replies: impl Iterator<Item = &'a [u8]>,
-    ) {
-        let bytes_max = u64::from(self.limits.session_reply_bytes_max);
-        let Some(last) = range.clone().next_back().map(|last| run.origin(last)) else { return };
-        let Origin::Request { session: id, request: first, .. } = run.origin(range.start) else { return };
+        start: usize,
+        replies: &[u8],
+        ends: &[usize],
+    ) -> bool {
+        let bytes_max = self.limits.session_reply_bytes_max as usize;
+        let Origin::Request { session: id, request: first, .. } = run.origin(start) else { return false };
         // A session's requests are begun without a gap: there is no room for others in between.
-        let expected = (id, first.0 + range.len() as u64 - 1);
-        if !matches!(last, Origin::Request { session, request, .. } if (session, request.0) == expected) {
-            return;
-        }
-        let Some(found) = self.get_mut(id) else { return };
-        let Some(index) = found.kept_index(first) else { return };
-        let places = found.kept.range_mut(index..index + range.len());
-        found.kept_bytes +=
-            places.zip(replies).map(|(kept, reply)| kept.store(reply, bytes_max)).sum::<u64>();
-        found.keep_at_most(bytes_max);
+        let (last, expected) = (run.origin(start + ends.len() - 1), (id, first.0 + ends.len() as u64 - 1));
+        matches!(last, Origin::Request { session, request, .. } if (session, request.0) == expected)
+            && self
+                .get_mut(id)
+                .is_some_and(|it| it.owes_first(first) && it.kept.store_all(replies, ends, bytes_max))
     }
 
     /// The session that is meant; for the mutation that does not ask who it is: `anybody` who has the slot now.
@@ -275,13 +252,8 @@ impl Sessions {
     /// Whether a table from outside is one that this code could have made with these limits, all replies up to `op` being in.
     pub(crate) fn is_well_formed(&self, limits: ReplicatedLimits, op: OpNumber) -> bool {
         let fine = |session: &Shared<Session>| {
-            let bytes = session.kept.iter().try_fold(0u64, |bytes, kept| match &kept.reply {
-                Stored::Pending => None,
-                Stored::Here(reply) => Some(bytes + reply.as_slice().len() as u64),
-                Stored::Gone => Some(bytes),
-            });
-            bytes == Some(session.kept_bytes)
-                && session.kept_bytes <= limits.session_reply_bytes_max.into()
+            session.kept.pending() == 0
+                && session.kept.bytes() <= limits.session_reply_bytes_max as usize
                 && session.kept.len() <= limits.window as usize
                 && session.kept.len() as u64 <= session.last.0
                 && session.last.0 < u64::MAX
@@ -313,15 +285,33 @@ impl Session {
         (index < self.kept.len() as u64).then_some(index as usize)
     }
 
+    /// Whether `request` is the first that is pending. One that was forgotten since it began is not.
     #[inline]
-    fn keep_at_most(&mut self, bytes_max: u64) {
-        while self.kept_bytes > bytes_max {
-            self.forget_oldest();
-        }
+    fn owes_first(&self, request: RequestNumber) -> bool {
+        request <= self.last && self.last.0 - request.0 + 1 == self.kept.pending() as u64
     }
+}
 
-    fn forget_oldest(&mut self) {
-        self.kept_bytes -= self.kept.pop_front().map_or(0, |kept| kept.bytes());
+impl From<Session> for Written {
+    fn from(Session { client, number, last, last_op, kept }: Session) -> Self {
+        Self { client, number, last, last_op, kept: kept.list().collect(), kept_bytes: kept.bytes() as u64 }
+    }
+}
+
+impl TryFrom<Written> for Session {
+    type Error = &'static str;
+
+    fn try_from(
+        Written { client, number, last, last_op, kept, kept_bytes }: Written,
+    ) -> Result<Self, Self::Error> {
+        let kept = KeptReplies::from_list(&kept).filter(|kept| kept.bytes() as u64 == kept_bytes);
+        Ok(Self {
+            client,
+            number,
+            last,
+            last_op,
+            kept: kept.ok_or("the replies of a session do not add up")?,
+        })
     }
 }
 
@@ -329,89 +319,6 @@ impl Session {
 #[inline]
 fn kept_max(request: RequestNumber, acked_below: RequestNumber, window: u64) -> usize {
     (request.0.saturating_sub(acked_below.0) + 1).min(window) as usize
-}
-
-impl Kept {
-    /// How many bytes it keeps.
-    #[inline]
-    fn store(&mut self, reply: &[u8], bytes_max: u64) -> u64 {
-        if reply.len() as u64 > bytes_max {
-            // It alone is given up, not all the others for its sake.
-            self.reply = Stored::Gone;
-            return 0;
-        }
-        self.reply.set(reply);
-        reply.len() as u64
-    }
-
-    #[inline]
-    fn bytes(&self) -> u64 {
-        if let Stored::Here(reply) = &self.reply { reply.len() as u64 } else { 0 }
-    }
-}
-
-impl Stored {
-    /// A short reply is copied straight into the table: to move bytes that were just written in other pieces stalls the processor.
-    #[inline]
-    fn set(&mut self, reply: &[u8]) {
-        // With nothing to drop, the new value is not made elsewhere first.
-        if reply.len() > Reply::SHORT_MAX || !matches!(self, Self::Pending) {
-            *self = Self::Here(Reply::new(reply));
-            return;
-        }
-        *self = Self::Here(Reply::Short { len: reply.len() as u8, bytes: [0; Reply::SHORT_MAX] });
-        if let Self::Here(Reply::Short { bytes, .. }) = self {
-            bytes[..reply.len()].copy_from_slice(reply);
-        }
-    }
-}
-
-/// A stored reply; short ones need no memory of their own.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Reply {
-    Short { len: u8, bytes: [u8; Self::SHORT_MAX] },
-    Long(Arc<[u8]>),
-}
-
-impl Reply {
-    /// Two [`Kept`] fill a cache line.
-    const SHORT_MAX: usize = 22;
-
-    fn new(reply: &[u8]) -> Self {
-        if reply.len() <= Self::SHORT_MAX {
-            let mut bytes = [0; Self::SHORT_MAX];
-            bytes[..reply.len()].copy_from_slice(reply);
-            Self::Short { len: reply.len() as u8, bytes }
-        } else {
-            Self::Long(reply.into())
-        }
-    }
-
-    fn len(&self) -> usize {
-        match self {
-            Self::Short { len, .. } => (*len).into(),
-            Self::Long(bytes) => bytes.len(),
-        }
-    }
-
-    fn as_slice(&self) -> &[u8] {
-        match self {
-            Self::Short { len, bytes } => &bytes[..usize::from(*len)],
-            Self::Long(bytes) => bytes,
-        }
-    }
-}
-
-impl Serialize for Reply {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_bytes(self.as_slice())
-    }
-}
-
-impl<'de> Deserialize<'de> for Reply {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Bytes::deserialize(deserializer).map(|bytes| Self::new(&bytes))
-    }
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ impl Host {
         let first = entry.op(range.start);
         self.enter_version(first);
         let version = self.core.as_ref().map_or(0, |core| core.version_at(first));
-        let mut replies = Vec::with_capacity(range.len());
+        let (mut replies, mut ends) = (Vec::new(), Vec::new());
         for index in range {
             let op = entry.op(index);
             if op <= self.applied {
@@ -51,7 +51,8 @@ impl Host {
             if !self.bewitched {
                 watch.checkers.on_apply(self.index, (entry, index, version), &reply, &*self.machine)?;
             }
-            replies.push(reply.clone());
+            replies.extend_from_slice(&reply);
+            ends.push(replies.len());
             if let Some((client, _)) = asked.and_then(|asked| self.waiters.remove(&asked)) {
                 out.answers.push((
                     client,
@@ -65,7 +66,7 @@ impl Host {
             }
         }
         if let Some(core) = &mut self.core {
-            core.applied_all(first, replies.iter().map(|reply| &reply[..]));
+            core.applied_packed(first, &replies, &ends);
         }
         Ok(())
     }

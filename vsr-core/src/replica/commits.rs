@@ -64,9 +64,9 @@ enum Protocol {
 
 /// Operations of an entry whose replies are not in.
 #[derive(Clone, Debug, Hash)]
-struct Owed {
-    entry: Entry,
-    range: Range<usize>,
+pub(super) struct Owed {
+    pub(super) entry: Entry,
+    pub(super) range: Range<usize>,
 }
 
 impl Commits {
@@ -105,14 +105,14 @@ impl Commits {
     }
 
     /// What replies are owed for next, which must be those of the operations from `first` on.
-    fn owed_from(&self, first: OpNumber) -> &Owed {
+    pub(super) fn owed_from(&self, first: OpNumber) -> &Owed {
         let owed = self.owed.front().filter(|owed| owed.next() == first);
         owed.expect("replies are handed in once, in the order of the commits")
     }
 
     /// Notes that so many more replies are in.
-    #[inline]
-    fn handed_in(&mut self, replies: usize) {
+    #[inline(always)]
+    pub(super) fn handed_in(&mut self, replies: usize) {
         let Some(owed) = self.owed.front_mut() else { return };
         owed.range.start += replies;
         self.applied = OpNumber(owed.next().0 - 1);
@@ -266,43 +266,6 @@ impl Replica {
                 false
             }
         }
-    }
-
-    /// Hands in the reply to a committed operation, in the order of the commits, before the next input (P9).
-    ///
-    /// # Panics
-    /// When `op` is not the operation whose reply is due.
-    pub fn applied(&mut self, op: OpNumber, reply: &[u8]) {
-        self.applied_all(op, [reply]);
-    }
-
-    /// [`applied`](Self::applied) for several operations of one [`Commit`](Effect::Commit), in their order: cheaper where there are many
-    /// at a time.
-    ///
-    /// # Panics
-    /// When `first` is not the operation whose reply is due, or there are more replies than that effect has operations left.
-    pub fn applied_all<'a>(&mut self, first: OpNumber, replies: impl IntoIterator<Item = &'a [u8]>) {
-        let anybody = self.mutated(Mutation::AnySessionInSlot);
-        let Self { commits, digests, sessions, .. } = self;
-        let Owed { entry, range } = commits.owed_from(first);
-        let (mut replies, mut count) = (replies.into_iter(), 0);
-        if replies.size_hint().0 > 1 {
-            let rolled = replies.by_ref().inspect(|reply| {
-                digests.roll(OpNumber(first.0 + count), reply);
-                count += 1;
-            });
-            sessions.finish_consecutive(entry.run(), range.clone(), rolled);
-        }
-        let mut places = range.start + count as usize..range.end;
-        for reply in replies {
-            let index = places.next().expect("there is a reply for each operation, and no other");
-            digests.roll(OpNumber(first.0 + count), reply);
-            if let Origin::Request { session, request, .. } = entry.origin(index) {
-                sessions.finish(sessions.meant(session, anybody), request, reply);
-            }
-            count += 1;
-        }
-        commits.handed_in(count as usize);
     }
 
     /// Snapshots are due at ops that the log alone decides, so that replicas can be compared there. One that comes while the last is
@@ -569,7 +532,7 @@ mod tests {
             ask(&mut replica, origin, operation, &mut effects);
         }
         let entry = settle(&mut replica, &mut effects).expect("three operations");
-        let replies: [&[u8]; 3] = [b"one", b"a reply that is too long to lie in the table itself", b""];
+        let replies: [&[u8]; 3] = [b"one", b"another", b""];
 
         let mut one_by_one = replica.clone();
         for (index, reply) in replies.iter().enumerate() {
@@ -578,6 +541,11 @@ mod tests {
         let mut together = replica.clone();
         together.applied_all(entry.first(), replies);
         assert_eq!(format!("{together:?}"), format!("{one_by_one:?}"));
+        let (mut packed, ends) = (replica.clone(), [3, 3 + replies[1].len()]);
+        packed.applied_packed(entry.first(), &replies.concat(), &ends);
+        assert_eq!(packed.status().applied, entry.op(1));
+        packed.applied_packed(entry.op(2), &[], &[0]);
+        assert_eq!(format!("{packed:?}"), format!("{one_by_one:?}"));
         let mut in_two = replica.clone();
         in_two.applied_all(entry.first(), replies[..2].iter().copied());
         assert_eq!(in_two.status().applied, entry.op(1));

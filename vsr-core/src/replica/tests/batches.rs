@@ -68,7 +68,8 @@ fn settle(replica: &mut Replica) -> Vec<Entry> {
                     .clone()
                     .zip(&replies)
                     .for_each(|(index, reply)| one_by_one.applied(entry.op(index), reply));
-                replica.applied_all(entry.op(range.start), replies.iter().map(|reply| &reply[..]));
+                let ends: Vec<_> = (1..=replies.len()).map(|count| replies[..count].concat().len()).collect();
+                replica.applied_packed(entry.op(range.start), &replies.concat(), &ends);
                 assert_eq!(replica.sessions(), one_by_one.sessions());
                 entries.push(entry);
             }
@@ -199,11 +200,15 @@ fn requests_are_committed_together_as_one_by_one() {
             op = op.next();
         }
         assert_eq!(together, one_by_one, "{heads:?}");
-        let replies: Vec<_> =
-            (0..count).map(|at| vec![at as u8; [0, 3, 22, 23, 61][rng.next() as usize % 5]]).collect();
-        let mut left = replies.iter().map(Vec::as_slice);
-        together.finish_consecutive(&run, 0..count, left.by_ref().take(rng.next() as usize % 12));
-        let taken = count - left.len();
+        let replies: Vec<_> = (0..count)
+            .map(|at| vec![at as u8; [0, 1, 3, 3, 4, 8, 23, 61][rng.next() as usize % 8]])
+            .collect();
+        let ends: Vec<_> =
+            (1..=count.min(rng.next() as usize % 12)).map(|at| replies[..at].concat().len()).collect();
+        let stored = ends
+            .last()
+            .is_some_and(|end| together.finish_consecutive(&run, 0, &replies.concat()[..*end], &ends));
+        let taken = if stored { ends.len() } else { 0 };
         finished += taken;
         for (at, ((session, request), reply)) in begun.into_iter().zip(&replies).enumerate() {
             if at >= taken {

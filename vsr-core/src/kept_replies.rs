@@ -1,0 +1,302 @@
+//! The replies that a session keeps, one behind the other: those of a batch are stored and forgotten at once.
+
+use crate::{byte_ring::ByteRing, hint::seldom};
+use alloc::collections::VecDeque;
+use bytes::Bytes;
+use core::hash::{Hash, Hasher};
+use serde::{Deserialize, Serialize};
+
+/// A session that keeps nothing any more gives up memory beyond this.
+const SPARE_BYTES_MAX: usize = 4096;
+
+/// Requests, oldest first. Replies come in in that order.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct KeptReplies {
+    requests: VecDeque<Request>,
+    /// So many of the first requests are not pending.
+    answered: usize,
+    /// Their replies. Never has more capacity than the session may keep.
+    bytes: ByteRing,
+    /// The position of the first of `bytes`. Positions wrap around, and differ between replicas.
+    start: u32,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Request {
+    checksum: u64,
+    /// The position behind its reply, once it is answered.
+    end: u32,
+    is_gone: bool,
+}
+
+/// A request as it is written and compared.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct Kept {
+    pub(crate) checksum: u64,
+    pub(crate) reply: Stored,
+}
+
+/// What is there of a reply.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) enum Stored {
+    /// The host owes it.
+    Pending,
+    Here(Bytes),
+    /// Too large to be kept.
+    Gone,
+}
+
+impl KeptReplies {
+    /// The reverse of [`list`](Self::list). Nothing, if that cannot have made it.
+    pub(crate) fn from_list(list: &[Kept]) -> Option<Self> {
+        let mut kept = Self::default();
+        kept.begin(list.iter().map(|it| it.checksum));
+        let size = |it: &Kept| if let Stored::Here(reply) = &it.reply { reply.len() } else { 0 };
+        let bytes = u32::try_from(list.iter().map(size).sum::<usize>()).ok()?;
+        kept.bytes.set_capacity(bytes as usize);
+        for (index, Kept { reply, .. }) in list.iter().enumerate() {
+            match reply {
+                Stored::Pending => {}
+                _ if index != kept.answered => return None,
+                Stored::Here(reply) => kept.store(reply, bytes as usize),
+                Stored::Gone => kept.answer(true),
+            }
+        }
+        Some(kept)
+    }
+
+    pub(crate) fn list(&self) -> impl Iterator<Item = Kept> {
+        (0..self.len()).map(|index| self.get(index))
+    }
+
+    pub(crate) fn get(&self, index: usize) -> Kept {
+        let Request { checksum, is_gone, .. } = self.requests[index];
+        let reply = if index >= self.answered {
+            Stored::Pending
+        } else if is_gone {
+            Stored::Gone
+        } else {
+            Stored::Here(
+                self.bytes.parts(self.bytes_before(index)..self.bytes_before(index + 1)).concat().into(),
+            )
+        };
+        Kept { checksum, reply }
+    }
+
+    #[inline]
+    pub(crate) fn len(&self) -> usize {
+        self.requests.len()
+    }
+
+    #[inline]
+    pub(crate) fn pending(&self) -> usize {
+        self.len() - self.answered
+    }
+
+    #[inline]
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
+    /// Those of the replies to the first `count` requests, which are answered.
+    #[inline]
+    fn bytes_before(&self, count: usize) -> usize {
+        count.checked_sub(1).map_or(0, |last| self.requests[last].end.wrapping_sub(self.start) as usize)
+    }
+
+    /// Adds a pending request.
+    #[inline(always)]
+    pub(crate) fn begin_one(&mut self, checksum: u64) {
+        self.requests.push_back(Request::pending(checksum));
+    }
+
+    /// Adds pending requests.
+    #[inline]
+    pub(crate) fn begin(&mut self, checksums: impl Iterator<Item = u64>) {
+        self.requests.extend(checksums.map(Request::pending));
+    }
+
+    /// Forgets all requests but the newest `count`.
+    #[inline(always)]
+    pub(crate) fn keep(&mut self, count: usize) {
+        if count == 0 && self.bytes.capacity() <= SPARE_BYTES_MAX {
+            self.requests.clear();
+            self.bytes.clear();
+            self.answered = 0;
+        } else if count < self.len() {
+            self.forget(self.len() - count);
+        }
+    }
+
+    #[inline(never)]
+    fn forget(&mut self, count: usize) {
+        let answered = count.min(self.answered);
+        let bytes = self.bytes_before(answered);
+        self.requests.drain(..count);
+        self.bytes.remove_first(bytes);
+        self.answered -= answered;
+        self.start = self.start.wrapping_add(bytes as u32);
+        if self.bytes.capacity() > SPARE_BYTES_MAX.max(self.bytes.len().saturating_mul(4)) {
+            self.bytes.set_capacity(self.bytes.len() * 2);
+        }
+    }
+
+    /// Answers the first pending request. The oldest ones go, until at most `bytes_max` are kept.
+    #[inline(always)]
+    pub(crate) fn store(&mut self, reply: &[u8], bytes_max: usize) {
+        // It alone is given up, not all the others for its sake.
+        let is_gone = reply.len() > bytes_max;
+        if !is_gone {
+            while self.bytes.len() > bytes_max - reply.len() {
+                seldom(|| self.forget(1));
+            }
+            self.append(reply, bytes_max);
+        }
+        self.answer(is_gone);
+    }
+
+    /// [`store`](Self::store) for replies that lie one behind the other, unless some would not be kept whole or make others go.
+    pub(crate) fn store_all(&mut self, replies: &[u8], ends: &[usize], bytes_max: usize) -> bool {
+        if self.bytes.len() + replies.len() > bytes_max {
+            return false;
+        }
+        let start = self.end();
+        for (request, end) in self.requests.range_mut(self.answered..).zip(ends) {
+            request.end = start.wrapping_add(*end as u32);
+        }
+        self.append(replies, bytes_max);
+        self.answered += ends.len();
+        true
+    }
+
+    #[inline(always)]
+    fn append(&mut self, bytes: &[u8], bytes_max: usize) {
+        let len = self.bytes.len();
+        if self.bytes.capacity() - len < bytes.len() {
+            self.bytes.set_capacity(len + len.min(bytes_max - len).max(bytes.len()));
+        }
+        self.bytes.append(bytes);
+    }
+
+    /// The first pending request has the bytes that were appended since the last one.
+    #[inline(always)]
+    fn answer(&mut self, is_gone: bool) {
+        let end = self.end();
+        let request = &mut self.requests[self.answered];
+        (request.end, request.is_gone) = (end, is_gone);
+        self.answered += 1;
+    }
+
+    #[inline(always)]
+    fn end(&self) -> u32 {
+        self.start.wrapping_add(self.bytes.len() as u32)
+    }
+}
+
+impl Request {
+    #[inline(always)]
+    fn pending(checksum: u64) -> Self {
+        Self { checksum, end: 0, is_gone: false }
+    }
+}
+
+impl PartialEq for KeptReplies {
+    fn eq(&self, other: &Self) -> bool {
+        self.list().eq(other.list())
+    }
+}
+
+impl Eq for KeptReplies {}
+
+impl Hash for KeptReplies {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.len().hash(state);
+        self.list().for_each(|kept| kept.hash(state));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::checksum;
+    use alloc::{vec, vec::Vec};
+    use core::hash::BuildHasher;
+    use xxhash_rust::xxh3::Xxh3Builder;
+
+    fn bytes(list: &[Kept]) -> usize {
+        list.iter().map(|it| if let Stored::Here(reply) = &it.reply { reply.len() } else { 0 }).sum()
+    }
+
+    /// [`KeptReplies::store`] for a plain list.
+    fn store(list: &mut Vec<Kept>, reply: &[u8], bytes_max: usize) {
+        let first = list.iter_mut().find(|it| it.reply == Stored::Pending).expect("one is pending");
+        first.reply =
+            if reply.len() > bytes_max { Stored::Gone } else { Stored::Here(reply.to_vec().into()) };
+        while bytes(list) > bytes_max {
+            list.remove(0);
+        }
+    }
+
+    #[test]
+    fn it_keeps_what_a_plain_list_would_in_no_more_memory_than_it_may() {
+        let (hasher, mut at_once) = (Xxh3Builder::new(), 0);
+        for (mut seed, bytes_max) in (0u64..60).zip([0, 40, 300, 20_000].into_iter().cycle()) {
+            let mut below = |bound: usize| {
+                seed = checksum(&seed.to_le_bytes());
+                seed as usize % bound
+            };
+            let (mut kept, mut list) =
+                (KeptReplies { start: u32::MAX - 200, ..KeptReplies::default() }, Vec::new());
+            for _ in 0..200 {
+                match below(5) {
+                    0 => {
+                        let count = below(list.len() + 2);
+                        kept.keep(count);
+                        list.drain(..list.len().saturating_sub(count));
+                    }
+                    1 | 2 => {
+                        let checksums: Vec<_> = (0..below(6)).map(|_| below(1000) as u64).collect();
+                        list.extend(
+                            checksums.iter().map(|&checksum| Kept { checksum, reply: Stored::Pending }),
+                        );
+                        kept.begin(checksums.into_iter());
+                    }
+                    _ => {
+                        let (count, mut packed, mut ends) = (below(kept.pending() + 1), vec![], vec![]);
+                        for _ in 0..count {
+                            let (len, first) = (below(bytes_max + 9) >> below(6), below(256));
+                            let reply: Vec<_> = (first..first + len).map(|byte| byte as u8).collect();
+                            store(&mut list, &reply, bytes_max);
+                            packed.extend(reply);
+                            ends.push(packed.len());
+                        }
+                        if kept.store_all(&packed, &ends, bytes_max) {
+                            at_once += usize::from(count > 1);
+                        } else {
+                            let starts = [0].iter().chain(&ends);
+                            starts
+                                .zip(&ends)
+                                .for_each(|(start, end)| kept.store(&packed[*start..*end], bytes_max));
+                        }
+                    }
+                }
+                assert_eq!((kept.list().collect::<Vec<_>>(), kept.bytes()), (list.clone(), bytes(&list)));
+                assert!(kept.bytes.capacity() <= bytes_max);
+                let read = KeptReplies::from_list(&list).expect("it made the list");
+                assert_eq!((&read, hasher.hash_one(&read)), (&kept, hasher.hash_one(&kept)));
+            }
+            kept.begin_one(0);
+            kept.keep(0);
+            assert!(kept.bytes.capacity() <= SPARE_BYTES_MAX);
+        }
+        assert!(at_once > 300, "{at_once}");
+    }
+
+    #[test]
+    fn a_list_with_a_reply_behind_a_pending_one_is_refused() {
+        for reply in [Stored::Gone, Stored::Here(Bytes::new())] {
+            let list = [Stored::Pending, reply].map(|reply| Kept { checksum: 1, reply });
+            assert_eq!(KeptReplies::from_list(&list), None);
+        }
+    }
+}

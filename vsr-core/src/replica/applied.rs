@@ -1,0 +1,66 @@
+//! The host hands in the replies to what was committed: they go into the session table and the digest.
+
+use super::{Replica, commits::Owed};
+use crate::{id::OpNumber, mutation::Mutation, run::Origin};
+use core::mem::replace;
+
+impl Replica {
+    /// Hands in the reply to a committed operation, in the order of the commits, before the next input (P9).
+    ///
+    /// # Panics
+    /// When `op` is not the operation whose reply is due.
+    pub fn applied(&mut self, op: OpNumber, reply: &[u8]) {
+        let anybody = self.mutated(Mutation::AnySessionInSlot);
+        let Self { commits, digests, sessions, .. } = self;
+        let Owed { entry, range } = commits.owed_from(op);
+        digests.roll(op, reply);
+        if let Origin::Request { session, request, .. } = entry.origin(range.start) {
+            sessions.finish(sessions.meant(session, anybody), request, reply);
+        }
+        commits.handed_in(1);
+    }
+
+    /// [`applied`](Self::applied) for several operations of one [`Commit`](Effect::Commit), in their order.
+    ///
+    /// # Panics
+    /// When `first` is not the operation whose reply is due, or there are more replies than that effect has operations left.
+    pub fn applied_all<'a>(&mut self, first: OpNumber, replies: impl IntoIterator<Item = &'a [u8]>) {
+        let mut ops = first.0..first.0 + self.commits.owed_from(first).range.len() as u64;
+        for reply in replies {
+            let op = ops.next().expect("there is a reply for each operation, and no other");
+            self.applied(OpNumber(op), reply);
+        }
+    }
+
+    /// [`applied_all`](Self::applied_all) for `replies` that lie one behind the other and have these `ends`: cheaper where there are many.
+    ///
+    /// # Panics
+    /// As that does, and when `ends` fall or pass the end of `replies`.
+    #[inline]
+    pub fn applied_packed(&mut self, first: OpNumber, replies: &[u8], ends: &[usize]) {
+        match ends {
+            [] => {}
+            [end] => self.applied(first, &replies[..*end]),
+            [.., end] => self.applied_several(first, &replies[..*end], ends),
+        }
+    }
+
+    #[inline(never)] // A turn with one request pays nothing for it.
+    fn applied_several(&mut self, first: OpNumber, replies: &[u8], ends: &[usize]) {
+        let Owed { entry, range } = self.commits.owed_from(first);
+        if ends.len() <= range.len()
+            && self.sessions.finish_consecutive(entry.run(), range.start, replies, ends)
+        {
+            self.digests.roll_all(first, unpacked(replies, ends));
+            self.commits.handed_in(ends.len());
+        } else {
+            self.applied_all(first, unpacked(replies, ends));
+        }
+    }
+}
+
+#[inline]
+fn unpacked<'a>(replies: &'a [u8], ends: &[usize]) -> impl Iterator<Item = &'a [u8]> {
+    let mut start = 0;
+    ends.iter().map(move |end| &replies[replace(&mut start, *end)..*end])
+}
