@@ -2,7 +2,7 @@
 
 use crate::{
     Outcome, RequestError,
-    client::{SlotSender, Wakers},
+    client::{SlotSender, SlotSenders, Wakers},
     hint::seldom,
 };
 use bytes::Bytes;
@@ -40,21 +40,44 @@ impl<R> ReplyTo<R> {
         matches!(self, Self::Waiter(Waiting(Who::Caller(_) | Who::Batched(_))))
     }
 
-    /// A caller of a batch is added to `to_wake`.
-    #[inline]
-    pub(crate) fn send_compact(self, reply: Compact<R>, to_wake: &mut Wakers) {
-        match self {
-            Self::Waiter(Waiting(Who::Caller(caller))) => drop(caller.send(reply)),
-            Self::Waiter(Waiting(Who::Batched(caller))) => caller.send_among(reply, to_wake),
-            other => seldom(|| other.send(reply.map_err(|error| *error))),
-        }
-    }
-
     /// Answers a waiter; does nothing for the others. A caller that is gone is no error.
     pub fn send(self, reply: Result<R, RequestError>) {
         if let Self::Waiter(waiting) = self {
             waiting.send(reply);
         }
+    }
+}
+
+/// Who waits for the next replies of a list.
+pub(crate) enum Callers<R> {
+    /// Nothing: another copy of the request has brought the reply, or its caller was told something else.
+    One(Option<ReplyTo<R>>),
+    Batched(SlotSenders<R>),
+}
+
+impl<R> Callers<R> {
+    /// Gives each the next of `replies`. Those of a batch are added to `to_wake`.
+    #[inline]
+    pub(crate) fn send(self, replies: &mut impl Iterator<Item = Compact<R>>, to_wake: &mut Wakers) {
+        match self {
+            Self::Batched(callers) => callers.send(replies, to_wake),
+            Self::One(to) => match (to, replies.next()) {
+                (Some(ReplyTo::Waiter(Waiting(Who::Caller(caller)))), Some(reply)) => {
+                    drop(caller.send(reply))
+                }
+                (Some(other), Some(reply)) => seldom(|| other.send(reply.map_err(|error| *error))),
+                _ => {}
+            },
+        }
+    }
+
+    /// Whom each of the replies goes to.
+    pub(crate) fn each(self) -> impl Iterator<Item = Option<ReplyTo<R>>> {
+        let (one, batched) = match self {
+            Self::One(to) => (Some(to), None),
+            Self::Batched(callers) => (None, Some(callers)),
+        };
+        one.into_iter().chain(batched.into_iter().flatten().map(|caller| Some(caller.into())))
     }
 }
 

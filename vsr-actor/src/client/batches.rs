@@ -5,20 +5,22 @@
 
 use super::{
     queue::{Queue, after},
-    reply_slots::SlotReceiver,
+    reply_slots::{SlotReceiver, SlotSenders},
     scratch::store,
     shards::{Call, Collector, NewCall, Shards},
 };
-use crate::ReplyTo;
+use crate::replies::Callers;
 use bytes::Bytes;
-use std::{collections::VecDeque, time::Duration};
+use std::{collections::VecDeque, task::Waker, time::Duration};
 use vsr_core::{Batch, RequestNumber, Run, SessionId};
 
 pub(super) struct Batches<R> {
     /// That of all calls, counted from the `since` of each.
     deadline: Duration,
     /// Given to the home of now, in order.
-    sent: VecDeque<Call<R>>,
+    sent: VecDeque<Call>,
+    /// Who waits for those.
+    callers: VecDeque<SlotSenders<R>>,
     /// Of each batch in `sent`: how many calls are left of it, and its body, which ends with their operations.
     bodies: VecDeque<(usize, Bytes)>,
     unsent: Collector<R>,
@@ -29,6 +31,7 @@ impl<R> Batches<R> {
         Self {
             deadline: Duration::ZERO,
             sent: VecDeque::new(),
+            callers: VecDeque::new(),
             bodies: VecDeque::new(),
             unsent: Collector::new(),
         }
@@ -52,9 +55,9 @@ impl<R> Batches<R> {
     }
 
     /// Takes a call whose deadline is [accepted](Self::accept), and lets this thread leave more in its shard. Where its reply will be.
-    pub(super) fn open(&mut self, shards: &Shards<R>, call: NewCall<'_>) -> SlotReceiver<R> {
+    pub(super) fn open(&mut self, shards: &Shards<R>, call: NewCall<'_>, waker: Waker) -> SlotReceiver<R> {
         self.deadline = call.deadline;
-        self.unsent.open(shards, call)
+        self.unsent.open(shards, call, waker)
     }
 
     /// Gives out all that is unsent, unless it is more than `max`.
@@ -70,10 +73,10 @@ impl<R> Batches<R> {
         // No larger than they have to be: the log keeps them.
         let mut batch = Batch::new(session, first, RequestNumber(queue.base()), count);
         let mut body = Vec::with_capacity(bytes);
-        self.unsent.merge(|calls, operations| {
-            let (mut end, before) = (body.len(), self.sent.len());
-            self.sent.extend(calls);
-            for call in self.sent.range(before..) {
+        self.unsent.merge(&mut self.callers, |calls, operations| {
+            let mut end = body.len();
+            for call in calls {
+                self.sent.push_back(*call);
                 end += call.bytes;
                 batch.push(call.checksum, end as u32);
             }
@@ -85,8 +88,8 @@ impl<R> Batches<R> {
         Some(run)
     }
 
-    /// The first `count` of those that were sent are answered, and leave. Who waits for them.
-    pub(super) fn answer(&mut self, count: usize) -> impl Iterator<Item = ReplyTo<R>> {
+    /// The first `count` of those that were sent are answered, and leave. Who waits for them is added to `callers`.
+    pub(super) fn answer(&mut self, count: usize, callers: &mut Vec<Callers<R>>) {
         let mut left = count;
         while let Some((calls, _)) = self.bodies.front_mut() {
             if left < *calls {
@@ -96,29 +99,29 @@ impl<R> Batches<R> {
             left -= *calls;
             self.bodies.pop_front();
         }
-        self.sent.drain(..count).map(|call| call.caller.into())
+        self.sent.drain(..count);
+        SlotSenders::split_off(&mut self.callers, count, |senders| callers.push(Callers::Batched(senders)));
     }
 
     /// Moves all calls to the end of `queue`. How many of them were sent, to `home`.
     pub(super) fn unpack(&mut self, shards: &Shards<R>, queue: &mut Queue<R>, home: u32) -> usize {
         let (before, sent) = (queue.len(), self.sent.len());
-        let mut push = |Call { checksum, caller, since, .. }, operation| {
-            queue.push(operation, checksum, ReplyTo::from(caller), since, after(since, self.deadline), None);
-        };
+        let mut calls = Vec::new();
         for (count, body) in self.bodies.drain(..) {
             let bytes: usize = self.sent.range(..count).map(|call| call.bytes).sum();
             let mut operations = body.slice(body.len() - bytes..);
-            for call in self.sent.drain(..count) {
-                let operation = operations.split_to(call.bytes);
-                push(call, operation);
-            }
+            calls.extend(self.sent.drain(..count).map(|call| (call, operations.split_to(call.bytes))));
         }
-        self.unsent.close(shards, |calls, mut operations| {
-            for call in calls {
+        self.unsent.close(shards, &mut self.callers, |unsent, mut operations| {
+            for call in unsent {
                 let operation = operations.split_off(..call.bytes).expect("each call has its operation");
-                push(call, store(operation));
+                calls.push((*call, store(operation)));
             }
         });
+        for (caller, (Call { checksum, since, .. }, operation)) in self.callers.drain(..).flatten().zip(calls)
+        {
+            queue.push(operation, checksum, caller.into(), since, after(since, self.deadline), None);
+        }
         (before..before + sent).for_each(|index| queue.at(index).went_out(home));
         sent
     }

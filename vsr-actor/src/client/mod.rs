@@ -19,6 +19,7 @@ mod shards;
 pub(crate) mod tests;
 mod ticket;
 mod turns;
+mod wakers;
 
 pub use primary::{PrimaryChanges, PrimaryHint};
 pub use request_id::RequestId;
@@ -26,8 +27,9 @@ pub use ticket::Ticket;
 
 pub(crate) use driver::Preference;
 pub(crate) use queue::Deferred;
-pub(crate) use reply_slots::{SlotSender, Wakers};
+pub(crate) use reply_slots::{SlotSender, SlotSenders};
 pub(crate) use session::{SessionReady, SessionRef};
+pub(crate) use wakers::{Wakers, wake_callers_of_this_thread};
 
 use crate::{
     Config, Outcome, PayloadError, ReplyTo, RequestError, StateMachine,
@@ -47,7 +49,13 @@ use reads::Way;
 use reply_slots::SlotReceiver;
 use scratch::Scratch;
 use session::Session;
-use std::{fmt, sync::Arc, time::Duration};
+use std::{
+    fmt,
+    future::poll_fn,
+    sync::Arc,
+    task::{Poll, Waker},
+    time::Duration,
+};
 use tokio::{
     runtime::{Handle as Runtime, RuntimeFlavor},
     sync::{SemaphorePermit, TryAcquireError, mpsc},
@@ -190,11 +198,12 @@ impl<M: StateMachine> Client<M> {
     pub fn request(&self, operation: M::Operation) -> impl Future<Output = Result<M::Reply, RequestError>> {
         async move {
             // Apart from the rest, so that many callers keep little while they wait: theirs is memory that the processor has to fetch again.
-            if self.shared.session.is_busy()
-                && let Some(reply) = self.try_enter_batch(&operation)
-            {
-                drop(operation);
-                return reply.await.map_err(|error| *error);
+            if self.shared.session.is_busy() {
+                let waker = own_waker().await;
+                if let Some(reply) = self.try_enter_batch(&operation, waker) {
+                    drop(operation);
+                    return reply.await.map_err(|error| *error);
+                }
             }
             let span = RequestSpan::new(self.trace.as_ref());
             if M::VERSION > 0 && M::introduced_in(&operation) > self.in_force() {
@@ -203,7 +212,8 @@ impl<M: StateMachine> Client<M> {
             }
             let (room, since) = self.room().await?;
             if self.shared.session.is_busy() && span.is_none() && self.trace.is_none() {
-                let reply = self.enter_batch(&operation, room, since);
+                let waker = own_waker().await;
+                let reply = seldom(|| self.enter_batch(&operation, room, since, waker));
                 drop(operation);
                 return reply.await.map_err(|error| *error);
             }
@@ -334,25 +344,26 @@ impl<M: StateMachine> Client<M> {
 
     /// [`enter_batch`](Self::enter_batch), unless there is something to wait for or to trace.
     #[inline(never)]
-    fn try_enter_batch(&self, operation: &M::Operation) -> Option<SlotReceiver<M::Reply>> {
+    fn try_enter_batch(&self, operation: &M::Operation, waker: Waker) -> Option<SlotReceiver<M::Reply>> {
         if self.trace.is_some() || RequestSpan::is_wanted() || M::introduced_in(operation) > self.in_force() {
             return None;
         }
         let since = if self.has_coarse_batches() { lately().into() } else { Instant::now() };
-        Some(self.enter_batch(operation, self.shared.session.room.try_acquire().ok()?, since))
+        Some(self.enter_batch(operation, self.shared.session.room.try_acquire().ok()?, since, waker))
     }
 
     fn has_coarse_batches(&self) -> bool {
         self.shared.has_real_time && self.deadline >= COARSE_FROM
     }
 
-    /// [`enter`](Self::enter) in a busy session. An error comes where the reply would.
-    #[inline(never)]
+    /// [`enter`](Self::enter) in a busy session. An error comes where the reply would. The task of `waker` has to poll the result at once.
+    #[inline(always)]
     fn enter_batch(
         &self,
         operation: &M::Operation,
         room: SemaphorePermit<'_>,
         since: Instant,
+        waker: Waker,
     ) -> SlotReceiver<M::Reply> {
         let session = &self.shared.session;
         let order = session.next_call();
@@ -362,11 +373,12 @@ impl<M: StateMachine> Client<M> {
         let mut scratch = Scratch::new();
         let encoded = self.encode(operation, None, &mut scratch.0);
         if encoded.is_ok()
-            && let Some(reply) = session.add_to_batch(order, &scratch.0, since, deadline)
+            && let Some(reply) = session.add_to_batch(order, &scratch.0, since, deadline, waker)
         {
             room.forget();
             return reply;
         }
+        unlikely();
         let (caller, reply) = reply_slots::single();
         let sent = match encoded {
             Ok(()) => session.submit(&scratch.0, caller.into(), since, deadline, None).map(drop),
@@ -418,6 +430,11 @@ impl<M: StateMachine> Client<M> {
         }
         encoded.map_err(|PayloadError { wanted, why }| RequestError::Unreadable { operation: wanted, why })
     }
+}
+
+/// That of the task which asks. Ready at once.
+fn own_waker() -> impl Future<Output = Waker> {
+    poll_fn(|context| Poll::Ready(context.waker().clone()))
 }
 
 impl<M: StateMachine> Clone for Client<M> {

@@ -3,20 +3,33 @@
 //! Replies are written in the order of the calls and read in that order, so one fetch from memory or from another processor serves several. A channel of its
 //! own lies anywhere, and costs each request two such fetches and an allocation.
 
-use crate::{Outcome, RequestError, replies::Compact};
+use super::{Wakers, shards::own};
+use crate::{Outcome, RequestError, hint::seldom, replies::Compact};
 use std::{
     collections::VecDeque,
-    mem::replace,
+    mem::{replace, swap, take},
+    ops::Range,
     pin::Pin,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     task::{Context, Poll, Waker},
 };
 
 /// Slots that share an allocation and a lock. Few, so that two workers seldom run callers of the same block.
-const BLOCK_SLOTS: usize = 16;
+const BLOCK_SLOTS: usize = 32;
 
-/// Under its lock nothing is dropped or woken.
-struct Block<R>(Mutex<Vec<Slot<R>>>);
+struct Block<R> {
+    /// Under this lock nothing is cloned, dropped or woken.
+    slots: Mutex<Slots<R>>,
+    /// That of the thread on which its calls were made.
+    shard: usize,
+}
+
+struct Slots<R> {
+    /// Empty until the block is [sealed](ReplySlots::seal): so a call takes no lock beside that of its shard.
+    sealed: Vec<Slot<R>>,
+    /// What became of receivers before that. Afterwards the wakers that this has replaced: they must not be dropped under the lock of a shard.
+    early: Vec<Option<Slot<R>>>,
+}
 
 enum Slot<R> {
     /// With the waker of a receiver that was polled.
@@ -28,47 +41,153 @@ enum Slot<R> {
 
 impl<R> Block<R> {
     #[inline(never)]
-    fn new(slots: usize) -> Arc<Self> {
-        Arc::new(Self(Mutex::new((0..slots).map(|_| Slot::Open(None)).collect())))
+    fn new(sealed: Vec<Slot<R>>) -> Arc<Self> {
+        Arc::new(Self { slots: Mutex::new(Slots { sealed, early: Vec::new() }), shard: own() })
+    }
+
+    #[inline(always)]
+    fn lock(&self) -> MutexGuard<'_, Slots<R>> {
+        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     #[inline(always)]
     fn with<T>(&self, index: usize, act: impl FnOnce(&mut Slot<R>) -> T) -> T {
-        act(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner)[index])
+        let Slots { sealed, early } = &mut *self.lock();
+        act(sealed.get_mut(index).unwrap_or_else(|| early_slot(early, index)))
     }
 }
 
-/// Gives out slots, one after the other.
+#[cold]
+#[inline(never)]
+fn early_slot<R>(early: &mut Vec<Option<Slot<R>>>, index: usize) -> &mut Slot<R> {
+    early.resize_with(BLOCK_SLOTS, || None);
+    early[index].get_or_insert(Slot::Open(None))
+}
+
+/// Gives out slots, one after the other. Must be [sealed](Self::seal) before it is dropped.
 pub(super) struct ReplySlots<R> {
-    /// The block that has free slots, if one has, and the first of those.
-    free: Option<(Arc<Block<R>>, usize)>,
+    /// The block that has free slots, if one has.
+    block: Option<Arc<Block<R>>>,
+    /// Those of it that are given out.
+    slots: Vec<Slot<R>>,
 }
 
 impl<R> Default for ReplySlots<R> {
     fn default() -> Self {
-        Self { free: None }
+        Self { block: None, slots: Vec::new() }
     }
 }
 
 impl<R> ReplySlots<R> {
-    #[inline]
-    pub(super) fn next(&mut self) -> (SlotSender<R>, SlotReceiver<R>) {
-        let (block, index) = self.free.take().unwrap_or_else(|| (Block::new(BLOCK_SLOTS), 0));
-        if index + 1 < BLOCK_SLOTS {
-            self.free = Some((block.clone(), index + 1));
+    /// A slot for the task of `waker`, which has to poll it at once. The other ends are added to `senders`, a block at a time.
+    #[inline(always)]
+    pub(super) fn next(&mut self, waker: Waker, senders: &mut VecDeque<SlotSenders<R>>) -> SlotReceiver<R> {
+        let block = self.block.get_or_insert_with(|| {
+            self.slots.reserve_exact(BLOCK_SLOTS);
+            Block::new(Vec::new())
+        });
+        let receiver =
+            SlotReceiver { block: Some(block.clone()), index: self.slots.len() as u32, has_waker: true };
+        self.slots.push(Slot::Open(Some(waker)));
+        if self.slots.len() == BLOCK_SLOTS {
+            self.seal(senders);
         }
-        ends(block, index)
+        receiver
+    }
+
+    /// Adds the ends that are still missing in `senders`.
+    #[inline(never)]
+    pub(super) fn seal(&mut self, senders: &mut VecDeque<SlotSenders<R>>) {
+        let Some(block) = self.block.take() else { return };
+        let slots = 0..self.slots.len();
+        {
+            let Slots { sealed, early } = &mut *block.lock();
+            *sealed = take(&mut self.slots);
+            for (slot, early) in sealed.iter_mut().zip(early) {
+                early.iter_mut().for_each(|early| swap(slot, early));
+            }
+        }
+        senders.push_back(SlotSenders { block, slots });
     }
 }
 
 /// A slot for a call that is not part of a batch after all.
 pub(super) fn single<R>() -> (SlotSender<R>, SlotReceiver<R>) {
-    ends(Block::new(1), 0)
+    let block = Some(Block::new(vec![Slot::Open(None)]));
+    (SlotSender { block: block.clone(), index: 0 }, SlotReceiver { block, index: 0, has_waker: false })
 }
 
-#[inline]
-fn ends<R>(block: Arc<Block<R>>, index: usize) -> (SlotSender<R>, SlotReceiver<R>) {
-    (SlotSender { block: Some(block.clone()), index }, SlotReceiver { block: Some(block), index })
+/// The [`SlotSender`]s of neighbours, who are answered under one lock.
+pub(crate) struct SlotSenders<R> {
+    block: Arc<Block<R>>,
+    slots: Range<usize>,
+}
+
+impl<R> SlotSenders<R> {
+    /// Takes the first `count` senders out of a list that has so many.
+    #[inline]
+    pub(super) fn split_off(list: &mut VecDeque<Self>, mut count: usize, mut each: impl FnMut(Self)) {
+        while count > 0 {
+            let first = list.front_mut().expect("each call has its sender");
+            if count < first.len() {
+                let slots = first.slots.start..first.slots.start + count;
+                first.slots.start = slots.end;
+                return each(Self { block: first.block.clone(), slots });
+            }
+            count -= first.len();
+            list.pop_front().into_iter().for_each(&mut each);
+        }
+    }
+
+    /// Gives each the next of `replies`. The receivers are woken with `others`.
+    #[inline]
+    pub(crate) fn send(mut self, mut replies: impl Iterator<Item = Compact<R>>, others: &mut Wakers) {
+        // One by one: after a `Drop` that panics no other may run.
+        while let Some(unwanted) = self.send_while_open(&mut replies, others.of_shard(self.block.shard)) {
+            seldom(|| drop(unwanted));
+        }
+    }
+
+    /// Returns the first reply whose receiver is gone.
+    #[inline]
+    fn send_while_open(
+        &mut self,
+        replies: impl Iterator<Item = Compact<R>>,
+        wakers: &mut Vec<Waker>,
+    ) -> Option<Compact<R>> {
+        for (slot, reply) in self.block.lock().sealed[self.slots.clone()].iter_mut().zip(replies) {
+            self.slots.start += 1;
+            let Slot::Open(waker) = slot else { return Some(reply) };
+            if let Some(waker) = waker.take() {
+                wakers.push(waker);
+            }
+            *slot = Slot::Replied(reply);
+        }
+        None
+    }
+}
+
+impl<R> Iterator for SlotSenders<R> {
+    type Item = SlotSender<R>;
+
+    fn next(&mut self) -> Option<SlotSender<R>> {
+        self.slots.next().map(|index| SlotSender { block: Some(self.block.clone()), index })
+    }
+
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        self.slots.size_hint()
+    }
+}
+
+impl<R> ExactSizeIterator for SlotSenders<R> {}
+
+impl<R> Drop for SlotSenders<R> {
+    #[inline]
+    fn drop(&mut self) {
+        if !self.slots.is_empty() {
+            seldom(|| self.for_each(drop));
+        }
+    }
 }
 
 /// One that is dropped tells its receiver that the outcome is unknown.
@@ -80,35 +199,22 @@ pub(crate) struct SlotSender<R> {
 
 impl<R> SlotSender<R> {
     pub(crate) fn send(mut self, reply: Compact<R>) {
-        self.put(reply).into_iter().for_each(Waker::wake);
-    }
-
-    /// The same, but the receiver is woken with others.
-    #[inline]
-    pub(crate) fn send_among(mut self, reply: Compact<R>, others: &mut Wakers) {
-        if let Some(waker) = self.put(reply) {
-            others.0.push_back(waker);
-        }
+        self.put(reply);
     }
 
     pub(crate) fn is_closed(&self) -> bool {
         self.block.as_ref().is_none_or(|block| block.with(self.index, |slot| matches!(slot, Slot::Closed)))
     }
 
-    #[inline(always)]
-    fn put(&mut self, reply: Compact<R>) -> Option<Waker> {
-        let block = self.block.take()?;
+    fn put(&mut self, reply: Compact<R>) {
+        let Some(block) = self.block.take() else { return };
         let left = block.with(self.index, |slot| match slot {
             Slot::Open(_) => replace(slot, Slot::Replied(reply)),
             Slot::Replied(_) | Slot::Closed => Slot::Replied(reply),
         });
-        if let Slot::Open(waker) = left { waker } else { None }
-    }
-
-    #[cold]
-    fn give_up(&mut self) {
-        let stopped = RequestError::Stopped { outcome: Outcome::Unknown };
-        self.put(Err(Box::new(stopped))).into_iter().for_each(Waker::wake);
+        if let Slot::Open(Some(waker)) = left {
+            waker.wake();
+        }
     }
 }
 
@@ -116,58 +222,45 @@ impl<R> Drop for SlotSender<R> {
     #[inline]
     fn drop(&mut self) {
         if self.block.is_some() {
-            self.give_up();
+            seldom(|| self.put(Err(Box::new(RequestError::Stopped { outcome: Outcome::Unknown }))));
         }
-    }
-}
-
-/// Receivers that have their replies, and are still to be woken: at the latest when this is dropped.
-#[derive(Default)]
-pub(crate) struct Wakers(VecDeque<Waker>);
-
-impl Wakers {
-    #[inline]
-    pub(crate) fn wake(&mut self) {
-        if !self.0.is_empty() {
-            self.wake_all();
-        }
-    }
-
-    #[inline(never)]
-    fn wake_all(&mut self) {
-        // A clone is the only way to read a task. In so short a loop the processor fetches many at once; to wake one takes too long for that.
-        self.0.iter().for_each(|waker| drop(waker.clone()));
-        while let Some(waker) = self.0.pop_front() {
-            waker.wake();
-        }
-    }
-}
-
-impl Drop for Wakers {
-    fn drop(&mut self) {
-        self.0.drain(..).for_each(Waker::wake);
     }
 }
 
 pub(super) struct SlotReceiver<R> {
     /// Nothing once it has received.
     block: Option<Arc<Block<R>>>,
-    index: usize,
+    index: u32,
+    /// Its slot was made with the waker of the poll that comes next.
+    has_waker: bool,
+}
+
+impl<R> SlotReceiver<R> {
+    /// The reply, if it has come. Otherwise a `waker` replaces that of the slot.
+    #[inline(always)]
+    fn receive(&mut self, mut waker: Option<Waker>) -> Option<Compact<R>> {
+        let block = self.block.as_ref().expect("a request is not polled after it was ready");
+        let before = block.with(self.index as usize, |slot| match slot {
+            Slot::Open(_) if waker.is_none() => Slot::Open(None),
+            Slot::Open(_) => replace(slot, Slot::Open(waker.take())),
+            Slot::Replied(_) | Slot::Closed => replace(slot, Slot::Closed),
+        });
+        let Slot::Replied(reply) = before else { return None };
+        self.block = None;
+        Some(reply)
+    }
 }
 
 impl<R> Future for SlotReceiver<R> {
     type Output = Compact<R>;
 
-    #[inline]
+    #[inline(always)]
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let block = self.block.as_ref().expect("a request is not polled after it was ready");
-        let before = block.with(self.index, |slot| match slot {
-            Slot::Open(_) => replace(slot, Slot::Open(Some(context.waker().clone()))),
-            Slot::Replied(_) | Slot::Closed => replace(slot, Slot::Closed),
-        });
-        let Slot::Replied(reply) = before else { return Poll::Pending };
-        self.block = None;
-        Poll::Ready(reply)
+        if take(&mut self.has_waker) {
+            return Poll::Pending;
+        }
+        let reply = self.receive(None).or_else(|| seldom(|| self.receive(Some(context.waker().clone()))));
+        reply.map_or(Poll::Pending, Poll::Ready)
     }
 }
 
@@ -175,8 +268,8 @@ impl<R> Drop for SlotReceiver<R> {
     #[inline]
     fn drop(&mut self) {
         if let Some(block) = &self.block {
-            // Now, and not when the last of its neighbours is done.
-            drop(block.with(self.index, |slot| replace(slot, Slot::Closed)));
+            // Its reply goes now, and not when the last of its neighbours is done; once the block is sealed, so does its waker.
+            seldom(|| drop(block.with(self.index as usize, |slot| replace(slot, Slot::Closed))));
         }
     }
 }
@@ -186,6 +279,7 @@ mod tests {
     use super::*;
     use crate::panics::caught;
     use std::{
+        iter::repeat_with,
         sync::atomic::{AtomicUsize, Ordering},
         task::Wake,
     };
@@ -209,20 +303,84 @@ mod tests {
         }
     }
 
+    type Ends<R> = (VecDeque<SlotSenders<R>>, Vec<SlotReceiver<R>>);
+
+    /// So many calls of `task`, which wait. `before_seal` has them first.
+    fn calls<R>(
+        count: usize,
+        task: &Arc<Task>,
+        before_seal: impl FnOnce(&mut Vec<SlotReceiver<R>>),
+    ) -> Ends<R> {
+        let (mut slots, mut senders) = (ReplySlots::default(), VecDeque::new());
+        let mut receivers: Vec<_> =
+            (0..count).map(|_| slots.next(task.clone().into(), &mut senders)).collect();
+        assert!(receivers.iter_mut().all(|receiver| task.poll(receiver).is_pending()));
+        before_seal(&mut receivers);
+        slots.seal(&mut senders);
+        (senders, receivers)
+    }
+
+    /// Sends the next of `replies` to the first `count`.
+    fn send<R>(senders: &mut VecDeque<SlotSenders<R>>, count: usize, replies: &mut impl Iterator<Item = R>) {
+        let mut wakers = Wakers::default();
+        SlotSenders::split_off(senders, count, |senders| senders.send(replies.map(Ok), &mut wakers));
+    }
+
     #[test]
-    fn each_receiver_has_its_own_reply_and_is_woken_if_it_waits() {
-        let (mut slots, mut wakers, task) =
-            (ReplySlots::default(), Wakers::default(), Arc::<Task>::default());
-        let (senders, mut receivers): (Vec<_>, Vec<_>) = (0..3 * BLOCK_SLOTS).map(|_| slots.next()).unzip();
-        assert!(receivers.iter_mut().step_by(3).all(|receiver| task.poll(receiver).is_pending()));
-        for (number, sender) in senders.into_iter().enumerate().rev() {
-            sender.send_among(Ok(number), &mut wakers);
+    fn each_receiver_has_its_own_reply_and_is_woken_however_the_senders_are_cut() {
+        for cut in [1, 5, BLOCK_SLOTS, BLOCK_SLOTS + 1] {
+            let (task, mut replies) = (Arc::<Task>::default(), 0..);
+            let (mut senders, mut receivers) = calls(3 * cut, &task, |_| {});
+            for sent in [cut, 2 * cut, 3 * cut] {
+                send(&mut senders, cut, &mut replies);
+                assert_eq!(task.woken(), sent);
+            }
+            for (number, receiver) in receivers.iter_mut().enumerate() {
+                assert_eq!(task.poll(receiver), Poll::Ready(Ok(number)));
+            }
+            assert!(senders.is_empty());
         }
-        wakers.wake();
-        assert_eq!(task.woken(), BLOCK_SLOTS);
-        for (number, receiver) in receivers.iter_mut().enumerate() {
-            assert_eq!(task.poll(receiver), Poll::Ready(Ok(number)));
+    }
+
+    #[test]
+    fn a_receiver_may_move_to_another_task_or_go_before_its_block_is_sealed() {
+        let ([first, second], reply) = ([(); 2].map(|()| Arc::<Task>::default()), Arc::new(()));
+        let (mut senders, mut receivers) = calls(3, &first, |receivers| {
+            receivers.remove(0);
+            assert!(second.poll(&mut receivers[1]).is_pending());
+        });
+        send(&mut senders, 3, &mut repeat_with(|| reply.clone()));
+        assert_eq!((first.woken(), second.woken(), Arc::strong_count(&reply)), (1, 1, 3));
+        assert!(receivers.iter_mut().all(|receiver| second.poll(receiver).is_ready()));
+        assert_eq!(Arc::strong_count(&first), 1, "the wakers that were replaced go with the block");
+    }
+
+    #[test]
+    fn senders_that_are_dropped_or_have_too_few_replies_leave_nobody_waiting() {
+        let task = Arc::<Task>::default();
+        let (mut senders, mut receivers) = calls(3, &task, |_| {});
+        send(&mut senders, 2, &mut (7..8));
+        drop(senders);
+        let stopped = Err(Box::new(RequestError::Stopped { outcome: Outcome::Unknown }));
+        let replies = [Ok(7), stopped.clone(), stopped].map(Poll::Ready);
+        assert_eq!(task.woken(), 3);
+        assert!(receivers.iter_mut().map(|receiver| task.poll(receiver)).eq(replies));
+    }
+
+    #[test]
+    fn no_reply_is_dropped_while_another_panics() {
+        struct Panics;
+
+        impl Drop for Panics {
+            fn drop(&mut self) {
+                panic!("asked to");
+            }
         }
+
+        let (mut senders, _) = calls(2, &Arc::default(), Vec::clear);
+        let mut replies = (0..2).map(|_| Panics);
+        assert!(caught(|| send(&mut senders, 2, &mut replies)).is_err());
+        assert_eq!(replies.len(), 1);
     }
 
     #[test]
@@ -243,30 +401,14 @@ mod tests {
 
     #[test]
     fn neighbours_keep_neither_the_reply_nor_the_task_of_a_receiver_that_is_gone() {
-        let (mut slots, task, reply) = (ReplySlots::default(), Arc::<Task>::default(), Arc::new(()));
-        let [(early, early_receiver), (late, mut late_receiver), _neighbour] = [(); 3].map(|()| slots.next());
-        early.send(Ok(reply.clone()));
-        assert!(task.poll(&mut late_receiver).is_pending() && !late.is_closed());
-        drop((early_receiver, late_receiver));
+        let (task, reply) = (Arc::<Task>::default(), Arc::new(()));
+        let (mut senders, mut receivers) = calls(3, &task, |_| {});
+        send(&mut senders, 1, &mut repeat_with(|| reply.clone()));
+        let late = senders[0].next().expect("it is not answered");
+        assert!(!late.is_closed());
+        receivers.drain(..2);
         assert!(late.is_closed());
         late.send(Ok(reply.clone()));
-        assert_eq!((Arc::strong_count(&reply), Arc::strong_count(&task), task.woken()), (1, 1, 0));
-    }
-
-    #[test]
-    fn a_waker_that_panics_leaves_nobody_waiting() {
-        struct Panics;
-
-        impl Wake for Panics {
-            fn wake(self: Arc<Self>) {
-                panic!("asked to");
-            }
-        }
-
-        let task = Arc::<Task>::default();
-        let mut wakers = Wakers([Arc::new(Panics).into(), task.clone().into()].into());
-        assert!(caught(|| wakers.wake()).is_err());
-        drop(wakers);
-        assert_eq!(task.woken(), 1);
+        assert_eq!((Arc::strong_count(&reply), Arc::strong_count(&task), task.woken()), (1, 2, 1));
     }
 }

@@ -2,31 +2,31 @@
 //!
 //! A shard takes requests only while it is open. It is opened, emptied and closed under the session's lock, which is taken first.
 
-use super::reply_slots::{ReplySlots, SlotReceiver, SlotSender};
+use super::reply_slots::{ReplySlots, SlotReceiver, SlotSenders};
 use std::{
     array,
-    iter::Take,
+    collections::VecDeque,
     mem::{replace, swap},
     sync::{
         Mutex, MutexGuard, PoisonError,
         atomic::{AtomicUsize, Ordering},
     },
+    task::Waker,
     time::Duration,
-    vec,
 };
 use tokio::time::Instant;
 
 /// More threads share them.
-const SHARDS: usize = 16;
+pub(super) const SHARDS: usize = 16;
 
 /// A request without a number.
-pub(super) struct Call<R> {
+#[derive(Clone, Copy)]
+pub(super) struct Call {
     /// Higher than that of every call that was in a shard before this one began.
     pub(super) order: u64,
     /// The length of its operation.
     pub(super) bytes: usize,
     pub(super) checksum: u64,
-    pub(super) caller: SlotSender<R>,
     pub(super) since: Instant,
 }
 
@@ -40,18 +40,16 @@ pub(super) struct NewCall<'a> {
     pub(super) deadline: Duration,
 }
 
-/// Calls of one shard that follow each other. All must be taken.
-pub(super) type InARow<'a, 'b, R> = Take<&'a mut vec::Drain<'b, Call<R>>>;
-
-/// Calls, and their operations one behind the other.
+/// Calls, their operations one behind the other, and who waits for them.
 struct Calls<R> {
-    calls: Vec<Call<R>>,
+    calls: Vec<Call>,
     operations: Vec<u8>,
+    callers: VecDeque<SlotSenders<R>>,
 }
 
 impl<R> Default for Calls<R> {
     fn default() -> Self {
-        Self { calls: Vec::new(), operations: Vec::new() }
+        Self { calls: Vec::new(), operations: Vec::new(), callers: VecDeque::new() }
     }
 }
 
@@ -69,25 +67,31 @@ impl<R> Shard<R> {
     }
 
     #[inline(always)]
-    fn push(&mut self, call: NewCall<'_>) -> SlotReceiver<R> {
+    fn push(&mut self, call: NewCall<'_>, waker: Waker) -> SlotReceiver<R> {
         let NewCall { order, operation, checksum, since, .. } = call;
-        let (caller, reply) = self.slots.next();
-        self.content.calls.push(Call { order, bytes: operation.len(), checksum, caller, since });
+        let reply = self.slots.next(waker, &mut self.content.callers);
+        self.content.calls.push(Call { order, bytes: operation.len(), checksum, since });
         self.content.operations.extend_from_slice(operation);
         reply
+    }
+
+    /// Its content changes places with an empty one.
+    fn empty(&mut self, into: &mut Calls<R>) {
+        self.slots.seal(&mut self.content.callers);
+        swap(&mut self.content, into);
     }
 }
 
 /// Processors fetch cache lines in pairs.
 #[repr(align(128))]
-struct Padded<T>(T);
+pub(super) struct Padded<T>(pub(super) T);
 
 /// The callers' side.
 pub(super) struct Shards<R>(Box<[Padded<Mutex<Shard<R>>>; SHARDS]>);
 
 /// The shard of this thread.
 #[inline]
-fn own() -> usize {
+pub(super) fn own() -> usize {
     static THREADS: AtomicUsize = AtomicUsize::new(0);
     thread_local! {
         static OWN: usize = THREADS.fetch_add(1, Ordering::Relaxed) % SHARDS;
@@ -105,12 +109,12 @@ impl<R> Shards<R> {
         self.0[index].0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Leaves a call in this thread's shard, if that is open for it.
-    #[inline]
-    pub(super) fn push(&self, call: NewCall<'_>) -> Option<SlotReceiver<R>> {
+    /// Leaves a call in this thread's shard, if that is open for it. Otherwise the waker comes back.
+    #[inline(always)]
+    pub(super) fn push(&self, call: NewCall<'_>, waker: Waker) -> Result<SlotReceiver<R>, Waker> {
         let mut shard = self.lock(own());
         let is_open = shard.open_for.is_some_and(|(of, since)| of == call.deadline && since <= call.since);
-        is_open.then(|| shard.push(call))
+        if is_open { Ok(shard.push(call, waker)) } else { Err(waker) }
     }
 }
 
@@ -141,7 +145,7 @@ impl<R> Collector<R> {
     }
 
     /// Opens this thread's shard with a call.
-    pub(super) fn open(&mut self, shards: &Shards<R>, call: NewCall<'_>) -> SlotReceiver<R> {
+    pub(super) fn open(&mut self, shards: &Shards<R>, call: NewCall<'_>, waker: Waker) -> SlotReceiver<R> {
         let index = own();
         match self.used.iter_mut().find(|used| used.index == index) {
             Some(used) => used.is_open = true,
@@ -149,7 +153,7 @@ impl<R> Collector<R> {
         }
         let mut shard = shards.lock(index);
         shard.open_for = Some((call.deadline, call.since));
-        shard.push(call)
+        shard.push(call, waker)
     }
 
     /// Empties the shards, unless they have more than `max` calls. How many calls and bytes there are to [`merge`](Self::merge).
@@ -164,34 +168,46 @@ impl<R> Collector<R> {
             return None;
         }
         for (shard, used) in locked.iter_mut().flatten().zip(&mut self.used) {
-            swap(&mut shard.content, &mut used.collected);
+            shard.empty(&mut used.collected);
         }
         Some((count, self.used.iter().map(|used| used.collected.operations.len()).sum()))
     }
 
-    /// Gives out what was collected, in order: calls, and their operations one behind the other.
+    /// Gives out what was collected, in order: calls, and their operations one behind the other. Who waits for them is added to `callers`.
     #[inline]
-    pub(super) fn merge(&mut self, mut each: impl FnMut(InARow<'_, '_, R>, &[u8])) {
+    pub(super) fn merge(
+        &mut self,
+        callers: &mut VecDeque<SlotSenders<R>>,
+        mut each: impl FnMut(&[Call], &[u8]),
+    ) {
         let collected = self.used.iter_mut().map(|used| &mut used.collected);
         let mut left: Vec<_> = collected
             .filter(|it| !it.calls.is_empty())
-            .map(|it| (it.calls.drain(..), it.operations.as_slice()))
+            .map(|it| (it.calls.as_slice(), it.operations.as_slice(), &mut it.callers))
             .collect();
-        let first = |calls: &vec::Drain<'_, Call<R>>| calls.as_slice()[0].order;
         while !left.is_empty() {
-            left.sort_unstable_by_key(|(calls, _)| first(calls));
-            let until = left.get(1).map_or(u64::MAX, |(calls, _)| first(calls));
-            let (calls, operations) = &mut left[0];
-            let in_a_row = calls.as_slice().iter().take_while(|call| call.order <= until);
+            // The shard with the first call, and the first call of the others.
+            let (mut next, mut until) = (0, u64::MAX);
+            for (at, (calls, ..)) in left.iter().enumerate().skip(1) {
+                let (first, other) = (left[next].0[0].order, calls[0].order);
+                next = if other < first { at } else { next };
+                until = until.min(first.max(other));
+            }
+            let (calls, operations, senders) = &mut left[next];
+            let in_a_row = calls.iter().take_while(|call| call.order <= until);
             let (count, bytes) =
                 in_a_row.fold((0, 0), |(count, bytes), call| (count + 1, bytes + call.bytes));
-            each(calls.take(count), operations.split_off(..bytes).expect("each call has its operation"));
-            if calls.len() == 0 {
-                left.swap_remove(0);
+            SlotSenders::split_off(senders, count, |senders| callers.push_back(senders));
+            each(&calls[..count], &operations[..bytes]);
+            (*calls, *operations) = (&calls[count..], &operations[bytes..]);
+            if calls.is_empty() {
+                left.swap_remove(next);
             }
         }
-        drop(left);
-        self.used.iter_mut().for_each(|used| used.collected.operations.clear());
+        for Used { collected, .. } in &mut self.used {
+            collected.calls.clear();
+            collected.operations.clear();
+        }
     }
 
     /// Closes the shards that have no calls: whoever opens one again notifies the home.
@@ -205,11 +221,16 @@ impl<R> Collector<R> {
     }
 
     /// Closes all shards, gives out their calls in order, and frees their memory. One by one will do: who finds a shard closed waits for the session.
-    pub(super) fn close(&mut self, shards: &Shards<R>, each: impl FnMut(InARow<'_, '_, R>, &[u8])) {
+    pub(super) fn close(
+        &mut self,
+        shards: &Shards<R>,
+        callers: &mut VecDeque<SlotSenders<R>>,
+        each: impl FnMut(&[Call], &[u8]),
+    ) {
         for used in &mut self.used {
-            used.collected = replace(&mut *shards.lock(used.index), Shard::closed()).content;
+            replace(&mut *shards.lock(used.index), Shard::closed()).empty(&mut used.collected);
         }
-        self.merge(each);
+        self.merge(callers, each);
         self.used.clear();
     }
 }

@@ -110,7 +110,7 @@ fn tell(deferred: Deferred<u64>) {
 fn complete(of: &SessionRef<u64>, number: u64, op: u64, reply: u64) {
     let mut callers = Vec::new();
     of.complete(number..number + 1, OpNumber(op), false, &mut callers);
-    callers.remove(0).expect("somebody waits").send(Ok(reply));
+    callers.remove(0).each().flatten().next().expect("somebody waits").send(Ok(reply));
 }
 
 #[test]
@@ -320,7 +320,7 @@ fn lateness_in_a_batch(deadline: Duration) -> (Duration, Duration) {
     // What the coarse clock says is older than the call then.
     lately();
     let before = Instant::now();
-    let _reply = client.try_enter_batch(&1).expect("the window has room");
+    let _reply = client.try_enter_batch(&1, std::task::Waker::noop().clone()).expect("the window has room");
     let due = client.shared.session.state().queue.earliest_deadline().expect("the request waits") - deadline;
     (
         due.saturating_duration_since(Instant::now()),

@@ -2,6 +2,7 @@
 
 use crate::{
     ReplicaError, StateMachine,
+    client::wake_callers_of_this_thread,
     hint::{seldom, unlikely},
     observe::commit_span,
     panics::called,
@@ -205,7 +206,7 @@ impl<M: StateMachine> ReplicaTask<M> {
 
     /// Applies committed operations; each reply goes to the protocol and to whoever waits for it here.
     fn commit(&mut self, entry: &Entry, range: Range<usize>) -> Result<(), ReplicaError> {
-        let last = entry.op(range.end - 1);
+        let (last, is_batch) = (entry.op(range.end - 1), range.len() > 1);
         if M::VERSION > 0 {
             self.machine.version = self.core.version_at(entry.first());
         }
@@ -215,6 +216,9 @@ impl<M: StateMachine> ReplicaTask<M> {
             self.apply_run(entry, range)
         };
         let delivered = if self.pending.has_replies() { self.send_replies(last) } else { Ok(()) };
+        if is_batch && self.inbox.has_other_workers {
+            wake_callers_of_this_thread();
+        }
         applied.and(delivered)
     }
 

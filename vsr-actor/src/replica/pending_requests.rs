@@ -2,11 +2,11 @@
 //! machine.
 
 use crate::{
-    ReplyTo, RequestError,
+    RequestError,
     client::SessionRef,
     hint::{seldom, unlikely},
     replica::due_replies::DueReplies,
-    replies::Compact,
+    replies::{Callers, Compact},
 };
 use std::{
     collections::{HashMap, VecDeque},
@@ -22,8 +22,8 @@ pub(crate) struct PendingRequests<R> {
     sessions_max: usize,
     /// Each of a session that has its slot: all are sent before a client hears of an eviction, or its slot is used again.
     pub(super) due: DueReplies<R>,
-    /// Whom each of them goes to; kept for its capacity.
-    callers: Vec<Option<ReplyTo<R>>>,
+    /// Whom they go to; kept for its capacity.
+    callers: Vec<Callers<R>>,
     /// Who sent the latest requests.
     latest: SessionId,
     /// How many replies have since gone out one by one.
@@ -258,18 +258,20 @@ impl<R> PendingRequests<R> {
         self.due.ready() > 0
     }
 
-    /// The replies that may be sent now, and whom each goes to. Their requests were executed by `op`. Each client is asked once, however
+    /// The replies that may be sent now, and whom they go to. Their requests were executed by `op`. Each client is asked once, however
     /// many replies it gets.
-    pub(crate) fn take_replies(&mut self, op: OpNumber) -> impl Iterator<Item = (ReplyTo<R>, Compact<R>)> {
+    pub(crate) fn take_replies(
+        &mut self,
+        op: OpNumber,
+    ) -> (impl Iterator<Item = Compact<R>>, impl Iterator<Item = Callers<R>>) {
         self.in_a_row = if self.due.ready() == 1 { self.in_a_row.saturating_add(1) } else { 0 };
         let is_alone = self.in_a_row >= ALONE_FROM;
         let Self { slots, due, callers, .. } = self;
         let replies = due.take(|session, numbers| match session_ref(slots, session) {
             Some(session_ref) => session_ref.complete(numbers, op, is_alone, callers),
-            None => seldom(|| callers.extend(numbers.map(|_| None))),
+            None => seldom(|| callers.extend(numbers.map(|_| Callers::One(None)))),
         });
-        let replies = replies.zip(callers.drain(..));
-        replies.filter_map(|(due, caller)| Some((caller?, due)))
+        (replies, callers.drain(..))
     }
 
     /// Nobody waits in a session any more: it was evicted, and its client knows.
@@ -333,6 +335,11 @@ mod tests {
     fn insert(table: &mut PendingRequests<u64>, client: &mut Fixture, of: SessionId, requests: &[u64]) {
         assert!(matches!(table.open(of, client.taken()), Opened::Ready));
         requests.iter().for_each(|request| table.insert(of, waiting(*request)));
+    }
+
+    fn send(table: &mut PendingRequests<u64>, op: OpNumber) {
+        let (mut replies, callers) = table.take_replies(op);
+        callers.for_each(|to| to.send(&mut replies, &mut Wakers::default()));
     }
 
     fn client() -> (Fixture, [crate::client::tests::Reply; 3]) {
@@ -410,9 +417,7 @@ mod tests {
             table.reply_is_due(session, RequestNumber(request), Ok(number));
         }
         assert!(table.has_replies());
-        table
-            .take_replies(OpNumber(9))
-            .for_each(|(to, reply)| to.send_compact(reply, &mut Wakers::default()));
+        send(&mut table, OpNumber(9));
         assert_eq!((replies[0].try_recv(), replies[1].try_recv()), (Ok(Ok(10)), Ok(Ok(11))));
         assert_eq!(others[0].try_recv(), Ok(Ok(12)), "and nobody waits in a session that is not here");
         assert!(!table.has_replies());
@@ -431,9 +436,7 @@ mod tests {
                 }
                 table.take(session(0, 1), RequestNumber(request));
                 table.reply_is_due(session(0, 1), RequestNumber(request), Ok(request));
-                table
-                    .take_replies(OpNumber(request))
-                    .for_each(|(to, reply)| to.send_compact(reply, &mut Wakers::default()));
+                send(&mut table, OpNumber(request));
             }
             assert_eq!(client.is_alone(), !is_slow);
         }

@@ -5,11 +5,12 @@ use crate::{
     client::{Deferred, SessionRef},
     forms,
     hint::{seldom, unlikely},
-    panics::called,
+    panics::{called, caught},
     replica::inbox::CLIENTS_MAX,
     replica::pending_requests::{Opened, PendingRequest},
     replica::state_machine::Machine,
     replica::task::ReplicaTask,
+    replies::Callers,
     server::Host,
 };
 use vsr_core::{Answer, Asked, Entry, Now, OpNumber, Origin, Refusal, Request, Run, SessionId};
@@ -158,7 +159,7 @@ impl<M: StateMachine> ReplicaTask<M> {
     pub(crate) fn hand_in_replies(&mut self, entry: &Entry, start: usize) {
         let Self { core, machine, pending, telemetry, .. } = self;
         let applied = machine.applied();
-        core.applied_all(entry.op(start), applied.encoded());
+        core.applied_packed(entry.op(start), &applied.bytes, &applied.ends);
         if pending.are_unused() {
             // A backup without clients need not look for each of them.
             applied.replies.clear();
@@ -287,15 +288,24 @@ impl<M: StateMachine> ReplicaTask<M> {
     /// Answers those whose requests were executed by `op`, as many as the turn may.
     pub(crate) fn send_replies(&mut self, op: OpNumber) -> Result<(), ReplicaError> {
         let are_plain = self.replies_are_plain();
-        let Self { host, machine, replies, pending, to_wake, .. } = self;
-        let mut due = pending.take_replies(op);
+        let Self { host, machine, replies, pending, to_wake, inbox, .. } = self;
+        let (mut due, mut callers) = pending.take_replies(op);
         if are_plain {
-            return called("send_reply", || {
-                due.by_ref().for_each(|(to, reply)| to.send_compact(reply, to_wake));
-                to_wake.wake();
-            });
+            let sent = caught(|| callers.by_ref().for_each(|to| to.send(&mut due, to_wake)));
+            let woken = to_wake.wake(inbox.has_other_workers);
+            return sent
+                .and(woken)
+                .map_err(|reason| ReplicaError::Callback { callback: "send_reply", reason });
         }
-        seldom(|| send(host, machine, replies, due.map(|(to, reply)| (to, reply.map_err(|error| *error)))))
+        seldom(|| {
+            let due = callers.flat_map(Callers::each).zip(due);
+            send(
+                host,
+                machine,
+                replies,
+                due.filter_map(|(to, reply)| Some((to?, reply.map_err(|error| *error)))),
+            )
+        })
     }
 
     fn tell(&mut self, deferred: Deferred<M::Reply>) -> Result<(), ReplicaError> {

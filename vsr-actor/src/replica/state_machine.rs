@@ -32,9 +32,9 @@ const LENT: &str = "a machine that is lent is not asked";
 pub(crate) struct Applied<R> {
     /// A tick has none.
     pub(crate) replies: Vec<Option<R>>,
-    bytes: Vec<u8>,
+    pub(crate) bytes: Vec<u8>,
     /// Where the bytes of each end.
-    ends: Vec<usize>,
+    pub(crate) ends: Vec<usize>,
 }
 
 impl<R> Applied<R> {
@@ -51,12 +51,6 @@ impl<R> Applied<R> {
     fn push(&mut self, reply: Option<R>) {
         self.replies.push(reply);
         self.ends.push(self.bytes.len());
-    }
-
-    /// The bytes of each.
-    pub(crate) fn encoded(&self) -> impl Iterator<Item = &[u8]> {
-        let mut start = 0;
-        self.ends.iter().map(move |end| &self.bytes[std::mem::replace(&mut start, *end)..*end])
     }
 }
 

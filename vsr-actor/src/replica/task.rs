@@ -64,7 +64,7 @@ pub(crate) struct ReplicaTask<M: StateMachine> {
     /// Requests on their way from a session to the protocol. Empty between two sessions.
     pub(crate) requests: Vec<Request>,
     pub(crate) pending: PendingRequests<M::Reply>,
-    /// Empty except while replies are sent, and after a panic there.
+    /// Empty except while replies are sent.
     pub(crate) to_wake: Wakers,
     pub(crate) readers: Readers,
     /// Stale reads of this turn: they see the state at its end.

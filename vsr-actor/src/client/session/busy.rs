@@ -2,17 +2,18 @@
 
 use super::{Pumped, Session, State};
 use crate::{
-    ReplyTo,
     client::{
         queue::after,
         reply_slots::SlotReceiver,
         scratch::SHARED_BYTES_MAX,
         shards::{NewCall, Shards},
     },
+    replies::Callers,
 };
 use std::{
     ops::Range,
     sync::{Arc, atomic::Ordering},
+    task::Waker,
     time::Duration,
 };
 use tokio::time::Instant;
@@ -40,31 +41,33 @@ impl<R> Session<R> {
     }
 
     /// [`submit`](Self::submit) for a request without a trace, whose name nobody needs. Nothing, if it cannot be part of a batch.
-    #[inline]
+    /// The task of `waker` has to poll the result at once.
+    #[inline(always)]
     pub(in crate::client) fn add_to_batch(
         self: &Arc<Self>,
         order: u64,
         operation: &[u8],
         since: Instant,
         deadline: Duration,
+        waker: Waker,
     ) -> Option<SlotReceiver<R>> {
         // It would be copied under the lock.
         if operation.len() > SHARED_BYTES_MAX {
             return None;
         }
         let call = NewCall { order, operation, checksum: checksum(operation), since, deadline };
-        self.shards().push(call).or_else(|| self.open_shard(call))
+        self.shards().push(call, waker).map_or_else(|waker| self.open_shard(call, waker), Some)
     }
 
     #[inline(never)]
-    fn open_shard(self: &Arc<Self>, call: NewCall<'_>) -> Option<SlotReceiver<R>> {
+    fn open_shard(self: &Arc<Self>, call: NewCall<'_>, waker: Waker) -> Option<SlotReceiver<R>> {
         let mut state = self.state_with_batches();
         // Then also for the calls that follow it in the shard: the driver closes that when it looks.
         let driver_is_in_time = state.wake_at.is_some_and(|at| at <= after(call.since, call.deadline));
         if !(self.is_busy() && driver_is_in_time && state.batches.accept(call.deadline)) {
             return None;
         }
-        let reply = state.batches.open(self.shards(), call);
+        let reply = state.batches.open(self.shards(), call, waker);
         let pumped = state.pump(self, None);
         drop(state);
         if pumped == Pumped::Full {
@@ -109,7 +112,7 @@ impl<R> Session<R> {
         &self,
         state: &mut State<R>,
         numbers: Range<u64>,
-        callers: &mut Vec<Option<ReplyTo<R>>>,
+        callers: &mut Vec<Callers<R>>,
     ) -> usize {
         let count = (numbers.end - numbers.start) as usize;
         let are_the_oldest = numbers.start == state.queue.base() && count <= state.batches.sent();
@@ -117,7 +120,7 @@ impl<R> Session<R> {
             self.unpack(state);
             return state.answer(numbers, callers);
         }
-        callers.extend(state.batches.answer(count).map(Some));
+        state.batches.answer(count, callers);
         state.queue.skip(count);
         count
     }

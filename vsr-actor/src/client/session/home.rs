@@ -1,7 +1,7 @@
 //! A session as its home sees it: where requests are taken from, and where to tell what became of them.
 
 use super::{Pumped, Session, State};
-use crate::{ReplyTo, client::queue::Deferred, hint::unlikely};
+use crate::{client::queue::Deferred, hint::unlikely, replies::Callers};
 use std::{
     ops::Range,
     sync::{Arc, MutexGuard, atomic::Ordering},
@@ -119,13 +119,13 @@ impl<R> SessionRef<R> {
         numbers: Range<u64>,
         op: OpNumber,
         is_alone: bool,
-        callers: &mut Vec<Option<ReplyTo<R>>>,
+        callers: &mut Vec<Callers<R>>,
     ) {
         let freed = {
             let mut state = self.session.state_with_batches();
             if state.generation != self.generation {
                 unlikely();
-                return callers.extend(numbers.map(|_| None));
+                return callers.extend(numbers.map(|_| Callers::One(None)));
             }
             state.progress = true;
             let behind = state.queue.end().clamp(numbers.start, numbers.end);

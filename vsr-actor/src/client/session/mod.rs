@@ -21,7 +21,7 @@ use crate::{
     Outcome, PrimaryHint, ReplyTo, RequestError,
     hint::{seldom, unlikely},
     random::entropy,
-    replies::ReplyReceiver,
+    replies::{Callers, ReplyReceiver},
 };
 use bytes::Bytes;
 use std::{
@@ -260,8 +260,8 @@ impl<R> State<R> {
 
     /// Answers requests of the queue. How many have left it.
     #[inline]
-    fn answer(&mut self, numbers: Range<u64>, callers: &mut Vec<Option<ReplyTo<R>>>) -> usize {
-        callers.extend(numbers.map(|number| self.queue.answer(number)));
+    fn answer(&mut self, numbers: Range<u64>, callers: &mut Vec<Callers<R>>) -> usize {
+        callers.extend(numbers.map(|number| Callers::One(self.queue.answer(number))));
         let freed = self.queue.let_go();
         self.sent = self.sent.saturating_sub(freed);
         freed

@@ -2,7 +2,10 @@
 
 use super::*;
 use crate::{
-    client::reply_slots::{SlotReceiver, single},
+    client::{
+        Wakers,
+        reply_slots::{SlotReceiver, single},
+    },
     replies::Compact,
 };
 use std::{
@@ -108,12 +111,19 @@ fn call(
     may_batch: bool,
 ) -> Option<SlotReceiver<u64>> {
     session.room.try_acquire().ok()?.forget();
-    let added = may_batch.then(|| session.add_to_batch(session.next_call(), operation, now, deadline));
-    added.flatten().or_else(|| {
+    let added =
+        may_batch.then(|| session.add_to_batch(session.next_call(), operation, now, deadline, waker()));
+    let mut added = added.flatten();
+    assert_eq!(received(&mut added), None, "it has to be polled at once");
+    added.or_else(|| {
         let (caller, reply) = single();
         session.submit(operation, caller.into(), now, deadline, None).expect("the session is open");
         Some(reply)
     })
+}
+
+fn waker() -> Waker {
+    Waker::noop().clone()
 }
 
 fn received(from: &mut Option<SlotReceiver<u64>>) -> Option<Compact<u64>> {
@@ -127,11 +137,9 @@ fn received(from: &mut Option<SlotReceiver<u64>>) -> Option<Compact<u64>> {
 fn answer(of: &SessionRef<u64>, numbers: Range<u64>) {
     let mut callers = Vec::new();
     of.complete(numbers.clone(), OpNumber(1), false, &mut callers);
-    assert_eq!(callers.len() as u64, numbers.end - numbers.start);
-    numbers
-        .zip(callers)
-        .filter_map(|(number, to)| Some((number, to?)))
-        .for_each(|(number, to)| to.send(Ok(number)));
+    let mut replies = numbers.map(Ok);
+    callers.into_iter().for_each(|to| to.send(&mut replies, &mut Wakers::default()));
+    assert_eq!(replies.next(), None);
 }
 
 fn tell(deferred: Deferred<u64>) {
@@ -250,7 +258,7 @@ fn a_deadline_that_the_driver_would_miss_is_kept_in_the_queue() {
     for wake_at in [None, Some(now + DEADLINE * 2)] {
         let world = World::busy(now);
         world.session.state_with_batches().wake_at = wake_at;
-        assert!(world.session.add_to_batch(0, &[], now, DEADLINE).is_none());
+        assert!(world.session.add_to_batch(0, &[], now, DEADLINE, waker()).is_none());
     }
 }
 
@@ -259,6 +267,6 @@ fn an_open_shard_does_not_hide_the_deadline_of_a_caller_who_has_waited_for_room(
     let began = Instant::now();
     let now = began + DEADLINE / 2;
     let session = World::busy(now + DEADLINE).session;
-    assert!(session.add_to_batch(0, &[], now, DEADLINE).is_some());
-    assert!(session.add_to_batch(1, &[], began, DEADLINE).is_none());
+    assert!(session.add_to_batch(0, &[], now, DEADLINE, waker()).is_some());
+    assert!(session.add_to_batch(1, &[], began, DEADLINE, waker()).is_none());
 }
