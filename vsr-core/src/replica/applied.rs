@@ -20,7 +20,7 @@ impl Replica {
         commits.handed_in(1);
     }
 
-    /// [`applied`](Self::applied) for several operations of one [`Commit`](Effect::Commit), in their order.
+    /// [`applied`](Self::applied) for several operations of one [`Commit`](crate::Effect::Commit), in their order.
     ///
     /// # Panics
     /// When `first` is not the operation whose reply is due, or there are more replies than that effect has operations left.
