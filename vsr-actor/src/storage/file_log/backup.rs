@@ -8,8 +8,7 @@ use super::{
     stage::{FileBlob, FileStage},
 };
 use crate::{
-    Config, Frozen, ReplicaError, Stage, StateMachine, StorageError,
-    replica::{background::write_state, remains::found},
+    Config, Frozen, ReplicaError, Stage, StateMachine, StorageError, replica::background::write_state,
 };
 use std::{
     any::Any,
@@ -56,7 +55,7 @@ pub(crate) fn write_alone(
 
 /// Reads a file like that, and checks all of it. Whose it is, and what is in it.
 pub(crate) fn read_whole(path: &Path) -> Result<(ClusterId, Snapshot), StorageError> {
-    read_alone(path).map(|(owner, snapshot)| (owner.cluster, snapshot))
+    read_alone(path, &std::env::temp_dir()).map(|(owner, snapshot)| (owner.cluster, snapshot))
 }
 
 /// Tells how much was written, and leaves time to others.
@@ -134,7 +133,8 @@ impl FileLog {
     /// ```
     ///
     /// # Errors
-    /// The directory is in use, or the state cannot be written.
+    /// The directory is in use, or the state cannot be written. After a failed write or an interruption, no replica starts in the
+    /// directory until the call is repeated: see [`is_interrupted`](Self::is_interrupted).
     pub async fn seed<M: StateMachine>(
         &self,
         replica: ReplicaId,
@@ -161,6 +161,7 @@ impl FileLog {
             start_op: OpNumber(0),
         };
         let restored = Restored { record: Some(nothing), log: LogState::Intact, ..Restored::default() };
-        found(Remains::new(restored)?, machine, config.cluster, replica, Self::new(&self.directory)).await
+        let remains = Remains::new(restored)?;
+        self.create_group(|_| Ok((remains, config.cluster)), replica, machine).await
     }
 }

@@ -1,7 +1,7 @@
 //! What the engine asks of a directory: so little that a test can put one in its place that remembers what was flushed.
 
-use super::subdirectories::is_below;
-use crate::StorageError;
+use super::{names::is_own_file, segment::tolerant};
+use crate::{StorageError, random::entropy};
 use std::{
     fmt, fs, io,
     path::{Path, PathBuf},
@@ -11,7 +11,7 @@ use std::{
 
 /// A directory. Names are those of its files; it has no others below it that matter.
 pub(super) trait Files: fmt::Debug + Send + Sync {
-    /// The names in it.
+    /// The names of the files in it that belong to the log.
     fn list(&self) -> io::Result<Vec<String>>;
     /// A file that is there.
     fn open(&self, name: &str) -> io::Result<Arc<dyn DataFile>>;
@@ -63,25 +63,48 @@ pub(super) fn is_lack(error: &io::Error) -> bool {
 #[derive(Debug)]
 pub(super) struct Directory(pub(super) PathBuf);
 
+impl Directory {
+    /// Creates the directory and its missing parents, and fsyncs each new name.
+    pub(super) fn create_durably(&self) -> io::Result<()> {
+        let is_missing = |path: &&Path| !path.as_os_str().is_empty() && !path.exists();
+        let missing: Vec<_> = self.0.ancestors().take_while(is_missing).collect();
+        fs::create_dir_all(&self.0)?;
+        for parent in missing.into_iter().filter_map(Path::parent) {
+            match Self(Path::new(".").join(parent)).sync_names() {
+                // A parent may be writable without being readable. Then it cannot be opened for an fsync.
+                Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
+                synced => synced?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the files of the log, durably.
+    pub(super) fn remove_all(&self) -> io::Result<()> {
+        for name in self.list()? {
+            tolerant(self.remove(&name))?;
+        }
+        self.sync_names()
+    }
+}
+
 impl Files for Directory {
     fn list(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         for entry in fs::read_dir(&self.0)? {
             // No file of ours has a name that is not Unicode.
-            names.extend(entry?.file_name().into_string().ok().filter(|name| !is_below(name)));
+            names.extend(entry?.file_name().into_string().ok().filter(|name| is_own_file(name)));
         }
         Ok(names)
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DataFile>> {
-        let file = fs::OpenOptions::new().read(true).write(true).open(self.0.join(name))?;
-        Ok(Arc::new(OpenFile::new(file)?))
+        data_file(fs::OpenOptions::new().read(true).write(true).open(self.0.join(name))?)
     }
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn DataFile>> {
         let mut options = fs::OpenOptions::new();
-        let file = options.read(true).write(true).create(true).truncate(true).open(self.0.join(name))?;
-        Ok(Arc::new(OpenFile::new(file)?))
+        data_file(options.read(true).write(true).create(true).truncate(true).open(self.0.join(name))?)
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -100,6 +123,74 @@ impl Files for Directory {
     fn path(&self, name: &str) -> String {
         self.0.join(name).display().to_string()
     }
+}
+
+/// A directory that is only read, so it may be on a read-only file system.
+#[derive(Debug)]
+pub(super) struct ReadOnly {
+    directory: PathBuf,
+    /// Holds files that have not been moved into the directory yet.
+    arriving: Option<PathBuf>,
+}
+
+impl ReadOnly {
+    pub(super) fn new(directory: PathBuf, arriving: Option<PathBuf>) -> Self {
+        Self { directory, arriving }
+    }
+
+    fn find(&self, name: &str) -> PathBuf {
+        let arriving = self.arriving.as_ref().map(|it| it.join(name)).filter(|it| it.is_file());
+        arriving.unwrap_or_else(|| self.directory.join(name))
+    }
+}
+
+impl Files for ReadOnly {
+    fn list(&self) -> io::Result<Vec<String>> {
+        let mut names = Directory(self.directory.clone()).list()?;
+        if let Some(arriving) = &self.arriving {
+            names.extend(Directory(arriving.clone()).list()?);
+        }
+        Ok(names)
+    }
+
+    fn open(&self, name: &str) -> io::Result<Arc<dyn DataFile>> {
+        data_file(fs::File::open(self.find(name))?)
+    }
+
+    fn create(&self, _: &str) -> io::Result<Arc<dyn DataFile>> {
+        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    }
+
+    fn rename(&self, _: &str, _: &str) -> io::Result<()> {
+        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    }
+
+    fn remove(&self, _: &str) -> io::Result<()> {
+        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    }
+
+    fn sync_names(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn path(&self, name: &str) -> String {
+        self.find(name).display().to_string()
+    }
+}
+
+pub(super) fn data_file(file: fs::File) -> io::Result<Arc<dyn DataFile>> {
+    Ok(Arc::new(OpenFile::new(file)?))
+}
+
+/// Creates a file in `directory` that other users cannot open, and that disappears when it is closed.
+pub(super) fn unnamed_file(directory: &Path) -> io::Result<fs::File> {
+    let path = directory.join(format!("stage-{:016x}", entropy()));
+    let mut options = fs::OpenOptions::new();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    let file = options.read(true).write(true).create_new(true).open(&path)?;
+    fs::remove_file(path)?;
+    Ok(file)
 }
 
 /// So much of a removed file is freed at a time. The file system took half a second to free 1 GiB at once, and flushes waited for it.

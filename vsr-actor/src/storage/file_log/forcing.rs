@@ -1,21 +1,14 @@
-//! A new group of one in the place of what a replica has left (rule R10).
-//!
-//! It is made in a directory below, and takes the place of the old files when it is whole. They are moved aside, for nobody else may have them. A
-//! crash at any step costs nothing: the next start of anybody goes on.
+//! Creates a group of one from what a replica has left, or from a copy (rule R10).
 
 use super::{
-    FileLog,
-    files::{Directory, Files, failed_at},
-    lock, record_file,
-    segment::tolerant,
-    subdirectories::{ARRIVING, ASIDE, UNFINISHED, WHOLE, is_below},
+    FileLog, Inspection,
+    files::{Directory, failed_at},
+    lock, opening,
+    replacement::{self, Replacement},
 };
 use crate::{ReplicaError, StateMachine, StorageError, replica::remains::found};
-use std::{
-    fs, io,
-    path::{Path, PathBuf},
-};
-use vsr_core::{ClusterId, EpochNumber, Record, Remains, ReplicaId};
+use std::{fs, path::Path, sync::Arc};
+use vsr_core::{ClusterId, Record, Remains, ReplicaId};
 
 impl FileLog {
     /// Makes the replica of this directory a group of its own, when the majority of its group is lost for ever. The replica must be stopped, and
@@ -23,7 +16,10 @@ impl FileLog {
     ///
     /// What is lost is all that only others had, and all sessions: clients are told that they do not know what came of their last requests. The
     /// other members, if they come back, are told that they were removed. **Never do this while a majority may be alive**, and not at two
-    /// replicas of one group: both would serve. The old files are moved to `before-e…` in the directory.
+    /// replicas of one group: both would serve. The old files are moved to a new subdirectory `before-e…`; files
+    /// that do not belong to the log stay in place.
+    ///
+    /// The change is atomic. If an earlier call was [interrupted](Self::is_interrupted) after its commit point, this call completes it.
     ///
     /// ```
     /// use vsr_actor::{FileLog, ReplicaBuilder, ReplicaId, prelude::*};
@@ -47,25 +43,28 @@ impl FileLog {
     /// # Errors
     /// The replica runs, nothing can be read, or the state machine fails. Then the directory is as it was.
     pub async fn force<M: StateMachine>(&self, machine: M) -> Result<Record, ReplicaError> {
-        let _lock = lock::take(&self.directory)?;
-        finish(&self.directory)?;
-        let found_here = self.look()?;
-        let restored = found_here.map(super::Inspection::into_restored).unwrap_or_default();
-        let remains = Remains::new(restored)?;
+        let lock = lock::take(&self.directory)?;
+        if replacement::is_pending(&self.directory) {
+            replacement::finish(&self.directory)?;
+            if let Some(record) = self.record()? {
+                return Ok(record);
+            }
+        }
+        let remains = remains_of(self.look()?)?;
         let (cluster, replica) = (remains.record().cluster, remains.record().replica);
-        let record = found(remains, machine, cluster, replica, self.unfinished()?).await?;
-        let directory = |name| self.directory.join(name);
-        fs::rename(directory(UNFINISHED), directory(WHOLE))
-            // Before the old files are moved it must be sure that the new ones are found.
-            .and_then(|()| Directory(self.directory.clone()).sync_names())
-            .map_err(|error| failed_at(&directory(UNFINISHED).display(), "rename", error))?;
-        finish(&self.directory)?;
-        Ok(record)
+        let replacement = Replacement::begin(&self.directory, lock)?;
+        match found(remains, machine, cluster, replica, replacement.log()).await {
+            Ok(record) => Ok(replacement.commit().map(|()| record)?),
+            Err(error) => {
+                replacement.abandon();
+                Err(error)
+            }
+        }
     }
 
     /// Makes a group of one in this directory, which must be empty, of a copy: `from` is a snapshot out of another replica's directory, or a copy
     /// of that directory. The new group belongs to `cluster`, which must not be the one that the copy is of: that may be alive, and is not
-    /// touched.
+    /// touched. `from` is only read; a snapshot or backup may also come from a pipe.
     ///
     /// ```
     /// # use vsr_actor::{FileLog, ReplicaError, ReplicaId, vsr_core::ClusterId};
@@ -77,7 +76,8 @@ impl FileLog {
     /// ```
     ///
     /// # Errors
-    /// As [`force`](Self::force); and the directory is in use, or the cluster is the same.
+    /// The copy cannot be read, the directory is in use, the cluster is the same, or the state cannot be written. After a failed write
+    /// or an interruption, no replica starts in the directory until the call is repeated.
     pub async fn force_from<M: StateMachine>(
         &self,
         from: impl AsRef<Path>,
@@ -85,82 +85,108 @@ impl FileLog {
         cluster: ClusterId,
         machine: M,
     ) -> Result<Record, ReplicaError> {
+        self.force_from_with(from, replica, |_| cluster, machine).await
+    }
+
+    /// Like [`force_from`](Self::force_from), but `cluster` computes the new cluster id from that of the copy. The copy is read only once.
+    ///
+    /// ```
+    /// # use vsr_actor::{FileLog, ReplicaError, ReplicaId, vsr_core::ClusterId};
+    /// # use vsr_actor::doc_example::Counter;
+    /// async fn restore_from_stdin() -> Result<ClusterId, ReplicaError> {
+    ///     let next = |original: ClusterId| ClusterId(original.0.wrapping_add(1));
+    ///     let record = FileLog::new("data").force_from_with("/dev/stdin", ReplicaId(0), next, Counter::default()).await?;
+    ///     Ok(record.cluster)
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    /// As [`force_from`](Self::force_from).
+    pub async fn force_from_with<M: StateMachine>(
+        &self,
+        from: impl AsRef<Path>,
+        replica: ReplicaId,
+        cluster: impl FnOnce(ClusterId) -> ClusterId,
+        machine: M,
+    ) -> Result<Record, ReplicaError> {
         let from = from.as_ref();
-        let found_there =
-            if from.is_dir() { Self::new(from).inspect()? } else { Some(Self::inspect_snapshot(from)?) };
-        let restored = found_there.map(super::Inspection::into_restored).unwrap_or_default();
-        let remains = Remains::new(restored)?;
-        if remains.record().cluster == cluster {
-            let what = format!(
-                "{} is of {cluster}: a copy must be of another cluster, for its original may be alive",
-                from.display()
-            );
-            return Err(StorageError::new(what).for_a_person().into());
-        }
-        found(remains, machine, cluster, replica, Self::new(&self.directory)).await
-    }
-
-    /// An empty log below the directory.
-    fn unfinished(&self) -> Result<Self, StorageError> {
-        let directory = self.directory.join(UNFINISHED);
-        tolerant(fs::remove_dir_all(&directory))
-            .map_err(|error| failed_at(&directory.display(), "remove", error))?;
-        Ok(Self::new(directory))
-    }
-}
-
-/// The directory in which the record is, if a crash came in between: a new group that is whole counts.
-pub(super) fn place_of_record(directory: &Path) -> PathBuf {
-    let below = [WHOLE, ARRIVING].map(|below| directory.join(below));
-    let found = below.into_iter().find(|below| below.join(record_file::NAME).exists());
-    found.unwrap_or_else(|| directory.into())
-}
-
-/// Removes what is below, for good.
-pub(super) fn remove_below(directory: &Path) -> Result<(), StorageError> {
-    let remove = || -> io::Result<()> {
-        for entry in fs::read_dir(directory)? {
-            let entry = entry?;
-            if entry.file_name().to_str().is_some_and(is_below) {
-                fs::remove_dir_all(entry.path())?;
+        let is_directory =
+            fs::metadata(from).map_err(|error| failed_at(&from.display(), "read", error))?.is_dir();
+        let read = |scratch: &Path| {
+            let copy = if is_directory {
+                Self::new(from).inspect()?
+            } else {
+                Some(Self::inspect_snapshot(from, scratch)?)
+            };
+            let remains = remains_of(copy)?;
+            let cluster = cluster(remains.record().cluster);
+            if remains.record().cluster == cluster {
+                let what = format!(
+                    "{} is of {cluster}: a copy must be of another cluster, for its original may be alive",
+                    from.display()
+                );
+                return Err(StorageError::new(what).for_a_person().into());
             }
+            Ok((remains, cluster))
+        };
+        self.create_group(read, replica, machine).await
+    }
+
+    /// Returns whether a [`force`](Self::force), [`force_from`](Self::force_from) or [`seed`](Self::seed) has left work undone.
+    ///
+    /// If there is a [`record`](Self::record), the new group is complete, and the next start or `force` moves its files into place.
+    /// Otherwise no replica starts in the directory until the call is repeated.
+    ///
+    /// ```
+    /// assert!(!vsr_actor::FileLog::new("no/such/directory").is_interrupted());
+    /// ```
+    #[must_use]
+    pub fn is_interrupted(&self) -> bool {
+        replacement::is_pending(&self.directory) || replacement::is_unfinished(&self.directory)
+    }
+
+    /// Creates a group in a directory that holds no replica. `read` gets a directory for temporary files.
+    pub(super) async fn create_group<M: StateMachine>(
+        &self,
+        read: impl FnOnce(&Path) -> Result<(Remains, ClusterId), ReplicaError>,
+        replica: ReplicaId,
+        machine: M,
+    ) -> Result<Record, ReplicaError> {
+        let was_interrupted = self.is_interrupted();
+        // The mark comes first, because reading a large backup takes long enough to be interrupted.
+        let replacement = self.begin_in_empty_directory()?;
+        let log = replacement.log();
+        let (remains, cluster) = match read(log.directory()) {
+            Ok(source) => source,
+            Err(error) => {
+                if !was_interrupted {
+                    replacement.abandon();
+                }
+                return Err(error);
+            }
+        };
+        let record = found(remains, machine, cluster, replica, log).await?;
+        replacement.commit()?;
+        Ok(record)
+    }
+
+    fn begin_in_empty_directory(&self) -> Result<Replacement, StorageError> {
+        let (directory, shown) = (Arc::new(Directory(self.directory.clone())), self.directory.display());
+        directory.create_durably().map_err(|error| failed_at(&shown, "make the directory", error))?;
+        let lock = lock::take(&self.directory)?;
+        // Opening refuses a log whose record is missing, so only leftovers of a first start are removed below.
+        if self.record()?.is_some()
+            || opening::open(directory.clone(), self.options())?.restored.record.is_some()
+        {
+            let what = format!("{shown} is in use already: a new group needs an empty directory");
+            return Err(StorageError::new(what).for_a_person());
         }
-        Ok(())
-    };
-    tolerant(remove())
-        .map(drop)
-        .map_err(|error| failed_at(&directory.display(), "remove directories from", error))
+        let replacement = Replacement::begin(&self.directory, lock)?;
+        directory.remove_all().map_err(|error| failed_at(&shown, "remove files from", error))?;
+        Ok(replacement)
+    }
 }
 
-/// Lets a new group that is whole take the place of the old files. To be called with the lock.
-pub(super) fn finish(directory: &Path) -> Result<(), StorageError> {
-    let below = |name: &str| directory.join(name);
-    let failed = |error: io::Error| {
-        failed_at(&directory.display(), "put a new group in the place of the old files in", error)
-    };
-    if below(WHOLE).exists() {
-        let record = FileLog::new(below(WHOLE)).record()?;
-        let epoch = record.and_then(|it| it.membership).map_or(EpochNumber(0), |it| it.epoch);
-        let aside = below(&format!("{ASIDE}{epoch}"));
-        fs::create_dir_all(&aside).map_err(failed)?;
-        move_files(directory, &aside).map_err(failed)?;
-        fs::rename(below(WHOLE), below(ARRIVING)).map_err(failed)?;
-        Directory(directory.into()).sync_names().map_err(failed)?;
-    }
-    if below(ARRIVING).exists() {
-        move_files(&below(ARRIVING), directory).map_err(failed)?;
-        fs::remove_dir_all(below(ARRIVING)).map_err(failed)?;
-        Directory(directory.into()).sync_names().map_err(failed)?;
-    }
-    Ok(())
-}
-
-/// Moves all but the lock, and what is below.
-fn move_files(from: &Path, to: &Path) -> io::Result<()> {
-    let (from, to) = (Directory(PathBuf::from(from)), Directory(PathBuf::from(to)));
-    for name in from.list()?.into_iter().filter(|name| name != lock::NAME) {
-        fs::rename(from.0.join(&name), to.0.join(&name))?;
-    }
-    to.sync_names()?;
-    from.sync_names()
+fn remains_of(found: Option<Inspection>) -> Result<Remains, ReplicaError> {
+    Ok(Remains::new(found.map(Inspection::into_restored).unwrap_or_default())?)
 }

@@ -2,18 +2,17 @@
 
 use super::{
     FileLog,
-    files::{Directory, Files, failed_at},
-    forcing,
+    files::{Files, failed_at},
     format::Identity,
     lock,
     opening::stand_on,
     record_file::{self, RecordFile},
-    scan,
+    replacement, scan,
     snapshots::{Snapshots, read_alone},
 };
 use crate::StorageError;
 use std::{path::Path, sync::Arc};
-use vsr_core::{EpochNumber, LogState, OpNumber, Record, Restored, Snapshot, ViewNumber};
+use vsr_core::{Entry, EpochNumber, LogState, Membership, OpNumber, Record, Restored, Snapshot, ViewNumber};
 
 /// What is in the directory of a replica that does not run: see [`FileLog::inspect`].
 #[derive(Clone, Debug)]
@@ -33,14 +32,30 @@ pub struct Inspection {
 }
 
 impl Inspection {
+    /// Returns the memberships that the log proposes and the record does not have yet, oldest first. The other replicas may have
+    /// committed them.
+    ///
+    /// ```
+    /// fn print_addresses(found: &vsr_actor::Inspection) {
+    ///     for (id, place) in found.later_memberships().into_iter().flat_map(|members| members.places) {
+    ///         println!("{id} may be at {}", place.replicas);
+    ///     }
+    /// }
+    /// ```
+    #[must_use]
+    pub fn later_memberships(&self) -> Vec<Membership> {
+        let epoch = self.record.membership.as_ref().map(|it| it.epoch);
+        self.restored.entries.iter().filter_map(Entry::decides).filter(|it| Some(it.epoch) > epoch).collect()
+    }
+
     pub(super) fn into_restored(self) -> Restored {
         self.restored
     }
 }
 
 impl FileLog {
-    /// Looks at the directory of a replica that does not run. Changes nothing, but finishes a [`force`](Self::force) that was interrupted;
-    /// `None` if no replica was ever there. Reads all of it, so it takes as long as that takes.
+    /// Reads the whole directory of a stopped replica. Returns `None` if it holds no replica. Nothing is written, so the directory may be
+    /// read-only.
     ///
     /// ```
     /// use vsr_actor::{FileLog, Inspection};
@@ -60,14 +75,13 @@ impl FileLog {
         if self.record()?.is_none() {
             return Ok(None);
         }
-        let _lock = lock::take(&self.directory)?;
-        forcing::finish(&self.directory)?;
+        let _lock = lock::share(&self.directory)?;
         self.look()
     }
 
     /// What a snapshot holds that lies somewhere by itself.
-    pub(super) fn inspect_snapshot(path: &Path) -> Result<Inspection, StorageError> {
-        let (owner, snapshot) = read_alone(path)?;
+    pub(super) fn inspect_snapshot(path: &Path, scratch: &Path) -> Result<Inspection, StorageError> {
+        let (owner, snapshot) = read_alone(path, scratch)?;
         let op = snapshot.op();
         let membership = snapshot.membership();
         let view = ViewNumber::first_of(membership.as_ref().map_or(EpochNumber(0), |it| it.epoch));
@@ -93,7 +107,7 @@ impl FileLog {
 
     /// The same, for whoever has the lock.
     pub(super) fn look(&self) -> Result<Option<Inspection>, StorageError> {
-        let files: Arc<dyn Files> = Arc::new(Directory(self.directory.clone()));
+        let files: Arc<dyn Files> = Arc::new(replacement::current_files(&self.directory));
         let names = files.list().map_err(|error| failed_at(&self.directory.display(), "read", error))?;
         if !names.iter().any(|name| name == record_file::NAME) {
             return Ok(None);

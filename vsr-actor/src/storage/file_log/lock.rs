@@ -4,6 +4,7 @@ use super::files::failed_at;
 use crate::StorageError;
 use std::{
     fs::{File, OpenOptions, TryLockError},
+    io,
     path::Path,
     thread,
     time::{Duration, Instant},
@@ -19,25 +20,44 @@ const PAUSE: Duration = Duration::from_millis(5);
 #[derive(Debug)]
 pub(super) struct Lock(#[expect(dead_code, reason = "closing the file unlocks it")] File);
 
-/// Takes the lock. May block.
+/// Takes the lock for writing. May block.
 pub(super) fn take(directory: &Path) -> Result<Lock, StorageError> {
     let path = directory.join(NAME);
-    let failed = |what: &str, error| failed_at(&path.display(), what, error);
     let mut options = OpenOptions::new();
     let file = options.read(true).write(true).create(true).truncate(false).open(&path);
-    let file = file.map_err(|error| failed("open", error))?;
+    let file = file.map_err(|error| failed_at(&path.display(), "open", error))?;
+    wait(file, File::try_lock, directory, "stop that one, or give this replica a directory of its own")
+}
+
+/// Takes the lock for reading, which needs no write access. Returns `None` if there is no lock file: then no replica runs here.
+pub(super) fn share(directory: &Path) -> Result<Option<Lock>, StorageError> {
+    let path = directory.join(NAME);
+    match File::open(&path) {
+        Ok(file) => wait(file, File::try_lock_shared, directory, "stop that one first").map(Some),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(failed_at(&path.display(), "open", error)),
+    }
+}
+
+fn wait(
+    file: File,
+    try_lock: fn(&File) -> Result<(), TryLockError>,
+    directory: &Path,
+    advice: &str,
+) -> Result<Lock, StorageError> {
     let until = Instant::now() + PATIENCE;
     loop {
-        match file.try_lock() {
+        match try_lock(&file) {
             Ok(()) => return Ok(Lock(file)),
             Err(TryLockError::WouldBlock) if Instant::now() < until => thread::sleep(PAUSE),
             Err(TryLockError::WouldBlock) => {
-                return Err(StorageError::new(format!(
-                    "{} is in use by another replica or process: stop that one, or give this replica a directory of its own",
-                    directory.display()
-                )));
+                let what =
+                    format!("{} is in use by another replica or process: {advice}", directory.display());
+                return Err(StorageError::new(what));
             }
-            Err(TryLockError::Error(error)) => return Err(failed("lock", error)),
+            Err(TryLockError::Error(error)) => {
+                return Err(failed_at(&directory.join(NAME).display(), "lock", error));
+            }
         }
     }
 }

@@ -4,7 +4,7 @@
 use super::files::Files;
 use std::io;
 
-const NAME: &str = "unflushed";
+pub(super) const NAME: &str = "unflushed";
 
 /// Whether the log can be read as it is: nobody wrote to it without flushing, or the machine was up ever since.
 pub(super) fn is_trusted(files: &dyn Files, names: &[String], boot: Option<&str>) -> io::Result<bool> {

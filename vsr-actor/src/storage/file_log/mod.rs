@@ -10,15 +10,16 @@ mod inline;
 mod inspection;
 mod lock;
 mod marker;
+mod names;
 mod opening;
 mod paused;
 mod record_file;
+mod replacement;
 mod scan;
 mod segment;
 mod snapshots;
 mod stage;
 mod standby;
-mod subdirectories;
 #[cfg(test)]
 mod tests;
 mod work;
@@ -35,7 +36,6 @@ pub use inspection::Inspection;
 use paused::Hold;
 use stage::Stages;
 use std::{
-    fs,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -152,19 +152,19 @@ impl FileLog {
     /// # Errors
     /// It cannot be read.
     pub fn record(&self) -> Result<Option<Record>, StorageError> {
-        if !self.directory.exists() {
-            return Ok(None);
-        }
-        let files = Directory(forcing::place_of_record(&self.directory));
-        let names = files.list().map_err(|error| files::failed(&files, "read", "", error))?;
+        let files = replacement::current_files(&self.directory);
+        let names = match files.list() {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+            listed => listed.map_err(|error| files::failed(&files, "read", "", error))?,
+        };
         if !names.iter().any(|name| name == record_file::NAME) {
             return Ok(None);
         }
         Ok(record_file::RecordFile::open(&files, &names)?.newest.map(|newest| newest.slot.record))
     }
 
-    /// Removes everything, as if the disk were lost. The replica that uses it must be stopped; what starts here next is a new one, and
-    /// the group takes it for a stranger. Blocks for as long as that takes.
+    /// Removes all files of the log, as if the disk were lost; other files in the directory stay. The replica must be stopped. The next
+    /// replica that starts here is a new one, which the group does not know. Blocks until the files are gone.
     ///
     /// # Errors
     /// The directory is in use, or cannot be changed.
@@ -176,8 +176,7 @@ impl FileLog {
     /// }
     /// ```
     pub fn wipe(&self) -> Result<(), StorageError> {
-        self.remove(|_| true)?;
-        forcing::remove_below(&self.directory)
+        self.remove(replacement::remove_subdirectories, |_| true)
     }
 
     /// Removes the log and the snapshots, but not the record of who the replica is and what it promised: it will get its log back from
@@ -186,18 +185,25 @@ impl FileLog {
     /// # Errors
     /// The directory is in use, or cannot be changed.
     pub fn lose_log(&self) -> Result<(), StorageError> {
-        self.remove(|name| segment::number(name).is_some() || snapshots::is_snapshot(name))
+        self.remove(replacement::finish, |name| {
+            segment::number(name).is_some() || snapshots::is_snapshot(name)
+        })
     }
 
-    /// Removes the files that are `unwanted`, but for the one that the lock is on.
-    fn remove(&self, unwanted: impl Fn(&str) -> bool) -> Result<(), StorageError> {
+    /// Takes the lock, calls `prepare`, and removes the files of the log that are `unwanted`.
+    fn remove(
+        &self,
+        prepare: fn(&Path) -> Result<(), StorageError>,
+        unwanted: impl Fn(&str) -> bool,
+    ) -> Result<(), StorageError> {
         if !self.directory.exists() {
             return Ok(());
         }
         let _lock = lock::take(&self.directory)?;
+        prepare(&self.directory)?;
         let files = Directory(self.directory.clone());
         let remove = || {
-            for name in files.list()?.iter().filter(|name| **name != lock::NAME && unwanted(name)) {
+            for name in files.list()?.iter().filter(|name| unwanted(name)) {
                 segment::tolerant(files.remove(name))?;
             }
             files.sync_names()
@@ -243,7 +249,7 @@ impl LogStorage for FileLog {
     }
 
     fn types_file(&self) -> Option<PathBuf> {
-        Some(self.directory.join("types"))
+        Some(self.directory.join(names::TYPES))
     }
 
     async fn close(&mut self) {
@@ -259,9 +265,9 @@ fn open(
     persisted: Persisted,
 ) -> Result<(Open, Restored), StorageError> {
     let failed = |what: &str, error| files::failed_at(&directory.display(), what, error);
-    fs::create_dir_all(&directory).map_err(|error| failed("make the directory", error))?;
+    Directory(directory.clone()).create_durably().map_err(|error| failed("make the directory", error))?;
     let lock = lock::take(&directory)?;
-    forcing::finish(&directory)?;
+    replacement::recover(&directory)?;
     let files: Arc<dyn Files> = Arc::new(Directory(directory.clone()));
     let opened = opening::open(files.clone(), options)?;
     for note in opened.notes {

@@ -3,6 +3,7 @@
 use super::{
     files::{DataFile, Files},
     format::{Identity, SegmentHeader},
+    names::is_hex,
 };
 use std::{io, sync::Arc};
 
@@ -38,7 +39,7 @@ pub(super) const ERASING: &str = "spare-erasing";
 
 /// Whether it is an unfinished segment, which a crash has left.
 pub(super) fn is_spare(name: &str) -> bool {
-    name.starts_with(SPARE)
+    name == ERASING || name.strip_prefix(SPARE).is_some_and(|number| number.len() == 16 && is_hex(number))
 }
 
 /// What is to be prepared.

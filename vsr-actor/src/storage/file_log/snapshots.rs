@@ -1,7 +1,7 @@
 //! The snapshots: a file each. The two newest are kept, so that damage to the newest does not cost the log.
 
 use super::{
-    files::{DataFile, Directory, Files, failed, failed_at},
+    files::{DataFile, Files, ReadOnly, data_file, failed, failed_at, unnamed_file},
     format::{BadPlate, Identity, Plate, SECTOR, SnapshotName, VERSION},
     segment::tolerant,
     stage::{FileBlob, FileStage, STATE_AT},
@@ -10,7 +10,8 @@ use crate::StorageError;
 use bytes::{Buf, BufMut, Bytes};
 use std::{
     any::Any,
-    io::{self, Write as _},
+    fs::File,
+    io::{self, Read as _, Write as _},
     path::Path,
     sync::{Arc, Weak, atomic::Ordering},
 };
@@ -31,13 +32,16 @@ fn name(snapshot: SnapshotName) -> String {
 
 fn parse(name: &str) -> Option<SnapshotName> {
     let (op, digest) = name.strip_prefix(PREFIX)?.split_once('-')?;
+    if (op.len(), digest.len()) != (16, 32) {
+        return None;
+    }
     let op = OpNumber(u64::from_str_radix(op, 16).ok()?);
     Some(SnapshotName { op, digest: u128::from_str_radix(digest, 16).ok()? })
 }
 
 /// Whether it is a snapshot's.
 pub(super) fn is_snapshot(name: &str) -> bool {
-    name.starts_with(PREFIX)
+    parse(name).is_some()
 }
 
 /// What tells a snapshot from others.
@@ -198,31 +202,50 @@ pub(super) fn complete(blob: &FileBlob, snapshot: &Snapshot, owner: &Identity, n
     blob.files.sync_names()
 }
 
-/// A snapshot on its own, whatever its file is called, and whose it is.
+/// Reads and checks a snapshot file of any name, without needing write access. A pipe is first copied to an unnamed file in `scratch`.
 ///
 /// # Errors
-/// It is none, is damaged, or is of another version.
-pub(super) fn read_alone(path: &Path) -> Result<(Identity, Snapshot), StorageError> {
-    let directory = path.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let files: Arc<dyn Files> = Arc::new(Directory(directory.into()));
-    let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default().to_owned();
+/// The file is not a snapshot, is truncated or damaged, or is of a later version.
+pub(super) fn read_alone(path: &Path, scratch: &Path) -> Result<(Identity, Snapshot), StorageError> {
     let failed = |error| failed_at(&path.display(), "read", error);
-    let file = files.open(&name).map_err(failed)?;
-    let mut sector = vec![0; SECTOR.min(file.len().map_err(failed)? as usize)];
-    file.read_at(0, &mut sector).map_err(failed)?;
+    let refused = |what: &str| StorageError::new(format!("{} {what}", path.display())).for_a_person();
+    let mut file = File::open(path).map_err(failed)?;
+    let mut sector = Vec::new();
+    (&file).take(SECTOR as u64).read_to_end(&mut sector).map_err(failed)?;
+    if sector.is_empty() {
+        return Err(refused("is empty"));
+    }
     sector.resize(SECTOR, 0);
-    let header = Header::decode(&sector).map_err(|bad| {
-        let what = match bad {
-            BadPlate::Version(found) => {
-                format!("was written by version {found} of the format, this program knows versions up to {VERSION}")
-            }
-            BadPlate::Damaged => "is no snapshot, or its beginning is damaged".into(),
-        };
-        StorageError::new(format!("{} {what}", path.display())).for_a_person()
+    let header = Header::decode(&sector).map_err(|bad| match bad {
+        BadPlate::Version(found) => refused(&format!(
+            "was written by version {found} of the format, this program knows versions up to {VERSION}"
+        )),
+        BadPlate::Damaged => refused("is no snapshot, or its beginning is damaged"),
     })?;
+    let SnapshotHeader { protocol_bytes, state_bytes, .. } = header.snapshot;
+    let expected = STATE_AT.saturating_add(state_bytes).saturating_add(protocol_bytes);
+    if !file.metadata().map_err(failed)?.is_file() {
+        let copy = || {
+            let mut copy = unnamed_file(scratch)?;
+            // One byte more than expected shows that the stream is too long.
+            io::copy(
+                &mut io::Read::chain(sector.as_slice(), &file).take(expected.saturating_add(1)),
+                &mut copy,
+            )?;
+            Ok(copy)
+        };
+        let what = format!("copy {} to a temporary file in", path.display());
+        file = copy().map_err(|error| failed_at(&scratch.display(), &what, error))?;
+    }
+    let file = data_file(file).map_err(failed)?;
+    let length = file.len().map_err(failed)?;
+    if length < expected {
+        return Err(refused(&format!("is damaged: it is truncated after {length} of {expected} bytes")));
+    }
+    let files: Arc<dyn Files> = Arc::new(ReadOnly::new(path.parent().unwrap_or(path).into(), None));
+    let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let snapshot = header.read(&files, file, name).map_err(failed)?;
-    let damaged = || StorageError::new(format!("{} is damaged", path.display())).for_a_person();
-    Ok((header.identity, snapshot.ok_or_else(damaged)?))
+    Ok((header.identity, snapshot.ok_or_else(|| refused("is damaged"))?))
 }
 
 /// What is in front of the state.

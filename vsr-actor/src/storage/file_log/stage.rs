@@ -3,6 +3,7 @@
 use super::{
     files::{DataFile, Files},
     format::SECTOR,
+    names::is_hex,
 };
 use crate::{Stage, random::entropy};
 use bytes::Bytes;
@@ -33,7 +34,8 @@ const SLOW_FLUSH: Duration = Duration::from_millis(4);
 
 /// Whether it is a temporary file, which a crash has left.
 pub(super) fn is_stage(name: &str) -> bool {
-    name.starts_with(PREFIX)
+    // A server writes the backups that it hands out to `stage-backup-<n>`, so that a start removes them.
+    name.strip_prefix(PREFIX).is_some_and(|rest| is_hex(rest.strip_prefix("backup-").unwrap_or(rest)))
 }
 
 /// The stages that one start of a log hands out. Their threads run the user's code, so the log's end does not wait for them. Clones are the same.

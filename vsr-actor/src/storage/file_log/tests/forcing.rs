@@ -1,6 +1,6 @@
 //! A new group takes the place of old files (rule R10).
 
-use super::super::{FileLog, subdirectories::is_below};
+use super::super::FileLog;
 use crate::{ReplicaBuilder, ReplicaError, ReplicaId, doc_example::Counter, random::entropy};
 use std::{
     fs,
@@ -8,13 +8,13 @@ use std::{
 };
 use vsr_core::{ClusterId, EpochNumber, Record};
 
-const ID: ReplicaId = ReplicaId(0);
+pub(super) const ID: ReplicaId = ReplicaId(0);
 
 /// Removed with all that is in it.
-struct Scratch(PathBuf);
+pub(super) struct Scratch(pub(super) PathBuf);
 
 impl Scratch {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let path = std::env::temp_dir().join(format!("vsr-forcing-{:016x}", entropy()));
         fs::create_dir_all(&path).expect("there is room");
         Self(path)
@@ -28,25 +28,25 @@ impl Drop for Scratch {
 }
 
 /// Starts a replica that is alone, adds a number, and ends it. What comes of the number.
-async fn add(directory: &Path, number: i64) -> Result<i64, ReplicaError> {
+pub(super) async fn add(directory: &Path, number: i64) -> Result<i64, ReplicaError> {
     let replica = ReplicaBuilder::new(ID, [ID], Counter::default()).data_dir(directory).start().await?;
     let sum = replica.client().request(number).await.expect("it is the whole group");
     replica.shutdown().await?;
     Ok(sum)
 }
 
-fn files(directory: &Path) -> Vec<String> {
+pub(super) fn files(directory: &Path) -> Vec<String> {
     let all = fs::read_dir(directory).expect("it is there").map(|entry| entry.expect("it is there"));
     let files = all.filter(|entry| entry.path().is_file() && entry.file_name() != "lock");
     files.map(|entry| entry.file_name().into_string().expect("our names are text")).collect()
 }
 
-fn moved(from: &Path, to: &Path, files: &[String]) {
+pub(super) fn moved(from: &Path, to: &Path, files: &[String]) {
     fs::create_dir_all(to).expect("there is room");
     files.iter().for_each(|name| fs::rename(from.join(name), to.join(name)).expect("it is there"));
 }
 
-fn epoch(record: &Record) -> EpochNumber {
+pub(super) fn epoch(record: &Record) -> EpochNumber {
     record.membership.as_ref().expect("it is in a group").epoch
 }
 
@@ -64,15 +64,20 @@ async fn a_crash_while_files_are_moved_costs_nothing() {
         let (aside, new) = (directory.join(format!("before-{}", epoch(&record))), files(directory));
         assert_eq!(files(&aside).len(), old.len(), "nothing is lost");
         if step < old.len() {
-            moved(directory, &directory.join("forced"), &new);
+            moved(directory, &directory.join("forced.whole"), &new);
             moved(&aside, directory, &old[step..]);
+            fs::rename(&aside, directory.join("forced.whole/old")).expect("it is there");
         } else if step < old.len() + new.len() {
             moved(directory, &directory.join("forced.arriving"), &new[step - old.len()..]);
+            if step == old.len() {
+                fs::rename(&aside, directory.join("forced.arriving/old")).expect("it is there");
+            }
         } else {
             break;
         }
-        let found = log.record().expect("it can be read").expect("wherever it is");
-        assert!(epoch(&found) == epoch(&record) || step == 0, "step {step}");
+        let found = log.inspect().expect("it can be read").expect("wherever it is");
+        assert_eq!((found.record, found.damage), (record, None), "step {step}");
+        assert!(log.is_interrupted(), "step {step}");
         sum += 1;
         assert_eq!(add(directory, 1).await.expect("the next start goes on"), sum, "step {step}");
         assert_eq!(files(&aside).len(), old.len());
@@ -139,8 +144,8 @@ async fn a_copy_becomes_a_group_of_another_cluster() {
         files(&copy).into_iter().find(|name| name.starts_with("snapshot-")).expect("it began with one");
     let third = FileLog::new(scratch.0.join("third"));
     third.force_from(copy.join(snapshot), ID, ClusterId(77), Counter::default()).await.expect("it is whole");
+    let fourth = FileLog::new(scratch.0.join("fourth"));
     let nothing =
-        third.force_from(scratch.0.join("third/record"), ID, ClusterId(78), Counter::default()).await;
+        fourth.force_from(scratch.0.join("third/record"), ID, ClusterId(78), Counter::default()).await;
     assert!(nothing.is_err_and(|error| format!("{error:?}").contains("is no snapshot")));
-    assert!(is_below("forced") && !is_below("record"));
 }

@@ -9,6 +9,7 @@ mod forcing;
 mod inline;
 mod memory;
 mod mixtures;
+mod offline;
 mod script;
 mod stages;
 mod writer;
