@@ -78,8 +78,8 @@ pub use transport::{
     in_process::{InProcessNetwork, Rule, Verdict},
     tcp::{
         AddressBook, AddressError, ConnectionError, Deliver, Delivery, DnsAddresses, FrameError,
-        HandshakeError, PeerRefusal, Side, StaticAddresses, Tcp, TcpConfig, TcpConfigError, TcpConnection,
-        TcpError, TcpPeer, TcpTransport, identify, identify_for,
+        HandshakeError, PeerRefusal, Probe, Side, StaticAddresses, Tcp, TcpConfig, TcpConfigError,
+        TcpConnection, TcpError, TcpPeer, TcpTransport, identify, identify_for, probe,
     },
 };
 pub use vsr_core;

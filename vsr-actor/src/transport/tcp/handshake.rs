@@ -314,14 +314,14 @@ pub(super) async fn answer<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     identity: &Identity,
     answer: impl FnOnce(&Hello) -> Result<Hello, PeerRefusal>,
-    caller: &mut Option<ReplicaId>,
+    caller: &mut Option<Hello>,
 ) -> Result<Heard, HandshakeError> {
     let hello = match read(stream).await? {
         Packet::Hello(hello) => hello,
         Packet::Refused(refusal) => return Err(HandshakeError::Refused { by: Side::There, refusal }),
         Packet::Ready { .. } => return Err(HandshakeError::foreign("it is ready without a hello")),
     };
-    *caller = Some(hello.from);
+    *caller = Some(hello);
     let own = identity.check(&hello).and_then(|()| answer(&hello));
     accept(stream, own.clone().map(drop)).await?;
     write(stream, &Packet::Hello(own.expect("else it was refused"))).await?;

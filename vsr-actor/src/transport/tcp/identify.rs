@@ -1,8 +1,8 @@
 //! Who listens at an address: all that a newcomer must be told is where one member of its group is.
 
 use super::{
-    AddressBook, ConnectionError, DnsAddresses, HandshakeError, PeerRefusal, TcpConfig,
-    handshake::{self, Identity},
+    AddressBook, AddressError, ConnectionError, DnsAddresses, HandshakeError, PeerRefusal, TcpConfig,
+    handshake::{self, Hello, Identity},
     side::Side,
     stream::{self, Proof, Stream},
 };
@@ -11,7 +11,9 @@ use tokio::{net::TcpStream, time::timeout};
 use vsr_core::{ClusterId, GroupId, ReplicaId};
 
 /// For a connection, and for each side's hello.
-const PATIENCE: Duration = Duration::from_secs(2);
+pub(super) const PATIENCE: Duration = Duration::from_secs(2);
+
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Asks the replica that listens at `address`, a host and a port, who it is: its cluster, and its name. `asks` is the replica that wants to know,
 /// which must be another one.
@@ -61,12 +63,31 @@ pub async fn identify_for(
     address: &str,
     config: &TcpConfig,
 ) -> Result<(ClusterId, ReplicaId), ConnectionError> {
+    locate(address, config).await.map(|(_, cluster, id)| (cluster, id))
+}
+
+/// Returns whether a refusal is the answer that [`identify`] asked for, and so no sign of a wrong setting.
+pub(super) fn is_answer(hello: &Hello, error: &HandshakeError) -> bool {
+    let HandshakeError::Refused { by: Side::Here, refusal } = error else { return false };
+    // No replica dials itself, so only `identify` addresses a hello to its own id.
+    hello.to == hello.from && matches!(refusal, PeerRefusal::Cluster { .. } | PeerRefusal::Receiver { .. })
+}
+
+/// Resolves `address`, and returns the first socket address at which a replica identifies itself.
+pub(super) async fn locate(
+    address: &str,
+    config: &TcpConfig,
+) -> Result<(SocketAddr, ClusterId, ReplicaId), ConnectionError> {
     let asks = config.id;
     let book = DnsAddresses::new([(asks, address.to_owned())]);
+    let slow =
+        |_| AddressError::failed(asks, format!("resolving {address} timed out after {LOOKUP_TIMEOUT:?}"));
     let mut last = None;
-    for address in book.address(asks).await? {
+    for address in timeout(LOOKUP_TIMEOUT, book.address(asks)).await.map_err(slow)?? {
         match ask(address, config).await {
-            Ok(who) => return Ok(who),
+            Ok((cluster, id)) => return Ok((address, cluster, id)),
+            // A failed handshake says more than an address at which nothing listens.
+            Err(ConnectionError::Dial { .. }) if last.is_some() => {}
             Err(error) => last = Some(error),
         }
     }

@@ -3,7 +3,8 @@
 use super::{
     ConnectionError, HandshakeError,
     directory::Accepted,
-    handshake::{self, Heard},
+    handshake::{self, Heard, Hello},
+    identify,
     shared::Shared,
     stream::Stream,
 };
@@ -15,7 +16,6 @@ use tokio::{
     task::{AbortHandle, JoinSet},
     time::{sleep, timeout},
 };
-use vsr_core::ReplicaId;
 
 /// After an error of the listener itself, as when there are no more descriptors.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -95,7 +95,11 @@ fn admit(shared: &Shared, accepted: Accepted) {
     }
 }
 
-fn turn_away(caller: Option<ReplicaId>, address: SocketAddr, error: HandshakeError, shared: &Shared) {
+fn turn_away(hello: Option<Hello>, address: SocketAddr, error: HandshakeError, shared: &Shared) {
+    if hello.is_some_and(|hello| identify::is_answer(&hello, &error)) {
+        return;
+    }
+    let caller = hello.map(|hello| hello.from);
     let refused = ConnectionError::Handshake { address, error: error.clone() };
     shared.telemetry.refused(caller, &refused);
     shared.telemetry.tell(&TransportEvent::CallerLost { address, caller, reason: error });

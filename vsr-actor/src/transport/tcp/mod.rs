@@ -14,6 +14,7 @@ mod listener;
 mod lives;
 mod new_peers;
 mod peer;
+mod probe;
 mod queue;
 #[cfg(feature = "tls")]
 mod renewal;
@@ -30,6 +31,7 @@ pub use delivery::{Deliver, Delivery};
 pub use frame::FrameError;
 pub use handshake::{HandshakeError, PeerRefusal};
 pub use identify::{identify, identify_for};
+pub use probe::{Probe, probe};
 pub use side::Side;
 pub use status::{ConnectionError, TcpConnection, TcpPeer};
 

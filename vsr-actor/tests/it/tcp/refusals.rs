@@ -141,3 +141,17 @@ async fn an_address_that_is_taken_is_named() {
     let refused = Tcp::bind(address, TcpConfig::new(id, [id]), nobody).await.expect_err("somebody has it");
     assert!(refused.to_string().contains(&address.to_string()), "{refused}");
 }
+
+#[tokio::test]
+async fn identify_is_not_reported_as_a_wrong_setting() {
+    let addresses = Addresses::default();
+    let mut other = config(1);
+    other.cluster = ClusterId(9);
+    let (mut dialler, mut asked) = (end(config(0), &addresses).await, end(other, &addresses).await);
+    let found = vsr_actor::identify(&asked.tcp.local_addr().to_string(), GroupId(0), ReplicaId(2)).await;
+    assert_eq!(found, Ok((ClusterId(9), ReplicaId(1))));
+    // The first refusal that is reported is that of R0, which really is in another cluster.
+    let reason = PeerRefusal::Cluster { wanted: ClusterId(9), offered: ClusterId(0) };
+    refused_by(&mut dialler, &mut asked, reason).await;
+    assert_eq!(asked.peer(2).last_error, None);
+}

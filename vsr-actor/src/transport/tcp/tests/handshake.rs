@@ -38,7 +38,7 @@ async fn meet(
     };
     let own = |heard: &Hello| known(dialled, heard);
     let (called, answered) = tokio::join!(calling, answer(&mut far, dialled, own, &mut caller));
-    (called, answered, caller)
+    (called, answered, caller.map(|hello| hello.from))
 }
 
 #[tokio::test]
