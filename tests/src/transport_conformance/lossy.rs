@@ -1,7 +1,7 @@
 //! A network as bad as it may be, over any transport.
 
 use crate::prng::Prng;
-use vsr_actor::{Message, ReplicaId, Transport};
+use vsr_actor::{Membership, Message, ReplicaId, Transport};
 
 /// How bad a [`Lossy`] transport is, in messages of a thousand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,6 +111,14 @@ impl<T: Transport> Transport for Lossy<T> {
             return self.hold(to, message);
         }
         self.inner.send_vsr(to, message);
+    }
+
+    fn members(&mut self, members: &Membership) {
+        self.inner.members(members);
+    }
+
+    fn address_of(&self, id: ReplicaId) -> Option<String> {
+        self.inner.address_of(id)
     }
 }
 

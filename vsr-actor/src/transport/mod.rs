@@ -24,9 +24,13 @@ use vsr_core::{Membership, Message, ReplicaId};
 ///         self.inner.send_vsr(to, message);
 ///     }
 ///
-///     // What wraps another transport passes this on: that one may have to find new members.
+///     // A wrapper passes these two on: the inner transport may need them to find new members.
 ///     fn members(&mut self, members: &Membership) {
 ///         self.inner.members(members);
+///     }
+///
+///     fn address_of(&self, id: ReplicaId) -> Option<String> {
+///         self.inner.address_of(id)
 ///     }
 /// }
 /// ```
@@ -35,10 +39,20 @@ pub trait Transport: Send + 'static {
     /// A panic stops the replica.
     fn send_vsr(&mut self, to: ReplicaId, message: Message);
 
-    /// The members of the group have changed, or somebody has said [where](Membership::places) replicas are reached: what is sent to them from now
-    /// on should find them. A transport that reaches everybody anyway, or asks an address book, has nothing to do. Must not block.
+    /// Tells the transport the newest membership that the replica has heard of, with the [addresses](Membership::places) of the members. A transport
+    /// that finds every replica by its id has nothing to do. Must not block.
+    ///
+    /// A membership without members is a hint: it has the address of a replica that the primary is looking for, in order to add it. If the replica
+    /// is not found, the transport receives the group's membership again.
     fn members(&mut self, members: &Membership) {
         let _ = members;
+    }
+
+    /// Returns the address at which a connected replica can be reached, if the transport knows it. When a replica is added without an address, the
+    /// primary stores this one in the membership, so that the other members can find it. Must not block.
+    fn address_of(&self, id: ReplicaId) -> Option<String> {
+        let _ = id;
+        None
     }
 }
 
@@ -49,5 +63,9 @@ impl<T: Transport + ?Sized> Transport for Box<T> {
 
     fn members(&mut self, members: &Membership) {
         (**self).members(members);
+    }
+
+    fn address_of(&self, id: ReplicaId) -> Option<String> {
+        (**self).address_of(id)
     }
 }

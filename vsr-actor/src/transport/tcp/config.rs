@@ -27,7 +27,7 @@ use vsr_core::{ClusterId, GroupId, Limits, ReplicaId};
 pub struct TcpConfig {
     /// This replica, or node.
     pub id: ReplicaId,
-    /// All that may be talked to; this one may be among them. Whoever has another id is refused.
+    /// The peers that are known at the start; this replica may be among them. Later members are added when the membership changes.
     pub members: Vec<ReplicaId>,
     /// The cluster: a peer of another one is refused. Default: 0, as in [`Config`].
     pub cluster: ClusterId,
@@ -62,8 +62,8 @@ pub struct TcpConfig {
     pub retry_max: Duration,
     /// How many connections that have not said yet who they are may be open; the oldest makes room for the next. Default: 64.
     pub strangers_max: usize,
-    /// How many replicas of the cluster that are no members may call: those that ask to join, and those that were away while the members changed.
-    /// Members always may. Default: none, so that a replica must be made a member before it is heard.
+    /// How many replicas of the cluster that are not known as members may be connected at a time: replicas that ask to join, and members that were
+    /// added while this replica was down. With 0, a replica that missed a change refuses the new members until an old one tells it. Default: 16.
     pub newcomers_max: usize,
     /// How long [`Tcp::shutdown`](crate::Tcp::shutdown) lets what is queued be written. Default: 1 s.
     #[serde(with = "humantime_serde")]
@@ -111,7 +111,7 @@ impl TcpConfig {
             retry_min: Duration::from_millis(50),
             retry_max: Duration::from_secs(5),
             strangers_max: 64,
-            newcomers_max: 0,
+            newcomers_max: 16,
             flush_timeout: Duration::from_secs(1),
             seed: config.seed,
             #[cfg(feature = "tls")]

@@ -22,7 +22,7 @@ const WRITE_BYTES: usize = 64 << 10;
 const BUFFER_BYTES_MAX: usize = 1 << 20;
 
 /// A connection is silent when nothing came for so many intervals of keep-alives.
-const SILENT_INTERVALS: u32 = 3;
+pub(super) const SILENT_INTERVALS: u32 = 3;
 
 /// Reads and writes until the connection ends; why it did. Dropped, it ends at once.
 pub(super) fn run<'a>(
@@ -99,12 +99,18 @@ async fn read(mut stream: impl AsyncRead + Unpin, peer: &Peer, shared: &Shared) 
 /// Hands in all messages that have arrived whole.
 fn deliver(frames: &mut Frames, peer: &Peer, shared: &Shared) -> Result<(), ConnectionError> {
     let delivery = shared.delivery();
+    let mut last_sender = None;
     while let Some(message) = frames.next()? {
         peer.messages_in.add(1);
         // The core trusts that a message is from whom it says (rule A1).
         if message.from != peer.id {
             peer.forged.add(1);
             continue;
+        }
+        // Takes a lock, so it is done once for a run of messages.
+        let sender = (message.group, message.incarnation);
+        if last_sender.replace(sender) != Some(sender) {
+            peer.heard(message.group, message.incarnation);
         }
         let Some(delivery) = &delivery else { continue };
         caught(|| delivery.deliver(message))

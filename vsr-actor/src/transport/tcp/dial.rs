@@ -1,7 +1,7 @@
 //! From an id to a connection on which both sides have said hello.
 
 use super::{
-    AddressBook, AddressError, ConnectionError, DnsAddresses, HandshakeError,
+    AddressBook, AddressError, ConnectionError, HandshakeError, PeerRefusal,
     handshake::{self, Hello},
     shared::Shared,
     side::Side,
@@ -9,8 +9,19 @@ use super::{
     stream::Stream,
 };
 use crate::panics::caught_future;
-use std::{io, net::SocketAddr};
-use tokio::{net::TcpStream, time::timeout};
+use std::{
+    collections::BTreeSet,
+    io,
+    net::SocketAddr,
+    pin::pin,
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
+use tokio::{net::TcpStream, select, time::timeout};
+
+/// How long one source of addresses is tried alone before the next one is tried beside it. An outdated address often drops packets, and waiting for
+/// its timeout would delay a failover by seconds.
+const HEAD_START: Duration = Duration::from_millis(250);
 
 /// A connection that the dialler may go with.
 pub(super) struct Dialled {
@@ -19,37 +30,111 @@ pub(super) struct Dialled {
     pub(super) hello: Hello,
 }
 
-/// Finds the peer's addresses, and connects to the first where somebody is. `number` counts the connections to this peer.
+/// Dials the peer at every known address until a handshake succeeds. `number` counts the connections to this peer.
+///
+/// The group's addresses come before those of the address book, which still has the former address of a replica that has moved.
 pub(super) async fn dial(peer: &Peer, shared: &Shared, number: u64) -> Result<Dialled, ConnectionError> {
-    let mut last = AddressError::failed(peer.id, "the address book gave none").into();
-    for address in addresses(peer, shared).await? {
-        match connect(address, shared).await {
-            Ok(stream) => return greet(stream, address, peer, shared, number).await,
-            Err(error) => last = ConnectionError::Dial { address, reason: error.to_string() },
-        }
-    }
-    Err(last)
+    let places = peer.places().for_next_dial();
+    let sources: Vec<_> = places.iter().map(|it| it as &dyn AddressBook).chain([&*shared.book]).collect();
+    Attempt { peer, shared, number, tried: Mutex::default() }.race(&sources).await
 }
 
-/// Where the address book says, and behind that where the group says: members that came later are in no book, and one that has moved is in it with
-/// its former address.
-async fn addresses(peer: &Peer, shared: &Shared) -> Result<Vec<SocketAddr>, AddressError> {
-    let found = in_book(peer, shared).await;
-    let Some(place) = shared.directory.place(peer.id) else { return found };
-    match (found, DnsAddresses::new([(peer.id, place)]).address(peer.id).await) {
-        (Ok(mut all), Ok(more)) => {
-            all.extend(more.into_iter().filter(|it| !all.contains(it)).collect::<Vec<_>>());
-            Ok(all)
+struct Attempt<'a> {
+    peer: &'a Peer,
+    shared: &'a Shared,
+    number: u64,
+    /// Sources usually agree, and an address is dialled once.
+    tried: Mutex<BTreeSet<SocketAddr>>,
+}
+
+impl Attempt<'_> {
+    /// Returns the first connection from any of the sources, of which there is at least one.
+    async fn race(&self, sources: &[&dyn AddressBook]) -> Result<Dialled, ConnectionError> {
+        let mut first = pin!(self.try_source(sources[0]));
+        if sources.len() == 1 {
+            return first.await;
         }
-        (Err(AddressError::Unknown { .. }), found) => found,
-        (found, Err(_)) | (Err(_), found @ Ok(_)) => found,
+        let mut rest = Box::pin(self.race(&sources[1..]));
+        let first = match timeout(HEAD_START, &mut first).await {
+            Ok(first) => first,
+            Err(_) => select! {
+                biased;
+                first = &mut first => first,
+                rest = &mut rest => return match rest {
+                    Ok(dialled) => Ok(dialled),
+                    Err(other) => first.await.map_err(|preferred| most_useful(preferred, other)),
+                },
+            },
+        };
+        match first {
+            Ok(dialled) => Ok(dialled),
+            Err(preferred) => rest.await.map_err(|other| most_useful(preferred, other)),
+        }
+    }
+
+    /// Tries the addresses of one source in order.
+    async fn try_source(&self, source: &dyn AddressBook) -> Result<Dialled, ConnectionError> {
+        let Self { peer, shared, number, .. } = *self;
+        let addresses = look_up(source, peer, shared).await?;
+        if addresses.is_empty() {
+            return Err(AddressError::failed(peer.id, "the address book gave none").into());
+        }
+        let mut reported = AddressError::Unknown { id: peer.id }.into();
+        for address in addresses {
+            if !self.tried.lock().unwrap_or_else(PoisonError::into_inner).insert(address) {
+                continue;
+            }
+            let error = match connect(address, shared).await {
+                Ok(stream) => match greet(stream, address, peer, shared, number).await {
+                    Ok(dialled) => return Ok(dialled),
+                    Err(error) => error,
+                },
+                Err(error) => ConnectionError::Dial { address, reason: error.to_string() },
+            };
+            if progress(&error) >= progress(&reported) {
+                reported = error;
+            }
+        }
+        Err(reported)
     }
 }
 
-/// Asks the address book, which is the user's: it may take too long, or panic.
-async fn in_book(peer: &Peer, shared: &Shared) -> Result<Vec<SocketAddr>, AddressError> {
+/// Chooses between the errors of two sources. That another replica listens at an outdated address explains nothing.
+fn most_useful(preferred: ConnectionError, other: ConnectionError) -> ConnectionError {
+    let is_outdated = matches!(
+        other,
+        ConnectionError::Handshake {
+            error: HandshakeError::Foreign { .. }
+                | HandshakeError::Refused {
+                    refusal: PeerRefusal::Receiver { .. } | PeerRefusal::OwnId { .. },
+                    ..
+                },
+            ..
+        }
+    );
+    let has_no_news = progress(&preferred) == 0;
+    if has_no_news || !is_outdated && progress(&other) > progress(&preferred) { other } else { preferred }
+}
+
+/// How far an attempt came.
+fn progress(error: &ConnectionError) -> u8 {
+    match error {
+        ConnectionError::Address(AddressError::Unknown { .. }) => 0,
+        ConnectionError::Address(_) => 1,
+        ConnectionError::Handshake { error: HandshakeError::Refused { .. }, .. } => 4,
+        ConnectionError::Handshake { .. } => 3,
+        _ => 2,
+    }
+}
+
+/// A source may be the user's address book, which may take too long, or panic.
+async fn look_up(
+    source: &dyn AddressBook,
+    peer: &Peer,
+    shared: &Shared,
+) -> Result<Vec<SocketAddr>, AddressError> {
     let patience = shared.config.dial_timeout;
-    match timeout(patience, caught_future(shared.book.address(peer.id))).await {
+    match timeout(patience, caught_future(source.address(peer.id))).await {
         Ok(Ok(found)) => found,
         Ok(Err(panic)) => Err(AddressError::failed(peer.id, format!("the address book panicked: {panic}"))),
         Err(_) => {

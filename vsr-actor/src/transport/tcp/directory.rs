@@ -29,13 +29,11 @@ pub(super) struct Known {
     pub(super) callers: mpsc::Sender<Accepted>,
 }
 
-/// Grows, and never forgets a peer: an id may come back, and one that nobody writes to costs nothing.
+/// Members are never removed: an id may come back, and a peer that gets no messages costs nothing.
 #[derive(Default)]
 pub(super) struct Directory {
     version: AtomicU64,
     peers: RwLock<Arc<Peers>>,
-    /// What the members' record says about where they are.
-    places: RwLock<BTreeMap<ReplicaId, String>>,
 }
 
 impl Directory {
@@ -58,11 +56,9 @@ impl Directory {
         self.version.fetch_add(1, Ordering::Release);
     }
 
-    pub(super) fn place(&self, id: ReplicaId) -> Option<String> {
-        self.places.read().unwrap_or_else(PoisonError::into_inner).get(&id).cloned()
-    }
-
-    pub(super) fn set_place(&self, id: ReplicaId, place: &str) {
-        self.places.write().unwrap_or_else(PoisonError::into_inner).insert(id, place.into());
+    pub(super) fn remove(&self, id: ReplicaId) {
+        let mut peers = self.peers.write().unwrap_or_else(PoisonError::into_inner);
+        Arc::make_mut(&mut peers).remove(&id);
+        self.version.fetch_add(1, Ordering::Release);
     }
 }

@@ -7,7 +7,7 @@
 use super::side::Side;
 use bincode::config;
 use serde::{Deserialize, Serialize};
-use std::{fmt, io};
+use std::{fmt, io, net::SocketAddr};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use vsr_core::{ClusterId, FORMAT_VERSION, GroupId, Incarnation, ReplicaId};
 
@@ -19,6 +19,9 @@ pub(super) const VERSION: u16 = 1;
 
 /// No packet is longer than this after its first eight bytes: all that a stranger can make this side allocate.
 const PACKET_BYTES_MAX: usize = 256;
+
+/// In [`Hello::dial`] of the side that was dialled: it can read [`Packet::ReadyAt`]. Older releases send 0 there, and ignore what they receive.
+pub(super) const WANTS_ADDRESS: u64 = 1;
 
 /// Who speaks, and to whom.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,7 +37,7 @@ pub(super) struct Hello {
     pub(super) incarnation: Option<Incarnation>,
     /// Drawn at the start of the sender's transport: tells one life from another.
     pub(super) boot: u64,
-    /// Counts the connections that the sender dialled to this peer in this life; 0 of the side that was dialled.
+    /// Counts the connections that the sender dialled to this peer in this life. The side that was dialled sends 0 or [`WANTS_ADDRESS`].
     pub(super) dial: u64,
 }
 
@@ -46,6 +49,11 @@ enum Packet {
         seen: u64,
     },
     Refused(PeerRefusal),
+    /// `Ready`, with the address of the dialler's listener.
+    ReadyAt {
+        seen: u64,
+        address: SocketAddr,
+    },
 }
 
 /// Why one side does not talk to the other. Each side hears it.
@@ -291,13 +299,20 @@ pub(super) async fn dial<S: AsyncRead + AsyncWrite + Unpin>(
             Ok(hello)
         }
         Packet::Refused(refusal) => Err(HandshakeError::Refused { by: Side::There, refusal }),
-        Packet::Ready { .. } => Err(HandshakeError::foreign("it is ready without a hello")),
+        Packet::Ready { .. } | Packet::ReadyAt { .. } => {
+            Err(HandshakeError::foreign("it is ready without a hello"))
+        }
     }
 }
 
 /// The dialler goes with this connection.
-pub(super) async fn confirm(stream: &mut (impl AsyncWrite + Unpin), seen: u64) -> Result<(), HandshakeError> {
-    write(stream, &Packet::Ready { seen }).await
+pub(super) async fn confirm(
+    stream: &mut (impl AsyncWrite + Unpin),
+    seen: u64,
+    listens_at: Option<SocketAddr>,
+) -> Result<(), HandshakeError> {
+    let packet = listens_at.map_or(Packet::Ready { seen }, |address| Packet::ReadyAt { seen, address });
+    write(stream, &packet).await
 }
 
 /// A dialler who was heard, and what it has seen of this side's connections.
@@ -305,6 +320,8 @@ pub(super) async fn confirm(stream: &mut (impl AsyncWrite + Unpin), seen: u64) -
 pub(super) struct Heard {
     pub(super) hello: Hello,
     pub(super) seen: u64,
+    /// The address that its listener is bound to, if it said so.
+    pub(super) listens_at: Option<SocketAddr>,
 }
 
 /// The side that was dialled, from the first byte until the dialler is ready. `answer` makes this side's hello, unless it refuses.
@@ -319,14 +336,17 @@ pub(super) async fn answer<S: AsyncRead + AsyncWrite + Unpin>(
     let hello = match read(stream).await? {
         Packet::Hello(hello) => hello,
         Packet::Refused(refusal) => return Err(HandshakeError::Refused { by: Side::There, refusal }),
-        Packet::Ready { .. } => return Err(HandshakeError::foreign("it is ready without a hello")),
+        Packet::Ready { .. } | Packet::ReadyAt { .. } => {
+            return Err(HandshakeError::foreign("it is ready without a hello"));
+        }
     };
     *caller = Some(hello);
     let own = identity.check(&hello).and_then(|()| answer(&hello));
     accept(stream, own.clone().map(drop)).await?;
     write(stream, &Packet::Hello(own.expect("else it was refused"))).await?;
     match read(stream).await? {
-        Packet::Ready { seen } => Ok(Heard { hello, seen }),
+        Packet::Ready { seen } => Ok(Heard { hello, seen, listens_at: None }),
+        Packet::ReadyAt { seen, address } => Ok(Heard { hello, seen, listens_at: Some(address) }),
         Packet::Refused(refusal) => Err(HandshakeError::Refused { by: Side::There, refusal }),
         Packet::Hello(_) => Err(HandshakeError::foreign("it says hello twice")),
     }

@@ -75,7 +75,7 @@ async fn meet(stream: TcpStream, address: SocketAddr, shared: Arc<Shared>) {
             proof.check(hello.cluster, hello.from)?;
             let peer = shared.caller(hello.from)?;
             peer.check(hello)?;
-            Ok(shared.hello(hello.from, 0))
+            Ok(shared.welcome(hello.from))
         };
         let heard = handshake::answer(&mut stream, &shared.identity, own, &mut caller).await?;
         Ok(Accepted { stream, address, heard })

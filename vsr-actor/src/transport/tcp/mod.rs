@@ -14,6 +14,7 @@ mod listener;
 mod lives;
 mod new_peers;
 mod peer;
+mod places;
 mod probe;
 mod queue;
 #[cfg(feature = "tls")]
@@ -37,8 +38,10 @@ pub use status::{ConnectionError, TcpConnection, TcpPeer};
 
 use crate::{Handle, ReplicaBuilder, ReplicaError, StateMachine, Transport, observe::TransportEvent};
 use directory::{Directory, Peers};
+use places::Place;
 use shared::Shared;
 use std::{
+    collections::BTreeMap,
     fmt, io,
     net::SocketAddr,
     sync::{Arc, Weak, atomic::Ordering},
@@ -47,7 +50,7 @@ use tokio::{
     net::{TcpListener, ToSocketAddrs, lookup_host},
     time::timeout,
 };
-use vsr_core::{Membership, Message, ReplicaId};
+use vsr_core::{Incarnation, Membership, Message, ReplicaId};
 
 /// Carries messages between processes: listens, dials, and keeps one connection to each peer.
 ///
@@ -89,7 +92,6 @@ use vsr_core::{Membership, Message, ReplicaId};
 /// It owns its tasks: dropped, they end at once, and what is sent afterwards is lost.
 pub struct Tcp {
     shared: Arc<Shared>,
-    local: SocketAddr,
 }
 
 /// Why a [`Tcp`] cannot start.
@@ -157,20 +159,20 @@ impl Tcp {
     ) -> Result<Self, TcpError> {
         config.validate()?;
         let local = listener.local_addr().map_err(|source| TcpError::Listen { address: None, source })?;
-        let shared = Arc::new(Shared::new(config, book));
-        shared.config.members.iter().for_each(|id| shared.add(*id));
+        let shared = Arc::new(Shared::new(config, book, local));
+        shared.config.members.iter().for_each(|id| drop(shared.add(*id)));
         shared.spawn(listener::listen(listener, shared.clone()));
         #[cfg(feature = "tls")]
         if let Some(security) = shared.config.security.clone().filter(|it| it.certificate().is_some()) {
             shared.spawn(renewal::keep(security, shared.clone()));
         }
-        Ok(Self { shared, local })
+        Ok(Self { shared })
     }
 
     /// Where it listens.
     #[must_use]
     pub fn local_addr(&self) -> SocketAddr {
-        self.local
+        self.shared.local
     }
 
     /// The way out, for [`ReplicaBuilder::transport`] or [`Node::new`](crate::Node::new).
@@ -178,7 +180,14 @@ impl Tcp {
     pub fn transport(&self) -> TcpTransport {
         let directory = self.shared.directory.clone();
         let (version, peers) = (directory.version(), directory.peers());
-        TcpTransport { shared: Arc::downgrade(&self.shared), directory, version, peers }
+        TcpTransport {
+            shared: Arc::downgrade(&self.shared),
+            directory,
+            version,
+            peers,
+            places: BTreeMap::new(),
+            incarnations: BTreeMap::new(),
+        }
     }
 
     /// Where messages go that arrive: to a replica, to a [`Node`](crate::Node), or elsewhere. Until then, and once that is gone, they are
@@ -250,7 +259,7 @@ impl fmt::Debug for Tcp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Tcp")
             .field("id", &self.shared.config.id)
-            .field("local", &self.local)
+            .field("local", &self.shared.local)
             .finish_non_exhaustive()
     }
 }
@@ -276,6 +285,10 @@ pub struct TcpTransport {
     /// That of `peers`.
     version: u64,
     peers: Arc<Peers>,
+    /// The address that this replica's group named last for each peer.
+    places: BTreeMap<ReplicaId, Arc<Place>>,
+    /// The incarnation that it listed last.
+    incarnations: BTreeMap<ReplicaId, Incarnation>,
 }
 
 impl Transport for TcpTransport {
@@ -289,19 +302,35 @@ impl Transport for TcpTransport {
         }
     }
 
-    /// Members that the configuration does not name are talked to as well, at the addresses of the book or else where their places are.
+    /// Adds the members as peers. They are dialled at the addresses of the membership first, and then at those of the address book.
     fn members(&mut self, members: &Membership) {
         let Some(shared) = self.shared.upgrade() else { return };
-        if !members.members.is_empty() {
-            shared.seeks_members.store(false, Ordering::Relaxed);
-        }
-        for (id, place) in &members.places {
-            if !place.replicas.is_empty() {
-                self.directory.set_place(*id, &place.replicas);
+        let places = members.places.iter().map(|(id, place)| (*id, &*place.replicas));
+        if members.members.is_empty() {
+            for (id, address) in places {
+                if let Some(peer) = shared.invite(id).filter(|_| !address.is_empty()) {
+                    peer.places().hint(id, address);
+                }
             }
-            shared.add(*id);
+            return;
         }
-        members.everybody().for_each(|member| shared.add(member.id));
+        shared.seeks_members.store(false, Ordering::Relaxed);
+        for (id, address) in places {
+            let Some(peer) = shared.add(id) else { continue };
+            if !address.is_empty() && !self.places.get(&id).is_some_and(|it| it.is(address)) {
+                self.places.remove(&id);
+                self.places.insert(id, peer.places().name(id, address));
+            }
+        }
+        for member in members.everybody() {
+            if let Some(peer) = shared.add(member.id) {
+                peer.listed(self.incarnations.insert(member.id, member.incarnation), member.incarnation);
+            }
+        }
+    }
+
+    fn address_of(&self, id: ReplicaId) -> Option<String> {
+        self.directory.get(id)?.status().listens_at.map(|address| address.to_string())
     }
 }
 

@@ -1,42 +1,84 @@
-//! Peers that a transport gets to know: each has a place in the directory, and a task that keeps its connection.
+//! Adds peers to a transport. Each has an entry in the directory and a task that keeps its connection.
+//!
+//! Members are never removed. Other peers are *newcomers*: their number is bounded, and one without a connection is forgotten when room is needed.
 
 use super::{
-    PeerRefusal,
+    ConnectionError, PeerRefusal,
     directory::{Accepted, Known},
     peer::Keeper,
     shared::Shared,
     status::Peer,
 };
-use std::sync::{Arc, atomic::Ordering};
-use tokio::sync::mpsc;
+use std::sync::{Arc, MutexGuard, PoisonError, atomic::Ordering};
+use tokio::{sync::mpsc, task::AbortHandle};
 use vsr_core::ReplicaId;
 
 /// How many connections of one peer may wait to be looked at.
 const CALLERS: usize = 4;
 
+/// A replica that joins does not know the members yet, so it has room for the largest group.
+const MEMBERS_MAX: usize = 63;
+
+/// The newcomers and their tasks, oldest first.
+pub(super) type Newcomers = Vec<(Arc<Peer>, AbortHandle)>;
+
 impl Shared {
-    /// Talks to one more peer from now on.
-    pub(super) fn add(self: &Arc<Self>, id: ReplicaId) {
-        if id == self.config.id || self.stop.is_cancelled() {
-            return;
-        }
-        // Under the lock: two replicas of a node may hear of the same peer.
-        let mut tasks = self.tasks();
-        if self.directory.get(id).is_none() {
-            let (peer, accepted) = self.know(id);
-            tasks.spawn_on(Keeper::new(peer, self.clone(), accepted).run(), &self.runtime);
-        }
+    /// Adds a member, or turns a newcomer into one.
+    pub(super) fn add(self: &Arc<Self>, id: ReplicaId) -> Option<Arc<Peer>> {
+        let mut newcomers = self.newcomers();
+        newcomers.retain(|(peer, _)| peer.id != id);
+        self.directory.get(id).or_else(|| Some(self.start_peer(id)?.0))
     }
 
-    /// A caller, if it may call.
+    /// Returns the peer of a caller, which is added as a newcomer if there is room.
     pub(super) fn caller(self: &Arc<Self>, id: ReplicaId) -> Result<Arc<Peer>, PeerRefusal> {
-        let is_new = || self.directory.get(id).is_none();
-        let has_room = || self.newcomers.load(Ordering::Relaxed) < self.config.newcomers_max;
-        if is_new() && (self.seeks_members.load(Ordering::Relaxed) || has_room()) {
-            self.newcomers.fetch_add(1, Ordering::Relaxed);
-            self.add(id);
+        let members = if self.seeks_members.load(Ordering::Relaxed) { MEMBERS_MAX } else { 0 };
+        self.add_newcomer(id, self.config.newcomers_max.max(members), false)
+            .ok_or(PeerRefusal::NotAMember { id })
+    }
+
+    /// Returns the peer of a replica that an operator wants to add. It is let in even if there is no room.
+    pub(super) fn invite(self: &Arc<Self>, id: ReplicaId) -> Option<Arc<Peer>> {
+        self.add_newcomer(id, self.config.newcomers_max, true)
+    }
+
+    fn add_newcomer(self: &Arc<Self>, id: ReplicaId, max: usize, is_invited: bool) -> Option<Arc<Peer>> {
+        let mut newcomers = self.newcomers();
+        if let Some(known) = self.directory.get(id) {
+            return Some(known);
         }
-        self.directory.get(id).ok_or(PeerRefusal::NotAMember { id })
+        while newcomers.len() >= max
+            && let Some(gone) = newcomers.iter().position(|(peer, _)| !peer.is_connected())
+        {
+            let (peer, task) = newcomers.remove(gone);
+            self.directory.remove(peer.id);
+            task.abort();
+            // It may have connected just now.
+            peer.lost(ConnectionError::ShutDown);
+        }
+        if newcomers.len() >= max && !is_invited {
+            return None;
+        }
+        let (peer, task) = self.start_peer(id)?;
+        newcomers.push((peer.clone(), task));
+        Some(peer)
+    }
+
+    fn start_peer(self: &Arc<Self>, id: ReplicaId) -> Option<(Arc<Peer>, AbortHandle)> {
+        if id == self.config.id || self.stop.is_cancelled() {
+            return None;
+        }
+        let (peer, accepted) = self.know(id);
+        let mut tasks = self.tasks();
+        // Those of forgotten newcomers.
+        while tasks.try_join_next().is_some() {}
+        let task = tasks.spawn_on(Keeper::new(peer.clone(), self.clone(), accepted).run(), &self.runtime);
+        Some((peer, task))
+    }
+
+    /// Held while a peer is added: two replicas of a node may hear of the same one.
+    fn newcomers(&self) -> MutexGuard<'_, Newcomers> {
+        self.newcomers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// A peer that nobody keeps a connection to yet.

@@ -9,7 +9,7 @@ use super::{
     ConnectionError, HandshakeError, connection,
     dial::{Dialled, dial},
     directory::Accepted,
-    handshake::{Heard, Hello, confirm},
+    handshake::{Heard, Hello, WANTS_ADDRESS, confirm},
     shared::Shared,
     side::Side,
     status::Peer,
@@ -31,6 +31,8 @@ struct Link {
     stream: Stream,
     address: SocketAddr,
     hello: Hello,
+    /// Where the peer accepts connections, if that is known.
+    listens_at: Option<SocketAddr>,
     /// Its number, if this side dialled it.
     dialled: Option<u64>,
 }
@@ -130,11 +132,12 @@ impl Keeper {
         let Dialled { mut stream, address, hello } = dialled?;
         let seen = if self.seen.0 == hello.boot { self.seen.1 } else { 0 };
         let patience = self.shared.config.handshake_timeout;
-        let confirmed = timeout(patience, confirm(&mut stream, seen)).await;
+        let own = (hello.dial == WANTS_ADDRESS).then_some(self.shared.local);
+        let confirmed = timeout(patience, confirm(&mut stream, seen, own)).await;
         confirmed
             .unwrap_or(Err(HandshakeError::TimedOut(patience)))
             .map_err(|error| ConnectionError::Handshake { address, error })?;
-        Ok(Link { stream, address, hello, dialled: Some(self.dials) })
+        Ok(Link { stream, address, hello, listens_at: Some(address), dialled: Some(self.dials) })
     }
 
     pub(super) fn failed(&mut self, error: ConnectionError) {
@@ -158,7 +161,7 @@ impl Keeper {
 
     /// The connection to go with, if it is this one.
     fn admit(&mut self, accepted: Accepted, current: Option<Current>) -> Option<Link> {
-        let Accepted { stream, address, heard: Heard { hello, seen } } = accepted;
+        let Accepted { stream, address, heard: Heard { hello, seen, mut listens_at } } = accepted;
         let arbiter = self.shared.identity.id < self.peer.id;
         if !goes_with(arbiter, hello.boot, seen, current) {
             return None;
@@ -166,15 +169,19 @@ impl Keeper {
         if !arbiter {
             self.seen = (hello.boot, hello.dial);
         }
-        Some(Link { stream, address, hello, dialled: None })
+        if let Some(bound) = listens_at.as_mut().filter(|it| it.ip().is_unspecified()) {
+            // It listens on all interfaces, so also on the one that it dialled from.
+            bound.set_ip(address.ip().to_canonical());
+        }
+        Some(Link { stream, address, hello, listens_at, dialled: None })
     }
 
     /// Carries messages until the connection ends, or another takes its place.
     async fn serve(&mut self, link: Link) -> Option<Link> {
-        let Link { stream, address, hello, dialled } = link;
+        let Link { stream, address, hello, listens_at, dialled } = link;
         let (peer, shared) = (self.peer.clone(), self.shared.clone());
         let begun = Instant::now();
-        peer.connected(address, if dialled.is_some() { Side::Here } else { Side::There }, &hello);
+        peer.connected(address, if dialled.is_some() { Side::Here } else { Side::There }, &hello, listens_at);
         let mut running = connection::run(stream, &peer, &shared);
         let (ended, next) = loop {
             select! {

@@ -67,7 +67,7 @@ async fn connect(address: SocketAddr, config: &TcpConfig, number: u64, found: &m
         handshake::dial(&mut stream, &identity, identity.hello(found.replica, None, number)).await.ok()?;
     stream.proof().check(hello.cluster, hello.from).ok()?;
     found.incarnation = hello.incarnation;
-    handshake::confirm(&mut stream, 0).await.ok()?;
+    handshake::confirm(&mut stream, 0, None).await.ok()?;
     Some(stream)
 }
 

@@ -3,12 +3,13 @@
 use super::{
     AddressBook, ConnectionError, Delivery, TcpConfig,
     directory::Directory,
-    handshake::{Hello, Identity},
+    handshake::{Hello, Identity, WANTS_ADDRESS},
+    new_peers::Newcomers,
 };
 use crate::{observe::TransportTelemetry, random::entropy};
-use std::sync::{
-    Arc, Mutex, MutexGuard, PoisonError, RwLock,
-    atomic::{AtomicBool, AtomicUsize},
+use std::{
+    net::SocketAddr,
+    sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, atomic::AtomicBool},
 };
 use tokio::{runtime::Handle, task::JoinSet};
 use tokio_util::sync::CancellationToken;
@@ -20,8 +21,9 @@ pub(super) struct Shared {
     pub(super) directory: Arc<Directory>,
     /// A replica here waits to be a member, and cannot know yet who the others are: whoever is of its cluster may call it.
     pub(super) seeks_members: AtomicBool,
-    /// Callers that were let in though nobody knows them.
-    pub(super) newcomers: AtomicUsize,
+    pub(super) newcomers: Mutex<Newcomers>,
+    /// The address of the listener.
+    pub(super) local: SocketAddr,
     /// What keeps the connections, and what lets peers in.
     pub(super) tasks: Mutex<JoinSet<()>>,
     pub(super) runtime: Handle,
@@ -33,7 +35,7 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    pub(super) fn new(config: TcpConfig, book: impl AddressBook) -> Self {
+    pub(super) fn new(config: TcpConfig, book: impl AddressBook, local: SocketAddr) -> Self {
         let telemetry = Arc::new(TransportTelemetry::new(config.cluster, config.id));
         let identity = Identity {
             cluster: config.cluster,
@@ -47,7 +49,8 @@ impl Shared {
             identity,
             directory: Arc::default(),
             seeks_members: AtomicBool::new(false),
-            newcomers: AtomicUsize::new(0),
+            newcomers: Mutex::default(),
+            local,
             tasks: Mutex::default(),
             runtime: Handle::current(),
             book: Box::new(book),
@@ -68,6 +71,11 @@ impl Shared {
     pub(super) fn hello(&self, to: ReplicaId, dial: u64) -> Hello {
         let incarnation = self.directory.get(to).and_then(|peer| peer.queue.incarnation());
         self.identity.hello(to, incarnation, dial)
+    }
+
+    /// The hello of the side that was dialled.
+    pub(super) fn welcome(&self, to: ReplicaId) -> Hello {
+        self.hello(to, WANTS_ADDRESS)
     }
 
     pub(super) fn delivery(&self) -> Option<Delivery> {

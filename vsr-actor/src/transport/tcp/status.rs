@@ -2,7 +2,7 @@
 
 use super::{
     AddressError, FrameError, HandshakeError, PeerRefusal, TcpConfig, count::Count, handshake::Hello,
-    lives::Lives, queue::Queue, side::Side,
+    lives::Lives, places::Places, queue::Queue, side::Side,
 };
 use crate::observe::{PeerCounters, TransportEvent, TransportTelemetry};
 use serde::{Serialize, Serializer};
@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 use tokio::time::Instant;
-use vsr_core::{Incarnation, ReplicaId};
+use vsr_core::{GroupId, Incarnation, ReplicaId};
 
 /// Why there is no connection to a peer, or why the last one ended.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -107,6 +107,8 @@ pub struct TcpPeer {
     pub id: ReplicaId,
     /// Whether it is connected.
     pub connection: TcpConnection,
+    /// Where the peer accepts connections, according to the latest connection: the address that was dialled, or the one that the peer announced.
+    pub listens_at: Option<SocketAddr>,
     /// Why the last attempt failed, or the last connection ended; as text where this is serialized.
     #[serde(serialize_with = "as_text")]
     pub last_error: Option<ConnectionError>,
@@ -174,11 +176,13 @@ pub(super) struct Peer {
     pub(super) forged: Count,
     telemetry: Arc<TransportTelemetry>,
     state: Mutex<State>,
+    places: Mutex<Places>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct State {
     connected: Option<Connected>,
+    listens_at: Option<SocketAddr>,
     failed: u32,
     connections: u64,
     last_error: Option<ConnectionError>,
@@ -206,20 +210,53 @@ impl Peer {
             bytes_in: Count::new(bytes_in),
             forged: Count::new(forged),
             telemetry,
-            state: Mutex::default(),
+            state: Mutex::new(State {
+                connected: None,
+                listens_at: None,
+                failed: 0,
+                connections: 0,
+                last_error: None,
+                lives: Lives::new(config),
+            }),
+            places: Mutex::default(),
         }
     }
 
-    pub(super) fn connected(&self, address: SocketAddr, dialled: Side, hello: &Hello) {
+    pub(super) fn connected(
+        &self,
+        address: SocketAddr,
+        dialled: Side,
+        hello: &Hello,
+        listens_at: Option<SocketAddr>,
+    ) {
         let incarnation = hello.incarnation;
         {
             let mut state = self.state();
             state.connected = Some(Connected { address, dialled, since: Instant::now(), incarnation });
             state.connections += 1;
-            state.lives.heard(hello.boot);
+            state.listens_at = listens_at;
+            state.lives.connected(hello.boot);
             state.failed = 0;
         }
         self.telemetry.tell(&TransportEvent::Connected { peer: self.id, address, dialled, incarnation });
+    }
+
+    pub(super) fn is_connected(&self) -> bool {
+        self.state().connected.is_some()
+    }
+
+    pub(super) fn places(&self) -> MutexGuard<'_, Places> {
+        self.places.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records a message that arrived.
+    pub(super) fn heard(&self, group: GroupId, incarnation: Incarnation) {
+        self.state().lives.heard(group, incarnation);
+    }
+
+    /// Records that one group lists this peer as `now`, and no longer as `before`.
+    pub(super) fn listed(&self, before: Option<Incarnation>, now: Incarnation) {
+        self.state().lives.listed(before, now);
     }
 
     /// Whether the process that says hello may speak for this peer.
@@ -247,6 +284,7 @@ impl Peer {
         let duration = {
             let mut state = self.state();
             let Some(connected) = state.connected.take() else { return };
+            state.lives.disconnected();
             state.last_error = Some(error.clone());
             connected.since.elapsed()
         };
@@ -274,6 +312,7 @@ impl Peer {
         TcpPeer {
             id: self.id,
             connection,
+            listens_at: state.listens_at,
             last_error: state.last_error.clone(),
             connections: state.connections,
             queued: depth.messages,

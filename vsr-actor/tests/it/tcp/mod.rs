@@ -1,8 +1,11 @@
 //! TCP over loopback: what two ends make of each other, whatever the network does. Nothing is timed: tests wait for what is told.
 
+mod addresses;
 mod groups;
 mod holes;
+mod newcomers;
 mod pairs;
+mod processes;
 mod refusals;
 mod strangers;
 
@@ -14,10 +17,10 @@ use std::{
 };
 use tokio::{sync::mpsc, time::timeout};
 use vsr_actor::{
-    AddressBook, AddressError, Delivery, Message, OpNumber, ReplicaId, Tcp, TcpConfig, TcpConnection,
-    TcpPeer, Transport, ViewNumber,
+    AddressBook, AddressError, Delivery, Membership, Message, OpNumber, ReplicaId, Tcp, TcpConfig,
+    TcpConnection, TcpPeer, Transport, ViewNumber,
     observe::TransportEvent,
-    vsr_core::{Body, ClusterId, EpochNumber, GroupId, Incarnation},
+    vsr_core::{Body, ClusterId, EpochNumber, GroupId, Incarnation, Member},
 };
 
 /// How long anything may take that must happen in the end. Whoever waits so long has failed.
@@ -44,6 +47,8 @@ impl AddressBook for Addresses {
 /// A transport without a replica.
 struct End {
     id: ReplicaId,
+    /// The incarnation that its messages carry.
+    incarnation: Incarnation,
     tcp: Tcp,
     arrived: mpsc::UnboundedReceiver<Message>,
     events: mpsc::UnboundedReceiver<TransportEvent>,
@@ -55,6 +60,16 @@ fn config(id: u32) -> TcpConfig {
     config.retry_min = Duration::from_millis(1);
     config.retry_max = Duration::from_millis(20);
     config
+}
+
+/// A membership that lists the replica of `end`, at `address` if one is given.
+fn listing(end: &End, address: Option<SocketAddr>) -> Membership {
+    Membership {
+        epoch: EpochNumber(1),
+        members: vec![Member { id: end.id, incarnation: end.incarnation }],
+        places: address.map(|it| (end.id, it.to_string().into())).into_iter().collect(),
+        ..Membership::default()
+    }
 }
 
 /// An end that the others find.
@@ -72,7 +87,7 @@ async fn hidden(config: TcpConfig, book: impl AddressBook) -> End {
     tcp.deliver_to(&Delivery::new(move |message| drop(inbox.send(message))));
     let (told, events) = mpsc::unbounded_channel();
     tcp.observe(move |event| drop(told.send(event.clone())));
-    End { id, tcp, arrived, events }
+    End { id, incarnation: Incarnation(77), tcp, arrived, events }
 }
 
 impl End {
@@ -84,7 +99,7 @@ impl End {
             epoch: EpochNumber(0),
             view: ViewNumber(0),
             from: self.id,
-            incarnation: Incarnation(77),
+            incarnation: self.incarnation,
             body,
         };
         self.tcp.transport().send_vsr(ReplicaId(to), message);

@@ -10,7 +10,7 @@ use vsr_actor::{
     vsr_core::{ClusterId, GroupId},
 };
 
-async fn refused(at: &mut End, wanted: Side) -> (Option<ReplicaId>, PeerRefusal) {
+pub(super) async fn refused(at: &mut End, wanted: Side) -> (Option<ReplicaId>, PeerRefusal) {
     at.told("a refusal", |event| match event {
         TransportEvent::Refused { peer, by, reason, .. } if *by == wanted => Some((*peer, reason.clone())),
         _ => None,
@@ -69,7 +69,9 @@ async fn one_group_where_there_are_many() {
 async fn an_id_that_is_no_member() {
     let mut stranger = config(0);
     stranger.id = ReplicaId(8);
-    refused_with(stranger, config(1), PeerRefusal::NotAMember { id: ReplicaId(8) }).await;
+    let mut closed = config(1);
+    closed.newcomers_max = 0;
+    refused_with(stranger, closed, PeerRefusal::NotAMember { id: ReplicaId(8) }).await;
 }
 
 #[tokio::test]

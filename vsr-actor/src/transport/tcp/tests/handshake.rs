@@ -32,7 +32,7 @@ async fn meet(
     let calling = async {
         let greeted = dial(&mut near, dialler, hello(dialler, to, 7)).await;
         if greeted.is_ok() {
-            confirm(&mut near, 3).await.expect("it is open");
+            confirm(&mut near, 3, None).await.expect("it is open");
         }
         greeted
     };
@@ -46,7 +46,7 @@ async fn both_sides_hear_who_the_other_is() {
     let (a, b) = (identity(A), identity(B));
     let (called, answered, caller) = meet(&a, B, &b).await;
     assert_eq!(called, Ok(hello(&b, A, 0)));
-    let Heard { hello: heard, seen } = answered.expect("they belong together");
+    let Heard { hello: heard, seen, .. } = answered.expect("they belong together");
     assert_eq!((heard, seen, caller), (hello(&a, B, 7), 3, Some(A)));
     assert_eq!(heard.incarnation, Some(Incarnation(9)));
 }
@@ -173,7 +173,7 @@ async fn bytes_of_the_handshake_are_golden() {
     far.write_all(&bytes(WELCOME)).await.expect("there is room");
     let a = identity(A);
     assert_eq!(dial(&mut near, &a, hello(&a, B, 7)).await, Ok(hello(&identity(B), A, 0)));
-    confirm(&mut near, 3).await.expect("it is open");
+    confirm(&mut near, 3, None).await.expect("it is open");
     drop(near);
     let mut said = Vec::new();
     far.read_to_end(&mut said).await.expect("it ends");
@@ -268,4 +268,17 @@ async fn who_answers_for_another_is_refused_by_the_dialler() {
     let refusal = PeerRefusal::Receiver { wanted: ReplicaId(6), offered: B };
     assert_eq!(called, Err(HandshakeError::Refused { by: Side::Here, refusal: refusal.clone() }));
     assert_eq!(answered.expect_err("it was refused"), HandshakeError::Refused { by: Side::There, refusal });
+}
+
+#[tokio::test]
+async fn the_dialler_may_say_where_it_listens() {
+    let ready_at = bytes("56535274 0100 1600 03000000 0300000000000000 00000000 7f000001 e81c");
+    let (mut near, mut far) = duplex(1024);
+    confirm(&mut near, 3, Some(super::LOCAL)).await.expect("it is open");
+    drop(near);
+    let mut said = Vec::new();
+    far.read_to_end(&mut said).await.expect("it ends");
+    assert_eq!(said, ready_at);
+    let heard = answered(&[bytes(HELLO), ready_at].concat()).await.0.expect("they belong together");
+    assert_eq!((heard.seen, heard.listens_at), (3, Some(super::LOCAL)));
 }

@@ -1,6 +1,6 @@
 //! Who decides which connection stays, and how long is waited between attempts: without a connection.
 
-use super::{FROM, TO, numbered};
+use super::{FROM, LOCAL, TO, numbered};
 use crate::{
     observe::tests::alone,
     transport::tcp::{
@@ -40,7 +40,7 @@ fn keeper(seed: u64, peer: ReplicaId) -> (Keeper, Arc<Shared>) {
     config.seed = Some(seed);
     config.retry_min = Duration::from_millis(100);
     config.retry_max = Duration::from_secs(10);
-    let shared = Arc::new(Shared::new(config, StaticAddresses::new([])));
+    let shared = Arc::new(Shared::new(config, StaticAddresses::new([]), LOCAL));
     let (peer, accepted) = shared.know(peer);
     (Keeper::new(peer, shared.clone(), accepted), shared)
 }

@@ -8,6 +8,7 @@ mod queue;
 
 use super::{TcpConfig, book::StaticAddresses, shared::Shared};
 use bytes::Bytes;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use vsr_core::{
     Body, ClusterId, EpochNumber, GroupId, Hash, Incarnation, Message, NewState, Nonce, OpNumber, Part,
     Piece, ReplicaId, SnapshotHeader, ViewNumber,
@@ -17,6 +18,8 @@ use vsr_core::{
 const FROM: ReplicaId = ReplicaId(4);
 /// Whom they are for.
 const TO: ReplicaId = ReplicaId(5);
+
+const LOCAL: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 7400);
 
 fn signed(body: Body) -> Message {
     Message {
@@ -66,7 +69,7 @@ pub(super) fn message(bytes: usize) -> Message {
 
 /// One side of the two, as a transport keeps it.
 fn shared(id: ReplicaId) -> Shared {
-    let shared = Shared::new(TcpConfig::new(id, [FROM, TO]), StaticAddresses::new([]));
+    let shared = Shared::new(TcpConfig::new(id, [FROM, TO]), StaticAddresses::new([]), LOCAL);
     [FROM, TO].into_iter().filter(|peer| *peer != id).for_each(|peer| drop(shared.know(peer)));
     shared
 }
