@@ -131,7 +131,7 @@ impl<M: StateMachine> ReplicaBuilder<M> {
 
     /// A new replica of a group that exists: it asks `seeds`, some of the present members, for admission, and waits until
     /// [`Handle::change`] makes it a member. Its id may be that of a replica whose storage is gone. Started again, it knows its group, and `seeds` are
-    /// not looked at.
+    /// not looked at. For a [`VsrServer`], use [`join_server`](Self::join_server).
     ///
     /// ```
     /// use vsr_actor::{InProcessNetwork, ReplicaBuilder, ReplicaId, prelude::*};
@@ -169,12 +169,28 @@ impl<M: StateMachine> ReplicaBuilder<M> {
         self.joins
     }
 
-    /// The same with the callbacks of a [`VsrServer`].
+    /// Like [`new`](Self::new), with the callbacks of a [`VsrServer`].
     pub fn server(id: ReplicaId, members: impl IntoIterator<Item = ReplicaId>, server: M) -> Self
     where
         M: VsrServer,
     {
         Self { hooks: Some(hooks_of::<M>()), ..Self::new(id, members, server) }
+    }
+
+    /// Like [`join`](Self::join), with the callbacks of a [`VsrServer`]. They run from the start, also while the replica waits to be added.
+    ///
+    /// ```
+    /// use vsr_actor::{ReplicaBuilder, ReplicaId, VsrServer};
+    ///
+    /// fn fourth<S: VsrServer>(server: S) -> ReplicaBuilder<S> {
+    ///     ReplicaBuilder::join_server(ReplicaId(3), [0, 1, 2].map(ReplicaId), server)
+    /// }
+    /// ```
+    pub fn join_server(id: ReplicaId, seeds: impl IntoIterator<Item = ReplicaId>, server: M) -> Self
+    where
+        M: VsrServer,
+    {
+        Self { joins: true, ..Self::server(id, seeds, server) }
     }
 
     /// Everything that has a number. Default: [`Config::default`].

@@ -3,7 +3,7 @@
 use crate::{Dump, Frozen, LogStorage, ReplicaError, ReplyTo, RequestError, hint::unlikely};
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::{Notify, oneshot};
-use vsr_core::{Change, ChangeError, EpochNumber, HandOverError, ProtocolPart, Record, ReplicaId};
+use vsr_core::{Change, ChangeError, HandOverError, Membership, ProtocolPart, Record, ReplicaId};
 
 /// Where the outcome of an order is waited for.
 pub(crate) type Done = oneshot::Sender<Result<(), ReplicaError>>;
@@ -36,7 +36,10 @@ pub(crate) struct Copy {
 
 /// What an operator tells a replica's task.
 pub(crate) enum Order {
-    Change(Change, oneshot::Sender<Result<EpochNumber, ChangeError>>),
+    /// Propose a change, and answer with the membership that it leads to.
+    Change(Change, oneshot::Sender<Result<Membership, ChangeError>>),
+    /// Tell the transport the members again, in place of the address from a refused change.
+    TellTransport,
     HandOver(Option<ReplicaId>, oneshot::Sender<Result<ReplicaId, HandOverError>>),
 }
 

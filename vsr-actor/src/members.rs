@@ -10,7 +10,7 @@ use tokio::{
     sync::oneshot,
     time::{Instant, sleep, timeout_at},
 };
-use vsr_core::{Change, ChangeError, EpochNumber, HandOverError, Membership, Outsider, Replica, ReplicaId};
+use vsr_core::{Change, ChangeError, HandOverError, Membership, Outsider, Replica, ReplicaId};
 
 /// Who belongs to a group, as one replica knows it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -123,10 +123,16 @@ impl<M: StateMachine> Handle<M> {
     /// ```
     ///
     /// # Errors
-    /// Why it cannot be, and what to do.
+    /// Why the change was refused, and what to do. A change that was proposed can still be [`Dropped`](ChangeError::Dropped) by a failover, or have an
+    /// [`Unknown`](ChangeError::Unknown) outcome.
     pub async fn change(&self, change: Change) -> Result<Membership, ChangeError> {
         let timeout = self.heartbeat_timeout();
-        let epoch = self.propose(&change, timeout).await?;
+        let proposed = self.propose(&change, timeout).await;
+        if proposed.is_err() && !change.places().places.is_empty() {
+            self.tell(Control::Members(Order::TellTransport)).await;
+        }
+        let intended = proposed?;
+        let epoch = intended.epoch;
         let until = Instant::now() + timeout * PATIENCE_TIMEOUTS;
         let mut watch = self.watch_members();
         let arrived = async {
@@ -139,13 +145,17 @@ impl<M: StateMachine> Handle<M> {
                     None => return Err(ChangeError::Unknown),
                 }
             }
-            Ok(members.now)
+            if change.holds_in(&intended, &members.now) {
+                return Ok(members.now);
+            }
+            // In a later epoch the change may have been made and then undone.
+            Err(if members.now.epoch == epoch { ChangeError::Dropped } else { ChangeError::Unknown })
         };
         timeout_at(until, arrived).await.unwrap_or(Err(ChangeError::Unknown))
     }
 
     /// Some answers are true only now: who was asked a moment ago may have answered by then.
-    async fn propose(&self, change: &Change, timeout: Duration) -> Result<EpochNumber, ChangeError> {
+    async fn propose(&self, change: &Change, timeout: Duration) -> Result<Membership, ChangeError> {
         let mut retries = 0..RETRIES_MAX;
         loop {
             let (tell, told) = oneshot::channel();

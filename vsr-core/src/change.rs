@@ -104,8 +104,29 @@ impl Change {
         self.from
     }
 
-    /// What comes after `now`, without its epoch; equal to `now` where all of it is so already.
-    pub(crate) fn apply(&self, now: &Membership, outside: &[Outsider]) -> Result<Membership, ChangeError> {
+    /// Returns whether everything that this change asks for is true of `actual`. `intended` is the result of [`apply`](Self::apply) at the time of the
+    /// proposal, and says which storages were meant.
+    #[must_use]
+    pub fn holds_in(&self, intended: &Membership, actual: &Membership) -> bool {
+        let has_its_seat = |id: &ReplicaId| match intended.everybody().find(|it| it.id == *id) {
+            Some(voter) if intended.members.contains(&voter) => actual.members.contains(&voter),
+            Some(learner) => actual.lists(learner),
+            None => actual.everybody().all(|it| it.id != *id),
+        };
+        self.steps.iter().all(|step| match step {
+            Step::Learner(id) | Step::Voter(id) | Step::Without(id) => has_its_seat(id),
+            Step::InsteadOf(old, new) => has_its_seat(old) && has_its_seat(new),
+            Step::At(id, _) => actual.place(*id) == intended.place(*id),
+            Step::Version(version) => actual.version >= *version,
+        })
+    }
+
+    /// Returns the membership that this change makes of `now`, with the epoch unchanged. It equals `now` if there is nothing to do. `outside` are the
+    /// replicas that ask to join.
+    ///
+    /// # Errors
+    /// The change does not fit these members.
+    pub fn apply(&self, now: &Membership, outside: &[Outsider]) -> Result<Membership, ChangeError> {
         let mut next = now.clone();
         let newcomer = |id: ReplicaId, not: Option<Incarnation>| {
             let asks = |it: &&Outsider| it.member.id == id && Some(it.member.incarnation) != not;
@@ -244,6 +265,11 @@ pub enum ChangeError {
     /// It was proposed, and what came of it was not heard in time.
     #[error("what came of the change was not heard in time: look at the members, and decide again")]
     Unknown,
+    /// The change was proposed, but a view change dropped it and another change took its epoch.
+    #[error(
+        "the change was dropped in a failover, and another change was made instead: look at the members, and repeat it if it is still wanted"
+    )]
+    Dropped,
     /// Only a member can be replaced.
     #[error("{id} is not a member")]
     NotAMember {
@@ -315,6 +341,29 @@ mod tests {
         assert_eq!(next, Err(ChangeError::VotesAlready { id: ReplicaId(1) }), "nobody has two seats");
         let next = now.change().instead_of(ReplicaId(7), ReplicaId(3)).apply(&now, &waits);
         assert_eq!(next, Err(ChangeError::NotAMember { id: ReplicaId(7) }));
+    }
+
+    #[test]
+    fn a_change_holds_only_where_it_was_made() {
+        let (now, waits) = (now(), [outside(3, 1), outside(1, 2)]);
+        let [one, two, three] = [1, 2, 3].map(ReplicaId);
+        let changes = [
+            now.change().learner(three, ""),
+            now.change().without(two),
+            now.change().instead_of(one, one),
+            now.change().at(one, "db-1:7400"),
+            now.change().version(2),
+        ];
+        let results = changes.each_ref().map(|change| change.apply(&now, &waits).expect("it fits"));
+        for (change, intended) in changes.iter().zip(&results) {
+            for actual in &results {
+                assert_eq!(change.holds_in(intended, actual), intended == actual, "{change:?} in {actual:?}");
+            }
+        }
+        let promotion = now.change().voter(three);
+        let promoted = promotion.apply(&now, &waits).expect("it fits");
+        assert!(changes[0].holds_in(&results[0], &promoted), "a learner may get a vote afterwards");
+        assert!(!promotion.holds_in(&promoted, &results[0]));
     }
 
     #[test]

@@ -145,6 +145,7 @@ impl<M: StateMachine> Cluster<M> {
                     | ChangeError::OtherEpoch { .. }
                     | ChangeError::Behind { .. }
                     | ChangeError::NoQuorum { .. }
+                    | ChangeError::Dropped
                     | ChangeError::Unknown
             );
             if !may_pass || Instant::now() >= until {

@@ -51,9 +51,15 @@ async fn give_seat<M: StateMachine>(
 ) -> Result<(), ChangeError> {
     let until = Instant::now() + PATIENCE;
     loop {
-        let change = replica.members().now.change().instead_of(old, new).at(new, place.clone());
-        let error = match replica.change(change).await {
+        let now = replica.members().now;
+        let is_given = *place != Place::default();
+        let change = now.change().instead_of(old, new);
+        // An earlier call would have begun an epoch, and stored the address.
+        let may_be_done = now.epoch.0 > 0 && (!is_given || now.place(new) == Some(place));
+        let error = match replica.change(if is_given { change.at(new, place.clone()) } else { change }).await
+        {
             Ok(_) => return Ok(()),
+            Err(ChangeError::InItsSeat { .. }) if old == new && may_be_done => return Ok(()),
             Err(error) => error,
         };
         let lacks_log = matches!(error, ChangeError::Behind { .. } | ChangeError::NoQuorum { .. });

@@ -96,6 +96,10 @@ pub struct NodeTransport {
     routes: BTreeMap<ReplicaId, Route>,
 }
 
+// The routes are a cache that is checked before each use, so a panic cannot leave them inconsistent.
+impl std::panic::UnwindSafe for NodeTransport {}
+impl std::panic::RefUnwindSafe for NodeTransport {}
+
 #[derive(Clone, Debug)]
 struct Route {
     /// Of the network, when this was looked up.

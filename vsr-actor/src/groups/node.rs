@@ -16,7 +16,7 @@ use tokio::{
     sync::mpsc::{self, error::TrySendError},
     task::JoinSet,
 };
-use vsr_core::{GroupId, Message, Place, ReplicaId};
+use vsr_core::{ChangeError, GroupId, Message, Place, ReplicaId};
 
 /// Hosts replicas of many groups, one of each, over one transport. Clones are the same node.
 ///
@@ -256,9 +256,12 @@ impl Node {
         ended.map_err(|error| NodeError::Replica { group, error })
     }
 
-    /// Gives the seats of a machine to another one, in all groups that have a replica on this node, one after the other; they go on meanwhile.
-    /// `place` is where the new one is reached, empty if the transport knows. It must run replicas of these groups that
-    /// [join](ReplicaBuilder::join); with the same id twice it is a new disk for the old machine. Repeated after a failure, it goes on.
+    /// Gives the seats of machine `old` to `new` in all groups that have a replica on this node, one group after the other, while they serve.
+    /// `new` must run replicas of these groups that [join](ReplicaBuilder::join). With the same id twice, it is a new disk for the old machine.
+    /// `place` is the address of `new`; if it is empty, the address that the group or the transport knows is kept.
+    ///
+    /// The call may be repeated until it succeeds. Groups that are done, or that `old` is no member of, are left as they are. With the same id twice,
+    /// a group counts as done if its members have changed before, that replica takes part in it, and no new disk asks for the seat.
     ///
     /// ```
     /// use vsr_actor::{ReplicaBuilder, NodeNetwork, ReplicaId, prelude::*, vsr_core::GroupId};
@@ -282,21 +285,60 @@ impl Node {
     /// ```
     ///
     /// # Errors
-    /// The first group in which it did not come to that, and why. The others have changed all the same.
+    /// The first group that is not done, and why; the other groups are changed all the same. Every group that is not done is logged, and
+    /// [`replace_each`](Self::replace_each) returns them all.
     pub async fn replace(
         &self,
         old: ReplicaId,
         new: ReplicaId,
         place: impl Into<Place>,
     ) -> Result<(), NodeError> {
-        let (place, mut result) = (place.into(), Ok(()));
-        for group in self.groups() {
-            let replica = self.inner.routes().get(&group).and_then(|route| route.replica.clone());
-            let Some(replica) = replica else { continue };
-            let replaced = replica.replace(old, new, place.clone()).await;
-            result = result.and(replaced.map_err(|error| NodeError::Change { group, error }));
+        let mut result = Ok(());
+        for (group, replaced) in self.replace_each(old, new, place).await {
+            if let Err(error) = replaced {
+                tracing::warn!(target: "vsr", node = self.id().0, group = group.0, "{new} has not replaced {old}: {error}");
+                result = result.and(Err(NodeError::Change { group, error }));
+            }
         }
         result
+    }
+
+    /// Does the same as [`replace`](Self::replace), and returns the result of each group, in order. Groups that `old` is no member of are left out,
+    /// unless it is a member of none.
+    ///
+    /// ```
+    /// use vsr_actor::{Node, ReplicaId};
+    ///
+    /// async fn report(node: &Node) {
+    ///     for (group, result) in node.replace_each(ReplicaId(2), ReplicaId(3), "10.0.0.4:7400").await {
+    ///         if let Err(error) = result {
+    ///             eprintln!("{group} is not done: {error}");
+    ///         }
+    ///     }
+    /// }
+    /// ```
+    pub async fn replace_each(
+        &self,
+        old: ReplicaId,
+        new: ReplicaId,
+        place: impl Into<Place>,
+    ) -> Vec<(GroupId, Result<(), ChangeError>)> {
+        let (place, mut results) = (place.into(), Vec::new());
+        for group in self.groups() {
+            let replica = self.inner.routes().get(&group).and_then(|route| route.replica.clone());
+            let result = match replica {
+                Some(replica) => replica.replace(old, new, place.clone()).await,
+                // It is still starting.
+                None => Err(ChangeError::NotPrimary { primary: None }),
+            };
+            results.push((group, result));
+        }
+        let had_seat =
+            |(_, result): &(_, Result<_, _>)| !matches!(result, Err(ChangeError::NotAMember { .. }));
+        if results.iter().any(had_seat) {
+            results.retain(had_seat);
+        }
+        results
     }
 
     /// Ends the node in order: it takes no more groups, all replicas hand their views over and end, at the same time, and returns when the

@@ -2,6 +2,7 @@
 //! carries the effects out, and answers the requests that are `pending_requests`.
 
 pub(crate) mod background;
+mod changes;
 mod due_replies;
 pub(crate) mod dump;
 mod effects;

@@ -327,11 +327,9 @@ impl<M: StateMachine> ReplicaTask<M> {
                     drop(done.send(Err(AlreadyRunning { what: "the cluster" }.into())));
                 }
                 Control::Members(Order::Change(change, tell)) => {
-                    // It may have to reach somebody whom nobody else knows.
-                    let places = change.places();
-                    called("members", || self.transport.members(&places))?;
-                    drop(tell.send(self.core.change(now, &change, &mut self.effects)));
+                    drop(tell.send(self.propose_change(now, &change)?));
                 }
+                Control::Members(Order::TellTransport) => self.members_seen = None,
                 Control::Members(Order::HandOver(to, tell)) => {
                     drop(tell.send(self.core.hand_over(now, to, &mut self.effects)));
                 }
@@ -382,20 +380,6 @@ impl<M: StateMachine> ReplicaTask<M> {
             self.endpoint.announce(status.view, status.primary);
         }
         self.endpoint.announce_version(status.version);
-    }
-
-    /// The transport follows the members of the group by itself.
-    #[cold]
-    #[inline(never)]
-    fn show_members(&mut self, publisher: &Publisher) -> Result<(), ReplicaError> {
-        self.members_seen = Some(self.core.members_version());
-        let members = Members::of(&self.core);
-        if members.now.epoch.0 > 0 {
-            self.members = members.now.everybody().map(|it| it.id).collect();
-            called("members", || self.transport.members(&members.now))?;
-        }
-        publisher.members(members);
-        Ok(())
     }
 
     /// Runs the actor's callbacks that are due: behind everything else, when the state is that of the op that the protocol calls applied.

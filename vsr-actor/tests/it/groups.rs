@@ -93,6 +93,70 @@ async fn a_machine_is_replaced_in_all_its_groups() {
     assert!(matches!(nobody, Err(NodeError::Change { group: GroupId(1), .. })), "{nobody:?}");
 }
 
+const _: () = {
+    const fn is_unwind_safe<T: std::panic::UnwindSafe + std::panic::RefUnwindSafe>() {}
+    is_unwind_safe::<NodeTransport>();
+    is_unwind_safe::<NodeNetwork>();
+};
+
+/// Gives the third node an empty disk for `group`.
+async fn wipe(nodes: &[Node; 3], group: u64) {
+    nodes[2].stop(GroupId(group)).await.expect("it runs");
+    let builder = ReplicaBuilder::join(IDS[2], IDS, Journal::default());
+    nodes[2].start(GroupId(group), builder).await.expect("it was stopped");
+}
+
+#[tokio::test(start_paused = true)]
+async fn replacing_a_disk_may_be_repeated_until_all_groups_are_done() {
+    let nodes = nodes(&NodeNetwork::default());
+    for group in 1..=3 {
+        assert_eq!(add(&start(&nodes, group).await[0].client(), 1).await, Ok(1));
+    }
+    wipe(&nodes, 1).await;
+    let results = nodes[0].replace_each(IDS[2], IDS[2], "").await;
+    let done: Vec<_> = results.iter().map(|(group, result)| (group.0, result.is_ok())).collect();
+    assert_eq!(done, [(1, true), (2, false), (3, false)]);
+    for group in [2, 3] {
+        for _ in 0..2 {
+            let replaced = nodes[0].replace(IDS[2], IDS[2], "").await;
+            let Err(NodeError::Change { group: first, .. }) = replaced else { panic!("{replaced:?}") };
+            assert_eq!(first, GroupId(group), "the groups before it are done");
+        }
+        wipe(&nodes, group).await;
+    }
+    for _ in 0..2 {
+        nodes[0].replace(IDS[2], IDS[2], "").await.expect("all groups are done");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn replacing_a_disk_keeps_the_address_unless_another_is_given() {
+    let nodes = nodes(&NodeNetwork::default());
+    let primary = start(&nodes, 1).await.remove(0);
+    assert_eq!(add(&primary.client(), 1).await, Ok(1));
+    for given in ["db-2:7400", ""] {
+        wipe(&nodes, 1).await;
+        nodes[0].replace(IDS[2], IDS[2], given).await.expect("a quorum is there");
+        assert_eq!(primary.members().now.place(IDS[2]), Some(&"db-2:7400".into()));
+    }
+    let elsewhere = nodes[0].replace(IDS[2], IDS[2], "db-9:7400").await;
+    elsewhere.expect_err("no new disk asks for the seat, and the address was not recorded");
+}
+
+#[tokio::test(start_paused = true)]
+async fn replacing_a_machine_skips_groups_that_it_was_never_in() {
+    let network = NodeNetwork::default();
+    let nodes = nodes(&network);
+    assert_eq!(add(&start(&nodes, 1).await[0].client(), 1).await, Ok(1));
+    let alone = ReplicaBuilder::new(IDS[0], [IDS[0]], Journal::default());
+    let alone = nodes[0].start(GroupId(2), alone).await.expect("it is new there");
+    assert_eq!(add(&alone.client(), 1).await, Ok(1));
+    let new = network.node(ReplicaId(3));
+    new.start(GroupId(1), ReplicaBuilder::join(new.id(), IDS, Journal::default())).await.expect("it is new");
+    nodes[0].replace(ReplicaId(8), ReplicaId(9), "").await.expect_err("R8 is in no group");
+    nodes[0].replace(IDS[2], new.id(), "").await.expect("R2 is in the first group only");
+}
+
 #[tokio::test(start_paused = true)]
 async fn every_group_fails_over_when_a_node_is_cut_off() {
     let network = NodeNetwork::default();

@@ -3,6 +3,7 @@
 mod backups;
 mod batches;
 mod busy_client;
+mod changes;
 mod client;
 mod common;
 mod deadlines;

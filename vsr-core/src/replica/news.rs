@@ -266,8 +266,8 @@ impl Replica {
             self.news.formed = body.formed;
         } else {
             self.news.formed |= body.formed;
-            self.news.version += 1;
         }
+        self.news.version += 1;
         self.consider(from);
         Ok(())
     }
@@ -304,6 +304,12 @@ impl Replica {
     #[must_use]
     pub fn epoch_is_formed(&self) -> bool {
         self.news.newer.is_none() && self.knowledge().1
+    }
+
+    /// Returns a membership that this replica has heard of but not entered. Its transport must be able to reach those members.
+    #[must_use]
+    pub fn newer_membership(&self) -> Option<&Membership> {
+        self.news.newer.as_deref()
     }
 
     /// Those who ask for admission, and were heard within the last time-outs.

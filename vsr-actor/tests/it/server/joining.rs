@@ -4,7 +4,8 @@ use super::desk::{Add, Alarm, Desk, Diary, Peek, Work, desks, primary};
 use crate::common::{Ask, Journal};
 use std::time::Duration;
 use vsr_actor::{
-    Handle, Health, MemoryStorage, Message, ReplicaBuilder, ReplicaError, ReplicaId, Transport, prelude::*,
+    Handle, Health, MemoryStorage, Message, NodeNetwork, ReplicaBuilder, ReplicaError, ReplicaId, Transport,
+    prelude::*, vsr_core::GroupId,
 };
 
 const ME: ReplicaId = ReplicaId(4);
@@ -46,6 +47,20 @@ async fn it_joins_when_it_is_told_its_group_and_no_second_time() {
     assert!(already(handle.set_cluster(ME, [ME]).await).contains("the cluster"));
     assert!(already(handle.set_log(MemoryStorage::default()).await).contains("the log"));
     assert_eq!(handle.dump().await.expect("it runs").members, [ME]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_server_joins_a_running_group_with_its_callbacks() {
+    let (network, diary, group) = (NodeNetwork::default(), Diary::default(), GroupId(1));
+    let nodes = [network.node(ReplicaId(0)), network.node(ME)];
+    let founder = ReplicaBuilder::server(ReplicaId(0), [ReplicaId(0)], Desk::default());
+    let founder = nodes[0].start(group, founder).await.expect("it starts");
+    assert_eq!(founder.client().request(5).await, Ok(5));
+    let joiner = ReplicaBuilder::join_server(ME, [ReplicaId(0)], Desk::new(&diary));
+    let joiner = nodes[1].start(group, joiner).await.expect("it starts");
+    assert_eq!((diary.count("init"), joiner.server().call(Peek).await), (1, Ok(0)));
+    founder.change(founder.members().now.change().learner(ME, "")).await.expect("it asks to join");
+    assert_eq!(joiner.server().call(Add(2, 0)).await, Ok((7, 0)));
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,6 +3,7 @@
 mod addresses;
 mod groups;
 mod holes;
+mod members;
 mod newcomers;
 mod pairs;
 mod processes;
