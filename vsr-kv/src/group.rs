@@ -1,5 +1,6 @@
 //! A group of replicas, as the front-ends see it.
 
+mod addresses;
 mod any;
 mod in_process;
 mod member;

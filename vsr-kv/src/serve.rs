@@ -99,7 +99,9 @@ impl Serve {
         state.enter(Phase::Running(replica.clone()));
         let (stop_front, stopped) = watch::channel(false);
         let addresses = options.peers.iter().map(|peer| (peer.id, peer.address.clone()));
-        let group = AnyGroup::new(Member::new(replica.clone(), members).at(addresses).asking_as(tcp_config));
+        let group = AnyGroup::new(
+            Member::new(replica.clone(), members).at(addresses).asking_as(tcp_config).over(tcp.clone()),
+        );
         live.show(group.clone(), options.id);
         let front = Front::new(group, options.id, &replica.client(), options.config.client.deadline);
         let mut fronts = JoinSet::new();

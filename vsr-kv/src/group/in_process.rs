@@ -60,16 +60,14 @@ impl Group for InProcess {
     async fn order(&self, _replica: ReplicaId, order: Order) -> Result<(), String> {
         let text = |error: ClusterError| format!("ERR {}", &error);
         if let Order::Join(id) = order {
-            let id = u32::try_from(id)
-                .map_err(|_| format!("ERR {id} is no replica: the numbers end before 2^32"))?;
-            return self.0.join(ReplicaId(id)).await.map_err(text);
+            return self.0.join(members::replica_id(id)?).await.map_err(text);
         }
         // Whoever leads is at hand: nobody has to look for the right port.
         let Ok(primary) = timeout(PATIENCE, self.0.primary()).await else {
             return Err("NOTPRIMARY no replica leads the group at the moment: try again".to_owned());
         };
         let handle = self.0.handle(primary.map_err(text)?).map_err(text)?;
-        members::obey(&handle, &Addresses::new(), order).await
+        members::obey(&handle, handle.members().now, &Addresses::new(), Addresses::new(), order).await
     }
 }
 

@@ -1,12 +1,15 @@
 //! One replica in this process, the others elsewhere: of them is known what this one hears.
 
 use super::{
-    Group, line,
+    Group,
+    addresses::Locator,
+    line,
     members::{self, Addresses},
 };
 use crate::server::{Control, MembersReport, Order, ReplicaLine};
 use crate::store::Store;
-use vsr_actor::{Handle, ReplicaId, Status, TcpConfig, identify_for};
+use std::sync::Arc;
+use vsr_actor::{Handle, ReplicaId, Status, StatusName, Tcp, TcpConfig};
 
 /// A group of which one replica runs in this process.
 #[derive(Clone, Debug)]
@@ -14,9 +17,7 @@ pub struct Member {
     replica: Handle<Store>,
     /// Those that it began with; once it is in a group, the group knows.
     members: Vec<ReplicaId>,
-    addresses: Addresses,
-    /// How others are asked who they are.
-    asks_as: TcpConfig,
+    locator: Locator,
 }
 
 impl Member {
@@ -24,20 +25,28 @@ impl Member {
     #[must_use]
     pub fn new(replica: Handle<Store>, members: Vec<ReplicaId>) -> Self {
         let asks_as = TcpConfig::new(replica.id(), []);
-        Self { replica, members, addresses: Addresses::new(), asks_as }
+        Self { replica, members, locator: Locator { configured: Addresses::new(), asks_as, tcp: None } }
     }
 
     /// Where replicas listen for each other, as far as that is known here: those that come later are told.
     #[must_use]
     pub fn at(mut self, addresses: impl IntoIterator<Item = (ReplicaId, String)>) -> Self {
-        self.addresses.extend(addresses);
+        // A forced group may list members with empty addresses.
+        self.locator.configured.extend(addresses.into_iter().filter(|(_, address)| !address.is_empty()));
         self
     }
 
     /// Others are asked who they are as the replica itself does it, and it proves what it must.
     #[must_use]
-    pub fn asking_as(self, config: TcpConfig) -> Self {
-        Self { asks_as: config, ..self }
+    pub fn asking_as(mut self, config: TcpConfig) -> Self {
+        self.locator.asks_as = config;
+        self
+    }
+
+    /// The replica's transport, which knows where connected replicas listen.
+    pub(crate) fn over(mut self, tcp: Arc<Tcp>) -> Self {
+        self.locator.tcp = Some(tcp);
+        self
     }
 }
 
@@ -83,32 +92,17 @@ impl Group for Member {
     }
 
     async fn members(&self, _replica: ReplicaId) -> MembersReport {
-        members::report(&self.replica, &self.addresses).await
+        members::report(&self.replica, &self.locator.configured).await
     }
 
     async fn order(&self, _replica: ReplicaId, order: Order) -> Result<(), String> {
-        if let (Order::Add { id, address } | Order::Move { id, address }, true) =
-            (&order, self.replica.status().protocol.is_primary)
-        {
-            self.is_there(*id, address).await?;
+        let protocol = self.replica.status().protocol;
+        let needs_primary = !matches!(order, Order::Lead(_) | Order::Join(_));
+        if needs_primary && protocol.primary != protocol.replica && protocol.status == StatusName::Normal {
+            return Err(members::ask(Some(protocol.primary)));
         }
-        members::obey(&self.replica, &self.addresses, order).await
-    }
-}
-
-impl Member {
-    /// A wrong address would cost the group a member, and nobody would notice before it is needed.
-    async fn is_there(&self, id: u64, address: &str) -> Result<(), String> {
-        // Nobody can ask himself.
-        if address.is_empty() || u64::from(self.replica.id().0) == id {
-            return Ok(());
-        }
-        match identify_for(address, &self.asks_as).await {
-            Ok((_, found)) if u64::from(found.0) == id => Ok(()),
-            Ok((_, found)) => Err(format!("ERR {found} listens at {address}, not R{id}")),
-            Err(error) => {
-                Err(format!("ERR R{id} does not answer at {address}: start it there first ({})", &error))
-            }
-        }
+        let now = self.replica.members().now;
+        let found = self.locator.addresses_for(&order, &now).await?;
+        members::obey(&self.replica, now, &self.locator.configured, found, order).await
     }
 }

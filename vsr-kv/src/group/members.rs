@@ -44,25 +44,30 @@ pub(super) async fn report(replica: &Handle<Store>, addresses: &Addresses) -> Me
 }
 
 fn address(now: &Membership, addresses: &Addresses, id: ReplicaId) -> Option<String> {
-    let place = now.place(id).map(|place| place.replicas.clone());
-    place.filter(|it| !it.is_empty()).or_else(|| addresses.get(&id).cloned())
+    stored_address(now, id).or_else(|| addresses.get(&id).cloned())
 }
 
-/// Does what the order says, if this replica is the primary. The text of an error has its code in front.
-pub(super) async fn obey(replica: &Handle<Store>, addresses: &Addresses, order: Order) -> Result<(), String> {
-    let id = |id: u64| {
-        u32::try_from(id)
-            .map(ReplicaId)
-            .map_err(|_| format!("ERR {id} is no replica: the numbers end before 2^32"))
-    };
-    let now = replica.members().now;
-    // Replicas that come later know the first ones by what the group says.
-    let mut change = now.change();
-    for member in now.everybody().filter(|it| now.place(it.id).is_none()) {
-        if let Some(address) = addresses.get(&member.id) {
-            change = change.at(member.id, address.clone());
-        }
-    }
+/// Returns the address that the group has for a replica. A group that was forced before its first change has empty ones.
+pub(super) fn stored_address(now: &Membership, id: ReplicaId) -> Option<String> {
+    now.place(id).map(|place| place.replicas.clone()).filter(|it| !it.is_empty())
+}
+
+pub(super) fn replica_id(id: u64) -> Result<ReplicaId, String> {
+    u32::try_from(id)
+        .map(ReplicaId)
+        .map_err(|_| format!("ERR {id} is no replica: the numbers end before 2^32"))
+}
+
+/// Carries out the order on the members `now`, if this replica is the primary, and stores the addresses in `found` with it. The text of an error starts with its code.
+pub(super) async fn obey(
+    replica: &Handle<Store>,
+    now: Membership,
+    addresses: &Addresses,
+    found: Addresses,
+    order: Order,
+) -> Result<(), String> {
+    let id = replica_id;
+    let change = found.into_iter().fold(now.change(), |change, (id, address)| change.at(id, address));
     let is_member = |id: ReplicaId| now.everybody().any(|it| it.id == id);
     let change = match order {
         Order::Join(_) => {
@@ -114,7 +119,7 @@ pub(super) async fn obey(replica: &Handle<Store>, addresses: &Addresses, order: 
     }
 }
 
-fn ask(primary: Option<ReplicaId>) -> String {
+pub(super) fn ask(primary: Option<ReplicaId>) -> String {
     match primary {
         Some(id) => format!("NOTPRIMARY give this command to {id}: it leads the group"),
         None => "NOTPRIMARY no replica leads the group at the moment: try again".to_owned(),

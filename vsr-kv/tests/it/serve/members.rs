@@ -54,7 +54,6 @@ fn a_lost_disk_is_replaced_and_members_come_and_go() {
     let group = Group::new("members");
     let mut replicas = group.start_all();
     replicas[1].set("a", "1");
-    let address = |peer: &str| peer.split_once('=').expect("an id").1.to_owned();
     let (first, own) = (address(&group.peers[0]), address(&group.peers[2]));
 
     // The disk of the third is gone. An empty one takes its seat.
@@ -127,5 +126,86 @@ fn a_founder_that_lost_its_disk_does_not_begin_a_second_group() {
     fs::remove_dir_all(group.data(0)).expect("it was there");
     let (_, told) = group.start(0).ended();
     assert!(told.contains("the group has removed R0"), "{told}");
+    drop(second);
+}
+
+fn address(peer: &str) -> String {
+    peer.split_once('=').expect("an id").1.to_owned()
+}
+
+/// Waits until `VSR.MEMBERS` at a replica shows these addresses.
+fn await_addresses(replica: &Replica, wanted: &[String]) {
+    let has_all = || {
+        let lines = replica.say("VSR.MEMBERS");
+        wanted.iter().all(|address| lines.contains(address)).then_some(())
+    };
+    until(has_all, || format!("{wanted:?} are not in {:?}", replica.say("VSR.MEMBERS")));
+}
+
+/// Gives two of three seats to joiners at new addresses with `VSR.REPLACE` alone, and then stops the third replica.
+fn replace_both_backups(name: &str, new_ids: [usize; 2]) {
+    let group = Group::new(name);
+    let mut founders = group.start_all();
+    let first = founders.remove(0);
+    order(&[&first, &founders[0], &founders[1]], "VSR.LEAD 0");
+    let (mut joiners, mut addresses) = (Vec::new(), Vec::new());
+    for (old, new) in (1..).zip(new_ids) {
+        founders.remove(0).kill();
+        fs::remove_dir_all(group.data(old)).expect("it was there");
+        let port = port();
+        joiners.push(group.join(new, port, &address(&group.peers[0])));
+        addresses.push(format!("127.0.0.1:{port}"));
+        let running: Vec<_> = [&first].into_iter().chain(&founders).chain(&joiners).collect();
+        order(&running, &format!("VSR.REPLACE {old} {new}"));
+        joiners.iter().for_each(Replica::await_ready);
+    }
+    await_addresses(&joiners[1], &addresses);
+    first.kill();
+    order(&[&joiners[0], &joiners[1]], "SET k 1");
+}
+
+#[test]
+fn voters_that_were_never_added_have_addresses() {
+    replace_both_backups("never-added", [3, 4]);
+}
+
+#[test]
+fn new_disks_at_new_addresses_find_each_other() {
+    replace_both_backups("new-addresses", [1, 2]);
+}
+
+#[test]
+fn an_address_is_refused_unless_the_replica_answers_there() {
+    let [mut group, mut other] = ["own-cluster", "other-cluster"].map(Group::new);
+    group.peers.truncate(1);
+    other.peers.truncate(1);
+    let (first, namesake) = (group.start(0), other.start(0));
+    [&first, &namesake].into_iter().for_each(Replica::await_ready);
+    let refused = first.say(&format!("VSR.MOVE 0 {}", address(&other.peers[0]))).remove(0);
+    assert!(refused.starts_with("-ERR R0 of cluster-"), "{refused}");
+    order(&[&first], &format!("VSR.MOVE 0 {}", address(&group.peers[0])));
+    let refused = first.say("VSR.PROMOTE 7").remove(0);
+    assert!(refused.contains("no address is known for R7") && refused.contains("VSR.ADD 7"), "{refused}");
+}
+
+#[test]
+fn a_group_that_was_forced_before_its_first_change_stores_the_founders_address() {
+    let group = Group::new("forced-addresses");
+    let replicas = group.start_all();
+    replicas[0].set("a", "1");
+    replicas.into_iter().for_each(Replica::kill);
+    let mut force = std::process::Command::new(env!("CARGO_BIN_EXE_vsr-kv"));
+    force.args(["force", "--yes", "--data"]).arg(group.data(0));
+    force.args(group.peers.iter().flat_map(|peer| ["--peer", peer]));
+    let forced = force.output().expect("it runs");
+    assert!(forced.status.success(), "{forced:?}");
+    let (first, own) = (group.start(0), address(&group.peers[0]));
+    let ports = [port(), port()];
+    let second = group.join(3, ports[0], &own);
+    order(&[&first], &format!("VSR.ADD 3 127.0.0.1:{}", ports[0]));
+    // Its flags do not name the founder, so it shows what the group has stored.
+    let third = group.join(4, ports[1], &format!("127.0.0.1:{}", ports[0]));
+    order(&[&first], &format!("VSR.ADD 4 127.0.0.1:{}", ports[1]));
+    await_addresses(&third, &[own]);
     drop(second);
 }

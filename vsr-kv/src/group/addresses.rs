@@ -1,0 +1,103 @@
+//! Checks addresses before the group stores them. With a wrong one all replicas look healthy until a failover needs the missing connection.
+
+use super::members::{self, Addresses};
+use crate::server::Order;
+use std::{sync::Arc, time::Duration};
+use tokio::time::{Instant, sleep};
+use vsr_actor::{Membership, ReplicaId, Tcp, TcpConfig, identify_for};
+
+/// How long a command waits for a replica that was started just before it.
+const START_TIMEOUT: Duration = Duration::from_secs(2);
+const RETRY: Duration = Duration::from_millis(100);
+
+/// What one replica knows about where the others listen.
+#[derive(Clone, Debug)]
+pub(super) struct Locator {
+    /// From the flags.
+    pub(super) configured: Addresses,
+    /// The settings with which other replicas are asked who they are.
+    pub(super) asks_as: TcpConfig,
+    pub(super) tcp: Option<Arc<Tcp>>,
+}
+
+impl Locator {
+    /// Returns the addresses that the group should store together with this order: for members that have none, and for a new voter.
+    ///
+    /// # Errors
+    /// The replica that the order is about does not answer at its address. The text starts with an error code.
+    pub(super) async fn addresses_for(&self, order: &Order, now: &Membership) -> Result<Addresses, String> {
+        let missing = now.everybody().filter(|it| members::stored_address(now, it.id).is_none());
+        let mut found: Addresses =
+            missing.filter_map(|it| Some((it.id, self.candidates(now, it.id).into_iter().next()?))).collect();
+        let is_voter = |id| now.members.iter().any(|it| it.id == id);
+        let new_voter = match order {
+            Order::Add { id, address } | Order::Move { id, address } if !address.is_empty() => {
+                self.check(members::replica_id(*id)?, address).await.map_err(|why| format!("ERR {why}"))?;
+                None
+            }
+            Order::Replace { old, new } if old == new => Some(members::replica_id(*new)?),
+            Order::Promote(new) | Order::Replace { new, .. } => {
+                Some(members::replica_id(*new)?).filter(|id| !is_voter(*id))
+            }
+            _ => None,
+        };
+        // Without TCP the replicas find each other by id.
+        if let Some(id) = new_voter.filter(|_| self.tcp.is_some()) {
+            found.insert(id, self.find(now, id).await?);
+        }
+        Ok(found)
+    }
+
+    /// Where a replica may listen. Names that an operator gave come first, because they outlast an IP address.
+    fn candidates(&self, now: &Membership, id: ReplicaId) -> Vec<String> {
+        let peer = self.tcp.as_ref().and_then(|tcp| tcp.peers().into_iter().find(|peer| peer.id == id));
+        let announced = peer.and_then(|peer| peer.listens_at).map(|address| address.to_string());
+        let known = [members::stored_address(now, id), self.configured.get(&id).cloned(), announced];
+        let mut candidates: Vec<_> = known.into_iter().flatten().collect();
+        candidates.dedup();
+        candidates
+    }
+
+    /// Returns the first known address at which the replica answers.
+    async fn find(&self, now: &Membership, id: ReplicaId) -> Result<String, String> {
+        let deadline = Instant::now() + START_TIMEOUT;
+        loop {
+            let mut reason = None;
+            for address in self.candidates(now, id) {
+                match self.check(id, &address).await {
+                    Ok(()) => return Ok(address),
+                    Err(why) => reason = reason.or(Some(why)),
+                }
+            }
+            if Instant::now() >= deadline {
+                let reason =
+                    reason.unwrap_or_else(|| format!("no address is known for {id}: start it with --join"));
+                let command = if now.everybody().any(|it| it.id == id) { "VSR.MOVE" } else { "VSR.ADD" };
+                return Err(format!(
+                    "ERR {reason}. If it is running, give its address with {command} {} HOST:PORT, and repeat this command",
+                    id.0
+                ));
+            }
+            sleep(RETRY).await;
+        }
+    }
+
+    async fn check(&self, id: ReplicaId, address: &str) -> Result<(), String> {
+        let mut asks_as = self.asks_as.clone();
+        if id == asks_as.id {
+            if self.tcp.is_none() {
+                return Ok(());
+            }
+            // A replica does not answer a caller that has its own id.
+            asks_as.id = ReplicaId(!id.0);
+        }
+        match identify_for(address, &asks_as).await {
+            Ok((cluster, found)) if cluster != asks_as.cluster && self.tcp.is_some() => {
+                Err(format!("{found} of {cluster} listens at {address}, not {id} of {}", asks_as.cluster))
+            }
+            Ok((_, found)) if found == id => Ok(()),
+            Ok((_, found)) => Err(format!("{found} listens at {address}, not {id}")),
+            Err(error) => Err(format!("{id} does not answer at {address}: start it there first ({error})")),
+        }
+    }
+}
