@@ -8,7 +8,9 @@ mod kill_all;
 mod members;
 mod model;
 mod nemesis;
+mod operator;
 mod plan;
+mod ports;
 mod proxy;
 mod replica;
 mod resp;
@@ -48,6 +50,13 @@ pub(crate) struct Arguments {
     /// How many clients, each with one operation under way.
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u8).range(1..))]
     clients: u8,
+    /// Runs a careless operator instead of the network and disk faults. After each operation, every replica is stopped in turn and the
+    /// group must still accept writes.
+    #[arg(long, conflicts_with_all = ["kill_all", "broken"])]
+    operator: bool,
+    /// With --operator: how the group is created. Drawn from the seed if absent.
+    #[arg(long, value_enum, requires = "operator")]
+    origin: Option<operator::Origin>,
     /// In place of chaos: kills all processes at once so many times, under load, and measures how long they take to be back.
     #[arg(long, value_name = "TIMES")]
     kill_all: Option<u32>,
@@ -108,6 +117,7 @@ impl Arguments {
         }
         let problems = match self.kill_all {
             Some(times) => kill_all::run(&program, &root, &self, times, seed).await?,
+            None if self.operator => operator::run(&program, &root, &self, seed).await?,
             None => self.anything_may_break(&program, &root, seed).await?,
         };
         for problem in &problems {
@@ -138,6 +148,12 @@ impl Arguments {
             Some(times) => format!(" --kill-all {times} --operations {}", self.operations),
             None => format!(" --minutes {}", self.minutes),
         };
+        if self.operator {
+            command += " --operator";
+        }
+        if let Some(origin) = self.origin {
+            command += &format!(" --origin {origin:?}").to_lowercase();
+        }
         if let Some(former) = &self.upgrade_from {
             command += &format!(" --upgrade-from {}", former.display());
         }
@@ -205,8 +221,11 @@ impl Arguments {
             }
         }
         clients.stop().await;
-        let verdict =
-            if problems.is_empty() { Some(verify::final_reads(&group, &shared).await) } else { None };
+        let verdict = if problems.is_empty() {
+            Some(verify::final_reads(&Vec::from_iter(&group.replicas), &shared).await)
+        } else {
+            None
+        };
         group.kill_all().await?;
         let carried = network.bytes();
         drop(group);

@@ -2,6 +2,7 @@
 
 use super::{
     disk::SmallDisk,
+    ports::Ports,
     proxy::Network,
     replica::{Replica, tail},
 };
@@ -9,7 +10,7 @@ use std::{
     collections::BTreeMap,
     ffi::OsString,
     fs, io,
-    net::{Ipv4Addr, SocketAddr, TcpListener},
+    net::SocketAddr,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -26,6 +27,7 @@ pub(super) struct Group {
     pub(super) replicas: Vec<Replica>,
     pub(super) network: Arc<Network>,
     pub(super) small_disks: BTreeMap<usize, SmallDisk>,
+    _ports: Ports,
 }
 
 /// How the replicas are started.
@@ -45,12 +47,13 @@ impl Group {
     pub(super) async fn new(setting: Setting<'_>) -> io::Result<(Self, Option<String>)> {
         let Setting { program, root, replicas, seed, snapshot_interval, small_disks } = setting;
         fs::create_dir_all(root)?;
-        let ports = free_ports(replicas * 3)?;
-        let at = |port: u16| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        let listen: Vec<_> = ports.iter().take(replicas).copied().map(at).collect();
-        let network = Arc::new(Network::start(&listen, seed).await?);
+        let ports = Ports::reserve(replicas * 3)?;
+        let addresses = ports.addresses.clone();
+        let listen = &addresses[..replicas];
+        let network = Arc::new(Network::start(listen, seed).await?);
+        let small = BTreeMap::new();
         let mut group =
-            Self { root: root.to_owned(), replicas: Vec::new(), network, small_disks: BTreeMap::new() };
+            Self { root: root.to_owned(), replicas: Vec::new(), network, small_disks: small, _ports: ports };
         let mut why_not = None;
         for id in 0..replicas {
             let mut data = root.join(format!("replica-{id}"));
@@ -63,27 +66,17 @@ impl Group {
                     Err(error) => why_not = Some(error.to_string()),
                 }
             }
-            let (redis, admin) = (at(ports[replicas + id]), at(ports[2 * replicas + id]));
-            let mut arguments: Vec<OsString> = vec!["serve".into()];
+            let (redis, admin) = (addresses[replicas + id], addresses[2 * replicas + id]);
+            let mut arguments = common_flags(id, redis, admin, &data, snapshot_interval);
             let mut flag = |name: &str, value: &dyn ToString| {
                 arguments.extend([name.into(), value.to_string().into()]);
             };
-            flag("--id", &id);
             for (peer, own) in listen.iter().enumerate() {
                 // Whoever dials, dials a proxy.
                 let address = if peer == id { *own } else { group.network.address(id, peer) };
                 flag("--peer", &format!("{peer}={address}"));
             }
-            flag("--redis", &redis);
-            flag("--admin", &admin);
             flag("--cluster-id", &1);
-            flag("--snapshot-interval", &snapshot_interval);
-            flag("--heartbeat-interval", &"50ms");
-            flag("--heartbeat-timeout", &"250ms");
-            flag("--deadline", &"2s");
-            // Replicas and connections change threads on some, and never do on others.
-            flag("--threads", &(1 + id % 2));
-            arguments.extend(["--data".into(), data.clone().into_os_string()]);
             let log = root.join(format!("replica-{id}.log"));
             group.replicas.push(Replica {
                 program: program.to_owned(),
@@ -119,12 +112,7 @@ impl Group {
     /// Ends a replica in order, and starts it again.
     pub(super) async fn restart(&mut self, id: usize) -> Result<(), String> {
         let replica = &mut self.replicas[id];
-        replica.signal("TERM").await.map_err(|error| error.to_string())?;
-        match replica.ended(ORDERLY_END_WITHIN).await.map_err(|error| error.to_string())? {
-            Some(status) if status.success() => {}
-            Some(status) => return Err(format!("replica {id} ended with {status} when told to end")),
-            None => return Err(format!("replica {id} does not end when told to")),
-        }
+        replica.terminate().await.map_err(|problem| format!("replica {id} {problem}"))?;
         replica.start().map_err(|error| error.to_string())?;
         self.ready(id).await
     }
@@ -163,11 +151,19 @@ pub(super) async fn primary(replicas: &[SocketAddr]) -> usize {
     found.1
 }
 
-/// Ports below those that the system gives to whoever asks for any.
-fn free_ports(count: usize) -> io::Result<Vec<u16>> {
-    let first = std::process::id() as u16 % 1000 * 12;
-    let port = |step: u16| 20_000 + (first + step) % 12_000;
-    let is_free = |port: &u16| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
-    let ports: Vec<_> = (0..12_000).map(port).filter(is_free).take(count).collect();
-    if ports.len() == count { Ok(ports) } else { Err(io::Error::other("there are too few free ports")) }
+/// Returns `serve` and the flags that do not depend on the membership.
+pub(super) fn common_flags(
+    id: usize,
+    redis: SocketAddr,
+    admin: SocketAddr,
+    data: &Path,
+    snapshot_interval: u64,
+) -> Vec<OsString> {
+    // Every second replica has two threads, so that both runtimes are tested.
+    let threads = 1 + id % 2;
+    let flags = format!(
+        "serve --id {id} --redis {redis} --admin {admin} --snapshot-interval {snapshot_interval} --threads {threads} \
+         --heartbeat-interval 50ms --heartbeat-timeout 250ms --deadline 2s --data"
+    );
+    flags.split(' ').map(OsString::from).chain([data.into()]).collect()
 }

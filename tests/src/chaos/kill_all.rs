@@ -67,7 +67,11 @@ pub(super) async fn run(
         served.push(began.elapsed());
     }
     clients.stop().await;
-    let reads = if problems.is_empty() { Some(verify::final_reads(&group, &shared).await) } else { None };
+    let reads = if problems.is_empty() {
+        Some(verify::final_reads(&Vec::from_iter(&group.replicas), &shared).await)
+    } else {
+        None
+    };
     group.kill_all().await?;
     drop(group);
     let shared = Arc::into_inner(shared).ok_or("clients have ended")?;

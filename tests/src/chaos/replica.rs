@@ -1,5 +1,6 @@
 //! A replica as a process: started, killed, stopped, and asked how it is.
 
+use super::group::ORDERLY_END_WITHIN;
 use std::{
     ffi::OsString,
     fs::{File, OpenOptions},
@@ -60,6 +61,16 @@ impl Replica {
         if sent.success() { Ok(()) } else { Err(io::Error::other(format!("kill -{name} {id}: {sent}"))) }
     }
 
+    /// Sends SIGTERM, and requires exit code 0.
+    pub(super) async fn terminate(&mut self) -> Result<(), String> {
+        self.signal("TERM").await.map_err(|error| error.to_string())?;
+        match self.ended(ORDERLY_END_WITHIN).await.map_err(|error| error.to_string())? {
+            Some(status) if status.success() => Ok(()),
+            Some(status) => Err(format!("exited with {status} after SIGTERM")),
+            None => Err(format!("did not exit within {ORDERLY_END_WITHIN:?} after SIGTERM")),
+        }
+    }
+
     /// Waits until it has ended; nothing, if it does not in time.
     pub(super) async fn ended(&mut self, within: Duration) -> io::Result<Option<ExitStatus>> {
         let Some(child) = &mut self.child else { return Ok(None) };
@@ -90,14 +101,22 @@ impl Replica {
                 Ok(Some(status)) => return Err(format!("ended by itself with {status}")),
                 Err(error) => return Err(error.to_string()),
             }
-            match get(self.admin, "/readyz").await {
-                Ok((200, _)) => return Ok(began.elapsed()),
-                Ok((_, text)) => told = text.trim().to_owned(),
-                Err(error) => told = error.to_string(),
+            match readiness(self.admin).await {
+                Ok(()) => return Ok(began.elapsed()),
+                Err(reason) => told = reason,
             }
             sleep(POLL_INTERVAL).await;
         }
         Err(format!("not ready within {within:?}: {told}"))
+    }
+}
+
+/// Asks `/readyz`. The error is the reason why the replica is not ready.
+pub(super) async fn readiness(admin: SocketAddr) -> Result<(), String> {
+    match get(admin, "/readyz").await {
+        Ok((200, _)) => Ok(()),
+        Ok((_, text)) => Err(text.trim().to_owned()),
+        Err(error) => Err(error.to_string()),
     }
 }
 

@@ -28,14 +28,7 @@ impl Connection {
 
     /// Sends all these commands in one piece, and returns their replies.
     pub(super) async fn ask(&mut self, commands: &[&[String]]) -> io::Result<Vec<Reply>> {
-        let mut bytes = Vec::new();
-        for words in commands {
-            bytes.extend(format!("*{}\r\n", words.len()).bytes());
-            for word in *words {
-                bytes.extend(format!("${}\r\n{word}\r\n", word.len()).bytes());
-            }
-        }
-        self.0.get_mut().write_all(&bytes).await?;
+        self.send(commands).await?;
         let mut replies = Vec::new();
         for _ in commands {
             replies.push(self.reply().await?);
@@ -43,7 +36,19 @@ impl Connection {
         Ok(replies)
     }
 
-    async fn reply(&mut self) -> io::Result<Reply> {
+    /// Sends commands without waiting for their replies.
+    pub(super) async fn send(&mut self, commands: &[&[String]]) -> io::Result<()> {
+        let mut bytes = Vec::new();
+        for words in commands {
+            bytes.extend(format!("*{}\r\n", words.len()).bytes());
+            for word in *words {
+                bytes.extend(format!("${}\r\n{word}\r\n", word.len()).bytes());
+            }
+        }
+        self.0.get_mut().write_all(&bytes).await
+    }
+
+    pub(super) async fn reply(&mut self) -> io::Result<Reply> {
         let line = self.line().await?;
         let (kind, rest) = line.split_at_checked(1).ok_or_else(|| strange(&line))?;
         let number = || rest.parse::<i64>().map_err(|_| strange(&line));

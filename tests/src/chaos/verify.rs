@@ -4,7 +4,7 @@ use super::{
     group::Group,
     history::{Account, Event, History, account, keys, problems},
     model::{Key, Kind, tokens},
-    replica,
+    replica::{self, Replica},
     resp::Reply,
     workload::{Shared, read_all},
 };
@@ -45,11 +45,11 @@ pub(super) struct FinalReads {
 }
 
 /// Reads all keys at every replica, when all have executed the same.
-pub(super) async fn final_reads(group: &Group, shared: &Shared) -> Result<FinalReads, String> {
+pub(super) async fn final_reads(replicas: &[&Replica], shared: &Shared) -> Result<FinalReads, String> {
     let used = shared.history.keys();
     let mut first = None;
     let mut differing = Vec::new();
-    for (id, replica) in group.replicas.iter().enumerate() {
+    for (id, replica) in replicas.iter().enumerate() {
         let all = read_all(shared, replica.redis, used.iter().copied()).await?;
         // Each sees the same, whoever it asks: nobody writes any more.
         match &first {
@@ -58,7 +58,7 @@ pub(super) async fn final_reads(group: &Group, shared: &Shared) -> Result<FinalR
             Some(_) => differing.push(id),
         }
     }
-    same_place(group).await?;
+    same_place(replicas).await?;
     let all = first.unwrap_or_default();
     let number = |reply: &Reply| match reply {
         Reply::Bulk(text) => std::str::from_utf8(text).ok().and_then(|text| text.parse().ok()).unwrap_or(0),
@@ -84,11 +84,11 @@ pub(super) async fn final_reads(group: &Group, shared: &Shared) -> Result<FinalR
 
 /// Waits until all replicas have executed the same operations. That their states are the same then, they compare themselves
 /// (P14): one that differs stops.
-async fn same_place(group: &Group) -> Result<(), String> {
+pub(super) async fn same_place(replicas: &[&Replica]) -> Result<(), String> {
     let began = Instant::now();
     loop {
         let mut places = Vec::new();
-        for replica in &group.replicas {
+        for replica in replicas {
             let status = replica::status(replica.admin).await.unwrap_or_default();
             let protocol = &status["protocol"];
             places.push([protocol["op"].clone(), protocol["commit"].clone(), protocol["applied"].clone()]);

@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 use tokio::{
-    sync::watch,
+    sync::{RwLock, RwLockWriteGuard, watch},
     task::JoinSet,
     time::{sleep, timeout},
 };
@@ -41,11 +41,25 @@ pub(super) struct Shared {
     /// Reads are stale on purpose: to see whether that is found.
     pub(super) stale_reads: bool,
     next: AtomicU64,
+    /// Each operation holds a read lock.
+    running: RwLock<()>,
 }
 
 impl Shared {
     pub(super) fn new(addresses: Vec<SocketAddr>, rest_max: u64, stale_reads: bool) -> Self {
-        Self { history: History::new(), addresses, rest_max, stale_reads, next: AtomicU64::new(1) }
+        Self {
+            history: History::new(),
+            addresses,
+            rest_max,
+            stale_reads,
+            next: AtomicU64::new(1),
+            running: RwLock::new(()),
+        }
+    }
+
+    /// Waits for the operations in flight, and holds back new ones until the guard is dropped.
+    pub(super) async fn pause(&self) -> RwLockWriteGuard<'_, ()> {
+        self.running.write().await
     }
 }
 
@@ -81,9 +95,12 @@ struct Client {
 
 impl Client {
     async fn run(mut self, stopped: watch::Receiver<bool>) {
+        let shared = self.shared.clone();
         while !*stopped.borrow() {
+            let running = shared.running.read().await;
             let operation = self.operation();
             self.carry_out(operation).await;
+            drop(running);
             sleep(Duration::from_micros(self.random.below(self.shared.rest_max + 1))).await;
         }
     }
