@@ -287,7 +287,7 @@ impl Fleet {
         Members::parse(&ask(self[process].replica.redis, "VSR.MEMBERS").await)
     }
 
-    /// Returns the latest membership that a running member reports.
+    /// Returns the latest membership that a running member reports. A newcomer reports an empty one in epoch 0.
     pub(super) async fn members(&self) -> Outcome<Members> {
         let mut reports = Vec::new();
         for process in self.awake_members() {
@@ -295,7 +295,7 @@ impl Fleet {
         }
         reports
             .into_iter()
-            .max_by_key(|it| it.epoch)
+            .max_by_key(|it| (it.epoch, it.roles().len()))
             .ok_or_else(|| "no replica answers VSR.MEMBERS".to_owned())
     }
 

@@ -114,13 +114,14 @@ impl Task {
 impl Manner {
     pub(super) fn draw(random: &mut Prng) -> Self {
         match random.below(100) {
-            0..30 => Self::Once,
-            30..40 => Self::Repeated,
-            40..50 => Self::Everywhere,
-            50..62 => Self::AfterChange,
-            62..74 => Self::AfterHandover,
-            74..82 => Self::HangUp,
-            82..91 => Self::PrimaryKilled,
+            0..24 => Self::Once,
+            24..32 => Self::Repeated,
+            32..40 => Self::Everywhere,
+            40..52 => Self::AfterChange,
+            52..64 => Self::AfterHandover,
+            64..72 => Self::HangUp,
+            72..76 => Self::PrimaryKilled,
+            // Often impossible, and then the primary is killed instead.
             _ => Self::PrimaryStranded,
         }
     }
