@@ -176,7 +176,7 @@ impl Arguments {
             Setting { program: first, root, replicas, seed, snapshot_interval, small_disks: &small };
         let (mut group, why_not) = Group::new(setting).await?;
         println!("{replicas} replicas of {}, seed {seed}, {:.1} minutes", program.display(), self.minutes);
-        println!("network: a proxy for each direction of each pair; no privileges needed");
+        println!("network: a proxy in front of each replica; no privileges needed");
         match why_not {
             None => println!("full disks: replicas {small:?} have a tmpfs of their own"),
             Some(reason) => {
@@ -202,13 +202,15 @@ impl Arguments {
         } else {
             let mut nemesis = Nemesis { group: &mut group, deeds: Deeds::default() };
             let storm = async {
-                weather(&network, &admins, &plan.weather, end, &mut storms).await;
-                pending::<()>().await;
+                match weather(&network, &admins, &plan.weather, end, &mut storms).await {
+                    Ok(()) => pending().await,
+                    Err(problem) => problem,
+                }
             };
             // The first problem is the end, also of the bad weather.
             tokio::select! {
                 () = nemesis.run(&plan.faults, end) => {}
-                () = storm => {}
+                problem = storm => nemesis.deeds.problems.push(problem),
             }
             nemesis.deeds
         };

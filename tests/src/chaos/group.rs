@@ -71,11 +71,10 @@ impl Group {
             let mut flag = |name: &str, value: &dyn ToString| {
                 arguments.extend([name.into(), value.to_string().into()]);
             };
-            for (peer, own) in listen.iter().enumerate() {
-                // Whoever dials, dials a proxy.
-                let address = if peer == id { *own } else { group.network.address(id, peer) };
-                flag("--peer", &format!("{peer}={address}"));
+            for peer in 0..replicas {
+                flag("--peer", &format!("{peer}={}", group.network.address(peer)));
             }
+            flag("--listen", &listen[id]);
             flag("--cluster-id", &1);
             let log = root.join(format!("replica-{id}.log"));
             group.replicas.push(Replica {

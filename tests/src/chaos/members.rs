@@ -22,6 +22,8 @@ impl Nemesis<'_> {
         sleep(lasting).await;
         self.join(id)?;
         self.order(id, &format!("VSR.REPLACE {id} {id}")).await?;
+        // The group may have recorded the address behind the proxy.
+        self.order(id, &format!("VSR.MOVE {id} {}", self.group.network.address(id))).await?;
         self.is_a_member_again(id).await
     }
 
@@ -34,20 +36,21 @@ impl Nemesis<'_> {
             None => return Err(format!("replica {id} was removed, and does not end")),
         }
         sleep(lasting).await;
-        let address = self.join(id)?;
+        self.join(id)?;
+        let address = self.group.network.address(id);
         self.order(id, &format!("VSR.ADD {id} {address}")).await?;
         self.order(id, &format!("VSR.PROMOTE {id}")).await?;
         self.is_a_member_again(id).await
     }
 
-    /// Starts a replica on an empty disk. Where it listens.
-    fn join(&mut self, id: usize) -> Result<String, String> {
+    /// Starts a replica on an empty disk, with `--join` instead of `--peer`.
+    fn join(&mut self, id: usize) -> Result<(), String> {
         let replica = self.replica(id);
         if replica.data.exists() {
             fs::remove_dir_all(&replica.data).map_err(text)?;
         }
         let own = format!("{id}=");
-        let (mut arguments, mut address) = (Vec::<OsString>::new(), String::new());
+        let mut arguments = Vec::<OsString>::new();
         let mut rest = replica.arguments.iter();
         while let Some(argument) = rest.next() {
             if argument != "--peer" {
@@ -55,25 +58,17 @@ impl Nemesis<'_> {
                 continue;
             }
             let peer = rest.next().and_then(|peer| peer.to_str()).unwrap_or_default();
-            match peer.strip_prefix(&own) {
-                Some(listen) => {
-                    listen.clone_into(&mut address);
-                    arguments.extend(["--listen".into(), listen.into()]);
-                }
-                None => {
-                    let at = peer.split_once('=').map_or(peer, |(_, at)| at);
-                    arguments.extend(["--join".into(), at.into()]);
-                }
+            if let Some((_, address)) = peer.split_once('=').filter(|_| !peer.starts_with(&own)) {
+                arguments.extend(["--join".into(), address.into()]);
             }
         }
         let usual = std::mem::replace(&mut replica.arguments, arguments);
         let started = replica.start();
         replica.arguments = usual;
-        started.map_err(text)?;
-        Ok(address)
+        started.map_err(text)
     }
 
-    /// From here on it has its usual flags, and with them its own way to each of the others.
+    /// Restarts the new member with its usual flags.
     async fn is_a_member_again(&mut self, id: usize) -> Result<(), String> {
         self.group.ready(id).await?;
         self.replica(id).kill().await.map_err(text)?;

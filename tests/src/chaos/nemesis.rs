@@ -5,7 +5,7 @@ use super::{
     group::{Group, primary},
     plan::{Counts, Fault, Step, Victim, Weather},
     proxy::Network,
-    replica::{Replica, tail},
+    replica::{Replica, readiness, tail},
 };
 use std::{net::SocketAddr, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -155,14 +155,17 @@ pub(super) fn text(error: impl ToString) -> String {
     error.to_string()
 }
 
-/// Makes bad weather until `end`, and good weather then.
+/// How long a replica that is cut off may take to notice it, on a busy machine.
+const ISOLATION_NOTICED_WITHIN: Duration = Duration::from_secs(20);
+
+/// Applies the network faults until `end`, and then heals the network. Fails if a replica stays ready although it is cut off.
 pub(super) async fn weather(
     network: &Network,
     admins: &[SocketAddr],
     steps: &[Step<Weather>],
     end: Instant,
     counts: &mut Counts,
-) {
+) -> Result<(), String> {
     for step in steps {
         let due = Instant::now() + step.after;
         if due >= end {
@@ -173,7 +176,22 @@ pub(super) async fn weather(
         let primary = primary(admins).await;
         network.set(|from, to| step.what.link(primary, from, to));
         sleep_until((Instant::now() + step.lasting).min(end)).await;
+        // Short faults stay short. The long ones also prove that no connection bypasses the proxies.
+        if let Weather::Isolate(victim, _) = step.what
+            && step.lasting > Duration::from_secs(1)
+        {
+            let (id, deadline) = (victim.number(primary), Instant::now() + ISOLATION_NOTICED_WITHIN);
+            while readiness(admins[id]).await.is_ok() {
+                if Instant::now() > deadline {
+                    return Err(format!(
+                        "replica {id} is cut off, and still ready after {ISOLATION_NOTICED_WITHIN:?}"
+                    ));
+                }
+                sleep(Duration::from_millis(20)).await;
+            }
+        }
         network.heal();
     }
     network.heal();
+    Ok(())
 }

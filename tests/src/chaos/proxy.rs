@@ -1,5 +1,7 @@
-//! The network between replicas: for each pair, and each of them that may dial the other, a proxy that does to the bytes what a bad network
-//! does. No privileges, no network namespaces: it works on every machine.
+//! The network between replicas: a proxy in front of each replica cuts, stalls and delays connections, without needing privileges.
+//!
+//! Replicas pass addresses on to each other and try all that they know, so a proxy for each pair would be bypassed. Instead each replica has
+//! one public address, and its proxy reads from the handshake which replica is dialling.
 
 use std::{
     io,
@@ -11,11 +13,8 @@ use std::{
     time::Duration,
 };
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::{
-        TcpListener, TcpStream,
-        tcp::{OwnedReadHalf, OwnedWriteHalf},
-    },
+    io::{AsyncRead, AsyncReadExt, AsyncWriteExt},
+    net::{TcpListener, TcpStream, tcp::OwnedWriteHalf},
     sync::watch,
     task::JoinSet,
     time::sleep,
@@ -49,7 +48,7 @@ type Links = Vec<Vec<Link>>;
 /// Owns the proxies: dropped, they end.
 pub(super) struct Network {
     links: watch::Sender<Links>,
-    addresses: Vec<Vec<SocketAddr>>,
+    addresses: Vec<SocketAddr>,
     bytes: Arc<AtomicU64>,
     _tasks: JoinSet<()>,
 }
@@ -61,22 +60,18 @@ impl Network {
         let (links, seen) = watch::channel(vec![vec![Link::Open; n]; n]);
         let bytes = Arc::new(AtomicU64::new(0));
         let (mut addresses, mut tasks) = (Vec::new(), JoinSet::new());
-        for from in 0..n {
-            let mut row = Vec::new();
-            for (to, target) in targets.iter().enumerate() {
-                let listener = TcpListener::bind("127.0.0.1:0").await?;
-                row.push(listener.local_addr()?);
-                let proxy = Proxy { from, to, target: *target, links: seen.clone(), bytes: bytes.clone() };
-                tasks.spawn(proxy.run(listener, Prng::new(seed ^ (from * n + to) as u64)));
-            }
-            addresses.push(row);
+        for (to, target) in targets.iter().enumerate() {
+            let listener = TcpListener::bind("127.0.0.1:0").await?;
+            addresses.push(listener.local_addr()?);
+            let proxy = Proxy { to, target: *target, links: seen.clone(), bytes: bytes.clone() };
+            tasks.spawn(proxy.run(listener, Prng::new(seed ^ to as u64)));
         }
         Ok(Self { links, addresses, bytes, _tasks: tasks })
     }
 
-    /// Where `from` finds `to`.
-    pub(super) fn address(&self, from: usize, to: usize) -> SocketAddr {
-        self.addresses[from][to]
+    /// Returns the address at which the other replicas reach `to`.
+    pub(super) fn address(&self, to: usize) -> SocketAddr {
+        self.addresses[to]
     }
 
     /// Sets the links that `choose` says something about.
@@ -100,8 +95,8 @@ impl Network {
     }
 }
 
+#[derive(Clone)]
 struct Proxy {
-    from: usize,
     to: usize,
     target: SocketAddr,
     links: watch::Receiver<Links>,
@@ -116,19 +111,33 @@ impl Proxy {
                 Some(_) = connections.join_next() => {}
                 accepted = listener.accept() => {
                     let Ok((dialler, _)) = accepted else { continue };
-                    if self.is_cut() {
-                        continue;
-                    }
-                    let (there, back) = (self.pipe(self.from, self.to, &mut random), self.pipe(self.to, self.from, &mut random));
-                    connections.spawn(connect(dialler, self.target, there, back));
+                    connections.spawn(self.clone().forward(dialler, Prng::new(random.bits())));
                 }
             }
         }
     }
 
-    fn is_cut(&self) -> bool {
+    /// Carries both directions, until one of them ends.
+    async fn forward(self, mut dialler: TcpStream, mut random: Prng) {
+        let Some((from, hello)) = read_hello(&mut dialler).await else { return };
+        if self.is_cut(from) {
+            return;
+        }
+        let Ok(listener) = TcpStream::connect(self.target).await else { return };
+        // Only a matter of latency.
+        let _ = dialler.set_nodelay(true).and(listener.set_nodelay(true));
+        let ((from_dialler, to_dialler), (from_listener, to_listener)) =
+            (dialler.into_split(), listener.into_split());
+        let (there, back) = (self.pipe(from, self.to, &mut random), self.pipe(self.to, from, &mut random));
+        tokio::select! {
+            () = there.carry(hello.as_slice().chain(from_dialler), to_listener) => {}
+            () = back.carry(from_listener, to_dialler) => {}
+        }
+    }
+
+    fn is_cut(&self, from: usize) -> bool {
         let links = self.links.borrow();
-        links[self.from][self.to] == Link::Cut || links[self.to][self.from] == Link::Cut
+        from >= links.len() || links[from][self.to] == Link::Cut || links[self.to][from] == Link::Cut
     }
 
     fn pipe(&self, from: usize, to: usize, random: &mut Prng) -> Pipe {
@@ -142,17 +151,17 @@ impl Proxy {
     }
 }
 
-/// Both directions, until one of them ends.
-async fn connect(dialler: TcpStream, target: SocketAddr, there: Pipe, back: Pipe) {
-    let Ok(listener) = TcpStream::connect(target).await else { return };
-    // Only a matter of latency.
-    let _ = dialler.set_nodelay(true).and(listener.set_nodelay(true));
-    let ((from_dialler, to_dialler), (from_listener, to_listener)) =
-        (dialler.into_split(), listener.into_split());
-    tokio::select! {
-        () = there.carry(from_dialler, to_listener) => {}
-        () = back.carry(from_listener, to_dialler) => {}
-    }
+/// Reads the first packet of the TCP transport's handshake. Returns the dialler's id and the packet.
+async fn read_hello(stream: &mut TcpStream) -> Option<(usize, Vec<u8>)> {
+    // Magic (4 bytes), version (2), length of the body (2).
+    let mut header = [0; 8];
+    stream.read_exact(&mut header).await.ok()?;
+    let mut body = vec![0; usize::from(u16::from_le_bytes([header[6], header[7]]))];
+    stream.read_exact(&mut body).await.ok()?;
+    // Kind of packet (4), message format (1), cluster (8), optional group (1 or 9), sender (4).
+    let sender = if *body.get(13)? == 0 { 14 } else { 22 };
+    let id = u32::from_le_bytes(*body.get(sender..)?.first_chunk()?);
+    Some((id as usize, [&header[..], &body].concat()))
 }
 
 /// One direction of one connection.
@@ -169,7 +178,7 @@ impl Pipe {
         self.links.borrow_and_update()[self.from][self.to]
     }
 
-    async fn carry(mut self, mut from: OwnedReadHalf, mut to: OwnedWriteHalf) {
+    async fn carry(mut self, mut from: impl AsyncRead + Unpin, mut to: OwnedWriteHalf) {
         let mut piece = vec![0; 64 << 10];
         loop {
             match self.link() {
@@ -219,9 +228,16 @@ impl Pipe {
 mod tests {
     use super::*;
 
+    /// A hello from replica 0 of group 7, up to the sender's id.
+    fn hello() -> Vec<u8> {
+        [&b"VSRt\x01\0\x1a\0"[..], &[0, 0, 0, 0, 5], &[9; 8], &[1], &7_u64.to_le_bytes(), &[0; 4]].concat()
+    }
+
     async fn pair(network: &Network, target: &TcpListener) -> (TcpStream, TcpStream) {
-        let dialled = TcpStream::connect(network.address(0, 1)).await.expect("the proxy listens");
-        let (accepted, _) = target.accept().await.expect("it is forwarded");
+        let mut dialled = TcpStream::connect(network.address(1)).await.expect("the proxy listens");
+        dialled.write_all(&hello()).await.expect("it is read");
+        let (mut accepted, _) = target.accept().await.expect("it is forwarded");
+        assert_eq!(read_hello(&mut accepted).await, Some((0, hello())));
         (dialled, accepted)
     }
 
@@ -246,8 +262,9 @@ mod tests {
         assert_eq!(&got, b"two");
         network.set(|_, _| Some(Link::Cut));
         assert_eq!(near.read(&mut got).await.unwrap_or(0), 0, "broken");
-        let mut refused = TcpStream::connect(network.address(0, 1)).await.expect("the proxy listens");
+        let mut refused = TcpStream::connect(network.address(1)).await.expect("the proxy listens");
+        refused.write_all(&hello()).await.expect("it is read");
         assert_eq!(refused.read(&mut got).await.unwrap_or(0), 0, "and nobody gets through");
-        assert_eq!(network.bytes(), 9);
+        assert_eq!(network.bytes(), 9 + hello().len() as u64);
     }
 }
