@@ -4,7 +4,7 @@ use super::{
     FileLog,
     files::{Files, failed_at},
     format::Identity,
-    lock,
+    lock, marker,
     opening::stand_on,
     record_file::{self, RecordFile},
     replacement, scan,
@@ -115,7 +115,8 @@ impl FileLog {
         let Some(newest) = RecordFile::open(&*files, &names)?.newest else { return Ok(None) };
         let identity = Identity::of(&newest.slot.record);
         let (mut log, mut damage) = scan::prefix(&*files, &names, newest.slot.log_from)?;
-        if log.sequence == 0 && newest.slot.log_from > 0 {
+        let is_given_up = log.sequence == 0 && newest.slot.log_from > 0;
+        if is_given_up {
             // A log that was given up, for it may not be whole, is there until another takes its place.
             (log, damage) = scan::prefix(&*files, &names, 0)?;
         }
@@ -145,8 +146,13 @@ impl FileLog {
         let op = entries.last().map_or(at, |entry| entry.last().max(at));
         let record = record.unwrap_or(newest.slot.record);
         let commit = contents.commit.min(op).max(at);
-        // Whoever asks has nothing better.
-        let log = if op.0 == 0 && record.formed { LogState::Lost } else { LogState::Intact };
+        // Any part of a log is better than none. A log without operations counts only if the group never had any.
+        let is_whole = damage.is_none()
+            && !is_given_up
+            && log.sequence >= newest.slot.sequence.max(1)
+            && record.start_op.0 == 0
+            && marker::is_trusted(&*files, &names, marker::boot().as_deref()).unwrap_or(false);
+        let log = if op.0 == 0 && record.formed && !is_whole { LogState::Lost } else { LogState::Intact };
         let restored = Restored { record: Some(record.clone()), snapshot, entries, commit, log };
         Ok(Some(Inspection { record, op, commit, snapshot: at, damage, restored }))
     }

@@ -197,3 +197,21 @@ async fn a_backup_is_read_from_a_pipe() {
     let error = through_a_pipe(&bytes[..bytes.len() - 1]).map(drop).expect_err("it is cut off");
     assert!(ErrorChain(&error).to_string().contains("truncated"), "{error}");
 }
+
+#[tokio::test]
+async fn a_group_that_never_had_an_operation_is_forced_but_a_lost_log_is_not() {
+    let scratch = Scratch::new();
+    let cluster = crate::Cluster::builder(2, Counter::default).data_dir(&scratch.0).start().await;
+    let cluster = cluster.expect("a valid configuration");
+    for id in cluster.ids() {
+        cluster.handle(*id).expect("it runs").client().read_linearizable(|_| ()).await.expect("a quorum");
+    }
+    cluster.shutdown().await.expect("healthy replicas");
+    let [first, second] = ["replica-0", "replica-1"].map(|name| FileLog::new(scratch.0.join(name)));
+    assert_eq!(first.inspect().expect("readable").expect("a replica").op.0, 0);
+    first.force(Counter::default()).await.expect("its log is whole");
+    assert_eq!(add(first.directory(), 1).await.expect("it starts"), 1);
+    second.lose_log().expect("not in use");
+    let error = second.force(Counter::default()).await.expect_err("it may have had operations");
+    assert!(ErrorChain(&error).to_string().contains("lost or damaged"), "{error}");
+}
