@@ -114,10 +114,15 @@ impl Ahead {
     }
 }
 
+/// Nanoseconds since 1970.
+fn time_of_day() -> u64 {
+    let day = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(day.as_nanos()).unwrap_or(u64::MAX)
+}
+
 /// How many milliseconds a time in nanoseconds since 1970 is ahead of the time of day.
 fn ahead_of_the_day(time: u64) -> i64 {
-    let day = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let ahead = (i128::from(time) - i128::try_from(day.as_nanos()).unwrap_or(i128::MAX)) / 1_000_000;
+    let ahead = (i128::from(time) - i128::from(time_of_day())) / 1_000_000;
     i64::try_from(ahead).unwrap_or(i64::MAX)
 }
 
@@ -193,12 +198,26 @@ impl<G: Group> Backend for Front<G> {
         read: impl Fn(&Store) -> T + Send + Sync + 'static,
     ) -> impl Future<Output = Result<T, RequestError>> + Send + 'static {
         let client = self.client.clone();
+        async move { look(&client, freshness, read).await }
+    }
+
+    fn look_unexpired<T: Send + 'static>(
+        &self,
+        freshness: Freshness,
+        read: impl Fn(&Store) -> (T, Option<u64>) + Send + Sync + 'static,
+    ) -> impl Future<Output = Result<T, RequestError>> + Send + 'static {
+        let (client, group, replica, read) =
+            (self.client.clone(), self.group.clone(), self.replica, Arc::new(read));
         async move {
-            match freshness {
-                Freshness::Linearizable => client.read_linearizable(read).await,
-                Freshness::Leased => client.read_leased(read).await,
-                Freshness::Stale => client.read_stale(read).await.map(|seen| seen.value),
+            let first = read.clone();
+            let (value, deadline) = look(&client, freshness, move |store| first(store)).await?;
+            let now = || group.replicated_time(replica).map_or_else(time_of_day, |(time, _)| time);
+            if freshness == Freshness::Stale || deadline.is_none_or(|at| at > now() / 1_000_000) {
+                return Ok(value);
             }
+            // Only the log may expire a key: the clock here could be ahead of the primary's.
+            advance_time(&client).await?;
+            look(&client, freshness, move |store| read(store).0).await
         }
     }
 
@@ -211,11 +230,7 @@ impl<G: Group> Backend for Front<G> {
             if !sure || time.is_none_or(|(_, is_sure)| is_sure) {
                 break;
             }
-            let asked = self.client.request(Operation::Exists { keys: Vec::new() }).await;
-            asked.map_err(|error| match error {
-                RequestError::Deadline { waited, .. } => RequestError::NoPrimary { waited, hint: None },
-                error => error,
-            })?;
+            advance_time(&self.client).await?;
             time = known();
         }
         Ok(time.map_or(0, |(time, _)| self.ahead.told(ahead_of_the_day(time))))
@@ -243,6 +258,27 @@ impl<G: Group> Backend for Front<G> {
 
     async fn order(&self, order: Order) -> Result<(), String> {
         self.group.order(self.replica, order).await
+    }
+}
+
+async fn look<T: Send + 'static>(
+    client: &Client<Store>,
+    freshness: Freshness,
+    read: impl Fn(&Store) -> T + Send + Sync + 'static,
+) -> Result<T, RequestError> {
+    match freshness {
+        Freshness::Linearizable => client.read_linearizable(read).await,
+        Freshness::Leased => client.read_leased(read).await,
+        Freshness::Stale => client.read_stale(read).await.map(|seen| seen.value),
+    }
+}
+
+/// Commits an operation that does nothing but carry the primary's time.
+async fn advance_time(client: &Client<Store>) -> Result<(), RequestError> {
+    match client.request(Operation::Exists { keys: Vec::new() }).await {
+        // The client's own command was not executed, whatever became of this operation.
+        Err(RequestError::Deadline { waited, .. }) => Err(RequestError::NoPrimary { waited, hint: None }),
+        result => result.map(drop),
     }
 }
 

@@ -20,6 +20,18 @@ pub trait Backend: Clone + Send + Sync + 'static {
         read: impl Fn(&Store) -> T + Send + Sync + 'static,
     ) -> impl Future<Output = Result<T, RequestError>> + Send + 'static;
 
+    /// Like [`look`](Self::look), for reads of keys that may expire. `read` also returns the first deadline of the keys that it saw.
+    ///
+    /// The store's time moves only with the log, so after downtime it still shows keys that have expired. If the deadline has passed, a
+    /// read that is not stale is repeated once the log has caught up.
+    fn look_unexpired<T: Send + 'static>(
+        &self,
+        freshness: Freshness,
+        read: impl Fn(&Store) -> (T, Option<u64>) + Send + Sync + 'static,
+    ) -> impl Future<Output = Result<T, RequestError>> + Send + 'static {
+        self.look(freshness, move |store| read(store).0)
+    }
+
     /// How many milliseconds replicated time is ahead of the time of day here: below zero, if it is behind. With `sure` an answer that is
     /// a guess is made certain first, for which the group must be there.
     fn time_ahead(&self, sure: bool) -> impl Future<Output = Result<i64, RequestError>> + Send {

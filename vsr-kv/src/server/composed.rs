@@ -192,8 +192,11 @@ fn place(key: &[u8]) -> usize {
 
 async fn look<B: Backend>(backend: &B, names: &[Bytes]) -> Result<Keys, RequestError> {
     let names = names.to_vec();
-    let read = move |store: &Store| names.iter().map(|key| (key.clone(), Seen::new(store, key))).collect();
-    backend.look(Freshness::Linearizable, read).await
+    let read = move |store: &Store| {
+        let keys = names.iter().map(|key| (key.clone(), Seen::new(store, key))).collect();
+        (keys, names.iter().filter_map(|key| store.deadline_of(key)).min())
+    };
+    backend.look_unexpired(Freshness::Linearizable, read).await
 }
 
 /// What time it is in the log: only an operation can tell. A key that lives for a moment within it does, under a name that nobody has.

@@ -409,7 +409,9 @@ impl<B: Backend> Connection<B> {
         self.pending.start_reads(|operations| {
             if operations.iter().any(|operation| matches!(operation, Operation::Keys { .. })) {
                 // It looks at every key, and matches each: on a thread of its own, or the replica would be silent meanwhile.
-                let view = backend.look(freshness, Store::view);
+                let all = Operation::Size;
+                let view =
+                    backend.look_unexpired(freshness, move |store| (store.view(), store.valid_until(&all)));
                 return Box::pin(async move {
                     let view = view.await?;
                     let all = move || {
@@ -419,8 +421,9 @@ impl<B: Backend> Connection<B> {
                     spawn_blocking(all).await.map_err(stopped)
                 });
             }
-            Box::pin(backend.look(freshness, move |store: &Store| {
-                (operations.iter().map(|operation| store.read(operation)).collect(), store.op())
+            Box::pin(backend.look_unexpired(freshness, move |store: &Store| {
+                let replies = operations.iter().map(|operation| store.read(operation)).collect();
+                ((replies, store.op()), operations.iter().filter_map(|it| store.valid_until(it)).min())
             }))
         });
     }

@@ -1,7 +1,7 @@
 //! Keys that end by themselves. Deadlines are points in the log's time, whatever the client said: a time to live is added to the
 //! timestamp of the operation that sets it.
 
-use super::{Expiry, ExpiryCondition, Moment, Reply, Store, TimeUnit, When, value_or_nil};
+use super::{Expiry, ExpiryCondition, Moment, Operation, Reply, Store, TimeUnit, When, value_or_nil};
 
 /// How many keys one tick takes out: with more the next tick follows at once, and others get their turn in between.
 const REMOVED_PER_TICK: usize = 1000;
@@ -12,6 +12,22 @@ impl Store {
     pub(super) fn due(&self) -> Option<u64> {
         let next = self.keys.moment().timestamp.saturating_add(1);
         self.keys.first_deadline().map(|at| Moment::timestamp_of(at).max(next))
+    }
+
+    /// Returns the deadline of a key in milliseconds, if the key is visible and has one.
+    #[must_use]
+    pub fn deadline_of(&self, key: &[u8]) -> Option<u64> {
+        self.keys.first_deadline().and_then(|_| self.keys.get(key)?.expires)
+    }
+
+    /// Returns the first deadline, in milliseconds, that may change the reply to a [read](Self::read).
+    #[must_use]
+    pub fn valid_until(&self, read: &Operation) -> Option<u64> {
+        let first = self.keys.first_deadline()?;
+        if read.is_walk() || *read == Operation::Size {
+            return Some(first);
+        }
+        read.keys().filter_map(|key| self.deadline_of(key)).min()
     }
 
     /// Takes out what has ended by then, a bounded number of keys at a time.

@@ -1,9 +1,13 @@
 //! Keys that end while nobody does anything: the primary's clock, under the test's hand, is all that moves.
 
+use super::{dev, port, roles, wire::Peer};
 use bytes::Bytes;
 use std::time::Duration;
 use tokio::time::sleep;
-use vsr_actor::Cluster;
+use vsr_actor::{
+    Cluster, Verdict,
+    vsr_core::{Body, Origin},
+};
 use vsr_kv::store::{Condition, Expiry, Operation, Reply, Store, When};
 
 fn set(key: usize, milliseconds: i64) -> Operation {
@@ -64,4 +68,26 @@ async fn a_key_ends_after_a_failover_too() {
     let ask = exists();
     assert_eq!(client.read_linearizable(move |store| store.read(&ask)).await, Ok(Reply::Int(0)));
     cluster.shutdown().await.expect("healthy replicas");
+}
+
+/// After downtime the first reads arrive before the tick is committed. Here its Prepare is lost, to the same effect.
+#[tokio::test]
+async fn an_expired_key_is_not_read_while_its_tick_is_uncommitted() {
+    let dev = dev().await;
+    let (sent, mut ticks) = tokio::sync::watch::channel(0);
+    let _rule = dev.cluster().rule(move |_, _, message| match &message.body {
+        Body::Prepare { entry, .. } if entry.origin(0) == Origin::Tick => {
+            sent.send_modify(|op| *op = entry.first().0.max(*op));
+            Verdict::Drop
+        }
+        _ => Verdict::Deliver,
+    });
+    for (read, missing) in [("GET k", "$-1"), ("EXISTS k", ":0"), ("KEYS *", "*0"), ("GETRANGE k 0 0", "$0")]
+    {
+        let mut peer = Peer::connect(port(&dev, roles(&dev).await.0)).await;
+        let before = *ticks.borrow();
+        assert_eq!(peer.ask("SET k v PX 50").await, "+OK");
+        ticks.wait_for(|op| *op > before).await.expect("the rule lives");
+        assert_eq!(peer.ask(read).await, missing, "{read}");
+    }
 }

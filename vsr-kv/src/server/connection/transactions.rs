@@ -65,9 +65,10 @@ impl<B: Backend> Connection<B> {
             return Ok(());
         }
         self.settle(write, Queue::is_empty).await?;
-        let look = self.shared.backend.look(Freshness::Linearizable, move |store: &Store| {
+        let look = self.shared.backend.look_unexpired(Freshness::Linearizable, move |store: &Store| {
             let with_version = |key: &Bytes| (key.clone(), store.version(key));
-            fresh.iter().map(with_version).collect::<Vec<_>>()
+            let deadline = fresh.iter().filter_map(|key| store.deadline_of(key)).min();
+            (fresh.iter().map(with_version).collect::<Vec<_>>(), deadline)
         });
         match self.meanwhile(pin!(look), write).await? {
             Ok(versions) => {
