@@ -1,6 +1,6 @@
 //! Asks the admin port of a replica.
 
-use crate::tls;
+use crate::{sockets, tls};
 use http_body_util::{BodyExt, Empty};
 use hyper::{
     Request, StatusCode, Uri,
@@ -43,6 +43,8 @@ pub(crate) async fn get(
     path: &'static str,
 ) -> Result<Answer, Unanswered> {
     let stream = TcpStream::connect(address).await.map_err(Unanswered::Unreachable)?;
+    // A firewall may drop a connection silently while the replica prepares a long answer.
+    sockets::keep_alive(&stream).map_err(Unanswered::Unreachable)?;
     let stream: Box<dyn Stream> = match authorities {
         None => Box::new(stream),
         Some(path) => Box::new(tls::connect(stream, address, path).await.map_err(Unanswered::Unreachable)?),

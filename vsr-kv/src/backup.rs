@@ -1,21 +1,21 @@
 //! `vsr-kv backup` and `vsr-kv verify`: the state of a running group in a file.
 
-use crate::{
-    asking::{self, Unanswered},
-    store::{Moment, Operation, Reply, Store},
-};
-use http_body_util::BodyExt;
-use hyper::body::{Body as _, Incoming};
-use indicatif::{ProgressBar, ProgressStyle};
+mod download;
+mod part;
+
+use crate::store::{Moment, Operation, Reply, Store};
+use download::Download;
+use part::Part;
 use std::{
-    io,
+    io::{self, IsTerminal as _},
     path::{Path, PathBuf},
+    pin::Pin,
     time::Duration,
 };
 use tokio::{
     fs::File,
-    io::AsyncWriteExt,
-    task::JoinError,
+    io::{AsyncWrite, AsyncWriteExt},
+    task::spawn_blocking,
     time::{Instant, sleep},
 };
 use vsr_actor::{Backup, ErrorChain, ReplicaError, Snapshot as _, StorageError};
@@ -25,6 +25,9 @@ const FLUSHED_AT_ONCE: usize = 128 << 10;
 
 /// The replica does not wait for ever.
 const REST_MAX: Duration = Duration::from_millis(500);
+
+/// The file name that stands for standard input or output.
+const STANDARD_STREAM: &str = "-";
 
 /// Why there is no backup.
 #[derive(Debug, thiserror::Error)]
@@ -62,6 +65,16 @@ pub enum BackupError {
         /// Why.
         r#source: hyper::Error,
     },
+    /// The replica has stopped answering.
+    #[error(
+        "{address} has not answered for {waited:?}, so there is no backup: check that replica, or ask another one with --admin HOST:PORT"
+    )]
+    TimedOut {
+        /// The admin port.
+        address: String,
+        /// For how long it was silent.
+        waited: Duration,
+    },
     /// The file cannot be written.
     #[error("cannot write {}: {source}", path.display())]
     File {
@@ -79,7 +92,7 @@ pub enum BackupError {
 }
 
 /// Fetches the state of the group from the replica of this machine whose admin port is at `address`, and checks it. What was written, for a person.
-/// `password` is that of the clients, if they need one.
+/// `password` is that of the clients, if they need one. If `to` is `-` or a pipe, the backup is streamed there without a check.
 ///
 /// # Errors
 /// See [`BackupError`]. Then there is no file.
@@ -98,64 +111,65 @@ pub async fn fetch_from(
     password: Option<&str>,
     to: &Path,
 ) -> Result<String, BackupError> {
-    if to.exists() {
+    let failed = |source| BackupError::File { path: to.into(), source };
+    if is_stream(to) {
+        let output: Pin<Box<dyn AsyncWrite + Send>> = if to == Path::new(STANDARD_STREAM) {
+            if io::stdout().is_terminal() {
+                return Err(failed(io::Error::other(
+                    "standard output is a terminal: redirect it to a file or a pipe",
+                )));
+            }
+            Box::pin(tokio::io::stdout())
+        } else {
+            Box::pin(File::options().write(true).open(to).await.map_err(failed)?)
+        };
+        let bytes = stream(Download::start(address, authorities, password).await?, output, to).await?;
+        return Ok(format!("{bytes} bytes were sent; check the stored copy with `vsr-kv verify`"));
+    }
+    if to.symlink_metadata().is_ok() {
         return Err(BackupError::Exists { path: to.into() });
     }
-    let broken = |source| BackupError::Broken { address: address.into(), source };
-    let mut answer = asking::get(address, authorities, password, "/backup").await.map_err(|error| {
-        let address = address.into();
-        match error {
-            Unanswered::Unreachable(source) => BackupError::Unreachable { address, source },
-            Unanswered::Broken(source) => BackupError::Broken { address, source },
-            Unanswered::Refused(reason) => BackupError::Refused { address, reason },
-        }
-    })?;
-    // Until it is whole it has another name.
-    let mut part = to.as_os_str().to_owned();
-    part.push(".part");
-    let part = PathBuf::from(part);
-    let written = write(&mut answer.body, &part, broken).await;
-    drop(answer);
-    let found = match written {
-        Ok(()) => {
-            let whole = part.clone();
-            let checked = tokio::task::spawn_blocking(move || Backup::verify(whole)).await;
-            let failed = |error: JoinError| BackupError::File { path: part.clone(), source: error.into() };
-            checked.map_err(failed).and_then(|found| found.map_err(BackupError::from))
-        }
-        Err(error) => Err(error),
-    };
-    let renamed = found.and_then(|found| {
-        std::fs::rename(&part, to).map_err(|source| BackupError::File { path: to.into(), source })?;
-        Ok(found)
-    });
-    match renamed {
-        Ok(found) => Ok(describe(to, &found)),
-        Err(error) => {
-            // It is of no use to anybody.
-            let _ = std::fs::remove_file(&part);
-            Err(error)
-        }
-    }
+    // Created first, so that a wrong path fails before the replica copies its state.
+    let (part, file) = Part::create(to).map_err(failed)?;
+    save(Download::start(address, authorities, password).await?, file.into(), to).await?;
+    let whole = part.path().to_owned();
+    let found =
+        spawn_blocking(move || Backup::verify(whole)).await.map_err(|error| failed(error.into()))??;
+    part.publish(to)?;
+    Ok(describe(to, &found))
 }
 
-async fn write(
-    body: &mut Incoming,
+/// Returns whether a backup goes to standard output, a pipe or a device, and not to a file.
+pub(crate) fn is_stream(to: &Path) -> bool {
+    to == Path::new(STANDARD_STREAM) || to.metadata().is_ok_and(|it| !it.is_file() && !it.is_dir())
+}
+
+/// Returns the path from which to read a backup.
+pub(crate) fn input_path(file: &Path) -> &Path {
+    if cfg!(unix) && file == Path::new(STANDARD_STREAM) { Path::new("/dev/stdin") } else { file }
+}
+
+async fn stream(
+    mut download: Download,
+    mut output: impl AsyncWrite + Unpin,
     to: &Path,
-    broken: impl Fn(hyper::Error) -> BackupError,
-) -> Result<(), BackupError> {
+) -> Result<usize, BackupError> {
     let failed = |source| BackupError::File { path: to.into(), source };
-    let mut file = File::create(to).await.map_err(failed)?;
-    let style =
-        ProgressStyle::with_template("{bytes} of {total_bytes}, {bytes_per_sec}").expect("a template");
-    let progress = ProgressBar::new(body.size_hint().lower()).with_style(style);
+    let mut sent = 0;
+    while let Some(bytes) = download.next().await? {
+        output.write_all(&bytes).await.map_err(failed)?;
+        sent += bytes.len();
+    }
+    output.flush().await.map_err(failed)?;
+    Ok(sent)
+}
+
+async fn save(mut download: Download, mut file: File, to: &Path) -> Result<(), BackupError> {
+    let failed = |source| BackupError::File { path: to.into(), source };
     let mut unflushed = 0;
-    while let Some(frame) = body.frame().await {
-        if let Ok(bytes) = frame.map_err(&broken)?.into_data() {
-            file.write_all(&bytes).await.map_err(failed)?;
-            progress.inc(bytes.len() as u64);
-            unflushed += bytes.len();
-        }
+    while let Some(bytes) = download.next().await? {
+        file.write_all(&bytes).await.map_err(failed)?;
+        unflushed += bytes.len();
         if unflushed >= FLUSHED_AT_ONCE {
             let began = Instant::now();
             file.sync_data().await.map_err(failed)?;
@@ -164,7 +178,8 @@ async fn write(
             unflushed = 0;
         }
     }
-    progress.finish_and_clear();
+    // tokio writes in the background, and only `flush` reports that the last write failed.
+    file.flush().await.map_err(failed)?;
     file.sync_all().await.map_err(failed)
 }
 
@@ -173,7 +188,7 @@ async fn write(
 /// # Errors
 /// It is none of this program, or is damaged.
 pub fn verify(file: &Path) -> Result<String, BackupError> {
-    let (found, mut store) = Backup::load(file, Store::default())?;
+    let (found, mut store) = Backup::load(input_path(file), Store::default())?;
     let Reply::Int(keys) = store.apply(Moment { timestamp: 0, op: 0 }, &Operation::Size) else {
         unreachable!("a size is a number")
     };

@@ -6,10 +6,10 @@ use crate::backup;
 use crate::demo::{self, Demo};
 use crate::dev::{self, Dev, DevError};
 use crate::maelstrom;
-use crate::offline::{self, Force, OfflineError, Restore};
+use crate::offline::{self, ForceFlags, OfflineError, Restore};
 use crate::serve::{Flags, Options, Serve, ServeError};
 use crate::server::Settings;
-use crate::told;
+use crate::told::{say, told};
 use crate::top;
 use clap::{Parser, Subcommand};
 use signal::StopSignal;
@@ -48,7 +48,7 @@ enum Command {
         memory: bool,
     },
     /// Runs one replica of a group whose others are other processes, on other machines usually.
-    Serve(Box<Flags>),
+    Serve(Box<ServeFlags>),
     /// Shows what is in the directory of a replica that is stopped. Changes nothing.
     Inspect {
         /// The directory.
@@ -58,7 +58,7 @@ enum Command {
     /// Writes the state of a running group into a new file, while clients go on. If the admin port needs a token, that is taken from
     /// VSR_ADMIN_TOKEN; if clients need a password, from REDISCLI_AUTH.
     Backup {
-        /// The file.
+        /// The file; `-` streams the backup to standard output.
         #[arg(long, value_name = "FILE")]
         to: PathBuf,
         /// The admin port of a replica, any of the group: on this machine, unless it has TLS and a token.
@@ -82,13 +82,13 @@ enum Command {
     },
     /// Reads all of a backup, and says what is in it.
     Verify {
-        /// The backup.
+        /// The backup; `-` reads it from standard input.
         file: PathBuf,
     },
-    /// Begins a new group with a backup. The group that it was made of may go on.
+    /// Creates a new group of one replica from a backup. The original group is not affected.
     Restore(Box<Restore>),
     /// Makes a replica a group of its own, when a majority of its group is lost for ever; or begins a new group with a copy.
-    Force(Box<Force>),
+    Force(Box<ForceFlags>),
     /// Shows that nothing is lost: clients write and read while primaries die, then everything is checked.
     Demo {
         /// How long the clients work.
@@ -116,6 +116,17 @@ enum Command {
     },
 }
 
+/// All flags of `vsr-kv serve`.
+#[derive(Debug, clap::Args)]
+struct ServeFlags {
+    #[command(flatten)]
+    flags: Flags,
+    /// Exits with code 78 instead of founding a group on an empty directory. Recommended once the group exists: it stops a replica that has
+    /// lost its disk from serving an empty store.
+    #[arg(long)]
+    no_new_group: bool,
+}
+
 /// Where people look at a group.
 const ADMIN_PORT: u16 = 8400;
 
@@ -136,15 +147,10 @@ pub fn run() -> ExitCode {
             on_all_processors(dev(port, admin_port, (!memory).then_some(data))).map(|()| true)
         }
         Command::Inspect { data } => offline::inspect(&data).map_err(Into::into).map(|found| {
-            print!("{found}");
+            say(&found);
             true
         }),
-        Command::Backup { to, admin, cacert } => on_all_processors(async move {
-            let secret =
-                ["VSR_ADMIN_TOKEN", "REDISCLI_AUTH"].into_iter().find_map(|name| std::env::var(name).ok());
-            println!("{}", backup::fetch_from(&admin, cacert.as_deref(), secret.as_deref(), &to).await?);
-            Ok(true)
-        }),
+        Command::Backup { to, admin, cacert } => on_all_processors(fetch_backup(to, admin, cacert)),
         Command::Top { admin, cacert, once } => on_all_processors(async move {
             let mut stop = StopSignal::new()?;
             tokio::select! {
@@ -154,15 +160,15 @@ pub fn run() -> ExitCode {
             Ok(true)
         }),
         Command::Verify { file } => backup::verify(&file).map_err(Into::into).map(|found| {
-            println!("{found}");
+            say(&format!("{found}\n"));
             true
         }),
         Command::Restore(flags) => on_all_processors(async {
-            println!("{}", offline::restore(*flags).await?);
+            say(&format!("{}\n", offline::restore(*flags).await?));
             Ok(true)
         }),
         Command::Force(flags) => on_all_processors(async {
-            println!("{}", offline::force(*flags).await?);
+            say(&format!("{}\n", flags.run().await?));
             Ok(true)
         }),
         Command::Maelstrom { heartbeat_interval, heartbeat_timeout, deadline, data } => {
@@ -230,6 +236,23 @@ fn complete<T>(runtime: Runtime, work: impl Future<Output = T>) -> T {
     result
 }
 
+async fn fetch_backup(to: PathBuf, admin: String, cacert: Option<PathBuf>) -> Result<bool, Box<dyn Error>> {
+    let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
+    let secret = ["VSR_ADMIN_TOKEN", "REDISCLI_AUTH"].into_iter().find_map(variable);
+    let mut stop = StopSignal::new()?;
+    let summary = tokio::select! {
+        fetched = backup::fetch_from(&admin, cacert.as_deref(), secret.as_deref(), &to) => fetched?,
+        // Dropping the future removes the partial file.
+        _ = stop.received() => return Err("interrupted by a signal: there is no backup".into()),
+    };
+    if backup::is_stream(&to) {
+        eprintln!("{summary}");
+    } else {
+        say(&format!("{summary}\n"));
+    }
+    Ok(true)
+}
+
 async fn dev(port: u16, admin_port: Option<u16>, data: Option<PathBuf>) -> Result<(), Box<dyn Error>> {
     let mut stop = StopSignal::new()?;
     let metrics = prometheus::record()?;
@@ -251,8 +274,9 @@ async fn dev(port: u16, admin_port: Option<u16>, data: Option<PathBuf>) -> Resul
 }
 
 /// A replica, until it fails or is told to end.
-fn serve(flags: Flags) -> ExitCode {
-    let served = flags.complete().map_err(ServeError::from).and_then(|options| {
+fn serve(ServeFlags { flags, no_new_group }: ServeFlags) -> ExitCode {
+    let served = flags.complete().map_err(ServeError::from).and_then(|mut options| {
+        options.no_new_group |= no_new_group;
         let runtime = options.runtime().map_err(ServeError::Threads)?;
         with_inline_flushes(&runtime, async {
             if let Err(error) = serve_until_told(options).await {
@@ -282,7 +306,7 @@ async fn serve_until_told(options: Options) -> Result<(), ServeError> {
         started = Serve::start(options, Some(prometheus::record()?)) => started?,
         told = stop.received() => return Ok(told?),
     };
-    println!("{}", serve.banner());
+    say(&format!("{}\n", serve.banner()));
     tokio::select! {
         error = serve.failed() => return Err(error),
         told = stop.received() => told?,

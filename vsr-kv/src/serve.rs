@@ -2,6 +2,7 @@
 
 mod admin;
 mod copy;
+mod directory;
 mod durability;
 mod error;
 mod joining;
@@ -11,6 +12,7 @@ mod preferred;
 pub(crate) mod secrets;
 mod state;
 
+pub use directory::DirectoryError;
 pub use durability::{DurabilityError, StoredWhen};
 pub use error::{NEEDS_A_PERSON, ServeError};
 pub use options::{Flags, Options, OptionsError};
@@ -61,13 +63,15 @@ impl Serve {
     /// See [`ServeError`]; nothing runs then.
     pub async fn start(mut options: Options, metrics: Option<Metrics>) -> Result<Self, ServeError> {
         secrets::check(&options.data, options.peer_security.as_ref())?;
+        let record = directory::check(&options)?;
+        let (admin, admin_at) = listen(&options.admin, "people and probes", "admin").await?;
         if !options.join.is_empty() {
-            joining::find_group(&mut options).await?;
+            joining::find_group(&mut options, record.as_ref(), &admin, metrics.clone()).await?;
         }
+        directory::check_cluster(&options, record.as_ref())?;
         let connections_max = sockets::places(1, options.settings.connections_max);
         let settings = Settings { connections_max, ..options.settings.clone() };
         let (redis, redis_at) = listen(&options.redis, "clients", "redis").await?;
-        let (admin, admin_at) = listen(&options.admin, "people and probes", "admin").await?;
         let (peers, peers_at) = listen(&options.listen, "the other replicas", "listen").await?;
         for (address, warning) in exposure([peers_at, redis_at, admin_at], &options) {
             warn!(%address, "{warning}");
@@ -76,7 +80,7 @@ impl Serve {
         let tcp_config = options.tcp(members.iter().copied());
         let book = DnsAddresses::new(options.peers.iter().map(|peer| (peer.id, peer.address.clone())));
         let tcp = Arc::new(Tcp::listen(peers, tcp_config.clone(), book)?);
-        let state = Arc::new(State::new(&options, tcp.clone()));
+        let state = Arc::new(State::new(&options, Some(tcp.clone())));
         let mut background = JoinSet::new();
         let journal = Journal::default();
         let live = Live::new(journal.clone(), metrics.clone(), Some(tcp.clone()));

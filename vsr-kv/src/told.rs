@@ -1,6 +1,9 @@
-//! Errors in the words of who typed the flags.
+//! Output for the operator: errors that name flags, and progress.
 
-use std::error::Error;
+use std::{
+    error::Error,
+    io::{self, Write as _},
+};
 use vsr_actor::ErrorChain;
 
 /// Settings of the library that are flags here. What has a unit here is followed by a plain number there.
@@ -16,6 +19,12 @@ const FLAGS: &[(&str, &str, &str)] = &[
 /// An error with all that caused it; settings are called by their flags.
 pub fn told(error: &dyn Error) -> String {
     in_flags(&ErrorChain(error).to_string())
+}
+
+/// Prints to standard output. Unlike `print!` it does not panic on a closed pipe, which must not abort the work that is reported.
+pub(crate) fn say(text: &str) {
+    let mut output = io::stdout().lock();
+    let _ = output.write_all(text.as_bytes()).and_then(|()| output.flush());
 }
 
 fn in_flags(text: &str) -> String {

@@ -1,6 +1,6 @@
 //! Why a replica does not run, or does not run any more.
 
-use super::OptionsError;
+use super::{DirectoryError, OptionsError};
 use std::{io, process::ExitCode};
 use vsr_actor::{
     ReplicaError, TcpError,
@@ -15,6 +15,9 @@ pub enum ServeError {
     /// The settings are incomplete, or do not fit together.
     #[error(transparent)]
     Options(#[from] OptionsError),
+    /// The directory does not fit the settings.
+    #[error(transparent)]
+    Directory(#[from] DirectoryError),
     /// A listener has no place.
     #[error(
         "cannot listen at {address} for {whom}: {error}; give another address with --{flag}, or end the program that listens there"
@@ -64,11 +67,15 @@ impl ServeError {
     pub fn advice(&self) -> Option<String> {
         match self {
             Self::Replica(ReplicaError::Start(StartError::OtherReplica {
-                found_cluster, cluster, ..
-            })) if found_cluster != cluster => {
+                found_cluster,
+                cluster,
+                found_replica,
+                replica,
+                ..
+            })) if found_cluster != cluster && found_replica == replica => {
                 let id = found_cluster.0;
                 Some(format!(
-                    "if the directory is the right one, and only the addresses of peers were changed: --cluster-id {id}, for all replicas"
+                    "if this is the right directory, and it was restored or only the addresses of peers have changed: give --cluster-id {id}"
                 ))
             }
             Self::Replica(ReplicaError::Fenced(StopReason::LimitsDiffer { theirs, ours, .. })) => {
@@ -107,7 +114,7 @@ impl ServeError {
             Self::Replica(ReplicaError::Aborted) => MAY_BE_TRIED_AGAIN,
             // An operator wanted it so, and the process has nothing to do any more.
             Self::Replica(ReplicaError::Fenced(StopReason::Removed { .. })) => 0,
-            Self::Replica(_) => NEEDS_A_PERSON,
+            Self::Replica(_) | Self::Directory(_) => NEEDS_A_PERSON,
             Self::Tcp(_) | Self::Signals(_) | Self::Threads(_) | Self::Metrics(_) => MAY_BE_TRIED_AGAIN,
         }
     }

@@ -1,44 +1,86 @@
-//! What `--join` leaves open: which cluster it is, and who is at the address.
+//! Finds out what `--join` leaves open: the cluster, and the id of the member at the address.
 
-use super::{Options, Peer, ServeError};
-use std::time::Duration;
-use tokio::time::sleep;
+use super::{
+    Options, Peer, ServeError,
+    admin::{self, Admin},
+    state::{Phase, State},
+};
+use crate::live::{Journal, Live};
+use std::{collections::HashMap, io, sync::Arc, time::Duration};
+use tokio::{net::TcpListener, time::sleep};
 use tracing::warn;
-use vsr_actor::{FileLog, ReplicaError, identify_for};
+use vsr_actor::{
+    identify_for,
+    observe::prometheus::Metrics,
+    vsr_core::{ClusterId, Record},
+};
 
-/// How often the members are asked that were named.
+/// The pause between two rounds through the addresses.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// Completes the options. A replica that has been a member knows its group from its directory, and needs nobody; any other waits until a member
-/// answers.
-///
-/// # Errors
-/// The directory cannot be read.
-pub(super) async fn find_group(options: &mut Options) -> Result<(), ServeError> {
-    let record = FileLog::new(&options.data).record().map_err(ReplicaError::from)?;
-    if let Some((record, members)) = record.and_then(|it| Some((it.clone(), it.membership?))) {
-        options.config.cluster = record.cluster;
+/// Completes the options. A replica that has been a member finds its group in its record. Any other waits until a member answers, and
+/// serves probes on `admin` meanwhile.
+pub(super) async fn find_group(
+    options: &mut Options,
+    record: Option<&Record>,
+    admin: &TcpListener,
+    metrics: Option<Metrics>,
+) -> Result<(), ServeError> {
+    if let Some(Record { cluster, membership: Some(members), .. }) = record {
+        options.config.cluster = *cluster;
         let others = members.everybody().map(|it| it.id).filter(|id| *id != options.id);
         let place = |id| members.place(id).map(|it| Peer { id, address: it.replicas.clone() });
         options.peers.extend(others.filter_map(place));
         return Ok(());
     }
-    let mut told = String::new();
+    let failed = |error| ServeError::Listen {
+        address: options.admin.clone(),
+        whom: "people and probes",
+        flag: "admin",
+        error,
+    };
+    let listener = duplicate(admin).map_err(failed)?;
+    let state = Arc::new(State::new(options, None));
+    state.enter(Phase::Joining(format!("asking {}", options.join.join(", "))));
+    let site = Admin::new(options, state.clone(), Live::new(Journal::default(), None, None), metrics);
+    let (cluster, member) = tokio::select! {
+        found = wait_for_member(options, &state) => found,
+        () = admin::serve(listener, site) => unreachable!("the admin port is served until it is dropped"),
+    };
+    options.config.cluster = cluster;
+    options.peers.push(member);
+    Ok(())
+}
+
+/// A second handle to the socket, so that the port stays open when the replica takes it over.
+fn duplicate(listener: &TcpListener) -> io::Result<TcpListener> {
+    let socket = socket2::SockRef::from(listener).try_clone()?;
+    socket.set_nonblocking(true)?;
+    TcpListener::from_std(socket.into())
+}
+
+async fn wait_for_member(options: &Options, state: &State) -> (ClusterId, Peer) {
+    let mut logged = HashMap::new();
     loop {
+        let mut failures = Vec::new();
         for address in &options.join {
             match identify_for(address, &options.tcp([])).await {
-                Ok((cluster, id)) => {
-                    options.config.cluster = cluster;
-                    options.peers.push(Peer { id, address: address.clone() });
-                    return Ok(());
-                }
+                Ok((cluster, id)) => return (cluster, Peer { id, address: address.clone() }),
                 Err(error) => {
-                    let error = error.to_string();
-                    if told != error {
-                        warn!("no member of a group answers at {address}, as --join says: {error}");
-                        told = error;
-                    }
+                    failures.push((
+                        address,
+                        format!("no member of a group answers at {address}, as --join says: {error}"),
+                    ));
                 }
+            }
+        }
+        let reasons: Vec<_> = failures.iter().map(|(_, reason)| reason.as_str()).collect();
+        state.enter(Phase::Joining(reasons.join("; ")));
+        // An address that fails is worth a warning only if no other one answers.
+        for (address, reason) in failures {
+            if logged.get(address) != Some(&reason) {
+                warn!("{reason}");
+                logged.insert(address, reason);
             }
         }
         sleep(RETRY).await;

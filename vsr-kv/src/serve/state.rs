@@ -20,6 +20,8 @@ const DUMP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Where the process is in its life.
 #[derive(Clone, Debug)]
 pub(super) enum Phase {
+    /// No member has answered at the addresses of `--join` yet, for this reason.
+    Joining(String),
     /// The directory is being read.
     Starting,
     /// The replica runs, or has ended by itself.
@@ -35,13 +37,14 @@ pub(super) struct State {
     peers: Vec<Peer>,
     data: PathBuf,
     durability: StoredWhen,
-    tcp: Arc<Tcp>,
+    /// `None` while `--join` waits for a member: the transport needs the cluster id.
+    tcp: Option<Arc<Tcp>>,
     started: Instant,
     phase: Mutex<Phase>,
 }
 
 impl State {
-    pub(super) fn new(options: &Options, tcp: Arc<Tcp>) -> Self {
+    pub(super) fn new(options: &Options, tcp: Option<Arc<Tcp>>) -> Self {
         Self {
             id: options.id,
             cluster: options.config.cluster,
@@ -70,13 +73,14 @@ impl State {
                 Health::Failed(error) => Err(told(&error)),
                 _ => Ok(()),
             },
-            Phase::Starting | Phase::Stopping(_) => Ok(()),
+            Phase::Joining(_) | Phase::Starting | Phase::Stopping(_) => Ok(()),
         }
     }
 
     /// Whether requests should be sent here: the replica would answer them soon.
     pub(super) async fn readiness(&self) -> Result<(), String> {
         let replica = match self.phase() {
+            Phase::Joining(reason) => return Err(format!("outside: {reason}")),
             Phase::Starting => return Err("starting: the directory is being read".into()),
             Phase::Stopping(_) => return Err("stopping".into()),
             Phase::Running(replica) => replica,
@@ -85,7 +89,7 @@ impl State {
         timeout(DUMP_TIMEOUT, replica.dump()).await.map_err(|_| "busy".to_owned())?.ok();
         replica.status().readiness().map_err(|reason| {
             let refusals = match reason {
-                NotReady::Protocol(Unready::Forming) => refusals(&self.tcp),
+                NotReady::Protocol(Unready::Forming) => self.tcp.as_deref().map(refusals).unwrap_or_default(),
                 _ => Vec::new(),
             };
             refusals.into_iter().fold(told(&reason), |text, (_, refusal)| format!("{text}; {refusal}"))
@@ -96,7 +100,9 @@ impl State {
     pub(super) async fn copy(&self, patience: Patience) -> Result<Copy, String> {
         match self.phase() {
             Phase::Running(replica) => Copy::make(&replica, &self.data, patience).await,
-            Phase::Starting => Err("the replica is starting: ask again, or ask another one".into()),
+            Phase::Joining(_) | Phase::Starting => {
+                Err("the replica is starting: ask again, or ask another one".into())
+            }
             Phase::Stopping(_) => Err("the replica is stopping: ask another one".into()),
         }
     }
@@ -114,7 +120,7 @@ impl State {
     pub(super) async fn report(&self) -> Value {
         let ready = self.readiness().await;
         let (phase, replica) = match self.phase() {
-            Phase::Starting => ("starting", None),
+            Phase::Joining(_) | Phase::Starting => ("starting", None),
             Phase::Running(replica) => ("running", Some(replica)),
             Phase::Stopping(replica) => ("stopping", Some(replica)),
         };
@@ -135,7 +141,7 @@ impl State {
             .as_ref()
             .filter(|status| status.health.is_running())
             .map_or(0, |status| status.protocol.peers);
-        let transports = self.tcp.peers();
+        let transports = self.tcp.as_deref().map(Tcp::peers).unwrap_or_default();
         let now = replica.as_ref().map(|replica| replica.members().now).unwrap_or_default();
         let peers = self.members(&now).into_iter().enumerate().filter(|(_, (id, _))| *id != self.id);
         let behind = behind.unwrap_or_default();
@@ -153,7 +159,7 @@ impl State {
             "health": status.as_ref().map(|status| status.health.to_string()),
             "ready": ready.is_ok(),
             "not_ready_because": ready.err(),
-            "cluster": self.cluster,
+            "cluster": self.tcp.is_some().then_some(self.cluster),
             "replica": self.id,
             "epoch": now.epoch,
             "protocol": status.as_ref().map(|status| status.protocol),

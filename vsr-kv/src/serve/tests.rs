@@ -144,7 +144,7 @@ async fn a_replica_whose_disk_is_full_is_worth_keeping_but_not_ready_until_there
     let config = TcpConfig::of(&options.config, id, [id]);
     let book = DnsAddresses::new([(id, "127.0.0.1:1".to_owned())]);
     let tcp = Tcp::listen(listener().await, config, book).expect("valid settings");
-    let state = Arc::new(State::new(&options, Arc::new(tcp)));
+    let state = Arc::new(State::new(&options, Some(Arc::new(tcp))));
     let port = listener().await;
     let admin = port.local_addr().expect("a bound socket");
     let mut served = JoinSet::new();

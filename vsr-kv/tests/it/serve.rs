@@ -1,11 +1,14 @@
 //! `vsr-kv serve`: three processes on three directories.
 
 mod backups;
+mod force_guard;
 mod former_directories;
 mod lost_majority;
 mod members;
+mod offline;
 mod process;
 mod security;
+mod starts;
 
 use lost_majority::told;
 use process::{Group, Replica, refused, until};

@@ -5,11 +5,11 @@ use std::fs;
 
 impl Group {
     /// One that is to join, at a port of its own.
-    fn join(&self, id: usize, port: u16, through: &str) -> Replica {
+    pub(super) fn join(&self, id: usize, port: u16, through: &str) -> Replica {
         Replica::start(&self.joining(id, port, through), &self.directory.join(&format!("log-{id}")))
     }
 
-    fn joining(&self, id: usize, port: u16, through: &str) -> Vec<String> {
+    pub(super) fn joining(&self, id: usize, port: u16, through: &str) -> Vec<String> {
         let listen = format!("127.0.0.1:{port}");
         let data = self.data(id).display().to_string();
         let own = ["--join", through, "--listen", &listen, "--data", &data].map(str::to_owned);

@@ -14,13 +14,16 @@ use std::{
 /// How long anything may take on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(30);
 
+/// The ports that are stored in the directories of the fixtures.
+pub(super) const FIXTURE_PORTS: [u16; 3] = [24_500, 24_501, 24_502];
+
 /// A port that must be known before anybody listens there: below those that the system gives to whoever asks for any.
 pub(super) fn port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let first = (std::process::id() % 1000) as u16 * 12;
     loop {
         let port = 20_000 + (first + NEXT.fetch_add(1, Ordering::Relaxed)) % 12_000;
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
+        if !FIXTURE_PORTS.contains(&port) && TcpListener::bind(("127.0.0.1", port)).is_ok() {
             return port;
         }
     }
@@ -115,6 +118,12 @@ impl Replica {
         let mut shell = Command::new("sh");
         shell.args(["-c", &format!("ulimit -n {files_max} && exec \"$0\" \"$@\""), PROGRAM]);
         Self::start_as(shell, arguments, log)
+    }
+
+    /// Returns without waiting until it listens. Only its admin port, which the arguments fix, can be used.
+    pub(super) fn start_without_banner(arguments: &[String], log: &Path, admin: &str) -> Self {
+        let admin = admin.parse().expect("an address");
+        Self { child: spawn(program(), arguments, log), log: log.to_owned(), redis: admin, admin }
     }
 
     fn start_as(program: Command, arguments: &[String], log: &Path) -> Self {

@@ -1,0 +1,116 @@
+//! `vsr-kv force`: makes a replica a group of its own after the majority is lost.
+
+use super::{Force, OfflineError, confirm, names, restore::restore_from, say, survivors::Survivors};
+use crate::{
+    serve::{Flags, OptionsError, secrets},
+    store::Store,
+};
+use std::path::{Path, PathBuf};
+use vsr_actor::{FileLog, Inspection, ReplicaId, vsr_core::Record};
+
+/// All flags of `vsr-kv force`.
+#[derive(Debug, Default, clap::Args)]
+pub(crate) struct ForceFlags {
+    #[command(flatten)]
+    force: Force,
+    /// Proceeds although a process at this address accepts connections without identifying itself, as a proxy in front of a lost replica
+    /// does. May be repeated.
+    #[arg(long, value_name = "HOST:PORT")]
+    assume_lost: Vec<String>,
+    /// As for `serve`. Needed to ask the other members, if the group uses a secret.
+    #[arg(long, value_name = "FILE")]
+    peer_secret_file: Option<PathBuf>,
+    /// As for `serve`. Needed to ask the other members, if the group uses certificates.
+    #[arg(long, value_name = "FILE")]
+    peer_cert_file: Option<PathBuf>,
+    /// As for `serve`.
+    #[arg(long, value_name = "FILE")]
+    peer_key_file: Option<PathBuf>,
+    /// As for `serve`.
+    #[arg(long, value_name = "FILE")]
+    peer_ca_cert_file: Option<PathBuf>,
+    /// As for `serve`.
+    #[arg(long, value_name = "FILE")]
+    peer_crl_file: Option<PathBuf>,
+    /// As for `serve`.
+    #[arg(long)]
+    peer_security_optional: bool,
+}
+
+/// Makes a replica a group of one. Returns the next steps for the operator.
+///
+/// # Errors
+/// See [`OfflineError`].
+pub async fn force(flags: Force) -> Result<String, OfflineError> {
+    ForceFlags { force: flags, ..ForceFlags::default() }.run().await
+}
+
+impl ForceFlags {
+    pub(crate) async fn run(self) -> Result<String, OfflineError> {
+        let Force { config, data, peer, from, yes } = self.force;
+        let flags = Flags {
+            config,
+            data,
+            peer,
+            peer_secret_file: self.peer_secret_file,
+            peer_cert_file: self.peer_cert_file,
+            peer_key_file: self.peer_key_file,
+            peer_ca_cert_file: self.peer_ca_cert_file,
+            peer_crl_file: self.peer_crl_file,
+            peer_security_optional: self.peer_security_optional,
+            ..Flags::default()
+        };
+        let (flags, _) = flags.with_file()?;
+        let security = secrets::of_peers(&flags)?;
+        let data = flags.data.ok_or(OptionsError::Missing { name: "data" })?;
+        if let Some(from) = from {
+            let [peer] = &flags.peer[..] else { return Err(OfflineError::NoAddress) };
+            return restore_from(&data, &from, peer, yes).await;
+        }
+        let log = FileLog::new(&data);
+        let found = super::inspect::read(&log)?;
+        if log.is_interrupted() {
+            say("An earlier force was interrupted after its commit point. It is completed now.\n");
+            return Ok(next_steps(&log.force(Store::default()).await?));
+        }
+        secrets::check(&data, security.as_ref())?;
+        let survivors = Survivors::new(&found, &flags.peer, &flags.join, self.assume_lost, security)?;
+        if survivors.is_alone() && found.damage.is_none() {
+            return Err(OfflineError::Alone { id: found.record.replica });
+        }
+        survivors.check().await?;
+        say(&consequences(&found, &survivors.other_voters(), &data));
+        if !yes {
+            confirm()?;
+            // The prompt may have been open for a long time.
+            survivors.check().await?;
+        }
+        Ok(next_steps(&log.force(Store::default()).await?))
+    }
+}
+
+fn consequences(found: &Inspection, others: &[ReplicaId], data: &Path) -> String {
+    let Record { replica, log_view, .. } = &found.record;
+    let mut text = format!("{replica} has the log of {log_view} up to operation {}.\n", found.op.0);
+    if let Some(what) = &found.damage {
+        text += &format!("Its log is damaged: {what}.\n");
+    }
+    text += "It becomes a group of its own:\n";
+    if !others.is_empty() {
+        text += &format!(
+            "- Writes that only {} had are lost. Members that return learn that they were removed; they can join again with empty directories.\n",
+            names(others)
+        );
+    }
+    text + &format!(
+        "- Clients get an unknown outcome for their last requests.\n\
+         - The old files are moved to {}.\n\
+         Force only one replica: compare them with `vsr-kv inspect`, and choose the latest view, then the highest operation. If two are forced, \
+         they are rivals: both log an error when they meet, and you must stop one.\n",
+        data.join("before-e…").display()
+    )
+}
+
+fn next_steps(record: &Record) -> String {
+    format!("{} is a group of its own now. Start it as before, and let others join it.", record.replica)
+}

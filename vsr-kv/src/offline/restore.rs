@@ -1,0 +1,56 @@
+//! `vsr-kv restore` and `vsr-kv force --from`: create a new group from a backup or a copy.
+
+use super::{OfflineError, Restore, confirm, say};
+use crate::{
+    backup::input_path,
+    serve::{Peer, cluster_of},
+    store::Store,
+};
+use std::{
+    hash::{BuildHasher as _, RandomState},
+    path::Path,
+    slice,
+};
+use vsr_actor::{FileLog, vsr_core::ClusterId};
+
+/// Creates a group of one from a backup. Returns the next steps for the operator.
+///
+/// # Errors
+/// See [`OfflineError`].
+pub async fn restore(flags: Restore) -> Result<String, OfflineError> {
+    restore_from(&flags.data, &flags.from, &flags.peer, true).await
+}
+
+pub(super) async fn restore_from(
+    data: &Path,
+    from: &Path,
+    peer: &Peer,
+    yes: bool,
+) -> Result<String, OfflineError> {
+    let log = FileLog::new(data);
+    if log.record()?.is_some() {
+        return Err(OfflineError::InUse { path: data.into() });
+    }
+    let (id, shown) = (peer.id, data.display());
+    say(&format!(
+        "{shown} becomes a new group of one replica, {id}, from {}. The original group is not affected.\n",
+        from.display()
+    ));
+    if !yes {
+        confirm()?;
+    }
+    let usual = cluster_of(slice::from_ref(peer));
+    // The original group may be alive, and must not take the new one for its own.
+    let choose =
+        |original| if original == usual { ClusterId(RandomState::new().hash_one(from) >> 1) } else { usual };
+    let record = log.force_from_with(input_path(from), id, choose, Store::default()).await?;
+    let cluster = record.cluster;
+    let flag = if cluster == usual { String::new() } else { format!(" --cluster-id {}", cluster.0) };
+    Ok(format!(
+        "The new group is {cluster}.\n\
+         - Restore on this machine only. The other replicas start on empty directories, with --join.\n\
+         - Peer certificates name the cluster, so those of the original group do not work: issue new ones for {cluster}, or r<ID>.{cluster}.\n\
+         Start it with `vsr-kv serve --id {} --peer {peer} --data '{shown}'{flag}`, and with --redis and --admin if the usual ports are taken.",
+        id.0,
+    ))
+}

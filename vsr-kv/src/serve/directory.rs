@@ -1,0 +1,129 @@
+//! Compares the directory with the settings before the replica starts, so that an error can name the setting to change.
+
+use super::{Options, Peer, ServeError, cluster_of};
+use std::{path::PathBuf, slice};
+use vsr_actor::{
+    FileLog, ReplicaError,
+    vsr_core::{ClusterId, EpochNumber, Membership, Record, StartError},
+};
+
+/// Why the directory does not fit the settings.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum DirectoryError {
+    /// A restore was interrupted, or still runs.
+    #[error(
+        "the restore into {} is unfinished: run `vsr-kv restore` again unless it still runs, or empty the directory to start without the backup",
+        path.display()
+    )]
+    UnfinishedRestore {
+        /// The directory.
+        path: PathBuf,
+    },
+    /// The replica would found a group, and `--no-new-group` forbids that.
+    #[error(
+        "{} holds no group, and --no-new-group forbids founding one. If the volume is not mounted, mount it. If the disk was lost, start with \
+         --join and --listen instead of --peer, and run `VSR.REPLACE {id} {id}` at the primary. To found a new group, start once without the setting",
+        path.display()
+    )]
+    NoGroup {
+        /// The directory.
+        path: PathBuf,
+        /// The replica's id.
+        id: u32,
+    },
+    /// An earlier start prepared the directory for another cluster, which the replica never entered.
+    #[error(
+        "an earlier start prepared {} for {found}, but the settings now lead to {wanted}. The replica never became a member and holds no data: \
+         empty the directory, and start it again",
+        path.display()
+    )]
+    PreparedForOtherCluster {
+        /// The directory.
+        path: PathBuf,
+        /// The cluster in the directory.
+        found: ClusterId,
+        /// The cluster of the settings.
+        wanted: ClusterId,
+    },
+    /// The directory was restored as a group of one, and the settings name other members.
+    #[error(
+        "{} was restored from a backup and is a complete group of one, so it cannot form a group with the other replicas in the settings. Keep \
+         the restored directory on one machine, and start it with only `{flags}`. Start the others on empty directories with --join, and add them \
+         with VSR.ADD and VSR.PROMOTE",
+        path.display()
+    )]
+    Restored {
+        /// The directory.
+        path: PathBuf,
+        /// The flags with which it starts.
+        flags: String,
+    },
+}
+
+/// Returns the record of the directory, if the replica may start on it with these members.
+pub(super) fn check(options: &Options) -> Result<Option<Record>, ServeError> {
+    let (log, path) = (FileLog::new(&options.data), options.data.clone());
+    let record = log.record().map_err(ReplicaError::from)?;
+    if record.is_none() && log.is_interrupted() {
+        return Err(DirectoryError::UnfinishedRestore { path }.into());
+    }
+    match record.as_ref().and_then(|record| Some((record, record.membership.as_ref()?))) {
+        None if options.no_new_group && options.join.is_empty() => {
+            return Err(DirectoryError::NoGroup { path, id: options.id.0 }.into());
+        }
+        Some((record, membership)) if record.replica == options.id => {
+            check_members(options, record, membership)?
+        }
+        // The replica itself refuses the directory of another one.
+        _ => {}
+    }
+    Ok(record)
+}
+
+fn check_members(options: &Options, record: &Record, membership: &Membership) -> Result<(), ServeError> {
+    let ids = options.peers.iter().map(|peer| peer.id);
+    if membership.epoch == EpochNumber(0)
+        && options.join.is_empty()
+        && !ids.eq(membership.everybody().map(|it| it.id))
+    {
+        // Other members also give another default cluster id, but --cluster-id would not help.
+        return Err(ReplicaError::from(StartError::OtherMembers).into());
+    }
+    let names_others =
+        options.peers.len() > 1 || options.join.iter().any(|address| *address != options.listen);
+    let own = options.peers.iter().find(|peer| peer.id == options.id);
+    if let Some(own) = own.filter(|_| names_others && !record.is_removed() && is_freshly_restored(membership))
+    {
+        return Err(DirectoryError::Restored {
+            path: options.data.clone(),
+            flags: flags_alone(own, record.cluster),
+        }
+        .into());
+    }
+    Ok(())
+}
+
+/// Returns whether the members have not changed since a restore. A force and every change store addresses; a restore stores none.
+fn is_freshly_restored(membership: &Membership) -> bool {
+    membership.epoch > EpochNumber(0) && membership.everybody().count() == 1 && membership.places.is_empty()
+}
+
+fn flags_alone(own: &Peer, cluster: ClusterId) -> String {
+    if cluster == cluster_of(slice::from_ref(own)) {
+        format!("--peer {own}")
+    } else {
+        format!("--peer {own} --cluster-id {}", cluster.0)
+    }
+}
+
+/// Refuses a directory that was prepared for another cluster. With `--join`, call it once the cluster is known.
+pub(super) fn check_cluster(options: &Options, record: Option<&Record>) -> Result<(), DirectoryError> {
+    let wanted = options.config.cluster;
+    match record {
+        Some(Record { membership: None, cluster: found, .. }) if *found != wanted => {
+            Err(DirectoryError::PreparedForOtherCluster { path: options.data.clone(), found: *found, wanted })
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,173 @@
+//! Flags, the file, and what is made of them.
+
+use super::*;
+use clap::Parser;
+
+#[derive(Parser)]
+struct Line {
+    #[command(flatten)]
+    flags: Flags,
+}
+
+fn flags(line: &str) -> Flags {
+    Line::try_parse_from(format!("serve {line}").split_whitespace()).expect(line).flags
+}
+
+fn file(text: &str) -> Flags {
+    toml::from_str(text).expect("a good file")
+}
+
+const GROUP: &str = "--peer 0=a:1 --peer 1=b:1 --peer 2=c:1";
+
+#[test]
+fn flags_and_file_have_the_same_names_and_mean_the_same() {
+    let line = "--id 1 --peer 0=a:1 --peer 1=b:1 --listen 0.0.0.0:1 --redis [::]:6400 --admin 127.0.0.1:0 --data d \
+            --durability interval=100ms --snapshot-interval 9 --threads 4 --cluster-id 7 --requirepass hunter2 --heartbeat-interval 20ms \
+            --heartbeat-timeout 100ms --lease 80ms --deadline 2s";
+    let text = r#"
+            id = 1
+            peer = ["0=a:1", "1=b:1"]
+            listen = "0.0.0.0:1"
+            redis = "[::]:6400"
+            admin = "127.0.0.1:0"
+            data = "d"
+            durability = "interval=100ms"
+            snapshot-interval = 9
+            threads = 4
+            cluster-id = 7
+            requirepass = "hunter2"
+            heartbeat-interval = "20ms"
+            heartbeat-timeout = "100ms"
+            lease = "80ms"
+            deadline = "2s"
+        "#;
+    assert_eq!(flags(line), file(text));
+    assert!(!format!("{:?}", flags(line)).contains("hunter2"), "a password is not shown");
+    let options = flags(line).complete().expect("complete");
+    assert_eq!((options.id, options.config.cluster), (ReplicaId(1), ClusterId(7)));
+    assert_eq!(options.config.heartbeat_timeout, Duration::from_millis(100));
+    assert_eq!(options.config.replicated.lease_ms, 80);
+    assert_eq!(options.config.client.deadline, Duration::from_secs(2));
+    assert_eq!(options.listen, "0.0.0.0:1");
+    assert_eq!(options.threads.get(), 4);
+}
+
+#[test]
+fn secrets_are_in_files_that_flags_and_file_name_alike() {
+    let line = "--requirepass-file a --reader b=c --tls-cert-file d --tls-key-file e --tls-ca-cert-file f --admin-token-file g \
+            --peer-secret-file h --peer-cert-file i --peer-key-file j --peer-ca-cert-file k --peer-crl-file l --peer-security-optional";
+    let text = r#"
+            requirepass-file = "a"
+            reader = ["b=c"]
+            tls-cert-file = "d"
+            tls-key-file = "e"
+            tls-ca-cert-file = "f"
+            admin-token-file = "g"
+            peer-secret-file = "h"
+            peer-cert-file = "i"
+            peer-key-file = "j"
+            peer-ca-cert-file = "k"
+            peer-crl-file = "l"
+            peer-security-optional = true
+        "#;
+    assert_eq!(flags(line), file(text));
+    assert_eq!(Flags::default().over(file(text)), file(text));
+    let password = flags("--requirepass p").over(file("requirepass-file = \"no-such-file\""));
+    assert!(password.requirepass.is_some() && password.requirepass_file.is_none());
+}
+
+#[test]
+fn it_runs_on_as_many_threads_as_it_was_told() {
+    for (told, workers) in [("", 1), ("--threads 1", 1), ("--threads 3", 3)] {
+        let options = flags(&format!("--id 0 {GROUP} --data d {told}")).complete().expect("complete");
+        let runtime = options.runtime().expect("threads");
+        assert_eq!(runtime.metrics().num_workers(), workers, "{told}");
+        let several = runtime.handle().runtime_flavor() == runtime::RuntimeFlavor::MultiThread;
+        assert_eq!(several, workers > 1, "{told}");
+    }
+    assert!(Line::try_parse_from(["serve", "--threads", "0"]).is_err(), "somebody has to serve");
+}
+
+#[test]
+fn a_flag_wins_over_the_file_and_the_peers_are_one_setting() {
+    let both = flags("--id 2 --peer 2=x:9").over(file("id = 1\npeer = [\"1=b:1\"]\ndata = \"d\""));
+    let options = both.options().expect("complete");
+    assert_eq!((options.id.0, options.peers.len(), options.data), (2, 1, PathBuf::from("d")));
+}
+
+#[test]
+fn what_is_not_given_is_the_safe_choice() {
+    let options = flags(&format!("--id 0 {GROUP} --data d")).complete().expect("complete");
+    assert_eq!(options.durability.to_string(), "sync");
+    assert_eq!((options.redis.as_str(), options.admin.as_str()), ("127.0.0.1:6379", "127.0.0.1:8400"));
+    assert_eq!(options.listen, "a:1", "the own address among the peers");
+    assert_eq!(options.config.cluster, cluster_of(&options.peers));
+}
+
+#[test]
+fn what_does_not_fit_is_named() {
+    for (line, told) in [
+        (String::from(""), "id is missing: give --id"),
+        ("--id 0".into(), "peer is missing"),
+        (format!("--id 0 {GROUP}"), "data is missing"),
+        (format!("--id 3 {GROUP} --data d"), "the id is 3, but the peers are 0=a:1, 1=b:1, 2=c:1"),
+        (format!("--id 0 {GROUP} --peer 1=d:1 --data d"), "there are two peers 1"),
+        ("--id 3 --join a --listen d:1 --data d".into(), "--join a: the address has no port"),
+        (format!("--id 0 {GROUP} --data d --heartbeat-timeout 10ms"), "heartbeat_interval"),
+        (format!("--id 0 {GROUP} --data d --peer-secret-file no/such"), "no/such cannot be used as a secret"),
+        (
+            format!("--id 0 {GROUP} --data d --peer-secret-file Cargo.toml --peer-cert-file x"),
+            "give one of them",
+        ),
+        (format!("--id 0 {GROUP} --data d --peer-cert-file x"), "peer-key-file is missing"),
+        (format!("--id 0 {GROUP} --data d --peer-crl-file x"), "peer-cert-file is missing"),
+        (format!("--id 0 {GROUP} --data d --peer-security-optional"), "peer-secret-file is missing"),
+        (format!("--id 0 {GROUP} --data d --tls-key-file x"), "tls-cert-file is missing"),
+        (
+            format!("--id 0 {GROUP} --data d --tls-cert-file no/such --tls-key-file x"),
+            "no/such: it cannot be read",
+        ),
+        (
+            format!("--id 0 {GROUP} --data d --reader r=Cargo.toml"),
+            "--reader needs a password for everybody else",
+        ),
+        (
+            format!("--id 0 {GROUP} --data d --lease 2months"),
+            "at most heartbeat_timeout less heartbeat_interval",
+        ),
+    ] {
+        let error = flags(&line).complete().expect_err(&line).to_string();
+        assert!(error.contains(told), "{line}: {error}");
+    }
+}
+
+#[test]
+fn a_file_with_a_key_that_is_none_is_refused_by_its_name() {
+    for (text, told) in [
+        ("id = 0\npears = []", "pears"),
+        ("config = \"other.toml\"", "config"),
+        ("id = \"zero\"", "id"),
+        ("peer = [\"0=a\"]", "`0=a` is not like `0=127.0.0.1:7400`"),
+        ("durability = \"often\"", "`often` is none of `sync`"),
+        ("deadline = \"soon\"", "deadline"),
+        ("id = ", "TOML parse error"),
+    ] {
+        let error = toml::from_str::<Flags>(text).expect_err(text).to_string();
+        assert!(error.contains(told), "{text}: {error}");
+    }
+    let error = flags("--config no/such/file.toml").complete().expect_err("there is none").to_string();
+    assert!(error.contains("no/such/file.toml of --config cannot be read"), "{error}");
+}
+
+#[test]
+fn the_file_can_forbid_a_new_group() {
+    let forbids =
+        |text| Flags::parse_file(text).map(|(_, no_new_group)| no_new_group).map_err(|it| it.to_string());
+    assert_eq!(forbids("id = 0"), Ok(false));
+    assert_eq!(forbids("id = 0\nno-new-group = true"), Ok(true));
+    for (text, place) in
+        [("id = 0\nno-new-group = 1", "line 2"), ("no-new-group = true\n\npears = []", "line 3")]
+    {
+        assert!(forbids(text).is_err_and(|error| error.contains(place)), "{:?}", forbids(text));
+    }
+}
