@@ -8,8 +8,8 @@ use std::{
 };
 use vsr_core::{
     Body, Bootstrap, ClusterId, DecodeError, Digest, Entry, EpochNumber, FORMAT_VERSION,
-    FORMAT_VERSION_OF_CHANGES, GroupId, Hash, Incarnation, Membership, Message, Nonce, OpNumber, Record,
-    RecoveryResponse, ReplicaId, Standing, ViewNumber, checksum,
+    FORMAT_VERSION_OF_CHANGES, FORMAT_VERSION_OF_HISTORIES, GroupId, Hash, Incarnation, Membership, Message,
+    Nonce, OpNumber, Record, RecoveryResponse, ReplicaId, Standing, ViewNumber, checksum,
 };
 use vsr_test::{
     prng::Prng,
@@ -120,7 +120,9 @@ fn bytes_of_messages_are_golden() {
 /// One of each kind as JSON, and its bytes: read by the code of today, and written by it.
 #[test]
 fn bytes_of_every_kind_are_kept() {
-    for version in [FORMAT_VERSION, FORMAT_VERSION_OF_CHANGES] {
+    for (version, kinds) in
+        [(FORMAT_VERSION, 18), (FORMAT_VERSION_OF_CHANGES, 18), (FORMAT_VERSION_OF_HISTORIES, 1)]
+    {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("fixtures/messages_v{version}.txt"));
         if std::env::var_os("UPDATE_EXPECT").is_some() && !path.exists() {
             fs::write(&path, fixtures(version)).expect("the file can be written");
@@ -140,17 +142,18 @@ fn bytes_of_every_kind_are_kept() {
             assert!(pair[1].starts_with(&format!("{version:02x}")));
             let byte = |at| u8::from_str_radix(&pair[1][at..at + 2], 16).expect("two digits");
             let bytes: Vec<_> = (0..pair[1].len()).step_by(2).map(byte).collect();
-            assert_eq!(Message::decode(bytes.into()).as_ref(), Ok(&message));
+            let decoded = Message::decode(bytes.into()).expect("it is a fixture");
+            assert_eq!((&decoded, hex(&decoded.encode()).as_str()), (&message, pair[1]));
             names.insert(message.body.name());
         }
-        assert_eq!(names.len(), 18, "all kinds are there: {names:?}");
+        assert_eq!(names.len(), kinds, "all kinds are there: {names:?}");
     }
 }
 
 /// Of each kind the largest message of a simulation that is short enough to be looked at.
 fn fixtures(version: u8) -> String {
     let mut kinds = BTreeMap::new();
-    let changes = version == FORMAT_VERSION_OF_CHANGES;
+    let changes = version >= FORMAT_VERSION_OF_CHANGES;
     for seed in 1..if changes { 30 } else { 6 } {
         let options = Options { view_durable: seed == 3, changes: Some(changes), ..Options::default() };
         for message in messages(seed, options, if changes { 100_000 } else { 3000 }) {

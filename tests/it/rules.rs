@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fs, path::Path};
 use vsr_test::{
-    mutants::MUTANTS,
+    mutants::trials,
     rules::{self, RULES},
     scenario,
 };
@@ -32,8 +32,8 @@ fn every_scenario_says_which_rules_it_proves() {
 #[test]
 fn every_mutant_breaks_a_rule_that_its_scenario_proves() {
     let (known, directory) = (known(), scenario::directory());
-    for mutant in MUTANTS {
-        let (switch, killer) = (mutant.switch.name(), mutant.killer.name());
+    for mutant in trials() {
+        let (switch, killer) = (mutant.switch, mutant.scenario);
         let text = fs::read_to_string(directory.join(killer).with_extension("txt")).expect("it is there");
         let proven = rules::of_scenario(&text);
         for rule in mutant.rule.split(", ") {

@@ -1,9 +1,9 @@
 //! Every scenario passes; every mutant fails its own.
 
-use vsr_core::Mutation;
+use vsr_core::{Mutation, RuleSwitch};
 use vsr_test::{
     disk::StorageMutation,
-    mutants::{MUTANTS, Switch, hunt},
+    mutants::trials,
     scenario::{self, crashes},
 };
 
@@ -21,21 +21,16 @@ fn scenarios_pass() {
 
 #[test]
 fn mutants_fail_their_scenarios() {
-    for mutant in MUTANTS {
-        let outcome = hunt(mutant).expect("the scenario is there");
-        assert!(outcome.is_killed(), "{} and {}: {outcome:?}", mutant.switch.name(), mutant.killer.name());
-    }
+    let outcomes = trials().map(|it| (it.switch, it.scenario, it.hunt().expect("the scenario is there")));
+    let wrong: Vec<_> = outcomes.filter(|(.., outcome)| !outcome.is_killed()).collect();
+    assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
 #[test]
 fn every_mutation_has_a_scenario() {
-    for mutation in Mutation::ALL {
-        let named = MUTANTS.iter().any(|mutant| mutant.switch == Switch::Core(*mutation));
-        assert!(named, "{} is in no scenario", mutation.name());
-    }
-    for mutation in StorageMutation::ALL {
-        let named = MUTANTS.iter().any(|mutant| mutant.switch == Switch::Storage(*mutation));
-        assert!(named, "{} is in no scenario", mutation.name());
+    let core = Mutation::ALL.iter().map(|it| it.name()).chain(RuleSwitch::ALL.iter().map(|it| it.name()));
+    for name in core.chain(StorageMutation::ALL.iter().map(|it| it.name())) {
+        assert!(trials().any(|it| it.switch == name), "{name} is in no scenario");
     }
 }
 

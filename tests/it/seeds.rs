@@ -37,7 +37,6 @@ fn one_tick_at_most_waits_in_the_queue() {
 #[test]
 fn fixed_seeds_hold_all_properties() {
     let mut totals = Totals::default();
-    // Storages are rolled back only in groups whose members stay, and epochs begin only in the others.
     let runs = (FIRST..FIRST + SEEDS).flat_map(|seed| [(seed, false), (seed, true)]);
     for (seed, changes) in runs {
         let report = run(seed, Options { changes: Some(changes), ..Options::default() });

@@ -2,7 +2,10 @@
 
 mod commits;
 mod failures;
+mod founding;
 mod requests;
+
+pub(crate) use founding::Founding;
 
 use crate::{
     checkers::{Checkers, Violation},
@@ -16,8 +19,7 @@ use bytes::Bytes;
 use std::{collections::BTreeMap, mem, rc::Rc};
 use vsr_core::{
     Answer, Asked, Body, Config, Effect, Entry, Event, Input, Message, Now, OpNumber, ReadId, Refusal,
-    Remains, Replica, ReplicaId, Restored, StartError, Status, StatusName, StopReason, Time, ViewNumber,
-    WriteId,
+    Replica, ReplicaId, Restored, StartError, Status, StatusName, StopReason, Time, ViewNumber, WriteId,
 };
 
 /// Turns of one instant that are still no endless loop.
@@ -304,43 +306,14 @@ impl Host {
                 self.stopped = Some(StopReason::Removed { replica, epoch });
                 return Ok(());
             }
+            Err(StartError::Forked { replica, epoch }) => {
+                self.stopped = Some(StopReason::Forked { replica, epoch });
+                return Ok(());
+            }
             Err(error) => return Err(Violation::new("start", format!("{}: {error}", self.id()))),
         }
         watch.checkers.on_start(self.index, &self.disk);
         self.turn(now, &mut Vec::new(), out, watch)
-    }
-
-    /// Puts a new group of one on its disk, made of what some replica has left (rule R10).
-    pub(crate) fn force(
-        &mut self,
-        now: Now,
-        restored: Restored,
-        is_copy: bool,
-        seed: u64,
-    ) -> Result<(), String> {
-        let mut remains = Remains::new(restored).map_err(|error| error.to_string())?;
-        let mut machine = self.subject.machine();
-        if let Some(snapshot) = remains.snapshot() {
-            let state = snapshot.state().read(0, usize::MAX).map_err(|error| error.to_string())?;
-            machine.restore(&state).map_err(|violation| violation.to_string())?;
-        }
-        while let Some((entry, range)) = remains.next_run() {
-            for index in range {
-                machine.apply(&entry, index).map_err(|violation| violation.to_string())?;
-            }
-        }
-        self.config.seed = seed;
-        self.config.cluster.0 += u64::from(is_copy);
-        let state = machine.snapshot().map_err(|violation| violation.to_string())?;
-        let write = remains.found(&self.config, now.unix, state);
-        self.config.cluster = write.record.as_ref().map_or(self.config.cluster, |record| record.cluster);
-        self.disk.wipe();
-        self.disk.open().map_err(|failure| failure.to_string())?;
-        let id = write.id;
-        self.disk.submit(write);
-        self.disk.complete(id);
-        self.disk.end(Fate::Lost);
-        Ok(())
     }
 
     /// What the storage holds, unless it cannot be read.

@@ -18,11 +18,10 @@ use std::{
     thread,
     time::Instant,
 };
-use vsr_core::Mutation;
 use vsr_test::{
-    disk::{StorageMutation, Switches},
+    disk::Switches,
     explore, marks,
-    mutants::{HEAD, HEAD_WITH_SEEDS, MUTANTS, row, search},
+    mutants::{HEAD, HEAD_WITH_SEEDS, search_trials, trials},
     scenario::crashes,
     shrink::shrink,
     simulation::{Options, Report, Telling, Totals, picture, run},
@@ -274,9 +273,10 @@ fn switched_off(name: Option<&str>, mut options: Options) -> Option<Options> {
     if name.is_none_or(|name| switch_off(name, &mut options)) {
         return Some(options);
     }
-    let core = Mutation::ALL.iter().map(|mutation| mutation.name());
-    let storage = StorageMutation::ALL.iter().map(|mutation| mutation.name());
-    eprintln!("no such mutation; there are: {}", core.chain(storage).collect::<Vec<_>>().join(", "));
+    let mut names: Vec<_> = trials().map(|it| it.switch).collect();
+    names.sort_unstable();
+    names.dedup();
+    eprintln!("no such mutation; there are: {}", names.join(", "));
     None
 }
 
@@ -355,16 +355,15 @@ fn printed(result: Result<(), Box<dyn std::error::Error>>) -> ExitCode {
 fn mutants(only: Option<&str>, seeds: Option<u64>) -> ExitCode {
     // A panic is one way for a mutant to die, told in its row.
     std::panic::set_hook(Box::new(|_| {}));
-    let chosen: Vec<_> =
-        MUTANTS.iter().filter(|mutant| only.is_none_or(|name| mutant.switch.name() == name)).collect();
-    let by_chance = seeds.map(|seeds| search(&chosen, seeds));
+    let chosen: Vec<_> = trials().filter(|trial| only.is_none_or(|name| trial.switch == name)).collect();
+    let by_chance = seeds.map(|seeds| search_trials(&chosen, seeds));
     println!("{}", if by_chance.is_some() { HEAD_WITH_SEEDS } else { HEAD });
     let mut survivors = 0;
     for (index, mutant) in chosen.iter().enumerate() {
-        let (row, killed) = match row(mutant) {
+        let (row, killed) = match mutant.row() {
             Ok(row) => row,
             Err(error) => {
-                eprintln!("{}: {error}", mutant.killer.name());
+                eprintln!("{}: {error}", mutant.scenario);
                 return ExitCode::from(2);
             }
         };
@@ -436,13 +435,8 @@ fn scenarios(files: &[PathBuf], html: Option<&Path>) -> ExitCode {
 
 /// Switches the rule of a name off; false if there is none.
 fn switch_off(name: &str, options: &mut Options) -> bool {
-    if let Some(mutation) = Mutation::ALL.iter().find(|mutation| mutation.name() == name) {
-        options.mutations = options.mutations.with(*mutation);
-    } else if let Some(mutation) = StorageMutation::ALL.iter().find(|mutation| mutation.name() == name) {
-        options.storage = options.storage.with(*mutation);
-    } else {
-        return false;
-    }
+    let Some(trial) = trials().find(|it| it.switch == name) else { return false };
+    (options.mutations, options.storage) = (trial.off.core, trial.off.storage);
     true
 }
 

@@ -41,7 +41,7 @@ impl Members {
 }
 
 /// Which life of a replica its disk holds.
-fn life(host: &Host) -> Option<Member> {
+pub(crate) fn life(host: &Host) -> Option<Member> {
     host.disk().record().map(|record| Member { id: record.replica, incarnation: record.incarnation })
 }
 

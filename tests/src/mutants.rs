@@ -3,10 +3,12 @@
 mod hunt;
 mod search;
 mod table;
+mod trial;
 
 pub use hunt::{HEAD, HEAD_WITH_SEEDS, Outcome, hunt, row};
-pub use search::search;
+pub use search::{search, search_trials};
 pub use table::MUTANTS;
+pub use trial::{Trial, trials};
 
 use crate::disk::{StorageMutation as Careless, StorageMutations, Switches};
 use vsr_core::{Mutation, Mutations};

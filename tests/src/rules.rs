@@ -6,10 +6,7 @@ mod catalogue;
 
 pub use catalogue::RULES;
 
-use crate::{
-    mutants::{MUTANTS, Mutant},
-    scenario,
-};
+use crate::{mutants::trials, scenario};
 use std::{collections::BTreeMap, fmt::Write as _, fs, io};
 
 /// A rule and where to find its proof, apart from the scenarios that name it.
@@ -87,8 +84,8 @@ pub fn page() -> io::Result<String> {
         if proofs.is_empty() {
             proofs.extend(rule.later.map(|why| format!("none: {why}")));
         }
-        let kills = |mutant: &&Mutant| named.iter().any(|name| name == mutant.killer.name());
-        let switches = MUTANTS.iter().filter(kills).map(|mutant| format!("`{}`", mutant.switch.name()));
+        let switches = trials().filter(|it| named.iter().any(|name| name == it.scenario));
+        let switches = switches.map(|it| format!("`{}`", it.switch));
         let mut switches: Vec<String> = switches.collect();
         switches.sort();
         switches.dedup();

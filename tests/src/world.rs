@@ -5,7 +5,7 @@ use crate::{
     checkers::{Checkers, Violation},
     diagram::{About, Diagram},
     disk::{Disk, Fate, Rot, StorageMode, StorageMutations},
-    host::{Host, Outbox, Storage, Watch},
+    host::{Founding, Host, Outbox, Storage, Watch},
     members::Members,
     orders::Order,
     prng::mix,
@@ -14,7 +14,7 @@ use crate::{
     trace::Trace,
 };
 use std::{collections::BTreeMap, mem, rc::Rc};
-use vsr_core::{Config, Input, Message, Now, WriteId};
+use vsr_core::{Config, Input, Message, Now, Restored, WriteId};
 
 /// Replicas, checkers and trace.
 #[derive(Debug)]
@@ -232,17 +232,22 @@ impl World {
         self.checkers.on_wipe(replica);
     }
 
-    /// On the disk of a replica, a group of one begins with what another one has left, or with what it has itself (rule R10). From here on
-    /// there may be two histories, and only the claims of a scenario say what must be.
+    /// Starts a new group of one on the disk of a replica (rule R10). The checkers assume one history, so they are switched off.
     ///
     /// # Errors
-    /// There is nothing to begin with.
-    pub(crate) fn force(&mut self, replica: usize, from: usize, now: Now) -> Result<(), String> {
+    /// The source has no data to start from.
+    pub(crate) fn found(&mut self, replica: usize, founding: Founding, now: Now) -> Result<(), String> {
         self.crash(replica);
         self.checkers.unchecked = true;
-        let restored = self.hosts[from].disk.restored();
-        let seed = mix(self.seed ^ mix((replica as u64) << 32 | self.hosts[replica].boots));
-        self.hosts[replica].force(now, restored, replica != from, seed)
+        let source = match founding {
+            Founding::Force => self.hosts[replica].disk.restored(),
+            Founding::Copy(from) | Founding::Restore(from) => self.hosts[from].disk.restored(),
+            Founding::Seed | Founding::Alone => Restored::default(),
+        };
+        // Differs from the seed of the next start, and of an earlier founding on this machine.
+        self.hosts[replica].boots += 1;
+        let seed = mix(!self.seed ^ mix((replica as u64) << 32 | self.hosts[replica].boots));
+        self.hosts[replica].found(now, founding, source, seed)
     }
 
     /// Somebody copies a replica's disk as it is, while the replica runs.

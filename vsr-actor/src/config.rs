@@ -207,6 +207,7 @@ impl Config {
         core.limits = self.limits.clone();
         core.replicated = self.replicated;
         core.holds_version = self.hold_version;
+        core.probes_links = true;
         core.seed = seed;
         core.identity_seed = Some(entropy());
         core

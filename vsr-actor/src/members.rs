@@ -169,6 +169,8 @@ impl<M: StateMachine> Handle<M> {
                     | ChangeError::NotHeard { .. }
                     | ChangeError::InItsSeat { .. }
                     | ChangeError::UnderWay
+                    | ChangeError::Unconfirmed { .. }
+                    | ChangeError::MissingLink { .. }
                     | ChangeError::NoRoom
                     | ChangeError::NotPrimary { primary: None })
             );

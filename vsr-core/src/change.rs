@@ -293,6 +293,25 @@ pub enum ChangeError {
         /// How many there would be.
         members: usize,
     },
+    /// The change depends on members that have not answered recently. The primary has asked them, and knows within a heartbeat timeout.
+    #[error(
+        "the change depends on {}, and the primary has no recent answer from there: try again in a moment",
+        names(ids)
+    )]
+    Unconfirmed {
+        /// The members without a recent answer.
+        ids: Vec<ReplicaId>,
+    },
+    /// The remaining voters could not elect a primary, because they cannot reach each other.
+    #[error(
+        "{from} and {to} cannot reach each other, so the group would stop without this primary: check their addresses and the network between them"
+    )]
+    MissingLink {
+        /// One end of the link.
+        from: ReplicaId,
+        /// The other end.
+        to: ReplicaId,
+    },
 }
 
 fn names(replicas: &[ReplicaId]) -> String {

@@ -34,6 +34,10 @@ pub const FORMAT_VERSION: u8 = 4;
 /// The version of messages that hold a later membership than the first, or a boundary.
 pub const FORMAT_VERSION_OF_CHANGES: u8 = 5;
 
+/// The version of messages that announce a membership with a [`History`](crate::History). Only seeded, restored and forced groups send them, and
+/// a replica cannot join such a group without reading one.
+pub const FORMAT_VERSION_OF_HISTORIES: u8 = 6;
+
 /// Version, length of the encoded message, checksum of all that follows.
 const HEADER_BYTES: usize = 1 + size_of::<u32>() + size_of::<u64>();
 
@@ -43,7 +47,7 @@ const HEADER_BYTES: usize = 1 + size_of::<u32>() + size_of::<u64>();
 pub enum DecodeError {
     /// Written by another version.
     #[error(
-        "format version {found}, but only {FORMAT_VERSION} and {FORMAT_VERSION_OF_CHANGES} are understood here"
+        "format version {found}, but only {FORMAT_VERSION} to {FORMAT_VERSION_OF_HISTORIES} are understood here"
     )]
     Version {
         /// The version found.
@@ -194,6 +198,11 @@ impl Message {
     }
 
     fn format(&self) -> u8 {
+        if let Body::Bootstrap(body) = &self.body
+            && body.membership.as_ref().is_some_and(|it| it.history().is_some())
+        {
+            return FORMAT_VERSION_OF_HISTORIES;
+        }
         let has_boundary = |suffix: &Suffix| suffix.entries.iter().any(Entry::is_boundary);
         let is_later = self.epoch > EpochNumber(0)
             || match &self.body {
@@ -224,7 +233,7 @@ impl Message {
             return Err(DecodeError::Short { missing: (HEADER_BYTES - frame.len()) as u64 });
         }
         let version = frame.get_u8();
-        if !(FORMAT_VERSION..=FORMAT_VERSION_OF_CHANGES).contains(&version) {
+        if !(FORMAT_VERSION..=FORMAT_VERSION_OF_HISTORIES).contains(&version) {
             return Err(DecodeError::Version { found: version });
         }
         let meta_len = frame.get_u32_le();

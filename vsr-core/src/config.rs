@@ -30,6 +30,8 @@ pub struct Config {
     /// How often the primary of a group speaks that has nothing to do, at least; backups then wait for it accordingly longer, until
     /// somebody wants something. `None`: as often as ever.
     pub idle_heartbeat_interval: Option<Duration>,
+    /// Makes backups ping each other, so that [`Replica::fault_tolerance`](crate::Replica::fault_tolerance) knows their links. Default: `false`.
+    pub probes_links: bool,
     /// Bounds that are this replica's own business.
     pub limits: Limits,
     /// Bounds that shape the replicated state (P10). They are for new groups, and equal on all their replicas: one that is formed
@@ -60,6 +62,7 @@ impl Config {
             heartbeat_interval: Duration::from_millis(100),
             heartbeat_timeout: Duration::from_millis(500),
             idle_heartbeat_interval: None,
+            probes_links: false,
             limits: Limits::default(),
             replicated: ReplicatedLimits::default(),
             seed: 0,
@@ -279,7 +282,7 @@ fn at_most(small: &'static str, value: u64, large: &'static str, bound: u64) -> 
 }
 
 /// Bounds that shape the replicated state (P10).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct ReplicatedLimits {
@@ -296,6 +299,39 @@ pub struct ReplicatedLimits {
     /// nor after a restart. Up to `heartbeat_timeout` less `heartbeat_interval` it is over when a dead primary is missed; `vsr-actor` takes no
     /// more. Default: 0, no leases.
     pub lease_ms: u32,
+    /// Not a limit, and ignored by comparisons. It belongs to the [`Membership`](crate::Membership), which encodes it, but that struct is
+    /// exhaustive and cannot gain a field.
+    #[serde(skip)]
+    pub(crate) history: Option<crate::History>,
+}
+
+impl ReplicatedLimits {
+    /// Each limit with its name.
+    pub(crate) fn named(&self) -> [(&'static str, u32); 5] {
+        let Self { sessions_max, window, session_reply_bytes_max, digest_interval_ops, lease_ms, history: _ } =
+            *self;
+        [
+            ("sessions_max", sessions_max),
+            ("window", window),
+            ("session_reply_bytes_max", session_reply_bytes_max),
+            ("digest_interval_ops", digest_interval_ops),
+            ("lease_ms", lease_ms),
+        ]
+    }
+}
+
+impl PartialEq for ReplicatedLimits {
+    fn eq(&self, other: &Self) -> bool {
+        self.named() == other.named()
+    }
+}
+
+impl Eq for ReplicatedLimits {}
+
+impl core::hash::Hash for ReplicatedLimits {
+    fn hash<H: core::hash::Hasher>(&self, hasher: &mut H) {
+        self.named().map(|(_, value)| value).hash(hasher);
+    }
 }
 
 impl Default for ReplicatedLimits {
@@ -305,6 +341,7 @@ impl Default for ReplicatedLimits {
             window: 1024,
             session_reply_bytes_max: 256 << 10,
             digest_interval_ops: 1024,
+            history: None,
             lease_ms: 0,
         }
     }

@@ -163,6 +163,10 @@ pub enum Event {
     PeerDown { peer: ReplicaId },
     /// A message was dropped.
     Ignored { from: ReplicaId, message: MessageName, reason: Ignored },
+    /// A replica of an unrelated history runs in this cluster (rule R15).
+    RivalHeard { peer: ReplicaId },
+    /// A member of the group that this forced group replaces is still running (rule R10).
+    PredecessorHeard { peer: ReplicaId },
 }
 
 /// The name of a status.

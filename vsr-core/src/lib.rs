@@ -132,6 +132,7 @@ mod entry;
 mod event;
 mod heads;
 mod hint;
+mod history;
 mod id;
 mod input;
 mod kept_replies;
@@ -154,12 +155,13 @@ mod trace_context;
 mod trailing;
 
 pub use change::{Change, ChangeError, Outsider};
-pub use codec::{DecodeError, FORMAT_VERSION, FORMAT_VERSION_OF_CHANGES};
+pub use codec::{DecodeError, FORMAT_VERSION, FORMAT_VERSION_OF_CHANGES, FORMAT_VERSION_OF_HISTORIES};
 pub use config::{Config, ConfigError, Limits, ReplicatedLimits};
 pub use effect::{Answer, Asked, Effect, Entries, Refusal, Write};
 pub use entry::Entry;
 pub use event::{Event, Ignored, StatusName};
 pub use heads::{Batch, Consecutive, Head};
+pub use history::History;
 pub use id::*;
 pub use input::{Input, LogState, ReadKind, Restored, Staged};
 pub use membership::{Member, Membership, Place, Record};
@@ -168,10 +170,10 @@ pub use message::{
     StartView, Suffix,
 };
 #[cfg(feature = "inject")]
-pub use mutation::{Mutation, Mutations};
+pub use mutation::{Mutation, Mutations, RuleSwitch};
 #[cfg(feature = "inject")]
 pub use replica::Timer;
-pub use replica::{HandOverError, Remains, RemainsError, Replica, Status, Unready};
+pub use replica::{FaultTolerance, HandOverError, Remains, RemainsError, Replica, Status, Unready};
 pub use run::{Origin, Request, Run, checksum};
 pub use session::{Lookup, Sessions};
 pub use snapshot::{Held, Piece, ProtocolPart, Snapshot, SnapshotHeader, StagePart};

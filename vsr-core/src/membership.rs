@@ -2,6 +2,7 @@
 
 use crate::{
     config::ReplicatedLimits,
+    history::History,
     id::{ClusterId, EpochNumber, GroupId, Hash, Incarnation, OpNumber, ReplicaId, ViewNumber},
 };
 use alloc::{string::String, vec::Vec};
@@ -64,6 +65,13 @@ impl From<String> for Place {
 }
 
 impl Membership {
+    /// Returns the identity of a group that began with a seed, a restore or a force. Returns `None` for a founded group, and for one that a release
+    /// without histories created.
+    #[must_use]
+    pub fn history(&self) -> Option<History> {
+        self.limits.history
+    }
+
     /// All who belong to the group: voters, then learners.
     pub fn everybody(&self) -> impl Iterator<Item = Member> + '_ {
         self.members.iter().chain(&self.learners).copied()
@@ -89,14 +97,21 @@ impl Membership {
 }
 
 /// The fields of a membership, by their order. Epoch 0 has the first three, as it had before there were others.
-const FIELDS: [&str; 8] =
-    ["epoch", "members", "limits", "learners", "since", "since_hash", "places", "version"];
+const FIELDS: [&str; 9] =
+    ["epoch", "members", "limits", "learners", "since", "since_hash", "places", "version", "history"];
+
+/// Set in the encoded epoch if a history follows the other fields. Without a history the encoding is that of earlier releases.
+const HAS_HISTORY: u64 = 1 << 32;
 
 impl Serialize for Membership {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let fields = if self.epoch == EpochNumber(0) { 3 } else { FIELDS.len() };
+        let (fields, flag) = match self.history() {
+            _ if self.epoch == EpochNumber(0) => (3, 0),
+            None => (8, 0),
+            Some(_) => (9, HAS_HISTORY),
+        };
         let mut out = serializer.serialize_struct("Membership", fields)?;
-        out.serialize_field(FIELDS[0], &self.epoch)?;
+        out.serialize_field(FIELDS[0], &EpochNumber(self.epoch.0 | flag))?;
         out.serialize_field(FIELDS[1], &self.members)?;
         out.serialize_field(FIELDS[2], &self.limits)?;
         if fields > 3 {
@@ -105,6 +120,9 @@ impl Serialize for Membership {
             out.serialize_field(FIELDS[5], &self.since_hash)?;
             out.serialize_field(FIELDS[6], &self.places)?;
             out.serialize_field(FIELDS[7], &self.version)?;
+        }
+        if let Some(history) = self.history().filter(|_| fields > 8) {
+            out.serialize_field(FIELDS[8], &history)?;
         }
         out.end()
     }
@@ -142,6 +160,10 @@ impl<'de> Visitor<'de> for Fields {
             it.places = next(&mut from)?;
             it.version = next(&mut from)?;
         }
+        if it.epoch.0 & HAS_HISTORY != 0 {
+            it.epoch.0 &= !HAS_HISTORY;
+            it.limits.history = Some(next(&mut from)?);
+        }
         Ok(it)
     }
 
@@ -162,9 +184,16 @@ impl<'de> Visitor<'de> for Fields {
             places: Vec<(ReplicaId, Place)>,
             #[serde(default)]
             version: u32,
+            #[serde(default, deserialize_with = "some")]
+            history: Option<History>,
         }
-        let Named { epoch, members, limits, learners, since, since_hash, places, version } =
+        fn some<'de, D: Deserializer<'de>>(from: D) -> Result<Option<History>, D::Error> {
+            History::deserialize(from).map(Some)
+        }
+        let Named { epoch, members, mut limits, learners, since, since_hash, places, version, history } =
             Named::deserialize(MapAccessDeserializer::new(map))?;
+        let epoch = EpochNumber(epoch.0 & !HAS_HISTORY);
+        limits.history = history;
         Ok(Membership { epoch, members, limits, learners, since, since_hash, places, version })
     }
 }
@@ -220,6 +249,15 @@ mod tests {
         let before = encode_value(&(now.epoch, &now.members, now.limits));
         assert_eq!(encode_value(&now), before);
         assert_eq!(decode_value::<Membership>(&before), Ok(now));
+    }
+
+    #[test]
+    fn a_history_is_encoded_behind_the_other_fields() {
+        let (plain, mut restored) = (membership(1), membership(1));
+        restored.limits.history = Some(History::new(7));
+        let decoded = decode_value::<Membership>(&encode_value(&restored)).expect("it was just encoded");
+        assert_eq!((decoded.epoch, decoded.history()), (EpochNumber(1), restored.history()));
+        assert_eq!(encode_value(&restored).len(), encode_value(&plain).len() + 28);
     }
 
     #[test]

@@ -1,15 +1,14 @@
 //! Protocol rules that tests can switch off at run time, to prove that the rule is needed and its test alive.
 //! Without the feature `inject` the question is answered at compile time.
 
-macro_rules! mutations {
-    ($($(#[$doc:meta])* $name:ident = $text:literal,)*) => {
-        /// A rule that can be switched off, named by what is done without it.
+macro_rules! switches {
+    ($(#[$meta:meta])* enum $type:ident; $($(#[$doc:meta])* $name:ident = $text:literal,)*) => {
+        $(#[$meta])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        #[cfg_attr(not(feature = "inject"), expect(unreachable_pub, dead_code, reason = "public and complete only with the feature"))]
-        pub enum Mutation { $($(#[$doc])* $name,)* }
+        pub enum $type { $($(#[$doc])* $name,)* }
 
         #[cfg(feature = "inject")]
-        impl Mutation {
+        impl $type {
             /// All of them.
             pub const ALL: &[Self] = &[$(Self::$name,)*];
 
@@ -22,7 +21,11 @@ macro_rules! mutations {
     };
 }
 
-mutations! {
+switches! {
+    /// A rule that can be switched off, named by what is done without it. Programs may match on this list, so it is closed: new switches go
+    /// into [`RuleSwitch`].
+    #[cfg_attr(not(feature = "inject"), expect(unreachable_pub, dead_code, reason = "public and complete only with the feature"))]
+    enum Mutation;
     /// B3: append a prepare of a higher view.
     AcceptHigherPrepare = "accept-higher-prepare",
     /// A1: take messages of other clusters, groups and epochs.
@@ -433,23 +436,72 @@ mutations! {
     VoteAtAnyInherited = "vote-at-any-inherited",
 }
 
+switches! {
+    /// More rules that can be switched off, named by what is done without them. Unlike [`Mutation`], this list may grow.
+    #[cfg_attr(not(feature = "inject"), expect(unreachable_pub, reason = "public only with the feature"))]
+    #[non_exhaustive]
+    enum RuleSwitch;
+    /// R10: take any membership with a higher epoch for the own group's.
+    OrderHistoriesByEpoch = "order-histories-by-epoch",
+    /// R10: a forced group does not name its predecessor.
+    ForceWithoutPredecessor = "force-without-predecessor",
+    /// R15: a sole voter keeps serving while it hears a rival.
+    ServeBesideRival = "serve-beside-rival",
+    /// R16: keep serving an epoch that the group has ended.
+    ServeFromFork = "serve-from-fork",
+    /// R17: lead the first view of an epoch without having proposed it since the last start.
+    LeadFirstViewAgain = "lead-first-view-again",
+    /// R17: count an acknowledgement of another log as a sign of life.
+    OtherLogIsAlive = "other-log-is-alive",
+    /// R11: count a silent member as present during the primary's grace period.
+    SilenceIsPresence = "silence-is-presence",
+    /// R11: measure what a member lacks in operations only.
+    CountOpsOnly = "count-ops-only",
+    /// R11: change to voters that cannot reach each other.
+    ChangeWithoutLinks = "change-without-links",
+    /// R12: hand over to a silent member during the primary's grace period.
+    HandOverToSilent = "hand-over-to-silent",
+    /// R14: believe a version that a member reported long ago.
+    TrustOldVersions = "trust-old-versions",
+    /// B14: slow down the heartbeats although a tick is about to be due.
+    SleepThroughTicks = "sleep-through-ticks",
+    /// B18: assume that backups reach each other.
+    AssumeLinks = "assume-links",
+}
+
 /// The rules that are switched off.
 #[cfg(feature = "inject")]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Mutations([u64; Mutation::ALL.len().div_ceil(64)]);
+pub struct Mutations([u64; (Mutation::ALL.len() + RuleSwitch::ALL.len()).div_ceil(64)]);
 
 #[cfg(feature = "inject")]
 impl Mutations {
     /// Switches one rule off.
     #[must_use]
-    pub fn with(mut self, mutation: Mutation) -> Self {
-        let bit = mutation as usize;
+    pub fn with(self, mutation: Mutation) -> Self {
+        self.with_bit(mutation as usize)
+    }
+
+    /// Switches one rule off.
+    #[must_use]
+    pub fn with_switch(self, switch: RuleSwitch) -> Self {
+        self.with_bit(Mutation::ALL.len() + switch as usize)
+    }
+
+    fn with_bit(mut self, bit: usize) -> Self {
         self.0[bit / 64] |= 1 << (bit % 64);
         self
     }
 
     pub(crate) fn contains(self, mutation: Mutation) -> bool {
-        let bit = mutation as usize;
+        self.has_bit(mutation as usize)
+    }
+
+    pub(crate) fn contains_switch(self, switch: RuleSwitch) -> bool {
+        self.has_bit(Mutation::ALL.len() + switch as usize)
+    }
+
+    fn has_bit(self, bit: usize) -> bool {
         self.0[bit / 64] & 1 << (bit % 64) != 0
     }
 

@@ -39,7 +39,7 @@ named! {
     RolledBack RecoveryStarted RecoveryReceived RecoveryResponseReceived RecoveryTargetKnown Recovered MemoryLossProven
     SnapshotInstalled SnapshotTaken SnapshotFailed SnapshotSkipped Trimmed SessionRegistered SessionEvicted Duplicate Held
     Forwarded Refused ReadsAsked ReadsLeased ProbeOkReceived ReadIndexReceived ReadRefused Conflict DigestsDiffer
-    ClockAhead ClockBehind TimeSkipped PeerUp PeerDown Ignored
+    ClockAhead ClockBehind TimeSkipped PeerUp PeerDown Ignored RivalHeard PredecessorHeard
 }
 
 named! {
@@ -61,5 +61,5 @@ named! {
 
 named! {
     StopReason:
-    Divergence StrangeIncarnation Removed BootstrapConflict NotDeterministic MemoryLost LimitsDiffer OldBuild
+    Divergence StrangeIncarnation Removed BootstrapConflict NotDeterministic MemoryLost LimitsDiffer OldBuild Forked
 }

@@ -2,6 +2,7 @@
 
 mod applied;
 mod bootstrap;
+mod change_guards;
 mod changes;
 mod commits;
 mod digests;
@@ -9,8 +10,10 @@ mod durability;
 mod epochs;
 mod hand_over;
 mod heartbeats;
+mod histories;
 mod invariants;
 mod leases;
+mod links;
 mod memory_loss;
 mod messages;
 mod news;
@@ -68,6 +71,9 @@ use digests::Digests;
 use durability::{Durability, Formation};
 use epochs::Roles;
 pub use hand_over::HandOverError;
+use histories::Foreigner;
+pub use links::FaultTolerance;
+use links::Links;
 use news::News;
 use normal::{Backup, Primary};
 use peers::Peers;
@@ -120,6 +126,9 @@ pub struct Replica {
     /// Who wants to leave `view`.
     votes: Votes,
     peers: Peers,
+    links: Links,
+    /// Replicas of other histories that were heard recently.
+    foreigners: Vec<Foreigner>,
     following: Following,
     transfer: Option<Transfer>,
     /// Who was asked last in the transfers that were given up: a round of recovery is over before all were asked, and the next one goes on from there.
@@ -260,6 +269,8 @@ impl Replica {
             snapshot: restored.snapshot,
             votes: Votes::new(config.members.len()),
             peers: Peers::default(),
+            links: Links::new(config.members.len()),
+            foreigners: Vec::new(),
             following: Following::default(),
             transfer: None,
             asked_last: None,

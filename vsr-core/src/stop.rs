@@ -102,6 +102,22 @@ pub enum StopReason {
         /// What is configured here.
         ours: ReplicatedLimits,
     },
+    /// The storage continued a history that its group has left, because it was emptied or rolled back (rule R16).
+    #[error("{}", forked(*replica, *epoch))]
+    Forked {
+        /// This replica.
+        replica: ReplicaId,
+        /// The epoch that the group has reached without this storage.
+        epoch: EpochNumber,
+    },
+}
+
+fn forked(replica: ReplicaId, epoch: EpochNumber) -> String {
+    format!(
+        "the storage of {replica} was emptied or rolled back: its group has reached epoch {} without it, and does not have the writes that {replica} \
+         acknowledged since then; move this storage aside, and let an empty one join the group and replace {replica}",
+        epoch.0
+    )
 }
 
 fn names(replicas: &[ReplicaId]) -> String {
@@ -110,16 +126,7 @@ fn names(replicas: &[ReplicaId]) -> String {
 
 /// The limits in which the first differ from the second, by their names.
 fn unlike(limits: &ReplicatedLimits, others: &ReplicatedLimits) -> String {
-    let named = |it: &ReplicatedLimits| {
-        [
-            ("sessions_max", it.sessions_max),
-            ("window", it.window),
-            ("session_reply_bytes_max", it.session_reply_bytes_max),
-            ("digest_interval_ops", it.digest_interval_ops),
-            ("lease_ms", it.lease_ms),
-        ]
-    };
-    let differing = named(limits).into_iter().zip(named(others)).filter(|(one, other)| one != other);
+    let differing = limits.named().into_iter().zip(others.named()).filter(|(one, other)| one != other);
     differing.map(|((name, value), _)| format!("{name} {value}")).collect::<Vec<_>>().join(", ")
 }
 
@@ -195,6 +202,14 @@ pub enum StartError {
         at: OpNumber,
         /// How.
         what: &'static str,
+    },
+    /// The storage continued a history that its group has left, because it was emptied or rolled back (rule R16).
+    #[error("{}", forked(*replica, *epoch))]
+    Forked {
+        /// This replica.
+        replica: ReplicaId,
+        /// The epoch that the group has reached without this storage.
+        epoch: EpochNumber,
     },
 }
 

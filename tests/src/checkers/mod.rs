@@ -79,6 +79,8 @@ pub struct Checkers {
     pub(crate) conflicts_allowed: bool,
     /// Whose disk was wiped: the group must refuse it (P12).
     wiped: BTreeSet<usize>,
+    /// The replicas whose disks were rolled back at some time.
+    rolled_back: BTreeSet<usize>,
 }
 
 impl Checkers {
@@ -104,6 +106,7 @@ impl Checkers {
             lies_allowed: false,
             conflicts_allowed: false,
             wiped: BTreeSet::new(),
+            rolled_back: BTreeSet::new(),
         }
     }
 
@@ -156,6 +159,7 @@ impl Checkers {
     /// A disk is as it was some time ago. What the replica promised since is forgotten, but not by those who heard it.
     pub(crate) fn on_rollback(&mut self, replica: usize, disk: &Disk) {
         self.monotone.on_rollback(replica, disk);
+        self.rolled_back.insert(replica);
     }
 
     pub(crate) fn on_finding(&mut self, finding: Finding) {
@@ -231,6 +235,7 @@ impl Checkers {
             StopReason::MemoryLost { .. } => true,
             StopReason::StrangeIncarnation { .. } if self.wiped.contains(&replica) => true,
             StopReason::Removed { .. } => true,
+            StopReason::Forked { .. } => self.rolled_back.contains(&replica),
             StopReason::Divergence { .. } => self.lies_allowed,
             _ => self.stops_allowed,
         };

@@ -1,6 +1,6 @@
 //! Switches a rule off and looks at what becomes of its test.
 
-use super::{Kill, Killer, Mutant};
+use super::{Kill, Mutant, Trial};
 use crate::scenario::{self, Failure};
 use std::{fs, io};
 
@@ -31,13 +31,40 @@ impl Outcome {
 /// # Errors
 /// When the scenario cannot be read.
 pub fn hunt(mutant: &Mutant) -> io::Result<Outcome> {
-    let Killer::Scenario(name) = mutant.killer;
-    let text = fs::read_to_string(scenario::directory().join(name).with_extension("txt"))?;
-    Ok(match scenario::run(&text, mutant.switch.off()) {
-        Ok(_) => Outcome::Survived,
-        Err(failure) if mutant.kill.is(&failure) => Outcome::Killed { steps: failure.steps },
-        Err(failure) => Outcome::KilledWrongly(failure),
-    })
+    Trial::from(mutant).hunt()
+}
+
+impl Trial {
+    /// Runs the scenario without the rule.
+    ///
+    /// # Errors
+    /// The scenario cannot be read.
+    pub fn hunt(&self) -> io::Result<Outcome> {
+        let text = fs::read_to_string(scenario::directory().join(self.scenario).with_extension("txt"))?;
+        Ok(match scenario::run(&text, self.off) {
+            Ok(_) => Outcome::Survived,
+            Err(failure) if self.kill.is(&failure) => Outcome::Killed { steps: failure.steps },
+            Err(failure) => Outcome::KilledWrongly(failure),
+        })
+    }
+
+    /// Runs the scenario without the rule. Returns the row for the table, and whether the scenario failed as expected.
+    ///
+    /// # Errors
+    /// The scenario cannot be read.
+    pub fn row(&self) -> io::Result<(String, bool)> {
+        let outcome = self.hunt()?;
+        let (steps, text) = match &outcome {
+            Outcome::Killed { steps } => (steps.to_string(), "killed".into()),
+            Outcome::KilledWrongly(failure) => {
+                (failure.steps.to_string(), format!("KILLED WRONGLY: {failure}"))
+            }
+            Outcome::Survived => (String::new(), "SURVIVED".into()),
+        };
+        let Self { rule, switch, scenario, .. } = self;
+        let how = self.kill.describe();
+        Ok((format!("| {rule} | `{switch}` | {scenario} | {how} | {steps} | {text} |"), outcome.is_killed()))
+    }
 }
 
 impl Kill {
@@ -73,13 +100,5 @@ pub const HEAD_WITH_SEEDS: &str =
 /// # Errors
 /// When a scenario cannot be read.
 pub fn row(mutant: &Mutant) -> io::Result<(String, bool)> {
-    let outcome = hunt(mutant)?;
-    let (steps, text) = match &outcome {
-        Outcome::Killed { steps } => (steps.to_string(), "killed".into()),
-        Outcome::KilledWrongly(failure) => (failure.steps.to_string(), format!("KILLED WRONGLY: {failure}")),
-        Outcome::Survived => (String::new(), "SURVIVED".into()),
-    };
-    let (rule, switch, killer) = (mutant.rule, mutant.switch.name(), mutant.killer.name());
-    let how = mutant.kill.describe();
-    Ok((format!("| {rule} | `{switch}` | {killer} | {how} | {steps} | {text} |"), outcome.is_killed()))
+    Trial::from(mutant).row()
 }

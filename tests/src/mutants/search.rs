@@ -1,6 +1,6 @@
 //! Whether chance finds a mutant, too: seeds of the simulation without its rule.
 
-use super::{Mutant, Switch};
+use super::{Mutant, Trial};
 use crate::{
     disk::Switches,
     simulation::{Options, run},
@@ -17,18 +17,21 @@ use std::{
 /// notice. Mutants with the same switch have the same figure.
 #[must_use]
 pub fn search(mutants: &[&Mutant], seeds: u64) -> Vec<Option<u64>> {
-    let mut switches: Vec<Switch> = Vec::new();
-    for mutant in mutants {
-        if !switches.contains(&mutant.switch) {
-            switches.push(mutant.switch);
-        }
-    }
+    search_trials(&mutants.iter().map(|it| Trial::from(*it)).collect::<Vec<_>>(), seeds)
+}
+
+/// [`search`] for any [`trials`](super::trials).
+#[must_use]
+pub fn search_trials(trials: &[Trial], seeds: u64) -> Vec<Option<u64>> {
+    let mut switches: Vec<&Trial> = trials.iter().collect();
+    switches.sort_by_key(|it| it.switch);
+    switches.dedup_by_key(|it| it.switch);
     let next = AtomicUsize::new(0);
     let found = Mutex::new(Vec::new());
     let worker = || {
-        while let Some(switch) = switches.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let seed = (1..=seeds).find(|seed| run(*seed, without(*switch)).violation.is_some());
-            found.lock().expect("no worker panics").push((*switch, seed));
+        while let Some(trial) = switches.get(next.fetch_add(1, Ordering::Relaxed)) {
+            let seed = (1..=seeds).find(|seed| run(*seed, without(trial.off)).violation.is_some());
+            found.lock().expect("no worker panics").push((trial.switch, seed));
         }
     };
     thread::scope(|scope| {
@@ -37,11 +40,10 @@ pub fn search(mutants: &[&Mutant], seeds: u64) -> Vec<Option<u64>> {
         }
     });
     let found = found.into_inner().expect("no worker panics");
-    let of = |mutant: &&Mutant| found.iter().find(|(switch, _)| *switch == mutant.switch);
-    mutants.iter().map(|mutant| of(mutant).and_then(|(_, seed)| *seed)).collect()
+    let of = |trial: &Trial| found.iter().find(|(switch, _)| *switch == trial.switch);
+    trials.iter().map(|trial| of(trial).and_then(|(_, seed)| *seed)).collect()
 }
 
-fn without(switch: Switch) -> Options {
-    let Switches { core, storage } = switch.off();
+fn without(Switches { core, storage }: Switches) -> Options {
     Options { mutations: core, storage, ..Options::default() }
 }

@@ -25,10 +25,11 @@ pub const RULES: &[Rule] = &[
     rule("B11", "What is not acknowledged is sent again; an old heartbeat is no sign of life."),
     rule("B12", "Pipeline and queues are bounded: what finds no room waits or is refused."),
     rule("B13", "Entries are a chain of hashes; an acknowledgement names the hash it is for."),
-    rule("B14", "The primary of an idle group speaks less and less often, and says when next; any request or vote brings back the usual pace."),
+    rule("B14", "The primary of an idle group speaks less and less often, and says when next; any request or vote, or a tick that is almost due, brings back the usual pace."),
     rule("B15", "Every replica knows which replicas are heard: the primary hears them itself, the backups are told by it."),
     rule("B16", "A large commit is told at once; a small one goes with the next proposal or heartbeat."),
     rule("B17", "A backup may acknowledge and leave applying to a later turn, unless somebody waits at it or its log fills up."),
+    rule("B18", "Backups ping each other, and every replica reports how many more failures the group survives; a link without evidence counts as missing."),
     // View change.
     rule("C1", "Waiting in a view change ends: votes and logs are sent again, and after a time-out the next view is tried."),
     rule("C2", "A higher view is entered at once; a vote of the own view makes nobody leave it.")
@@ -124,15 +125,18 @@ pub const RULES: &[Rule] = &[
     rule("R9", "Leases and reads end with their epoch, and whoever was granted one is free when its holder has left."),
     rule(
         "R10",
-        "A group that is made of what one replica has left is a stranger to the former one, and above it: new life, later epochs, other numbers.",
+        "Each seed, restore and force starts a history with a random id. A replica gives up its data only for its own history, or for one that names it as predecessor.",
     ),
-    rule("R11", "Who is to vote was heard, and a quorum of the next voters is here with nearly the whole log."),
+    rule("R11", "A quorum of the next voters has answered within a timeout, can reach each other, and lacks at most one pipeline of operations and bytes."),
     rule("R12", "A primary hands over to a named replica without votes and time-outs."),
     rule("R13", "Nobody waits for a first primary that was given up in the epoch before."),
     rule(
         "R14",
         "The version of the state machine changes with an epoch, when the programs of all voters know it.",
     ),
+    rule("R15", "Rival histories refuse each other and report it; a sole voter does not serve while it hears a rival."),
+    rule("R16", "A replica that has continued an epoch which its group ended stops permanently, and keeps its log."),
+    rule("R17", "Only a replica that has proposed the boundary since its last start leads the first view of an epoch; a backup with another log is no sign of life."),
     // Decisions of this project.
     rule("P1", "Two modes, DURABLE and VIEW-DURABLE; in both no message names a view that is not durable."),
     rule("P2", "Leaving a view takes a quorum of votes that change nothing, expire, and are cancelled by a heartbeat; a replica that is left behind is told; a primary may hand over."),

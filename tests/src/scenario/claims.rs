@@ -2,6 +2,8 @@
 //!
 //! - `R0 view 1`, `R0 log_view 1`, `R0 op 2`, `R0 commit 2`, `R0 applied 2`, `R0 sessions 1`, `R0 snapshot 5`, `R0 log_ops 3`, `R0 version 2`
 //! - `R0 hears R1 R2`: these, and no others, are taken to be there.
+//! - `R0 survives 1`, `R0 misses link R1 R2`: the fault tolerance that it reports, with the option `probes_links=yes`.
+//! - `R0 is its copy`: its disk has the incarnation of the copy that was made of it.
 //! - `R0 ready`, `R0 unready PrimarySilent`: whether it would serve, and why not.
 //! - `R0 time at least 10s`, `R0 time at most 10s`: that of its last durable operation, since the beginning.
 //! - `R0 status Normal` (or Bootstrapping, ViewChange, Recovering, Stopped, Down), `R0 primary`, `R0 failed DiskFull` (or FlushFailed, Unreadable)
@@ -17,7 +19,7 @@ use super::{
     stage::Stage,
 };
 use bytes::Bytes;
-use vsr_core::{OpNumber, RequestNumber, Status, StatusName, StopReason};
+use vsr_core::{OpNumber, ReplicaId, RequestNumber, Status, StatusName, StopReason};
 
 pub(super) fn check(stage: &Stage, claim: &[&str]) -> Result<(), String> {
     let (negated, claim) = match claim {
@@ -86,6 +88,22 @@ fn replica_claim(stage: &Stage, replica: usize, what: &[&str]) -> Result<(bool, 
             let wanted =
                 names.iter().try_fold(0, |set, name| Ok::<_, String>(set | 1 << replica_of(name)?))?;
             Ok((found == Some(wanted), format!("{found:?} as bits")))
+        }
+        ["survives", failures] => {
+            let found = status.and_then(|status| status.tolerated_failures);
+            Ok((found.is_some_and(|it| it.to_string() == failures), format!("{found:?}")))
+        }
+        ["misses", "link", one, other] => {
+            let found =
+                host.core.as_ref().and_then(|core| core.fault_tolerance()).map(|it| &it.missing_links);
+            let is_it =
+                |link: &(ReplicaId, ReplicaId)| link.0.to_string() == one && link.1.to_string() == other;
+            Ok((found.is_some_and(|links| links.iter().any(is_it)), format!("{found:?}")))
+        }
+        ["is", "its", "copy"] => {
+            let incarnation = |disk: &crate::disk::Disk| disk.record().map(|it| it.incarnation);
+            let (own, copied) = (incarnation(host.disk()), host.copy.as_ref().and_then(incarnation));
+            Ok((own == copied, format!("{own:?} and {copied:?}")))
         }
         ["primary"] => Ok((status.is_some_and(|status| status.is_primary), format!("{status:?}"))),
         ["ready"] => {

@@ -9,6 +9,7 @@ use super::{
 use crate::{
     client::trace_of,
     disk::{Fate, StorageMode},
+    host::Founding,
     host::Storage,
     trace::damage_piece,
 };
@@ -173,8 +174,11 @@ pub(super) fn execute(stage: &mut Stage, line: &str) -> Result<(), String> {
             stage.world.checkers.stops_allowed = true;
             Ok(())
         }
-        ["force", at] => stage.force(replica(at)?, replica(at)?),
-        ["force", at, "from", other] => stage.force(replica(at)?, replica(other)?),
+        ["force", at] => stage.found(replica(at)?, Founding::Force),
+        ["force", at, "from", other] => stage.found(replica(at)?, Founding::Copy(replica(other)?)),
+        ["restore", at, "from", other] => stage.found(replica(at)?, Founding::Restore(replica(other)?)),
+        ["seed", at] => stage.found(replica(at)?, Founding::Seed),
+        ["alone", at] => stage.found(replica(at)?, Founding::Alone),
         ["bewitch", at] => {
             stage.world.bewitch(replica(at)?);
             Ok(())

@@ -18,8 +18,9 @@
 //!   snapshot in it has another byte.
 //! - `timeout R1 R2`: the clock of each runs until it gives up on the primary, or on its backups. `heartbeat R0`, `tick R0 300ms`.
 //! - `crash R0`, `lose R0` (a crash that takes the log), `restart R0`, `wipe R0`, `leave R0`; `bewitch R0` (its state machine answers otherwise than it should); `partition R0 | R1 R2`, `cut R0->R1`, `heal`.
-//! - `force R0`: what R0 has left becomes a group of one, when it is started again; `force R2 from R0`: on the disk of R2, in another cluster. From
-//!   there on only claims are checked.
+//! - `force R0`: what R0 has left becomes a group of one, when it is started again; `force R2 from R0`: on the disk of R2, in another cluster.
+//!   `restore R2 from R0` and `seed R2` start a history in the same cluster; `alone R0` wipes R0 and makes it its own only peer. From there on only
+//!   claims are checked.
 //! - `crash R1 torn`: of what was not flushed the first is cut, the rest lost; or it is `mangled` (and has its mark), `reordered` (lost, the rest is
 //!   there), or all is `kept`. `rot R1 frame put x 1`, `zero R1 frame put x 1`, `rot R1 copy 0` (of the record), `rot R1 snapshot`: noticed at
 //!   the next start. `flush-error R1`, `full R1`, `room R1`.

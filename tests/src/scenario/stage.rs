@@ -183,9 +183,9 @@ impl Stage {
         Now { monotonic: Time(self.clocks[replica]), unix: unix.saturating_add_signed(self.shifts[replica]) }
     }
 
-    pub(super) fn force(&mut self, replica: usize, from: usize) -> Result<(), String> {
+    pub(super) fn found(&mut self, replica: usize, founding: crate::host::Founding) -> Result<(), String> {
         let now = self.now(replica);
-        self.world.force(replica, from, now)
+        self.world.found(replica, founding, now)
     }
 
     pub(super) fn shift_clock(&mut self, replica: usize, nanos: i64) {

@@ -19,19 +19,33 @@ impl Course {
         if !self.faults {
             return Ok(());
         }
-        let pause = self.operator.delay(self.swarm.order_mean) + 1;
+        let back_to_back = self.swarm.drills && self.drills.chance(400);
+        let mean = if back_to_back { self.swarm.heartbeat_interval } else { self.swarm.order_mean };
+        let pause = self.operator.delay(mean) + 1;
         self.queue.at(self.now + pause, Event::Operator);
         if self.operator.chance(300) {
             self.give_new_life();
         }
-        let leader = |host: &&Host| host.status().is_some_and(|status| status.is_primary);
-        let leader =
-            self.world.hosts.iter().filter(leader).max_by_key(|host| host.status().map(|it| it.view));
-        let leader = leader.map(|host| host.index);
+        let leader = self.primary();
         let anybody = self.operator.index(self.world.hosts.len());
         // Now and then somebody asks the wrong replica.
         let at = if self.operator.chance(50) { anybody } else { leader.unwrap_or(anybody) };
         let Some(order) = self.draw_order(at) else { return Ok(()) };
+        self.give_order(at, order).map(drop)
+    }
+
+    /// The primary of the newest view.
+    pub(super) fn primary(&self) -> Option<usize> {
+        let leaders = self.world.hosts.iter().filter(|host| host.status().is_some_and(|it| it.is_primary));
+        leaders.max_by_key(|host| host.status().map(|it| it.view)).map(|host| host.index)
+    }
+
+    /// Gives an order to a replica, and returns its answer.
+    pub(super) fn give_order(
+        &mut self,
+        at: usize,
+        order: Order,
+    ) -> Result<Result<String, String>, Violation> {
         let now = self.sites[at].clock.now(self.now);
         let mut out = mem::take(&mut self.out);
         let result = self.world.order(at, now, order, &mut out);
@@ -40,7 +54,8 @@ impl Course {
         let answer = result?;
         let now = self.now;
         self.world.trace.tell(|| format!("{now}: R{at} is told to {order}: {answer:?}"));
-        self.after_turn(at)
+        self.after_turn(at)?;
+        Ok(answer)
     }
 
     /// A machine that starts may have a newer program. It must have, where the group has changed over meanwhile (rule R14).

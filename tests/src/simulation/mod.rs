@@ -3,7 +3,9 @@
 
 mod clients;
 mod clock;
+mod drills;
 mod faults;
+mod histories;
 mod leases;
 mod members;
 mod network;
@@ -179,6 +181,8 @@ pub struct Course {
     operator: Prng,
     /// And about programs.
     programs: Prng,
+    /// And about drills.
+    drills: Prng,
     now: u64,
     faults: bool,
     /// Events so far: a world that spins without getting anywhere is found by it.
@@ -229,6 +233,7 @@ impl Course {
             states: Prng::new(mix(seed)),
             operator: Prng::new(mix(!seed)),
             programs: Prng::new(mix(seed.rotate_left(32))),
+            drills: Prng::new(mix(seed.rotate_left(16))),
             now: 0,
             faults: true,
             events: 0,
@@ -352,6 +357,7 @@ impl Course {
                 self.wake_client(client);
                 Ok(())
             }
+            Event::Nothing => Ok(()),
             Event::Fault => self.fault(),
             Event::Operator => self.operate(),
             Event::DiskFault => {
@@ -427,7 +433,8 @@ impl Course {
             self.schedule_turn(replica);
         }
         self.schedule_timer(replica);
-        if self.swarm.replicated.lease_ms > 0 { self.check_leases(replica) } else { Ok(()) }
+        let has_leases = self.swarm.replicated.lease_ms > 0 && !self.world.checkers.unchecked;
+        if has_leases { self.check_leases(replica) } else { Ok(()) }
     }
 
     /// Gives what a turn produced to network, storage and clients.

@@ -6,6 +6,7 @@ use crate::{
     diagram::About,
     faults::Faults,
     host::Host,
+    members::life,
     record::Recording,
     subject::{Numbers, Subject},
     world::World,
@@ -151,6 +152,12 @@ impl Course {
         }
         self.reads_go_on_without_room()?;
         self.workload.draining = true;
+        self.come_to_rest()?;
+        self.drill()
+    }
+
+    /// Runs until all requests are answered and all members are equal.
+    pub(super) fn come_to_rest(&mut self) -> Result<(), Violation> {
         // What is left gets done bit by bit: patience begins anew with each. A learner may lack any number of operations.
         while !self.is_at_rest() {
             let before = self.applied();
@@ -297,7 +304,7 @@ impl Course {
         let may_stay = |host: &Host| {
             let knows = host.core.as_ref().and_then(|core| core.membership());
             refused(host)
-                || knows.is_none_or(|group| group.everybody().all(|it| here().all(|host| host.id() != it.id)))
+                || knows.is_none_or(|group| here().all(|host| life(host).is_none_or(|it| !group.lists(it))))
         };
         let others = || self.world.hosts.iter().filter(|host| !host.is_out() && !self.world.is_member(host));
         here().all(equal)

@@ -6,21 +6,56 @@ use vsr_core::{Message, OpNumber, Request, WriteId};
 /// Something that will happen.
 #[derive(Clone, Debug)]
 pub(super) enum Event {
-    Deliver { replica: usize, message: Message },
-    Persisted { replica: usize, id: WriteId },
-    SnapshotWritten { replica: usize, op: OpNumber, boot: u64 },
-    Staged { replica: usize, boot: u64 },
-    Requests { replica: usize, client: usize, requests: Vec<Request> },
-    Read { replica: usize, client: usize, number: u64 },
-    Turn { replica: usize },
-    Timer { replica: usize },
-    Restart { replica: usize },
-    Client { client: usize },
+    Deliver {
+        replica: usize,
+        message: Message,
+    },
+    Persisted {
+        replica: usize,
+        id: WriteId,
+    },
+    SnapshotWritten {
+        replica: usize,
+        op: OpNumber,
+        boot: u64,
+    },
+    Staged {
+        replica: usize,
+        boot: u64,
+    },
+    Requests {
+        replica: usize,
+        client: usize,
+        requests: Vec<Request>,
+    },
+    Read {
+        replica: usize,
+        client: usize,
+        number: u64,
+    },
+    Turn {
+        replica: usize,
+    },
+    Timer {
+        replica: usize,
+    },
+    Restart {
+        replica: usize,
+    },
+    Client {
+        client: usize,
+    },
+    /// Only moves the clock.
+    Nothing,
     Fault,
     Operator,
     DiskFault,
-    DiskHasRoom { replica: usize },
-    Heal { generation: u64 },
+    DiskHasRoom {
+        replica: usize,
+    },
+    Heal {
+        generation: u64,
+    },
 }
 
 impl Event {
@@ -38,6 +73,7 @@ impl Event {
             | Self::Staged { .. }
             | Self::Restart { .. }
             | Self::Client { .. }
+            | Self::Nothing
             | Self::Fault
             | Self::Operator
             | Self::DiskFault

@@ -100,24 +100,35 @@ impl Course {
             let ((view, log_view, op), (of_view, of_log, of_op)) = (held(host), held(&hosts[victim]));
             host.is_up() && !host.is_forgetful() && view >= of_view && (log_view, op) >= (of_log, of_op)
         };
+        // Machines outside the group hold nothing that it depends on.
+        let matters = |host: &&Host| {
+            let is_outside =
+                host.disk().record().is_some_and(|it| it.is_removed() || it.membership.is_none());
+            host.index != victim && !(self.swarm.drills && is_outside && !self.world.is_member(host))
+        };
         // What its disk does not hold any more it may have acknowledged all the same.
-        let covered =
-            !hosts[victim].is_forgetful() && hosts.iter().all(|host| host.index == victim || covers(host));
-        // What was promised in a later epoch nobody can know (rule R8).
-        let epoch = |disk: &Disk| disk.record().and_then(|it| it.membership.as_ref().map(|it| it.epoch));
-        let is_old =
-            hosts[victim].copy.as_ref().is_some_and(|copy| epoch(copy) != epoch(hosts[victim].disk()));
-        if hosts[victim].copy.is_none() || is_old {
+        let covered = !hosts[victim].is_forgetful() && hosts.iter().filter(matters).all(covers);
+        let members = |disk: &Disk| disk.record().and_then(|it| it.membership.clone());
+        let is_usable = hosts[victim].copy.as_ref().and_then(members).is_some_and(|copied| {
+            // A sole voter would serve from its copy until it hears of the others: a drill covers that.
+            let may_cross = self.swarm.drills && copied.members.len() > 1;
+            may_cross || members(hosts[victim].disk()).is_some_and(|now| now.epoch == copied.epoch)
+        });
+        if !is_usable {
             // Nobody could tell a copy that was made while the group was forming from a replica that is late.
             if hosts[victim].disk().is_formed() {
                 self.world.copy_disk(victim);
             }
         } else if covered && self.world.may_lose_memory(victim) {
-            self.crash(victim);
-            self.world.roll_back(victim);
-            // Putting a copy back takes longer than any message.
-            self.queue.drop_messages_to(victim);
+            self.roll_back(victim);
         }
+    }
+
+    pub(super) fn roll_back(&mut self, victim: usize) {
+        self.crash(victim);
+        self.world.roll_back(victim);
+        // Putting a copy back takes longer than any message.
+        self.queue.drop_messages_to(victim);
     }
 
     /// Storages wait for room: none of their writes is done before that time.
@@ -221,7 +232,7 @@ impl Course {
     /// Whether a replica was refused for good: there is no use in starting it again.
     pub(super) fn is_buried(&self, replica: usize) -> bool {
         let host = &self.world.hosts[replica];
-        matches!(host.stopped, Some(StopReason::Removed { .. }))
+        matches!(host.stopped, Some(StopReason::Removed { .. } | StopReason::Forked { .. }))
             || host.is_out() && (host.stopped.is_some() || host.failed().is_some())
     }
 }

@@ -32,6 +32,8 @@ pub(super) struct Swarm {
     pub(super) limits: Limits,
     pub(super) replicated: ReplicatedLimits,
     pub(super) storage: Storage,
+    /// The run ends with drills, and its rollbacks may cross membership changes.
+    pub(super) drills: bool,
     /// Backups apply as late as they may.
     pub(super) defers: bool,
     /// Every crash takes the log; the record stays (VIEW-DURABLE).
@@ -152,6 +154,8 @@ impl Swarm {
         }
         Self {
             defers: may_differ && programs.chance(750),
+            // A user's simulation, which always chooses the snapshot interval, has operations and invariants that the drills know nothing of.
+            drills: options.snapshot_interval_ops.is_none() && Prng::new(programs.bits()).chance(500),
             versions,
             replicas,
             newcomers,
@@ -207,6 +211,7 @@ impl Swarm {
             config.idle_heartbeat_interval = self.idle_heartbeat_interval.map(Duration::from_nanos);
             config.limits = self.limits.clone();
             config.replicated = self.replicated;
+            config.probes_links = self.drills;
             config.mutations = mutations;
             config.joins = !members.contains(id);
             // Whoever installs a machine takes the latest program.

@@ -365,6 +365,10 @@ meters! {
     outsiders_heard_total: Counter;
     /// Times this primary gave its role to a replica that somebody chose.
     roles_given_total: Counter;
+    /// Reports that a replica of a rival group runs in this cluster.
+    rivals_heard_total: Counter;
+    /// Reports that a member of the group that this forced group replaces still runs.
+    predecessors_heard_total: Counter;
 
     /// Views entered.
     view_changes_started_total: Counter;

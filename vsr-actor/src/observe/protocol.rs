@@ -92,6 +92,8 @@ impl<'a> Event<'a> {
             Core::EpochFormed { epoch } => Self::EpochFormed { epoch: epoch.0 },
             Core::Outside { replica } => Self::Outside { replica },
             Core::HandedOver { to, view } => Self::HandedOver { to, view },
+            Core::RivalHeard { peer } => Self::RivalHeard { peer },
+            Core::PredecessorHeard { peer } => Self::PredecessorHeard { peer },
             Core::PeerUp { peer } => Self::PeerUp { peer },
             Core::PeerDown { peer } => Self::PeerDown { peer },
             Core::Ignored { from, message, reason } => Self::MessageIgnored { from, message, reason },

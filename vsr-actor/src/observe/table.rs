@@ -328,6 +328,12 @@ table! {
         /// This primary gives its role to another replica, which will lead the view.
         HandedOver INFO "vsr.members.handed_over"
             { to: ReplicaId, view: ViewNumber } [roles_given_total(1)];
+        /// A replica of another group runs in this cluster, after a second restore, seed or force. Stop the group that you do not want.
+        RivalHeard ERROR "vsr.members.rival_group"
+            { peer: ReplicaId } [rivals_heard_total(1)];
+        /// A member of the group that this forced group replaces is still running. If this repeats, its release cannot be told to stop: stop it.
+        PredecessorHeard WARN "vsr.members.replaced_group_running"
+            { peer: ReplicaId } [predecessors_heard_total(1)];
     }
     "vsr::peer" {
         /// Another replica is there: this one hears it, or the primary does.

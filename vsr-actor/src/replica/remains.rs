@@ -7,10 +7,7 @@ use crate::{
     replica::state_machine::{Machine, restore},
     replica::state_reader::StateReader,
 };
-use std::{
-    future::pending,
-    time::{Duration, SystemTime, UNIX_EPOCH},
-};
+use std::{future::pending, time::Duration};
 use tokio::time::sleep;
 use vsr_core::{ClusterId, Config, Membership, Record, Remains, RemainsError, ReplicaId, StartError};
 
@@ -60,9 +57,7 @@ pub(crate) async fn found<M: StateMachine>(
             }
         }
         let state = write_state(machine.freeze()?, stage)?;
-        let day = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let unix = u64::try_from(day.as_nanos()).unwrap_or(u64::MAX);
-        Ok::<_, ReplicaError>(remains.found(&config, unix, state))
+        Ok::<_, ReplicaError>(remains.found(&config, 0, state))
     });
     job.done().await;
     let Some(Some(write)) = job.take() else {

@@ -142,37 +142,34 @@ async fn a_group_is_upgraded_one_replica_at_a_time() {
     for (upgraded, id) in IDS.into_iter().enumerate() {
         old.remove(0).shutdown().await.expect("it hands over");
         let first_try = machines.start::<second::Bank>(id).await;
+        if old.is_empty() {
+            // From here on the group may switch to the new version at any moment.
+            new.push(first_try);
+            break;
+        }
         paid += 1;
         assert_eq!(first_try.client().request(pay_now(1)).await, Ok(Some(paid)));
-        if upgraded < 2 {
-            // One step back: until everybody knows the new version nothing depends on it.
-            first_try.shutdown().await.expect("it ends in order");
-            let back = machines.start::<first::Bank>(id).await;
-            paid += 1;
-            assert_eq!(back.client().request(pay(1)).await, Ok(Some(paid)));
-            back.shutdown().await.expect("it ends in order");
-            new.push(machines.start::<second::Bank>(id).await);
-        } else {
-            new.push(first_try);
-        }
+        // One step back: until everybody knows the new version nothing depends on it.
+        first_try.shutdown().await.expect("it ends in order");
+        let back = machines.start::<first::Bank>(id).await;
+        paid += 1;
+        assert_eq!(back.client().request(pay(1)).await, Ok(Some(paid)));
+        back.shutdown().await.expect("it ends in order");
+        new.push(machines.start::<second::Bank>(id).await);
         // Both programs execute the same log alike, and have snapshots of each other's.
         for _ in 0..20 {
             paid += 1;
             let client = new[upgraded].client();
             assert_eq!(client.request(pay_now(1)).await, Ok(Some(paid)), "after {upgraded} upgrades");
-            let Some(other) = old.last() else { break };
             paid += 1;
-            assert_eq!(other.client().request(pay(1)).await, Ok(Some(paid)));
+            assert_eq!(old[0].client().request(pay(1)).await, Ok(Some(paid)));
         }
-        if upgraded < 2 {
-            let told =
-                new[upgraded].client().try_submit(second::Ask::Fees).expect_err("not everybody knows it");
-            assert_eq!(told, RequestError::NotInForce { needed: 1, in_force: 0 });
-        }
+        let told = new[upgraded].client().try_submit(second::Ask::Fees).expect_err("not everybody knows it");
+        assert_eq!(told, RequestError::NotInForce { needed: 1, in_force: 0 });
     }
     // It waits for the version, and is the first to see it.
-    let fees = new[0].client().request(second::Ask::Fees).await;
-    assert!(fees.is_ok_and(|fees| fees <= Some(1)), "fees are taken from the new version on");
+    assert_eq!(new[0].client().request(second::Ask::Fees).await, Ok(Some(0)), "the old version took no fees");
+    assert_eq!(new[2].client().request(pay_now(5)).await, Ok(Some(paid + 4)), "the new one does");
     assert!(new.iter().any(|replica| replica.members().programs.iter().all(|(_, version)| *version == 1)));
     assert_eq!(new[0].members().now.version, 1);
     for replica in new {

@@ -147,7 +147,8 @@ impl Replica {
         self.membership = Some(Membership {
             epoch: EpochNumber(0),
             members: members.map(|(id, incarnation)| Member { id: *id, incarnation: *incarnation }).collect(),
-            limits: self.config.replicated,
+            // The limits may have been copied from another group's membership.
+            limits: crate::ReplicatedLimits { history: None, ..self.config.replicated },
             ..Membership::default()
         });
         self.durability.set_formation(Formation::Bound);

@@ -2,6 +2,7 @@
 
 use super::{
     Mode, Replica,
+    change_guards::Presence,
     rollback::{ANSWER, QUESTION},
 };
 use crate::{
@@ -13,10 +14,12 @@ use crate::{
     membership::Membership,
     message::Body,
     mutation::Mutation,
-    quorum::quorum,
     run::{Origin, Run},
 };
 use alloc::vec::Vec;
+
+/// For this many timeouts an answer proves that a member's release supports membership changes. An operator needs time to repeat the command.
+const KNOWS_EPOCHS_TIMEOUTS: u32 = 10;
 
 impl Replica {
     /// Proposes other members. The epoch in which the change is true: that of now, if it is so already. It is done when a quorum is in that epoch;
@@ -55,7 +58,7 @@ impl Replica {
             return Err(ChangeError::OtherEpoch { now: now.epoch });
         }
         if let Err(ChangeError::NotHeard { id }) = next {
-            if self.others().any(|place| self.id_of(place) == id && self.lack_of(place).is_some()) {
+            if self.others().any(|place| self.id_of(place) == id && self.presence(place) == Presence::Here) {
                 return Err(ChangeError::InItsSeat { id });
             }
             // It may not know where to ask.
@@ -63,10 +66,12 @@ impl Replica {
             self.send_to(id, news);
         }
         let mut next = next?;
+        // Both checks ask their questions before either fails, so that one retry is enough.
+        let versions = self.check_versions();
         if !self.mutated(Mutation::AnyNewcomers) {
             self.check_next_voters(&now, &next)?;
         }
-        self.check_versions()?;
+        versions?;
         if next.version > now.version {
             self.check_builds(next.version)?;
         }
@@ -83,6 +88,7 @@ impl Replica {
         primary.pipeline_bytes += bytes.len();
         let boundary = [(Origin::Change, bytes.len(), None)];
         self.propose_run(Run::new(bytes, boundary.into_iter()));
+        self.news.proposed = Some(self.log.end().hash);
         Ok(epoch)
     }
 
@@ -94,7 +100,7 @@ impl Replica {
     }
 
     /// How many operations a member lacks, if it is here.
-    fn lack_of(&self, place: usize) -> Option<u64> {
+    pub(super) fn lack_of(&self, place: usize) -> Option<u64> {
         let op = self.log.op();
         if place == self.roles.me {
             return Some(0);
@@ -103,43 +109,22 @@ impl Replica {
         self.is_awaited(place).then(|| op.0.saturating_sub(primary.progress[place].acked.0))
     }
 
-    /// A quorum of the next voters is here and has nearly everything. One that lacks the log may only take the seat of somebody who is gone.
-    fn check_next_voters(&self, now: &Membership, next: &Membership) -> Result<(), ChangeError> {
-        let lack_max = self.config.limits.pipeline_ops_max;
-        let lack = |it: &crate::Member| {
-            let place = now.everybody().position(|known| known == *it)?;
-            self.lack_of(place)
-        };
-        let is_here = |it: &&crate::Member| lack(it).is_some_and(|ops| ops <= lack_max);
-        // A new storage under the same name says that the former one is gone.
-        let has_heir = |it: &crate::Member| next.members.iter().any(|new| new.id == it.id && new != it);
-        let is_gone =
-            |it: &&crate::Member| !next.members.contains(it) && (lack(it).is_none() || has_heir(it));
-        let gone = now.members.iter().filter(is_gone).count();
-        let late: Vec<_> =
-            next.members.iter().filter(|it| !now.members.contains(it) && !is_here(it)).collect();
-        if late.len() > gone
-            && let Some(first) = late.first()
-        {
-            let ops = lack(first).unwrap_or(self.log.op().0);
-            return Err(ChangeError::Behind { id: first.id, ops });
-        }
-        let (here, needed) = (next.members.iter().filter(is_here).count(), quorum(next.members.len()));
-        if here < needed { Err(ChangeError::NoQuorum { here, needed }) } else { Ok(()) }
-    }
-
-    /// The proposer leads the next epoch, or, if it leaves, whoever has most of the log (rule R3).
+    /// Orders the voters so that the proposer leads the next epoch (rule R3). If it leaves, the first voter passes the role on to the second
+    /// (rule R17), so the second is the one with most of the log.
     fn put_first(&self, next: &mut Membership) {
         let Some(now) = &self.membership else { return };
         let lack = |it: &crate::Member| {
             let place = now.everybody().position(|known| known == *it);
+            let place = place.filter(|place| self.presence(*place) == Presence::Here);
             (it.id != self.config.replica, place.and_then(|place| self.lack_of(place)).unwrap_or(u64::MAX))
         };
-        let best = (0..next.members.len()).min_by_key(|place| lack(&next.members[*place]));
-        if let Some(best) = best {
-            let first = next.members.remove(best);
-            next.members.insert(0, first);
-        }
+        let take_best = |voters: &mut Vec<crate::Member>| {
+            let best = (0..voters.len()).min_by_key(|place| lack(&voters[*place]))?;
+            Some(voters.remove(best))
+        };
+        let Some(leader) = take_best(&mut next.members) else { return };
+        let first = if leader.id == self.config.replica { None } else { take_best(&mut next.members) };
+        next.members.splice(..0, first.into_iter().chain([leader]));
     }
 
     /// Members of earlier programs would not understand the boundary. Whoever is heard must have said that it does; who is down and old is
@@ -150,7 +135,7 @@ impl Replica {
         }
         let silent = |replica: &Self, place: &usize| {
             let id = replica.id_of(*place);
-            replica.is_awaited(*place) && replica.news.builds.iter().all(|it| it.id != id)
+            replica.is_awaited(*place) && replica.version_of(id, KNOWS_EPOCHS_TIMEOUTS).is_none()
         };
         let ids: Vec<ReplicaId> =
             self.others().filter(|it| silent(self, it)).map(|it| self.id_of(it)).collect();
@@ -165,6 +150,7 @@ impl Replica {
         nonce: Nonce,
         said: Hash,
     ) -> Result<(), Ignored> {
+        self.on_row(from, nonce, said);
         if nonce != QUESTION {
             self.on_build(self.id_of(from), said);
         } else if self.durability.view() < self.view {

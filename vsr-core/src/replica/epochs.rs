@@ -4,14 +4,16 @@
 //! other. Whoever commits it is in the next epoch from that moment, in its first view, with a log that ends there. So nobody votes for that view,
 //! and nothing that takes effect is ever taken back.
 
-use super::{Mode, Replica, digests::Digests, durability::Formation, peers::Peers, view_change::Votes};
+use super::{
+    Mode, Replica, digests::Digests, durability::Formation, links::Links, peers::Peers, view_change::Votes,
+};
 use crate::{
     config::Config,
     entry::Entry,
     event::Event,
     id::{EpochNumber, Incarnation, OpNumber, ReplicaId, Time, ViewNumber},
     membership::{Member, Membership},
-    mutation::Mutation,
+    mutation::{Mutation, RuleSwitch},
     stop::StopReason,
 };
 use alloc::vec::Vec;
@@ -124,6 +126,8 @@ impl Replica {
         }
         let (epoch, since) = (next.epoch, next.since);
         let votes_at_once = self.first_primary_was_left(&next);
+        let proposed =
+            self.news.proposed == Some(next.since_hash) || self.switched_off(RuleSwitch::LeadFirstViewAgain);
         let bound_until = self.timers.bound_until;
         if self.log.point_at(since).is_some() {
             self.set_commit(since);
@@ -145,6 +149,11 @@ impl Replica {
         if self.primary_of(view) == self.roles.me && view.in_epoch() > 0 {
             // It has led this view, and does not know any more: nobody leads a view twice (rule C10).
             self.enter_view(view.next());
+        } else if self.primary_of(view) == self.roles.me && !proposed {
+            // Its storage may have been rolled back from a time when it led this view. Only having proposed the boundary since the last start
+            // rules that out (rule R17). The other voters wait for it, so it calls them into the next view at once.
+            self.enter_view(view.next());
+            self.call_all_voters();
         } else if self.primary_of(view) == self.roles.me {
             self.become_primary(0, self.committed_point());
             self.news.due = true;
@@ -179,6 +188,7 @@ impl Replica {
         self.roles = Roles::take(&mut self.config, Some(&next), self.incarnation);
         self.votes = Votes::new(self.places());
         self.peers = Peers::default();
+        self.links = Links::new(self.places());
         self.digests = Digests::new(self.places(), self.digests.rolling()).owing(&self.digests);
         self.membership = Some(next);
         self.news.entered(self.epoch());

@@ -9,7 +9,7 @@ use crate::{
     event::Event,
     id::{Now, ReplicaId},
     message::Body,
-    mutation::Mutation,
+    mutation::{Mutation, RuleSwitch},
 };
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -68,7 +68,12 @@ impl Replica {
             return Ok(self.config.replica);
         }
         let Mode::Primary(primary) = &self.mode else { return Err(HandOverError::Nobody) };
-        let voters = self.other_voters().filter(|place| self.is_awaited(*place));
+        // A voter that has not answered in this view yet must acknowledge the log before it gets the role, so it cannot be a dead one.
+        let is_new = |place: usize| {
+            primary.progress[place].heard.is_none() || self.switched_off(RuleSwitch::HandOverToSilent)
+        };
+        let may_lead = |place: &usize| self.is_heard(*place) || is_new(*place) && self.is_awaited(*place);
+        let voters = self.other_voters().filter(may_lead);
         let meant = voters.filter(|place| to.is_none_or(|id| id == self.id_of(*place)));
         // Of those that have the same the next in order.
         let turn = |place: usize| (place < self.roles.me, place);
@@ -111,6 +116,11 @@ impl Replica {
         }
         self.observe(Event::HandedOver { to: self.id_of(successor), view });
         self.enter_view(view);
+        self.call_all_voters();
+    }
+
+    /// Makes the view change that was just entered go to all voters, so that they follow without a vote.
+    pub(super) fn call_all_voters(&mut self) {
         if let Mode::ViewChange(change) = &mut self.mode {
             change.calls_all = !self.config.mutated(Mutation::HandOverInSecret);
         }

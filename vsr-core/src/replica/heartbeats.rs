@@ -17,6 +17,7 @@ impl Replica {
         if (self.hears_too_few() || self.holds_others_up()) && !self.mutated(Mutation::NoAbdication) {
             self.abdicate();
         }
+        self.update_tolerance();
         let now = self.now.monotonic;
         let Mode::Primary(primary) = &mut self.mode else { return };
         if primary.abdicated {

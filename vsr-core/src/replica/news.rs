@@ -4,7 +4,7 @@
 //! `Bootstrap` carries the news: "this is the group as I know it". Whoever knows less is told. A replica that lacks the log asks for it as it
 //! would ask for that of any later view, and stays what it is until it has all of it.
 
-use super::{Mode, Replica, durability::Formation, versions::Build};
+use super::{Mode, Replica, durability::Formation, histories::Relation, versions::Build};
 use crate::{
     change::Outsider,
     event::{Event, Ignored},
@@ -44,13 +44,16 @@ pub(crate) struct News {
     pub(super) builds: Vec<Build>,
     /// When they were asked last.
     pub(super) asked_at: Option<Time>,
+    /// The hash of the last boundary that this replica has proposed since it started.
+    pub(super) proposed: Option<LogHash>,
 }
 
 /// When somebody was heard is a matter of clocks.
 impl Hash for News {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let Self { newer, formed, due, former, outside, told, version: _, builds, asked_at: _ } = self;
-        (newer, formed, due, former, told, builds).hash(hasher);
+        let Self { newer, formed, due, former, outside, told, version: _, builds, asked_at: _, proposed } =
+            self;
+        (newer, formed, due, former, told, builds, proposed).hash(hasher);
         outside.iter().for_each(|it| it.member.hash(hasher));
     }
 }
@@ -84,6 +87,11 @@ impl News {
         !core::mem::replace(&mut self.formed, true)
     }
 
+    pub(super) fn forget_newer(&mut self) {
+        self.newer = None;
+        self.version += 1;
+    }
+
     pub(super) fn is_behind(&self) -> bool {
         self.newer.is_some()
     }
@@ -94,12 +102,12 @@ impl News {
 }
 
 impl Replica {
-    fn own(&self) -> Member {
+    pub(super) fn own(&self) -> Member {
         Member { id: self.config.replica, incarnation: self.incarnation }
     }
 
     /// The newest membership that this replica has heard of.
-    fn newest(&self) -> Option<&Membership> {
+    pub(super) fn newest(&self) -> Option<&Membership> {
         self.news.newer.as_deref().or(self.membership.as_ref())
     }
 
@@ -143,7 +151,7 @@ impl Replica {
         (self.everybody_known(), primary.unwrap_or(self.config.replica))
     }
 
-    fn may_tell(&self) -> bool {
+    pub(super) fn may_tell(&self) -> bool {
         self.durability.view() >= self.view && self.durability.formation() > Formation::Unknown
     }
 
@@ -173,7 +181,7 @@ impl Replica {
     }
 
     /// To each replica once in a heartbeat interval, however often it shows that it knows less.
-    fn tell(&mut self, to: ReplicaId) {
+    pub(super) fn tell(&mut self, to: ReplicaId) {
         let asks_for_admission = self.membership.is_none() && self.config.joins;
         if self.membership.is_none() && !asks_for_admission {
             return;
@@ -182,7 +190,9 @@ impl Replica {
         if !self.may_tell() || is_quiet && !self.mutated(Mutation::NewsForEachMessage) {
             return;
         }
-        if asks_for_admission || self.newest().is_some_and(|it| it.epoch > EpochNumber(0)) {
+        // Rivals answer each other, so they need the limit in any epoch.
+        let has_rivals = !self.foreigners.is_empty();
+        if asks_for_admission || has_rivals || self.newest().is_some_and(|it| it.epoch > EpochNumber(0)) {
             self.news.told.push(to);
         }
         let body = self.news_body();
@@ -192,6 +202,7 @@ impl Replica {
     /// A heartbeat interval has passed.
     pub(super) fn repeat_news(&mut self) {
         self.news.told.clear();
+        self.watch_rivals();
         let Some(newer) = self.news.newer.as_ref().map(|it| it.epoch) else { return };
         let asks = self.transfer.as_ref().is_some_and(|it| it.view.epoch() >= newer);
         if !asks && !self.mutated(Mutation::AskOnce) {
@@ -216,6 +227,7 @@ impl Replica {
         if between_groups || from == self.config.replica && incarnation == self.incarnation {
             return Err(reason);
         }
+        self.fence_if_replaced(from, incarnation);
         match body {
             Body::Bootstrap(body) => self.on_news(from, incarnation, *body),
             Body::NewState(body) if self.transfer.as_ref().is_some_and(|it| it.nonce == body.nonce) => {
@@ -229,7 +241,8 @@ impl Replica {
             _ => {
                 // Whoever is in another epoch, or left out of this one, does not know what became of the group, or knows more.
                 let older = epoch < self.epoch() && self.mutated(Mutation::SilentToOlder);
-                if (epoch != self.epoch() || epoch > EpochNumber(0)) && !older {
+                // In epoch 0 only a sole voter answers: it may have founded a group that exists already.
+                if (epoch != self.epoch() || epoch > EpochNumber(0) || self.is_sole_voter()) && !older {
                     self.tell(from);
                 }
                 Err(reason)
@@ -247,6 +260,23 @@ impl Replica {
         let sender = Member { id: from, incarnation };
         if body.membership.is_none() {
             self.note_outsider(sender);
+        }
+        match body.membership.as_ref().map(|it| (self.relation_to(it, sender), it)) {
+            None => {}
+            Some((Relation::Same, theirs)) => self.prefer_group_that_lists_it(theirs)?,
+            Some((Relation::Successor, theirs)) => {
+                let (replica, epoch) = (self.config.replica, theirs.epoch);
+                self.stop_permanently(theirs.clone(), StopReason::Removed { replica, epoch });
+                return Ok(());
+            }
+            Some((Relation::Predecessor, _)) => {
+                self.on_predecessor(from);
+                return Ok(());
+            }
+            Some((Relation::Rival, theirs)) => {
+                self.on_rival(from, theirs.clone());
+                return Ok(());
+            }
         }
         let (theirs, mine) = ((body.membership.as_ref().map(|it| it.epoch), body.formed), self.knowledge());
         if theirs < mine {
@@ -269,6 +299,21 @@ impl Replica {
         }
         self.news.version += 1;
         self.consider(from);
+        Ok(())
+    }
+
+    /// A replica that waits to join may hear from several histories, whose epochs cannot be compared. It follows the one that has added it.
+    fn prefer_group_that_lists_it(&mut self, theirs: &Membership) -> Result<(), Ignored> {
+        let Some(known) = self.news.newer.as_ref().filter(|_| self.membership.is_none()) else {
+            return Ok(());
+        };
+        if known.history() == theirs.history() {
+            return Ok(());
+        }
+        if known.lists(self.own()) {
+            return Err(Ignored::NotAMember);
+        }
+        self.news.forget_newer();
         Ok(())
     }
 
@@ -327,6 +372,9 @@ impl Replica {
         let belongs = newest.lists(own)
             || self.mutated(Mutation::MemberById) && newest.everybody().any(|it| it.id == own.id);
         let was_member = self.membership.is_some();
+        if was_member && epoch > self.epoch() && self.has_forked_from(newest) {
+            return self.stop_forked(newest.clone());
+        }
         if !belongs && was_member && self.news.formed {
             return self.leave_for_good(epoch);
         }
@@ -372,12 +420,8 @@ impl Replica {
 
     /// The group does without this replica (rule R7). The record says so, for good.
     pub(super) fn leave_for_good(&mut self, epoch: EpochNumber) {
-        let newest = self.newest().cloned();
-        (self.membership, self.news.newer) = (newest, None);
-        self.news.version += 1;
-        self.durability.set_formation(Formation::Bound);
-        self.flush();
-        self.stop(StopReason::Removed { replica: self.config.replica, epoch });
+        let newest = self.newest().cloned().unwrap_or_default();
+        self.stop_permanently(newest, StopReason::Removed { replica: self.config.replica, epoch });
     }
 
     /// Somebody who is not in this epoch asks for the log that it begins with (rule R6). That is final, so it does not matter what this replica is

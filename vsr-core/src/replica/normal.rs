@@ -8,7 +8,7 @@ use crate::{
     id::{Hash, OpNumber, Time, ViewNumber},
     log::Point,
     message::Body,
-    mutation::Mutation,
+    mutation::{Mutation, RuleSwitch},
     stop::StopReason,
 };
 use alloc::{boxed::Box, vec, vec::Vec};
@@ -314,6 +314,9 @@ impl Replica {
         }
         self.learn_commit(commit);
         self.follow();
+        if fresh {
+            self.probe_links();
+        }
         if commit > self.log.op() {
             self.fetch_missing(from, commit);
         }
@@ -421,6 +424,10 @@ impl Replica {
         let any_log = any_view || self.mutated(Mutation::AckWithoutHash);
         let voters = self.roles.voters;
         if view < self.view && !any_view {
+            if view.in_epoch() == 0 && from < voters && self.calls_all_voters() {
+                // It has entered the epoch after this replica's call, and would wait for the next one.
+                self.answer_left_behind(from);
+            }
             return Err(Ignored::OldView);
         }
         if view > self.view {
@@ -428,8 +435,13 @@ impl Replica {
         }
         let found = self.log.hash_at(op);
         let now = self.now.monotonic;
+        // A backup with another log in this view cannot help to commit anything, and must not keep this primary from abdicating (rule R17).
+        let follows =
+            found == Some(hash) || op < self.log.base() || self.switched_off(RuleSwitch::OtherLogIsAlive);
         let Mode::Primary(primary) = &mut self.mode else { return Err(Ignored::NotPrimary) };
-        primary.progress[from].heard = Some(now);
+        if follows {
+            primary.progress[from].heard = Some(now);
+        }
         if found != Some(hash) && !(any_log && op <= self.log.op()) {
             // An acknowledgement of what was trimmed since is late, not wrong.
             return if op < self.log.base() { Err(Ignored::NothingNew) } else { Err(Ignored::UnknownOp) };

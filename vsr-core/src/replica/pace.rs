@@ -9,7 +9,7 @@ use crate::{
     event::Ignored,
     id::{Time, ViewNumber},
     message::Body,
-    mutation::Mutation,
+    mutation::{Mutation, RuleSwitch},
 };
 use core::time::Duration;
 
@@ -34,9 +34,9 @@ impl Replica {
     pub(super) fn choose_pace(&mut self) {
         let idle = self.is_idle() && (self.all_answered() || self.mutated(Mutation::QuietThoughUnanswered));
         let (now, timeout, pace_max) =
-            (self.now.monotonic, self.config.heartbeat_timeout, self.config.pace_max());
+            (self.now.monotonic, self.config.heartbeat_timeout, self.slowest_pace());
         let Mode::Primary(primary) = &mut self.mode else { return };
-        if !idle && primary.pace.doublings > 0 {
+        if (!idle || pace_max == 0) && primary.pace.doublings > 0 {
             primary.listening_since = now;
         }
         if !idle {
@@ -46,6 +46,25 @@ impl Replica {
         }
         let doublings = primary.pace.doublings;
         self.timers.repeat_at = now.after(self.config.interval_at(doublings));
+    }
+
+    /// The slowest pace at which the backups would notice a dead primary before the next tick is due.
+    fn slowest_pace(&self) -> u8 {
+        let pace_max = self.config.pace_max();
+        if pace_max == 0 || self.switched_off(RuleSwitch::SleepThroughTicks) {
+            return pace_max;
+        }
+        let timeout = self.config.heartbeat_timeout;
+        let is_in_time = |pace: &u8| self.now.monotonic.after(timeout * (1 << pace)) <= self.tick_at();
+        (1..=pace_max).take_while(is_in_time).last().unwrap_or(0)
+    }
+
+    /// Returns to the usual pace, so that the primary soon knows which members are running.
+    pub(super) fn wake_up(&mut self) {
+        if matches!(&self.mode, Mode::Primary(primary) if primary.pace.doublings > 0) {
+            self.speak_up();
+        }
+        self.note_work();
     }
 
     /// For work that is over, and told, before a heartbeat could find it.
@@ -58,7 +77,7 @@ impl Replica {
     /// The promise that goes with a heartbeat: one step ahead where the next heartbeat may take that step, so that one that gets lost is
     /// no silence.
     pub(super) fn promised_pace(&self) -> u8 {
-        let (Mode::Primary(primary), pace_max @ 1..) = (&self.mode, self.config.pace_max()) else { return 0 };
+        let (Mode::Primary(primary), pace_max @ 1..) = (&self.mode, self.slowest_pace()) else { return 0 };
         let Pace { doublings, busy_at } = primary.pace;
         let next = self.now.monotonic.after(self.config.interval_at(doublings));
         let may_grow = next >= busy_at.after(self.config.heartbeat_timeout) && self.is_idle();

@@ -98,6 +98,7 @@ impl Replica {
                 _ => {}
             }
         }
+        self.update_tolerance();
     }
 
     /// What a heartbeat tells of whom the primary hears.
@@ -106,7 +107,7 @@ impl Replica {
     }
 
     /// Whether a backup has answered within a time-out, or since the last heartbeat.
-    fn is_heard(&self, index: usize) -> bool {
+    pub(super) fn is_heard(&self, index: usize) -> bool {
         let Mode::Primary(primary) = &self.mode else { return false };
         let timeout = self.config.heartbeat_timeout;
         primary.progress[index]

@@ -47,6 +47,11 @@ pub enum Unready {
     /// The protocol fenced it off.
     #[error("stopped")]
     Stopped,
+    /// This replica is the only voter of its group, and hears an unrelated group in the same cluster.
+    #[error(
+        "rival: another group runs in this cluster after a second restore, seed or force; stop the replicas of the one you do not want"
+    )]
+    Rival,
 }
 
 /// A replica whose log lacks more operations that are committed is behind at once. To execute what it has it gets a time-out, for in a busy
@@ -85,6 +90,15 @@ impl Replica {
         self.following.is_heard = is_heard;
     }
 
+    /// Whether this replica is a backup that hears the primary of its view, and is heard by it.
+    pub(super) fn follows_a_primary(&self) -> bool {
+        let Following { view, is_heard, .. } = self.following;
+        matches!(self.mode, Mode::Backup(_))
+            && view == Some(self.view)
+            && is_heard
+            && !self.votes.has(self.roles.me)
+    }
+
     /// `None`: it would serve.
     #[inline]
     pub(super) fn unready(&self) -> Option<Unready> {
@@ -93,6 +107,7 @@ impl Replica {
             _ if self.leaving => return Some(Unready::Leaving),
             Mode::Bootstrapping(_) if self.config.joins => return Some(Unready::Outside),
             Mode::Bootstrapping(_) => return Some(Unready::Forming),
+            Mode::ViewChange(_) if self.is_suspended() => return Some(Unready::Rival),
             Mode::ViewChange(_) => return Some(Unready::NoPrimary),
             Mode::Recovering(_) => return Some(Unready::Recovering),
             Mode::Stopped => return Some(Unready::Stopped),

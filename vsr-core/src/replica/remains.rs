@@ -1,22 +1,20 @@
-//! A group that is made of what one replica has left, when the majority of its group is lost for ever (rule R10).
+//! Starts a new history from what one replica has left: a force, a restore or a seed (rule R10).
 //!
-//! The host executes the log to its end, and the state that comes of it is what a new group of one begins with. That group is a stranger to the
-//! former one, and above it: whoever of the former members is alive after all hears of a later epoch to which it does not belong, and ends. No
-//! number that the former group may have given out is used again, and its sessions are forgotten, for nobody knows what else was answered.
-//!
-//! Epochs and numbers grow with the time of day, too. So a second group that is made of the same one, because the first was lost as well, is above
-//! the first.
+//! The host executes the log to its end, and the resulting state is the first snapshot of a new group of one. That group gets a random
+//! [`History`]. It reuses no op-number that the old group may have given out, and forgets all sessions, because the old group may have answered
+//! requests that this replica never saw.
 
 use super::restored::{restore_log, restore_replicated};
 use crate::{
     config::Config,
     effect::{Entries, Write},
     entry::Entry,
+    history::History,
     id::{EpochNumber, Hash, Incarnation, OpNumber, ReplicaId, ViewNumber, WriteId},
     input::{LogState, Restored},
     log::Point,
     membership::{Member, Membership, Record},
-    mutation::Mutation,
+    mutation::{Mutation, RuleSwitch},
     rng::Rng,
     run::Origin,
     session::{Begin, Sessions},
@@ -27,20 +25,11 @@ use alloc::{boxed::Box, sync::Arc, vec, vec::IntoIter, vec::Vec};
 use core::ops::Range;
 use xxhash_rust::xxh3::xxh3_128;
 
-/// So many epochs are left out: the former group may have gone on.
+/// A forced group skips this many epochs, so that its views are above any that its predecessor may have reached.
 const EPOCHS_LEFT_OUT: u64 = 1 << 16;
 
 /// So many op-numbers are left out. What a session is called, and what a reader waits for, never means something else.
 const OPS_LEFT_OUT: u64 = 1 << 40;
-
-/// The beginning of 2026, in seconds since 1970: times are counted from there, so that numbers stay small.
-const TIMES_BEGIN: u64 = 1_767_225_600;
-
-/// The unit of these times, in seconds: nobody forces a group twice within it, and epochs suffice for two hundred years.
-const TICK_SECONDS: u64 = 8;
-
-/// No group executes more in a tick.
-const OPS_A_TICK: u64 = 1 << 24;
 
 /// What one replica has left of its group.
 ///
@@ -58,6 +47,8 @@ pub struct Remains {
     end: Point,
     /// That of the last run, or of the snapshot.
     version: u32,
+    /// There was no group before.
+    is_empty: bool,
 }
 
 /// Why a group cannot be made of what a storage holds.
@@ -109,7 +100,37 @@ impl Remains {
             rest: None,
             end,
             version,
+            is_empty: false,
         })
+    }
+
+    /// Returns the starting point of a seeded group: no log and no predecessor, with the cluster, limits and version of `config`.
+    #[must_use]
+    pub fn empty(config: &Config) -> Self {
+        let membership =
+            Membership { limits: config.replicated, version: config.version, ..Membership::default() };
+        let record = Record {
+            cluster: config.cluster,
+            group: config.group,
+            replica: config.replica,
+            incarnation: Incarnation(0),
+            membership: Some(membership.clone()),
+            formed: true,
+            view: ViewNumber(0),
+            log_view: ViewNumber(0),
+            start_op: OpNumber(0),
+        };
+        Self {
+            record,
+            membership,
+            snapshot: None,
+            sessions: Sessions::new(config.replicated),
+            entries: Vec::new().into_iter(),
+            rest: None,
+            end: Point::default(),
+            version: config.version,
+            is_empty: true,
+        }
     }
 
     /// Whose it is.
@@ -169,21 +190,31 @@ impl Remains {
         }
     }
 
-    /// The first write of an empty storage, with which the replica of `config` is the whole group; `state` is that after the last
-    /// [run](Self::next_run). With another cluster in `config` the former group is not touched, and may go on beside it. In the same one it must
-    /// be gone, and no lease of its last primary may last. `unix` is the time of day, in nanoseconds since 1970.
+    /// Returns the first write of an empty storage, which makes the replica of `config` a group of one. `state` is the state after the last
+    /// [run](Self::next_run).
+    ///
+    /// If `config` names the old group's cluster, the new group is its successor: old members stop when they hear of it. The host must then wait
+    /// until any lease of the last primary is over. With another cluster the old group is not affected. `_unix` is ignored.
     ///
     /// # Panics
     /// When operations are left that were not executed.
     #[must_use]
-    pub fn found(mut self, config: &Config, unix: u64, state: impl Into<crate::State>) -> Write {
+    pub fn found(mut self, config: &Config, _unix: u64, state: impl Into<crate::State>) -> Write {
         assert!(self.next_run().is_none(), "the state is that after all operations");
         let mut identities = Rng::new(config.identity_seed.unwrap_or(config.seed));
         let (boot, mut incarnation) = (identities.next(), Incarnation(identities.next()));
         let Self { membership: former, end, .. } = self;
-        let ticks = (unix / 1_000_000_000).saturating_sub(TIMES_BEGIN) / TICK_SECONDS;
-        let mut epoch = EpochNumber((former.epoch.0).max(ticks) + EPOCHS_LEFT_OUT);
-        let mut since = OpNumber((end.op.0).max(ticks * OPS_A_TICK) + OPS_LEFT_OUT);
+        let same_cluster = config.mutated(Mutation::ForceSameCluster);
+        let cluster = if same_cluster { self.record.cluster } else { config.cluster };
+        let is_successor = cluster == self.record.cluster && !self.is_empty;
+        let mut limits = former.limits;
+        limits.history = Some(if is_successor && !config.switched_off(RuleSwitch::ForceWithoutPredecessor) {
+            History::after(identities.next(), &former, self.record.incarnation)
+        } else {
+            History::new(identities.next())
+        });
+        let mut epoch = EpochNumber(former.epoch.0 + if is_successor { EPOCHS_LEFT_OUT } else { 1 });
+        let mut since = OpNumber(end.op.0 + OPS_LEFT_OUT);
         if config.mutated(Mutation::ForceSameLife) {
             incarnation = self.record.incarnation;
         }
@@ -198,18 +229,16 @@ impl Remains {
         chain[16..24].copy_from_slice(&incarnation.0.to_le_bytes());
         chain[24..].copy_from_slice(&since.0.to_le_bytes());
         let since_hash = Hash(xxh3_128(&chain));
-        let same_cluster = config.mutated(Mutation::ForceSameCluster);
-        let cluster = if same_cluster { self.record.cluster } else { config.cluster };
-        // Whoever may be alive is told, as long as this replica is alone.
+        // A successor keeps the addresses of the old members, and sends them the news for as long as it is alone.
         let known = former.everybody().map(|it| it.id).chain([config.replica]);
         let place = |id: ReplicaId| (id, former.place(id).cloned().unwrap_or_default());
-        let mut places: Vec<_> = known.filter(|_| cluster == self.record.cluster).map(place).collect();
+        let mut places: Vec<_> = known.filter(|_| is_successor).map(place).collect();
         places.sort_by_key(|(id, _)| *id);
         places.dedup_by_key(|(id, _)| *id);
         let membership = Membership {
             epoch,
             members: vec![Member { id: config.replica, incarnation }],
-            limits: former.limits,
+            limits,
             learners: Vec::new(),
             since,
             since_hash,

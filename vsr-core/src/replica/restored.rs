@@ -5,7 +5,7 @@ use crate::{
     entry::Entry,
     id::{EpochNumber, OpNumber},
     log::{Log, Point},
-    membership::{Membership, Record},
+    membership::{Member, Membership, Record},
     mutation::Mutation,
     snapshot::{Replicated, Snapshot},
     stop::StartError,
@@ -27,6 +27,11 @@ pub(super) fn check_record(config: &mut Config, record: Record) -> Result<Record
     }
     if let Some(membership) = &record.membership {
         let epoch = membership.epoch;
+        if record.is_removed()
+            && membership.lists(Member { id: record.replica, incarnation: record.incarnation })
+        {
+            return Err(StartError::Forked { replica: record.replica, epoch });
+        }
         if record.is_removed() {
             return Err(StartError::Removed { replica: record.replica, epoch });
         }

@@ -46,6 +46,8 @@ pub struct Status {
     pub reads: usize,
     /// Who else is taken to be there: bit i is the member at place i. Asked by name: [`Replica::is_up`].
     pub peers: u64,
+    /// How many more voters may fail before the group stops; [`Replica::fault_tolerance`] has the details. `None` without a primary.
+    pub tolerated_failures: Option<u8>,
     /// Why a linearizable read or a write that comes now would not be answered soon. `None`: it would.
     pub unready: Option<Unready>,
     /// Replicated time, as far as this replica knows it.
@@ -75,6 +77,7 @@ impl Status {
             sessions: 0,
             reads: 0,
             peers: 0,
+            tolerated_failures: None,
             unready: Some(Unready::Forming),
             time: ReplicatedTime::restored(0, Time(0)),
         }
@@ -116,6 +119,7 @@ impl Replica {
             sessions: self.sessions.len(),
             reads: self.reads.len(),
             peers: self.peers.up(),
+            tolerated_failures: self.links.failures().map(|it| it as u8),
             unready: self.unready(),
             time: self.time,
         }

@@ -51,6 +51,8 @@ impl Replica {
             snapshot,
             votes,
             peers: _,
+            links: _,
+            foreigners: _,
             following: _,
             transfer,
             asked_last,

@@ -150,6 +150,9 @@ impl Replica {
             }
             return self.begin_round();
         }
+        if self.is_suspended() {
+            return self.restart_failure_timer();
+        }
         if self.stands_still() {
             // It votes as soon as it can: the next view needs a write.
             self.timers.failure_at = Some(self.now.monotonic.after(self.config.heartbeat_interval));
@@ -167,6 +170,7 @@ impl Replica {
         if !(waiting && self.mutated(Mutation::NoViewChangeTimeout)) {
             self.cast_vote();
         }
+        self.update_tolerance();
     }
 
     /// A backup waits exactly as long as it is patient: all backups of a primary that died miss it at the same moment, and the later half of

@@ -9,7 +9,7 @@ use super::{Mode, Replica, changes::version_message};
 use crate::{
     change::ChangeError,
     id::{Hash, OpNumber, ReplicaId, Time},
-    mutation::Mutation,
+    mutation::{Mutation, RuleSwitch},
 };
 use alloc::vec::Vec;
 use core::hash::Hasher;
@@ -40,7 +40,7 @@ impl Replica {
     /// What this replica says of its program: it travels where other messages have a hash.
     pub(super) fn own_build(&self) -> Hash {
         let holds = if self.config.holds_version { HOLDS } else { 0 };
-        Hash(u128::from(self.config.version) | holds)
+        Hash(u128::from(self.config.version) | holds | self.own_row())
     }
 
     /// Another replica has said which version it knows.
@@ -167,12 +167,16 @@ impl Replica {
             && !self.mutated(Mutation::BeginWithoutVersion)
     }
 
+    /// The version that a member has reported within the last `timeouts`. Its binary may have been replaced since an earlier report.
+    pub(super) fn version_of(&self, id: ReplicaId, timeouts: u32) -> Option<u32> {
+        let build = self.news.builds.iter().find(|it| it.id == id)?;
+        let is_recent = self.now.monotonic < build.heard.after(self.config.heartbeat_timeout * timeouts);
+        (is_recent || self.switched_off(RuleSwitch::TrustOldVersions)).then_some(build.version)
+    }
+
     /// An operator asks for a version. Whoever is heard must know it; who is down may be upgraded later.
     pub(super) fn check_builds(&mut self, version: u32) -> Result<(), ChangeError> {
-        let knows = |id: ReplicaId| {
-            let known = self.news.builds.iter().find(|it| it.id == id);
-            known.is_some_and(|it| it.version >= version)
-        };
+        let knows = |id: ReplicaId| self.version_of(id, 1).is_some_and(|known| known >= version);
         let heard = self.others().filter(|it| self.is_awaited(*it)).map(|it| self.id_of(it));
         let mut ids: Vec<_> = heard.filter(|id| !knows(*id)).collect();
         ids.iter().for_each(|id| self.ask_for_build(*id));

@@ -229,6 +229,7 @@ impl Replica {
         self.drop_requests(queue);
         self.cancel_reads();
         self.durability.record_changed();
+        self.update_tolerance();
         self.timers.attempts += 1;
         self.restart_failure_timer();
         self.send_do_view_change();
@@ -239,7 +240,11 @@ impl Replica {
     #[cold]
     pub(super) fn send_do_view_change(&mut self) {
         let Mode::ViewChange(change) = &self.mode else { return };
-        let (to, calls_all) = (self.primary_of(self.view), change.calls_all);
+        if self.is_suspended() {
+            return;
+        }
+        let to = self.primary_of(self.view);
+        let calls_all = change.calls_all && to != self.roles.me;
         if !self.log_is_durable() && !self.mutated(Mutation::DoViewChangeBeforePersisted) {
             return;
         }
@@ -267,6 +272,10 @@ impl Replica {
         }
     }
 
+    pub(super) fn calls_all_voters(&self) -> bool {
+        matches!(&self.mode, Mode::ViewChange(change) if change.calls_all)
+    }
+
     fn send_log_to(&mut self, to: usize) {
         let log = self.own_log();
         self.observe(Event::DoViewChangeSent {
@@ -287,7 +296,7 @@ impl Replica {
     }
 
     /// To a replica in a lower view (P2): how to get here.
-    fn answer_left_behind(&mut self, from: usize) {
+    pub(super) fn answer_left_behind(&mut self, from: usize) {
         if self.durability.view() < self.view || self.mutated(Mutation::NoStartViewAnswer) {
             return;
         }

@@ -8,7 +8,7 @@ use crate::{
     entry::Entry,
     id::{OpNumber, ViewNumber},
     message::Body,
-    mutation::Mutation,
+    mutation::{Mutation, RuleSwitch},
 };
 
 impl Config {
@@ -23,9 +23,24 @@ impl Config {
     pub(super) fn mutated(&self, _: Mutation) -> bool {
         false
     }
+
+    #[cfg(feature = "inject")]
+    pub(super) fn switched_off(&self, switch: RuleSwitch) -> bool {
+        self.mutations.contains_switch(switch)
+    }
+
+    #[cfg(not(feature = "inject"))]
+    #[expect(clippy::unused_self, reason = "the same signature as with the feature")]
+    pub(super) fn switched_off(&self, _: RuleSwitch) -> bool {
+        false
+    }
 }
 
 impl Replica {
+    pub(super) fn switched_off(&self, switch: RuleSwitch) -> bool {
+        self.config.switched_off(switch)
+    }
+
     pub(super) fn mutated(&self, mutation: Mutation) -> bool {
         self.config.mutated(mutation)
     }

@@ -103,6 +103,8 @@ fn samples() -> Vec<Event> {
         Event::EpochFormed { epoch: EpochNumber(1) },
         Event::Outside { replica: from },
         Event::HandedOver { to, view },
+        Event::RivalHeard { peer: from },
+        Event::PredecessorHeard { peer: from },
         Event::PeerUp { peer: from },
         Event::Ignored { from, message: MessageName::Prepare, reason },
     ]

@@ -190,6 +190,8 @@ async fn too_many_losses(cluster: Cluster<Adder>) {
 /// What these lives do not show, and why. All of it is told in the tests of single events.
 const UNSEEN: &[(&str, &str)] = &[
     ("vsr.callback.slow", "a plain state machine has no callbacks of an actor"),
+    ("vsr.members.replaced_group_running", "no replica is forced"),
+    ("vsr.members.rival_group", "the cluster has one history"),
     ("vsr.protocol.request.conflict", "a client of this crate uses no number twice"),
     ("vsr.recovery.digests_differ", "the state machine is deterministic, and no disk changes its state"),
     ("vsr.recovery.rolled_back", "nobody puts an older state in the place of a storage"),

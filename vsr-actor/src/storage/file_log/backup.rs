@@ -18,10 +18,7 @@ use std::{
     thread::sleep,
     time::{Duration, Instant},
 };
-use vsr_core::{
-    ClusterId, Incarnation, LogState, Member, Membership, OpNumber, ProtocolPart, Record, Remains, ReplicaId,
-    Restored, Snapshot, State, ViewNumber,
-};
+use vsr_core::{ClusterId, ProtocolPart, Record, Remains, ReplicaId, Snapshot, State};
 
 /// Writes a state that was frozen, with all that a snapshot has. Durable when it returns. Given up, without a file, when nobody holds `is_wanted` any
 /// more.
@@ -141,27 +138,8 @@ impl FileLog {
         config: &Config,
         machine: M,
     ) -> Result<Record, ReplicaError> {
-        let own = Member { id: replica, incarnation: Incarnation(0) };
-        let membership = Membership {
-            members: vec![own],
-            limits: config.replicated,
-            version: M::VERSION,
-            ..Membership::default()
-        };
-        // As if there had been a group that never did anything.
-        let nothing = Record {
-            cluster: config.cluster,
-            group: config.group,
-            replica,
-            incarnation: own.incarnation,
-            membership: Some(membership),
-            formed: true,
-            view: ViewNumber(0),
-            log_view: ViewNumber(0),
-            start_op: OpNumber(0),
-        };
-        let restored = Restored { record: Some(nothing), log: LogState::Intact, ..Restored::default() };
-        let remains = Remains::new(restored)?;
-        self.create_group(|_| Ok((remains, config.cluster)), replica, machine).await
+        let mut core = config.core(replica, Vec::new(), 0);
+        core.version = M::VERSION;
+        self.create_group(|_| Ok((Remains::empty(&core), config.cluster)), replica, machine).await
     }
 }

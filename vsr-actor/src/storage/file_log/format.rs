@@ -4,15 +4,14 @@ use bytes::{Buf, BufMut};
 use std::iter;
 use vsr_core::{ClusterId, EpochNumber, GroupId, Incarnation, OpNumber, Record, ReplicaId, checksum};
 
-/// The newest version that is read. A header is of version 2 until the group's members change, so that the program before can read it as long as
-/// it can take part.
-pub(super) const VERSION: u32 = 3;
+/// The newest version that is read.
+pub(super) const VERSION: u32 = 4;
 
-const FIRST_EPOCH_VERSION: u32 = 2;
+/// The version for a group whose members have never changed.
+pub(super) const FIRST_EPOCH_VERSION: u32 = 2;
 
-fn version_in(epoch: EpochNumber) -> u32 {
-    if epoch == EpochNumber(0) { FIRST_EPOCH_VERSION } else { VERSION }
-}
+/// The version for a later epoch of a group without a history id.
+const LATER_EPOCH_VERSION: u32 = 3;
 
 /// What a disk writes whole or not at all. Frames begin at sectors.
 pub(super) const SECTOR: usize = 512;
@@ -39,12 +38,12 @@ impl Plate {
     pub(super) fn encode(
         magic: [u8; 8],
         size: usize,
-        epoch: EpochNumber,
+        version: u32,
         fields: impl FnOnce(&mut Vec<u8>),
     ) -> Vec<u8> {
         let mut block = Vec::with_capacity(size);
         block.put_slice(&magic);
-        block.put_u32_le(version_in(epoch));
+        block.put_u32_le(version);
         fields(&mut block);
         assert!(block.len() <= size - 8, "the fields of a header fit into it");
         block.resize(size - 8, 0);
@@ -76,18 +75,30 @@ pub(super) struct Identity {
     pub(super) incarnation: Incarnation,
     /// When the file was made; the others are for good.
     pub(super) epoch: EpochNumber,
+    /// Decides the version of new files. It is not encoded, and `false` in a decoded identity.
+    has_history: bool,
 }
 
 impl Identity {
     pub(super) fn of(record: &Record) -> Self {
         let epoch = record.membership.as_ref().map_or(EpochNumber(0), |membership| membership.epoch);
         let Record { cluster, group, replica, incarnation, .. } = *record;
-        Self { cluster, group, replica, incarnation, epoch }
+        let has_history = record.membership.as_ref().is_some_and(|it| it.history().is_some());
+        Self { cluster, group, replica, incarnation, epoch, has_history }
+    }
+
+    /// The oldest version that can describe this replica, so that an earlier release can read its files for as long as it could take part.
+    pub(super) fn version(&self) -> u32 {
+        match self.epoch {
+            _ if self.has_history => VERSION,
+            EpochNumber(0) => FIRST_EPOCH_VERSION,
+            _ => LATER_EPOCH_VERSION,
+        }
     }
 
     /// Whether the file is of the same life of the same replica.
     pub(super) fn is_same(&self, other: &Self) -> bool {
-        Self { epoch: other.epoch, ..*self } == *other
+        Self { epoch: other.epoch, has_history: other.has_history, ..*self } == *other
     }
 
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
@@ -105,6 +116,7 @@ impl Identity {
             replica: ReplicaId(fields.get_u32_le()),
             incarnation: Incarnation(fields.get_u64_le()),
             epoch: EpochNumber(fields.get_u64_le()),
+            has_history: false,
         }
     }
 }
@@ -130,7 +142,7 @@ const SEGMENT_MAGIC: [u8; 8] = *b"VSR log\0";
 
 impl SegmentHeader {
     pub(super) fn encode(&self) -> Vec<u8> {
-        Plate::encode(SEGMENT_MAGIC, SECTOR, self.identity.epoch, |out| {
+        Plate::encode(SEGMENT_MAGIC, SECTOR, self.identity.version(), |out| {
             self.identity.encode(out);
             out.put_u64_le(self.number);
             out.put_u64_le(self.bytes);

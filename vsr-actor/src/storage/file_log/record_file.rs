@@ -3,13 +3,13 @@
 
 use super::{
     files::{DataFile, Files, failed},
-    format::{BadPlate, Plate, VERSION},
+    format::{BadPlate, Identity, Plate, VERSION},
     segment::tolerant,
 };
 use crate::StorageError;
 use bytes::{Buf, BufMut};
 use std::{io, sync::Arc};
-use vsr_core::{EpochNumber, Record};
+use vsr_core::Record;
 
 pub(super) const NAME: &str = "record";
 /// The file before the first record is in it: it has its size, so that a full disk is noticed before anything is promised.
@@ -48,8 +48,7 @@ pub(super) struct Newest {
 impl Slot {
     fn encode(&self) -> Vec<u8> {
         let record = self.record.encode();
-        let epoch = self.record.membership.as_ref().map_or(EpochNumber(0), |it| it.epoch);
-        Plate::encode(MAGIC, SLOT, epoch, |out| {
+        Plate::encode(MAGIC, SLOT, Identity::of(&self.record).version(), |out| {
             out.put_u64_le(self.sequence);
             out.put_u64_le(self.log_from);
             out.put_u32_le(record.len() as u32);

@@ -267,7 +267,7 @@ impl Header {
     }
 
     fn encode(&self) -> Vec<u8> {
-        Plate::encode(MAGIC, SECTOR, self.identity.epoch, |out| {
+        Plate::encode(MAGIC, SECTOR, self.identity.version(), |out| {
             self.identity.encode(out);
             out.put_u64_le(self.snapshot.op.0);
             out.put_u128_le(self.snapshot.hash.0);

@@ -10,7 +10,7 @@ use super::{
     },
     Memory, SEGMENT, holds,
     memory::Step,
-    models, open, open_with, options, script, seal,
+    models, open, open_with, options, script,
 };
 use bytes::BufMut;
 use std::{
@@ -22,7 +22,7 @@ use std::{
     },
     time::Duration,
 };
-use vsr_core::{EpochNumber, LogState, Record, ViewNumber, Write};
+use vsr_core::{LogState, Record, ViewNumber, Write};
 
 /// A directory with the whole story in it.
 fn written() -> (Memory, Engine) {
@@ -278,11 +278,9 @@ fn a_flush_is_for_all_that_waits_and_a_later_one_only_where_it_is_wanted() {
 /// The same header, of the next version.
 fn newer(block: &[u8]) -> Vec<u8> {
     let magic = block[..8].try_into().expect("it is a header");
-    let mut newer =
-        Plate::encode(magic, block.len(), EpochNumber(0), |out| out.put_slice(&block[12..block.len() - 8]));
-    newer[8] = 4;
-    seal(&mut newer);
-    newer
+    Plate::encode(magic, block.len(), super::super::format::VERSION + 1, |out| {
+        out.put_slice(&block[12..block.len() - 8])
+    })
 }
 
 #[test]
@@ -300,7 +298,7 @@ fn a_newer_version_is_refused_and_left_alone() {
         }
         let disk = Memory::with(&changed);
         match open(&disk) {
-            Err(error) => assert!(error.to_string().contains("versions up to 3"), "{error}"),
+            Err(error) => assert!(error.to_string().contains("versions up to 4"), "{error}"),
             // An older snapshot that nobody needs is not looked at.
             Ok(_) => assert!(name.starts_with("snapshot-"), "{name}"),
         }

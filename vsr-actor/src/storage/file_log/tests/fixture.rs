@@ -2,7 +2,7 @@
 
 use super::{super::engine::Options, holds, memory::Memory, models, open, open_with, options, script};
 use std::{collections::BTreeMap, fs, path::PathBuf};
-use vsr_core::{EpochNumber, Member, OpNumber, Place, ReplicaId, Restored, Write};
+use vsr_core::{Config, EpochNumber, Member, OpNumber, Place, Remains, ReplicaId, Restored, Write};
 
 /// A version of the format, and where a directory of it is.
 #[derive(Clone, Copy)]
@@ -11,6 +11,8 @@ enum Fixture {
     V2,
     /// Of one in a later epoch.
     V3,
+    /// Of one that was seeded, restored or forced.
+    V4,
 }
 
 impl Fixture {
@@ -18,6 +20,7 @@ impl Fixture {
         let name = match self {
             Self::V2 => "file_log_v2",
             Self::V3 => "file_log_v3",
+            Self::V4 => "file_log_v4",
         };
         PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name)
     }
@@ -25,8 +28,10 @@ impl Fixture {
     /// What is in the fixture, as it is written today.
     fn written(self) -> (BTreeMap<String, Vec<u8>>, Restored) {
         let mut batches = script::short_story();
-        if matches!(self, Self::V3) {
-            batches.iter_mut().flatten().for_each(in_a_later_epoch);
+        match self {
+            Self::V2 => {}
+            Self::V3 => batches.iter_mut().flatten().for_each(in_a_later_epoch),
+            Self::V4 => batches.iter_mut().flatten().for_each(with_a_history),
         }
         let disk = Memory::default();
         let (mut engine, _) =
@@ -76,6 +81,26 @@ fn in_a_later_epoch(write: &mut Write) {
     members.learners = vec![Member { id: ReplicaId(7), ..members.members[0] }];
     members.since = OpNumber(1);
     members.places = vec![(ReplicaId(7), Place::from("10.0.0.7:7400"))];
+}
+
+/// The same write, by a replica of a seeded group.
+fn with_a_history(write: &mut Write) {
+    in_a_later_epoch(write);
+    let Some(members) = write.record.as_mut().and_then(|record| record.membership.as_mut()) else { return };
+    let mut config = Config::new(ReplicaId(0), Vec::new());
+    config.replicated = members.limits;
+    let seeded = Remains::empty(&config).found(&config, 0, bytes::Bytes::new());
+    members.limits = seeded.record.and_then(|it| it.membership).expect("it is a group").limits;
+}
+
+#[test]
+fn a_directory_with_a_history_is_that_of_version_4_to_the_byte() {
+    Fixture::V4.is_written_to_the_byte();
+    let files = Fixture::V4.committed();
+    assert_eq!(files["record"][8..12], [4, 0, 0, 0]);
+    let (_, found) = open(&Memory::with(&files)).expect("it was committed in order");
+    holds(&found, &Fixture::V4.written().1).unwrap();
+    assert!(found.record.and_then(|it| it.membership?.history()).is_some());
 }
 
 #[test]

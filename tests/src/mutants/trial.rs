@@ -1,0 +1,67 @@
+//! One list of all switches with their scenarios: the [`MUTANTS`], and the [`RuleSwitch`]es that a [`Mutant`] cannot name.
+
+use super::{Kill, MUTANTS, Mutant};
+use crate::disk::Switches;
+use vsr_core::{
+    Mutations,
+    RuleSwitch::{self, *},
+};
+
+/// A switch that turns a rule off, and the scenario that must then fail.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Trial {
+    /// The id of the rule.
+    pub rule: &'static str,
+    /// The name of the switch.
+    pub switch: &'static str,
+    /// The settings with only this switch set.
+    pub off: Switches,
+    /// A file in `tests/scenarios`, without its extension.
+    pub scenario: &'static str,
+    /// How the scenario must fail.
+    pub kill: Kill,
+}
+
+impl From<&Mutant> for Trial {
+    fn from(mutant: &Mutant) -> Self {
+        let Mutant { rule, switch, killer, kill } = *mutant;
+        Self { rule, switch: switch.name(), off: switch.off(), scenario: killer.name(), kill }
+    }
+}
+
+/// Rule, switch, scenario, and the claim that becomes false.
+const RULE_SWITCHES: &[(&str, RuleSwitch, &str, &str)] = &[
+    ("R10", OrderHistoriesByEpoch, "second_restore_leaves_the_living_group_alone", "R1 status Normal"),
+    ("R10", ForceWithoutPredecessor, "forced_group_fences_the_old_majority", "R0 primary"),
+    ("R15", ServeBesideRival, "two_forced_groups_wait_for_the_operator", "R0 unready Rival"),
+    ("R16", ServeFromFork, "rolled_back_sole_voter_stops", "R0 stopped Forked"),
+    ("R16", ServeFromFork, "wiped_founder_of_a_grown_group_stops", "R0 stopped Forked"),
+    ("R16", ServeFromFork, "rolled_back_quorum_stops", "R0 stopped Forked"),
+    ("R17", OtherLogIsAlive, "acknowledgement_of_another_log_is_no_sign_of_life", "not R0 primary"),
+    ("R11", SilenceIsPresence, "dead_voter_is_not_present_after_a_change", "c1 1 = nil"),
+    ("R11", SilenceIsPresence, "dead_voter_is_not_present_after_an_idle_time", "c1 2 = 1"),
+    ("R11", CountOpsOnly, "learner_without_the_bytes_is_not_promoted", "R0 epoch 1"),
+    ("R11", ChangeWithoutLinks, "primary_is_not_removed_across_a_broken_link", "c1 1 = nil"),
+    ("R12", HandOverToSilent, "idle_primary_does_not_hand_over_to_a_dead_voter", "R0 primary"),
+    ("B14", SleepThroughTicks, "tick_of_an_idle_group_survives_its_primary", "R1 primary"),
+    ("B18", AssumeLinks, "broken_link_between_backups_is_reported", "R0 survives 0"),
+];
+
+/// The same for scenarios in which a checker notices first, with the name of its property.
+const CHECKED_RULE_SWITCHES: &[(&str, RuleSwitch, &str, &str)] = &[
+    ("R17", LeadFirstViewAgain, "rolled_back_primary_leads_no_view_twice", "J5 one primary"),
+    ("R14", TrustOldVersions, "old_version_report_does_not_count", "stop"),
+];
+
+/// Returns every switch with each of its scenarios.
+pub fn trials() -> impl Iterator<Item = Trial> {
+    let of = |rows: &'static [(&str, RuleSwitch, &str, &str)], kill: fn(&'static str) -> Kill| {
+        rows.iter().map(move |&(rule, switch, scenario, how)| {
+            let off = Mutations::default().with_switch(switch).into();
+            Trial { rule, switch: switch.name(), off, scenario, kill: kill(how) }
+        })
+    };
+    let switches = of(RULE_SWITCHES, Kill::Claim).chain(of(CHECKED_RULE_SWITCHES, Kill::Property));
+    MUTANTS.iter().map(Trial::from).chain(switches)
+}

@@ -1,0 +1,114 @@
+//! The identity of a group that was seeded, restored or forced (rule R10).
+
+use crate::{id::Incarnation, membership::Membership};
+use core::fmt;
+use serde::{Deserialize, Serialize};
+
+/// How many ancestors a history can name.
+const ANCESTORS: usize = 5;
+
+/// The random identity of a group that began with a seed, a restore or a force, and the predecessor that it replaces.
+///
+/// It stays the same through all later membership changes. A group that was founded by its members has none, because their random incarnations
+/// already identify it. [`Membership::history`] returns it, and it is displayed as 16 hexadecimal digits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct History {
+    /// Two halves, so that the alignment does not enlarge the errors that contain limits.
+    id: [u32; 2],
+    /// Tags of the ids of earlier histories, nearest first, then of incarnations in the founded group. Unused entries are 0.
+    ancestors: [u32; ANCESTORS],
+}
+
+/// Shortens a random number. The result is never 0.
+fn tag(random: u64) -> u32 {
+    (random as u32).max(1)
+}
+
+impl History {
+    /// A history that replaces nothing.
+    pub(crate) fn new(id: u64) -> Self {
+        Self { id: [(id >> 32) as u32, id as u32], ancestors: [0; ANCESTORS] }
+    }
+
+    /// A history that replaces the group of `former`, forced at the replica with the incarnation `own`.
+    pub(crate) fn after(id: u64, former: &Membership, own: Incarnation) -> Self {
+        let mut next = Self::new(id);
+        let slots = next.ancestors.iter_mut();
+        if let Some(before) = former.history() {
+            let tags = [tag(before.id())].into_iter().chain(before.ancestors);
+            slots.zip(tags).for_each(|(slot, tag)| *slot = tag);
+        } else {
+            let others = former.everybody().map(|it| it.incarnation).filter(|it| *it != own);
+            slots.zip([own].into_iter().chain(others)).for_each(|(slot, it)| *slot = tag(it.0));
+        }
+        next
+    }
+
+    /// Returns the random number that identifies this history.
+    #[must_use]
+    pub fn id(self) -> u64 {
+        u64::from(self.id[0]) << 32 | u64::from(self.id[1])
+    }
+
+    /// Returns `true` for a forced group, which replaces the group it was made from, and `false` for a seeded or restored one.
+    #[must_use]
+    pub fn has_predecessor(self) -> bool {
+        self.ancestors[0] != 0
+    }
+
+    /// Whether this history names the group of `other` as one that it replaces.
+    pub(crate) fn replaces(self, other: &Membership) -> bool {
+        match other.history() {
+            Some(history) => self.ancestors.contains(&tag(history.id())),
+            None => other.everybody().any(|it| self.replaces_storage(it.incarnation)),
+        }
+    }
+
+    /// Whether this history names the storage as a member of a founded group that it replaces.
+    pub(crate) fn replaces_storage(self, incarnation: Incarnation) -> bool {
+        self.ancestors.contains(&tag(incarnation.0))
+    }
+}
+
+impl fmt::Display for History {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}", self.id())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{id::ReplicaId, membership::Member};
+
+    fn founded(incarnations: &[u64]) -> Membership {
+        let member = |it: &u64| Member { id: ReplicaId(*it as u32), incarnation: Incarnation(*it) };
+        Membership { members: incarnations.iter().map(member).collect(), ..Membership::default() }
+    }
+
+    fn of(history: History) -> Membership {
+        let mut membership = founded(&[99]);
+        membership.limits.history = Some(history);
+        membership
+    }
+
+    #[test]
+    fn a_forced_history_replaces_its_ancestors_and_nothing_else() {
+        let group = founded(&[11, 12, 13]);
+        let first = History::after(100, &group, Incarnation(12));
+        let rival = History::after(200, &group, Incarnation(13));
+        let second = History::after(300, &of(first), Incarnation(99));
+        assert!(first.replaces(&founded(&[13, 14, 15])), "one common member proves it");
+        assert!(!first.replaces(&founded(&[21, 22, 23])));
+        assert!(!first.replaces(&of(rival)) && !rival.replaces(&of(first)));
+        assert!(second.replaces(&of(first)) && second.replaces(&group) && !second.replaces(&of(rival)));
+        assert!(!first.replaces(&of(second)));
+    }
+
+    #[test]
+    fn a_restored_history_replaces_nothing() {
+        let restored = History::new(1 << 40 | 7);
+        assert!(!restored.has_predecessor() && !restored.replaces(&founded(&[0, 7])));
+        assert_eq!(alloc::format!("{restored}"), "0000010000000007");
+    }
+}

@@ -1,0 +1,118 @@
+//! The checks that keep a membership change from stopping the group (rule R11).
+//!
+//! They only count what a member has itself sent within the last timeout. The grace period that keeps a primary from abdicating is no evidence.
+
+use super::{Mode, Replica};
+use crate::{
+    change::ChangeError,
+    entry::Entry,
+    id::ReplicaId,
+    membership::{Member, Membership},
+    mutation::RuleSwitch,
+    quorum::quorum,
+};
+use alloc::vec::Vec;
+
+/// What the primary knows about whether a member runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Presence {
+    /// It has answered within a timeout.
+    Here,
+    /// It has not, but the primary has not asked for a whole timeout either: the view is new, or the group was idle.
+    Unconfirmed,
+    Gone,
+}
+
+impl Replica {
+    pub(super) fn presence(&self, place: usize) -> Presence {
+        let Mode::Primary(primary) = &self.mode else { return Presence::Gone };
+        let is_recent =
+            |heard: crate::id::Time| self.now.monotonic < heard.after(self.config.heartbeat_timeout);
+        if place == self.roles.me || primary.progress[place].heard.is_some_and(is_recent) {
+            Presence::Here
+        } else if !self.is_awaited(place) {
+            Presence::Gone
+        } else if self.switched_off(RuleSwitch::SilenceIsPresence) {
+            Presence::Here
+        } else {
+            Presence::Unconfirmed
+        }
+    }
+
+    /// Checks that the next voters can serve at once. If that depends on members whose presence is unconfirmed, the primary asks them.
+    pub(super) fn check_next_voters(
+        &mut self,
+        now: &Membership,
+        next: &Membership,
+    ) -> Result<(), ChangeError> {
+        // The voters that commit such a change are the same ones that continue after it.
+        if now.members == next.members {
+            return Ok(());
+        }
+        let result = self.check_quorum(now, next);
+        let unconfirmed = self.others().filter(|it| self.presence(*it) == Presence::Unconfirmed);
+        let ids: Vec<ReplicaId> = unconfirmed.map(|it| self.id_of(it)).collect();
+        if result.is_err() {
+            self.wake_up();
+        }
+        if result.is_err() && !ids.is_empty() { Err(ChangeError::Unconfirmed { ids }) } else { result }
+    }
+
+    /// A quorum of the next voters must be here with nearly the whole log. A voter without it may only take the seat of one that is gone.
+    fn check_quorum(&self, now: &Membership, next: &Membership) -> Result<(), ChangeError> {
+        let place_of = |it: &Member| now.everybody().position(|known| known == *it);
+        let ready = |it: &Member| {
+            place_of(it).filter(|place| self.presence(*place) == Presence::Here && self.has_caught_up(*place))
+        };
+        // A new storage under the same id shows that the old one is gone.
+        let has_heir = |it: &Member| next.members.iter().any(|new| new.id == it.id && new != it);
+        let is_silent =
+            |it: &Member| place_of(it).is_some_and(|place| self.presence(place) == Presence::Gone);
+        let is_gone = |it: &&Member| !next.members.contains(it) && (is_silent(it) || has_heir(it));
+        let gone = now.members.iter().filter(is_gone).count();
+        let late: Vec<_> =
+            next.members.iter().filter(|it| !now.members.contains(it) && ready(it).is_none()).collect();
+        if late.len() > gone {
+            let ops = place_of(late[0]).and_then(|place| self.lack_of(place)).unwrap_or(self.log.op().0);
+            return Err(ChangeError::Behind { id: late[0].id, ops });
+        }
+        let here: Vec<usize> = next.members.iter().filter_map(ready).collect();
+        let needed = quorum(next.members.len());
+        if here.len() < needed {
+            return Err(ChangeError::NoQuorum { here: here.len(), needed });
+        }
+        self.check_links(&here, needed)
+    }
+
+    /// One of the next voters must reach a quorum of them. That is only in doubt if this primary leaves.
+    fn check_links(&self, here: &[usize], needed: usize) -> Result<(), ChangeError> {
+        let can_lead =
+            |one: &usize| here.iter().filter(|other| self.are_linked(*one, **other)).count() >= needed;
+        if !self.config.probes_links
+            || here.iter().any(can_lead)
+            || self.switched_off(RuleSwitch::ChangeWithoutLinks)
+        {
+            return Ok(());
+        }
+        let unlinked = here.iter().find(|other| !self.are_linked(here[0], **other));
+        let other = *unlinked.expect("the first one does not reach a quorum, so it misses one of them");
+        Err(ChangeError::MissingLink { from: self.id_of(here[0]), to: self.id_of(other) })
+    }
+
+    /// Whether a member lacks no more than one pipeline of committed operations, by count and by bytes, and needs no snapshot.
+    fn has_caught_up(&self, place: usize) -> bool {
+        let Mode::Primary(primary) = &self.mode else { return false };
+        let (acked, limits) = (primary.progress[place].acked, &self.config.limits);
+        if place == self.roles.me {
+            return true;
+        }
+        if self.log.op().0.saturating_sub(acked.0) > limits.pipeline_ops_max {
+            return false;
+        }
+        let missing_bytes = || -> usize {
+            self.log.entries_after(acked).take_while(|it| it.last() <= self.commit).map(Entry::bytes).sum()
+        };
+        acked >= self.log.base() && missing_bytes() <= limits.pipeline_bytes_max
+            || self.switched_off(RuleSwitch::CountOpsOnly)
+    }
+}
