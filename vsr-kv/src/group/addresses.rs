@@ -2,7 +2,7 @@
 
 use super::members::{self, Addresses};
 use crate::server::Order;
-use std::{sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};
 use vsr_actor::{Membership, ReplicaId, Tcp, TcpConfig, identify_for};
 
@@ -53,7 +53,9 @@ impl Locator {
         let peer = self.tcp.as_ref().and_then(|tcp| tcp.peers().into_iter().find(|peer| peer.id == id));
         let announced = peer.and_then(|peer| peer.listens_at).map(|address| address.to_string());
         let known = [members::stored_address(now, id), self.configured.get(&id).cloned(), announced];
-        let mut candidates: Vec<_> = known.into_iter().flatten().collect();
+        // A joiner's own entry is its `--listen`, which is often a wildcard that no other machine can dial.
+        let can_be_dialled = |it: &String| !it.parse::<SocketAddr>().is_ok_and(|it| it.ip().is_unspecified());
+        let mut candidates: Vec<_> = known.into_iter().flatten().filter(can_be_dialled).collect();
         candidates.dedup();
         candidates
     }
@@ -99,5 +101,26 @@ impl Locator {
             Ok((_, found)) => Err(format!("{found} listens at {address}, not {id}")),
             Err(error) => Err(format!("{id} does not answer at {address}: start it there first ({error})")),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use vsr_actor::vsr_core::{Incarnation, Member};
+
+    #[tokio::test]
+    async fn missing_and_empty_addresses_are_filled_but_not_with_a_wildcard() {
+        let ids = [0, 1, 2, 3].map(ReplicaId);
+        let now = Membership {
+            members: ids.map(|id| Member { id, incarnation: Incarnation(7) }).into(),
+            places: vec![(ids[1], "".into()), (ids[3], "moved:7400".into())],
+            ..Membership::default()
+        };
+        let flags = ["0.0.0.0:7400", "db-1:7400", "db-2:7400", "db-3:7400"].map(str::to_owned);
+        let configured = ids.into_iter().zip(flags).collect();
+        let locator = Locator { configured, asks_as: TcpConfig::new(ids[0], []), tcp: None };
+        let found = locator.addresses_for(&Order::Remove(9), &now).await.expect("nobody is asked");
+        assert_eq!(Vec::from_iter(found), [(ids[1], "db-1:7400".into()), (ids[2], "db-2:7400".into())]);
     }
 }
