@@ -10,6 +10,23 @@ groups:
           summary: Group {{ $labels.group }} has no primary
           description: Nothing is written, and most reads wait. A majority of the replicas must be up and reach each other.
 
+      # Groups of one or two voters never tolerate a failure.
+      - alert: VsrNoFaultTolerance
+        expr: min by (group) (vsr_tolerated_failures and vsr_voters >= 3) == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: The next failure can stop group {{ $labels.group }}
+          description: A voter is down, or two voters cannot reach each other. VSR.MEMBERS and /status name them.
+
+      - alert: VsrLinkMissing
+        expr: max by (group, link) (vsr_link_missing) == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: The link {{ $labels.link }} of group {{ $labels.group }} is missing
+          description: Both replicas reach the primary, but not each other. Check their addresses in VSR.MEMBERS, and the firewall between them.
+
       - alert: VsrReplicaNotReady
         expr: vsr_ready == 0
         for: 2m

@@ -84,8 +84,8 @@ pub use transport::{
 };
 pub use vsr_core;
 pub use vsr_core::{
-    Change, ChangeError, HandOverError, Limits, Membership, Message, OpNumber, Place, ReplicaId,
-    ReplicatedLimits, StatusName, TraceContext, ViewNumber,
+    Change, ChangeError, FaultTolerance, HandOverError, Limits, Membership, Message, OpNumber, Place,
+    ReplicaId, ReplicatedLimits, StatusName, TraceContext, ViewNumber,
 };
 
 /// What most programs need. With it `#[tokio::main]` works without a dependency on tokio; serde's derives need one on serde.

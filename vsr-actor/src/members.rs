@@ -10,7 +10,9 @@ use tokio::{
     sync::oneshot,
     time::{Instant, sleep, timeout_at},
 };
-use vsr_core::{Change, ChangeError, HandOverError, Membership, Outsider, Replica, ReplicaId};
+use vsr_core::{
+    Change, ChangeError, FaultTolerance, HandOverError, Membership, Outsider, Replica, ReplicaId,
+};
 
 /// Who belongs to a group, as one replica knows it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -25,6 +27,9 @@ pub struct Members {
     /// Which [version](StateMachine::VERSION) of the state machine the members' programs know, as far as they have said so here: the primary asks them.
     /// The one in force is that of `now`.
     pub programs: Vec<(ReplicaId, u32)>,
+    /// How many more failures the group survives right now, and which voters and links are missing. `None` while this replica knows no primary with
+    /// a quorum, and after it has ended.
+    pub fault_tolerance: Option<FaultTolerance>,
 }
 
 impl Members {
@@ -34,6 +39,7 @@ impl Members {
             settled: core.epoch_is_formed(),
             outside: core.outsiders().iter().map(|it: &Outsider| it.member.id).collect(),
             programs: core.builds(),
+            fault_tolerance: core.fault_tolerance().cloned(),
         }
     }
 }

@@ -270,6 +270,7 @@ impl Publisher {
     }
 
     pub(crate) fn end(&self, health: Health) {
+        self.members.change(|shown| shown.fault_tolerance.take().is_some());
         self.cell.change(|shown| {
             shown.health = health;
             true

@@ -28,7 +28,8 @@ use tokio::{
     time::{Instant, timeout},
 };
 use vsr_actor::{
-    Client, Handle, Health, Outcome, ReplicaError, ReplicaId, RequestError, Status, StatusName, Ticket,
+    Client, FaultTolerance, Handle, Health, Outcome, ReplicaError, ReplicaId, RequestError, Status,
+    StatusName, Ticket,
 };
 
 /// An operation of more bytes than this counts against [`LARGE_BYTES_MAX`]; smaller ones are bounded by their number, the window of
@@ -71,6 +72,12 @@ pub trait Group: Clone + Debug + Send + Sync + 'static {
     fn members(&self, replica: ReplicaId) -> impl Future<Output = MembersReport> + Send {
         let _ = replica;
         async { MembersReport::default() }
+    }
+
+    /// Returns how many more failures the group survives, if `replica` knows.
+    fn fault_tolerance(&self, replica: ReplicaId) -> Option<FaultTolerance> {
+        let _ = replica;
+        None
     }
 
     /// Changes who belongs to it, or who leads it. The text of an error has its code in front.
@@ -254,6 +261,10 @@ impl<G: Group> Backend for Front<G> {
 
     async fn members(&self) -> MembersReport {
         self.group.members(self.replica).await
+    }
+
+    fn fault_tolerance(&self) -> Option<FaultTolerance> {
+        self.group.fault_tolerance(self.replica)
     }
 
     async fn order(&self, order: Order) -> Result<(), String> {

@@ -7,7 +7,7 @@ mod rates;
 mod replicas;
 
 pub(crate) use journal::Journal;
-pub(crate) use news::{EventLine, News, ReplicaInfo, Second};
+pub(crate) use news::{EventLine, News, ReplicaInfo, Second, Tolerance};
 
 use crate::{
     group::{AnyGroup, Group},
@@ -134,7 +134,9 @@ impl Live {
         let mut news = News { first: seen.replicas.is_none(), seconds, events, ..News::default() };
         if let Some((group, replica)) = self.0.group.get() {
             let statuses = group.statuses();
-            let report = group.members(informed(group, &statuses).unwrap_or(*replica)).await;
+            let informed = informed(group, &statuses).unwrap_or(*replica);
+            let report = group.members(informed).await;
+            news.fault_tolerance = group.fault_tolerance(informed).map(Tolerance::from);
             (news.epoch, news.settled, news.dev) = (report.epoch, report.settled, group.is_dev());
             news.replicas = replicas(&report.members, &statuses);
             let peers = self.0.tcp.as_ref().map(|tcp| tcp.peers()).unwrap_or_default();
@@ -148,8 +150,8 @@ impl Live {
                     replica.unready.take().or_else(|| Some(broken?.last_error.as_ref()?.to_string()));
             }
         }
-        let replicas = Some(news.replicas.clone());
-        (news, Seen { seconds: seconds_seen, events: events_seen, replicas })
+        let (replicas, tolerance) = (Some(news.replicas.clone()), news.fault_tolerance.clone());
+        (news, Seen { seconds: seconds_seen, events: events_seen, replicas, tolerance })
     }
 }
 

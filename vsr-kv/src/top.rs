@@ -138,6 +138,10 @@ impl Picture {
         let old = |style: Style| if self.trouble.is_some() { Style::new().dim() } else { style };
         let mut lines = vec![old(Style::new()).apply_to(self.headline()).to_string()];
         lines.extend(self.trouble.iter().map(|trouble| bad.apply_to(plain(trouble)).to_string()));
+        lines.extend(self.now.fault_tolerance.iter().map(|it| {
+            let style = if it.failures == 0 { Style::new().yellow() } else { Style::new() };
+            old(style).apply_to(plain(&it.summary)).to_string()
+        }));
         let titles =
             ["", "role", "state", "view", "op", "committed", "applied", "behind", "hears", "address"];
         let rows: Vec<_> = self.now.replicas.iter().map(cells).collect();

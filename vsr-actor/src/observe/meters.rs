@@ -160,6 +160,12 @@ impl<K: Copy + PartialEq + Label> By<K, Gauge> {
         self.of(key).take(value);
     }
 
+    /// Sets these keys to 1 and all others to 0. A key that stays is never 0 in between, so a scrape cannot reset an alert.
+    pub(super) fn keep_only(&mut self, keys: &[K]) {
+        self.handles.iter().filter(|(key, _)| !keys.contains(key)).for_each(|(_, handle)| handle.take(0.0));
+        keys.iter().for_each(|key| self.take(*key, 1.0));
+    }
+
     /// The same for each key that was seen.
     pub(super) fn take_all(&self, value: f64) {
         self.handles.iter().for_each(|(_, handle)| handle.take(value));
@@ -180,6 +186,13 @@ impl Label for &'static str {
 impl Label for ReplicaId {
     fn label(self) -> String {
         self.0.to_string()
+    }
+}
+
+/// The link between two replicas.
+impl Label for (ReplicaId, ReplicaId) {
+    fn label(self) -> String {
+        format!("{}-{}", self.0, self.1)
     }
 }
 
@@ -267,6 +280,8 @@ impl Meters {
         }
         self.status.take_all(0.0);
         self.peer_up.take_all(0.0);
+        self.link_missing.take_all(0.0);
+        self.tolerated_failures.take(f64::NAN);
         self.forget_acknowledgements();
     }
 
@@ -284,6 +299,12 @@ meters! {
     up: Gauge;
     /// 1 while a linearizable read and a write sent to this replica would be answered soon, else 0: what `Status::is_ready` says.
     ready: Gauge;
+    /// How many more voters may fail before the group stops, counting the links between backups. NaN while no primary is known.
+    tolerated_failures: Gauge;
+    /// 1 while two voters, as in `R1-R2`, both reach the primary but not each other; 0 afterwards.
+    link_missing: Gauge by "link": (ReplicaId, ReplicaId);
+    /// The number of members with a vote.
+    voters: Gauge;
     /// 1 for the status the replica is in, 0 for those it was in.
     status: Gauge by "status": &'static str;
     /// The view-number.

@@ -7,7 +7,7 @@ use super::{
     record::{Lazy, Source},
     value::status_name,
 };
-use crate::{ErrorChain, ReplicaError, clock::Clock, hint::unlikely, storage::News};
+use crate::{ErrorChain, Members, ReplicaError, clock::Clock, hint::unlikely, storage::News};
 use std::time::Duration;
 use tracing::{Level, Span, level_filters::LevelFilter};
 use vsr_core::{
@@ -177,6 +177,17 @@ impl Telemetry {
         meters.log_operations.take(status.log_ops as f64);
         meters.sessions.take(status.sessions as f64);
         meters.reads_waiting.take(status.reads as f64);
+    }
+
+    /// The members or the fault tolerance may have changed.
+    pub(crate) fn members(&mut self, members: &Members) {
+        if self.off {
+            return;
+        }
+        let tolerance = members.fault_tolerance.as_ref();
+        self.meters.voters.take(members.now.members.len() as f64);
+        self.meters.tolerated_failures.take(tolerance.map_or(f64::NAN, |it| it.failures as f64));
+        self.meters.link_missing.keep_only(tolerance.map_or(&[], |it| &it.missing_links));
     }
 
     /// The replica ended, and why.

@@ -62,6 +62,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         if let Some(newest) = self.core.newer_membership().or(has_changed.then_some(&members.now)) {
             called("members", || self.transport.members(newest))?;
         }
+        self.telemetry.members(&members);
         publisher.members(members);
         Ok(())
     }

@@ -3,7 +3,7 @@
 use super::Group;
 use crate::server::{Control, MembersReport, Order, ReplicaLine};
 use std::{fmt::Debug, pin::Pin, sync::Arc};
-use vsr_actor::{ReplicaId, Status};
+use vsr_actor::{FaultTolerance, ReplicaId, Status};
 
 /// A group whose kind does not matter.
 #[derive(Clone, Debug)]
@@ -45,6 +45,10 @@ impl Group for AnyGroup {
         self.0.members(replica).await
     }
 
+    fn fault_tolerance(&self, replica: ReplicaId) -> Option<FaultTolerance> {
+        self.0.fault_tolerance(replica)
+    }
+
     async fn order(&self, replica: ReplicaId, order: Order) -> Result<(), String> {
         self.0.order(replica, order).await
     }
@@ -62,6 +66,7 @@ trait Erased: Debug + Send + Sync {
     fn is_dev(&self) -> bool;
     fn control(&self, order: Control) -> Controlled<'_>;
     fn members(&self, replica: ReplicaId) -> Later<'_, MembersReport>;
+    fn fault_tolerance(&self, replica: ReplicaId) -> Option<FaultTolerance>;
     fn order(&self, replica: ReplicaId, order: Order) -> Controlled<'_>;
 }
 
@@ -92,6 +97,10 @@ impl<G: Group> Erased for G {
 
     fn members(&self, replica: ReplicaId) -> Later<'_, MembersReport> {
         Box::pin(Group::members(self, replica))
+    }
+
+    fn fault_tolerance(&self, replica: ReplicaId) -> Option<FaultTolerance> {
+        Group::fault_tolerance(self, replica)
     }
 
     fn order(&self, replica: ReplicaId, order: Order) -> Controlled<'_> {

@@ -8,7 +8,7 @@ use crate::server::{Control, MembersReport, Order, ReplicaLine};
 use crate::store::Store;
 use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
-use vsr_actor::{Cluster, ClusterError, ReplicaId, Status};
+use vsr_actor::{Cluster, ClusterError, FaultTolerance, Handle, ReplicaId, Status};
 
 /// How long an order waits for a primary.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -16,6 +16,14 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// A group whose replicas all run in this process.
 #[derive(Clone, Debug)]
 pub struct InProcess(pub Arc<Cluster<Store>>);
+
+impl InProcess {
+    /// Returns the replica that answers for this one: the port of a replica that is gone stays open.
+    fn answering(&self, replica: ReplicaId) -> Option<Handle<Store>> {
+        let others = self.0.ids().iter().copied();
+        [replica].into_iter().chain(others).find_map(|id| self.0.handle(id).ok())
+    }
+}
 
 impl Group for InProcess {
     fn replicas(&self) -> Vec<ReplicaLine> {
@@ -48,13 +56,14 @@ impl Group for InProcess {
     }
 
     async fn members(&self, replica: ReplicaId) -> MembersReport {
-        // The port of a replica that is gone stays open.
-        let others = self.0.ids().iter().copied();
-        let handle = [replica].into_iter().chain(others).find_map(|id| self.0.handle(id).ok());
-        match handle {
+        match self.answering(replica) {
             Some(handle) => members::report(&handle, &Addresses::new()).await,
             None => MembersReport::default(),
         }
+    }
+
+    fn fault_tolerance(&self, replica: ReplicaId) -> Option<FaultTolerance> {
+        self.answering(replica)?.members().fault_tolerance
     }
 
     async fn order(&self, _replica: ReplicaId, order: Order) -> Result<(), String> {

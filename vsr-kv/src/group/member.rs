@@ -9,7 +9,7 @@ use super::{
 use crate::server::{Control, MembersReport, Order, ReplicaLine};
 use crate::store::Store;
 use std::sync::Arc;
-use vsr_actor::{Handle, ReplicaId, Status, StatusName, Tcp, TcpConfig};
+use vsr_actor::{FaultTolerance, Handle, ReplicaId, Status, StatusName, Tcp, TcpConfig};
 
 /// A group of which one replica runs in this process.
 #[derive(Clone, Debug)]
@@ -93,6 +93,10 @@ impl Group for Member {
 
     async fn members(&self, _replica: ReplicaId) -> MembersReport {
         members::report(&self.replica, &self.locator.configured).await
+    }
+
+    fn fault_tolerance(&self, _replica: ReplicaId) -> Option<FaultTolerance> {
+        self.replica.members().fault_tolerance
     }
 
     async fn order(&self, _replica: ReplicaId, order: Order) -> Result<(), String> {

@@ -1,6 +1,6 @@
 //! News as the body of an answer that does not end.
 
-use super::{Live, ReplicaInfo};
+use super::{Live, ReplicaInfo, Tolerance};
 use crate::http::Patience;
 use hyper::body::{Body, Bytes, Frame};
 use std::{
@@ -27,6 +27,7 @@ pub(super) struct Seen {
     pub(super) events: usize,
     /// Nothing yet: he has just come.
     pub(super) replicas: Option<Vec<ReplicaInfo>>,
+    pub(super) tolerance: Option<Tolerance>,
 }
 
 /// It does nothing between two polls, and leaves nothing behind.

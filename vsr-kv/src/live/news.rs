@@ -1,6 +1,7 @@
 //! What travels from a replica to whoever watches.
 
 use serde::{Deserialize, Serialize};
+use vsr_actor::FaultTolerance;
 
 /// What is new since the last time.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -13,12 +14,38 @@ pub(crate) struct News {
     pub(crate) epoch: u64,
     /// Whether the last change is complete.
     pub(crate) settled: bool,
+    /// `None` while no primary is known, and from older releases.
+    pub(crate) fault_tolerance: Option<Tolerance>,
     /// All of them, as they are. None: the process is starting.
     pub(crate) replicas: Vec<ReplicaInfo>,
     /// Throughput and latency, second by second.
     pub(crate) seconds: Vec<Second>,
     /// What happened.
     pub(crate) events: Vec<EventLine>,
+}
+
+/// How many more failures the group survives.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Tolerance {
+    pub(crate) failures: usize,
+    /// The same as a sentence, with the voters and links that are missing.
+    pub(crate) summary: String,
+}
+
+impl From<FaultTolerance> for Tolerance {
+    fn from(FaultTolerance { failures, unreachable, missing_links, .. }: FaultTolerance) -> Self {
+        let survived = match failures {
+            0 => "no further failure".to_owned(),
+            1 => "1 more failure".to_owned(),
+            _ => format!("{failures} more failures"),
+        };
+        let voters = unreachable.iter().map(|id| format!("{id} is unreachable"));
+        let links =
+            missing_links.iter().map(|(one, other)| format!("{one} and {other} cannot reach each other"));
+        let causes = voters.chain(links).collect::<Vec<_>>().join("; ");
+        let colon = if causes.is_empty() { "" } else { ": " };
+        Self { failures, summary: format!("the group survives {survived}{colon}{causes}") }
+    }
 }
 
 /// A replica as far as it is known here. Numbers are missing where only the replica itself knows them, and it is another process.

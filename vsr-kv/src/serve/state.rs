@@ -10,7 +10,7 @@ use std::{
 };
 use tokio::time::timeout;
 use vsr_actor::{
-    Handle, Health, NotReady, ReplicaId, Tcp,
+    Handle, Health, Members, NotReady, ReplicaId, Tcp,
     vsr_core::{ClusterId, Membership, Unready},
 };
 
@@ -142,7 +142,7 @@ impl State {
             .filter(|status| status.health.is_running())
             .map_or(0, |status| status.protocol.peers);
         let transports = self.tcp.as_deref().map(Tcp::peers).unwrap_or_default();
-        let now = replica.as_ref().map(|replica| replica.members().now).unwrap_or_default();
+        let Members { now, fault_tolerance, .. } = replica.as_ref().map(Handle::members).unwrap_or_default();
         let peers = self.members(&now).into_iter().enumerate().filter(|(_, (id, _))| *id != self.id);
         let behind = behind.unwrap_or_default();
         let peers = peers.map(|(place, (id, address))| {
@@ -162,6 +162,7 @@ impl State {
             "cluster": self.tcp.is_some().then_some(self.cluster),
             "replica": self.id,
             "epoch": now.epoch,
+            "fault_tolerance": fault_tolerance,
             "protocol": status.as_ref().map(|status| status.protocol),
             "inside": inside,
             "peers": peers.collect::<Vec<_>>(),

@@ -1,7 +1,7 @@
 //! What a front-end asks of the group of replicas behind it.
 
 use crate::store::{Operation, Reply, Store};
-use vsr_actor::RequestError;
+use vsr_actor::{FaultTolerance, RequestError};
 
 /// One replica's way into the group.
 pub trait Backend: Clone + Send + Sync + 'static {
@@ -54,6 +54,11 @@ pub trait Backend: Clone + Send + Sync + 'static {
     /// Who belongs to the group, as the replica behind this front-end knows it.
     fn members(&self) -> impl Future<Output = MembersReport> + Send {
         async { MembersReport::default() }
+    }
+
+    /// Returns how many more failures the group survives, if the replica behind this front-end knows.
+    fn fault_tolerance(&self) -> Option<FaultTolerance> {
+        None
     }
 
     /// Changes who belongs to the group, or who leads it. The text of an error has its code in front.

@@ -10,7 +10,7 @@ use crate::store::glob;
 use crate::store::parse_integer;
 use bytes::{Bytes, BytesMut};
 use std::time::{SystemTime, UNIX_EPOCH};
-use vsr_actor::vsr_core::ViewNumber;
+use vsr_actor::{FaultTolerance, vsr_core::ViewNumber};
 
 /// Which of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,7 +76,7 @@ pub(super) fn answer<B: Backend>(
         }
         Local::Members => {
             let report = std::mem::take(&mut session.members);
-            members(&report, &mut writer(out, session));
+            members(&report, shared.backend.fault_tolerance().as_ref(), &mut writer(out, session));
             Ok(())
         }
         Local::Ping => match words {
@@ -319,9 +319,9 @@ fn read(words: &[Bytes], session: &mut Session, out: &mut BytesMut) -> Result<()
     Ok(())
 }
 
-fn members(report: &MembersReport, writer: &mut Writer<'_>) {
+fn members(report: &MembersReport, tolerance: Option<&FaultTolerance>, writer: &mut Writer<'_>) {
     let yes = |it: bool| if it { "yes" } else { "no" };
-    writer.map(3);
+    writer.map(6);
     writer.bulk(b"epoch");
     writer.int(report.epoch.cast_signed());
     writer.bulk(b"settled");
@@ -347,6 +347,22 @@ fn members(report: &MembersReport, writer: &mut Writer<'_>) {
             Some(operations) => writer.int(operations.cast_signed()),
             None => writer.null(),
         }
+    }
+    // These come last, because clients of RESP2 may find the other fields by their positions.
+    writer.bulk(b"tolerated_failures");
+    match tolerance {
+        Some(tolerance) => writer.int(i64::try_from(tolerance.failures).unwrap_or(i64::MAX)),
+        None => writer.null(),
+    }
+    let unreachable = tolerance.iter().flat_map(|it| &it.unreachable).map(ToString::to_string);
+    let links =
+        tolerance.iter().flat_map(|it| &it.missing_links).map(|(one, other)| format!("{one}-{other}"));
+    for (key, names) in
+        [("unreachable", Vec::from_iter(unreachable)), ("missing_links", Vec::from_iter(links))]
+    {
+        writer.bulk(key.as_bytes());
+        writer.array(names.len());
+        names.iter().for_each(|name| writer.bulk(name.as_bytes()));
     }
 }
 

@@ -1,6 +1,7 @@
 //! `vsr-kv serve`: three processes on three directories.
 
 mod backups;
+mod fault_tolerance;
 mod force_guard;
 mod former_directories;
 mod lost_majority;

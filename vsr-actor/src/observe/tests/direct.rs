@@ -2,7 +2,7 @@
 
 use super::{Capture, agree, alone, metrics_fit};
 use crate::{
-    Config, LogStorage, MemoryStorage, Persisted, ReplicaError, StorageError,
+    Config, FaultTolerance, LogStorage, Members, MemoryStorage, Persisted, ReplicaError, StorageError,
     clock::Clock,
     observe::{EVENTS, Listeners, METRICS, Observer, Record, Telemetry, Value},
 };
@@ -145,6 +145,9 @@ fn tell_all(telemetry: &mut Telemetry, core: &Replica) {
     telemetry.callback_slow("handle_call", "Get", Duration::from_secs(1));
     telemetry.mailbox_taken(core, 1, 2, 3, || 4);
     telemetry.handing_over(core, ViewNumber(1));
+    let mut tolerance = FaultTolerance::default();
+    tolerance.missing_links.push((ReplicaId(1), ReplicaId(2)));
+    telemetry.members(&Members { fault_tolerance: Some(tolerance), ..Members::default() });
     telemetry.piece_unreadable(core, ReplicaId(0), &BlobError::new("the disk is gone"));
 }
 
@@ -188,6 +191,8 @@ async fn every_event_reaches_tracing_metrics_and_observers_with_all_its_fields()
     let used: BTreeSet<_> = capture.series().into_keys().map(|(name, _)| name).collect();
     assert_eq!(used, METRICS.iter().map(|metric| metric.name.to_owned()).collect());
     assert_eq!(capture.total("vsr_operations_committed_total"), 3 * 3);
+    assert_eq!(capture.gauge("vsr_link_missing", &[("link", "R1-R2")]), Some(0.0), "the replica has ended");
+    assert!(capture.gauge("vsr_tolerated_failures", &[]).is_some_and(f64::is_nan), "the replica has ended");
     let acknowledged = capture.gauge("vsr_peer_acknowledged_number", &[("replica", "1"), ("peer", "0")]);
     assert!(acknowledged.is_some_and(f64::is_nan), "nobody is behind a view that is over");
     // Whatever ended it: nothing is said to be the case that is so no more.

@@ -9,7 +9,7 @@ use tokio::{
     net::TcpListener,
     task::spawn_blocking,
 };
-use vsr_actor::{ReplicaId, observe::prometheus};
+use vsr_actor::{ReplicaId, Verdict, observe::prometheus};
 use vsr_kv::dev::Dev;
 
 const REPLICA: &str = "document.querySelector('[data-role=primary]')?.dataset.replica";
@@ -216,5 +216,25 @@ async fn the_page_of_another_site_changes_nothing() {
     let replicas = tried.await.expect("no panic");
     assert!(!replicas.to_string().contains("crashed"), "{replicas}");
     serving.abort();
+    dev.shutdown().await.expect("no replica had stopped by itself");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Chromium: see .ci/browser"]
+async fn the_page_names_a_missing_link_until_it_is_healed() {
+    let (dev, address) = shown().await;
+    let cut =
+        dev.cluster().rule(|from, to, _| if from.0 + to.0 == 3 { Verdict::Drop } else { Verdict::Deliver });
+    let seen = spawn_blocking(move || {
+        let mut browser = Browser::start("tolerance");
+        let mut page = browser.open(&format!("http://{address}/"));
+        page.look(1200, 900, false);
+        let shows = |text: &str| format!("document.querySelector('#tolerance')?.textContent === '{text}'");
+        page.until(&shows("the group survives no further failure: R1 and R2 cannot reach each other"));
+        drop(cut);
+        page.until(&shows("the group survives 1 more failure"));
+        assert_eq!(page.errors(), Vec::<Value>::new());
+    });
+    seen.await.expect("no panic");
     dev.shutdown().await.expect("no replica had stopped by itself");
 }
