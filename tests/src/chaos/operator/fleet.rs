@@ -230,7 +230,7 @@ impl Fleet {
         self[process].replica.signal("CONT").await.map_err(text)
     }
 
-    /// Stops a process for good and deletes its directory.
+    /// Kills a process permanently and deletes its directory.
     pub(super) async fn discard(&mut self, process: Process) -> Outcome {
         self[process].role = Role::Retired;
         self.kill(process).await?;
