@@ -15,7 +15,10 @@ use crate::{
     told::say,
 };
 use std::{fmt::Display, io, path::PathBuf};
-use vsr_actor::{HandshakeError, ReplicaError, ReplicaId, StorageError};
+use vsr_actor::{
+    HandshakeError, ReplicaError, ReplicaId, StorageError,
+    vsr_core::{Membership, Record},
+};
 
 /// The flags of `vsr-kv force`.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -79,7 +82,7 @@ pub enum OfflineError {
     },
     /// The group can go on by itself.
     #[error(
-        "{} answer{}, and with this replica that is enough for the group to go on: start this one instead, and replace the lost ones with VSR.REPLACE. If the group does not recover, stop all replicas and repeat the command",
+        "{} answer{}, and with this replica that is a majority of the group: start this one instead, and replace the lost ones with VSR.REPLACE. If the group does not recover, stop all replicas and repeat the command",
         names(ids), if ids.len() == 1 { "s" } else { "" }
     )]
     Alive {
@@ -140,8 +143,14 @@ fn names(ids: &[impl Display]) -> String {
     ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
 }
 
+/// `, with history 0123456789abcdef`, or nothing for a group of an earlier release.
+fn with_history(record: &Record) -> String {
+    let history = record.membership.as_ref().and_then(Membership::history);
+    history.map_or_else(String::new, |history| format!(", with history {history}"))
+}
+
 fn confirm() -> Result<(), OfflineError> {
-    say("Type `yes` to go on: ");
+    say("Type `yes` to continue: ");
     let mut answer = String::new();
     match io::stdin().read_line(&mut answer).map_err(OfflineError::NoAnswer)? {
         0 => {

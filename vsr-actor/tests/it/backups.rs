@@ -32,6 +32,12 @@ async fn a_backup_of_a_running_group_begins_another() {
     let again = handle.backup(&file, |_| ()).await.expect_err("monday is not to be lost");
     assert!(matches!(again, BackupError::Exists { .. }), "{again}");
     assert_eq!(Backup::verify(&file).expect("it is as it was"), written);
+    let taken = scratch.0.join("tuesday");
+    let meanwhile = taken.clone();
+    let take = move |_| fs::write(&meanwhile, "foreign").expect("writable");
+    handle.backup(&taken, take).await.expect_err("the name was taken while the state was written");
+    assert_eq!(fs::read(&taken).expect("it is still there"), b"foreign");
+    fs::remove_file(taken).expect("it exists");
     let nowhere = handle.backup(scratch.0.join("no/such"), |_| ()).await.expect_err("there is no directory");
     assert!(nowhere.to_string().contains("no/such"), "{}", &nowhere);
 

@@ -1,6 +1,8 @@
 //! `vsr-kv force`: makes a replica a group of its own after the majority is lost.
 
-use super::{Force, OfflineError, confirm, names, restore::restore_from, say, survivors::Survivors};
+use super::{
+    Force, OfflineError, confirm, names, restore::restore_from, say, survivors::Survivors, with_history,
+};
 use crate::{
     serve::{Flags, OptionsError, secrets},
     store::Store,
@@ -112,5 +114,9 @@ fn consequences(found: &Inspection, others: &[ReplicaId], data: &Path) -> String
 }
 
 fn next_steps(record: &Record) -> String {
-    format!("{} is a group of its own now. Start it as before, and let others join it.", record.replica)
+    format!(
+        "{} is a group of its own now{}. Start it as before, and let others join it.",
+        record.replica,
+        with_history(record)
+    )
 }

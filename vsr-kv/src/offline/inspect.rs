@@ -24,6 +24,10 @@ pub fn inspect(directory: &Path) -> Result<String, OfflineError> {
     line("last operation", format!("{} ({} was known to be committed)", op.0, commit.0));
     line("snapshot", if snapshot.0 == 0 { "none".into() } else { format!("of operation {}", snapshot.0) });
     let now = record.membership.clone().unwrap_or_default();
+    if let Some(history) = now.history() {
+        let origin = if history.has_predecessor() { "forced" } else { "restored or seeded" };
+        line("history", format!("{history} ({origin})"));
+    }
     line("epoch", now.epoch.0.to_string());
     line("members", list(&now, &now.members));
     if !now.learners.is_empty() {

@@ -1,6 +1,6 @@
 //! `vsr-kv restore` and `vsr-kv force --from`: create a new group from a backup or a copy.
 
-use super::{OfflineError, Restore, confirm, say};
+use super::{OfflineError, Restore, confirm, say, with_history};
 use crate::{
     backup::input_path,
     serve::{Peer, cluster_of},
@@ -44,10 +44,10 @@ pub(super) async fn restore_from(
     let choose =
         |original| if original == usual { ClusterId(RandomState::new().hash_one(from) >> 1) } else { usual };
     let record = log.force_from_with(input_path(from), id, choose, Store::default()).await?;
-    let cluster = record.cluster;
+    let (cluster, history) = (record.cluster, with_history(&record));
     let flag = if cluster == usual { String::new() } else { format!(" --cluster-id {}", cluster.0) };
     Ok(format!(
-        "The new group is {cluster}.\n\
+        "The new group is {cluster}{history}.\n\
          - Restore on this machine only. The other replicas start on empty directories, with --join.\n\
          - Peer certificates name the cluster, so those of the original group do not work: issue new ones for {cluster}, or r<ID>.{cluster}.\n\
          Start it with `vsr-kv serve --id {} --peer {peer} --data '{shown}'{flag}`, and with --redis and --admin if the usual ports are taken.",

@@ -30,7 +30,7 @@ enum Answer {
     /// A replica on the storage that the record lists.
     Member(ReplicaId),
     /// A replica of the cluster that the record does not account for.
-    Stranger(ReplicaId),
+    Unlisted(ReplicaId),
     /// Something accepts connections, but does not identify itself.
     Unknown(HandshakeError),
 }
@@ -43,7 +43,7 @@ impl fmt::Display for Answer {
                 write!(f, "{id} runs on an empty directory; restart it with --join after the force")
             }
             Self::Member(id) => write!(f, "{id} answers, and is a member of the group"),
-            Self::Stranger(id) => write!(f, "{id} answers, and may belong to a group that serves"),
+            Self::Unlisted(id) => write!(f, "{id} answers, and may belong to a group that serves"),
             Self::Unknown(error) => {
                 write!(f, "a process accepts connections, but does not identify itself ({error})")
             }
@@ -118,11 +118,9 @@ impl Survivors {
             Ok(Probe { replica: id, incarnation, .. }) => {
                 let is_listed =
                     |incarnation| self.memberships.iter().any(|it| it.lists(Member { id, incarnation }));
-                if incarnation.is_some_and(is_listed) { Answer::Member(id) } else { Answer::Stranger(id) }
+                if incarnation.is_some_and(is_listed) { Answer::Member(id) } else { Answer::Unlisted(id) }
             }
-            Err(ConnectionError::Handshake { error: error @ HandshakeError::Foreign { .. }, .. }) => {
-                Answer::Absent(format!("another program answers ({error})"))
-            }
+            // Even an answer that looks like another protocol may be a TLS error of a replica.
             Err(ConnectionError::Handshake { error, .. }) => Answer::Unknown(error),
             Err(error) => Answer::Absent(format!("no answer ({error})")),
         }
@@ -136,7 +134,7 @@ impl Survivors {
                     members.insert(id);
                     running.push(Peer { id, address });
                 }
-                Answer::Stranger(id) => running.push(Peer { id, address }),
+                Answer::Unlisted(id) => running.push(Peer { id, address }),
                 Answer::Unknown(error) if !self.assumed_lost.contains(&address) => {
                     unknown.get_or_insert(OfflineError::Unidentified { address, error });
                 }

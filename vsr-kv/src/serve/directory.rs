@@ -2,6 +2,7 @@
 
 use super::{Options, Peer, ServeError, cluster_of};
 use std::{path::PathBuf, slice};
+use tracing::warn;
 use vsr_actor::{
     FileLog, ReplicaError,
     vsr_core::{ClusterId, EpochNumber, Membership, Record, StartError},
@@ -95,11 +96,15 @@ fn check_members(options: &Options, record: &Record, membership: &Membership) ->
     let own = options.peers.iter().find(|peer| peer.id == options.id);
     if let Some(own) = own.filter(|_| names_others && !record.is_removed() && is_freshly_restored(membership))
     {
-        return Err(DirectoryError::Restored {
-            path: options.data.clone(),
-            flags: flags_alone(own, record.cluster),
+        let error =
+            DirectoryError::Restored { path: options.data.clone(), flags: flags_alone(own, record.cluster) };
+        // A group that an earlier release restored may be in service with these flags, and an upgrade must not stop it.
+        let has_started_so = membership.history().is_none()
+            && (!options.join.is_empty() || options.config.cluster == record.cluster);
+        if !has_started_so {
+            return Err(error.into());
         }
-        .into());
+        warn!("{error}");
     }
     Ok(())
 }
@@ -125,5 +130,38 @@ pub(super) fn check_cluster(options: &Options, record: Option<&Record>) -> Resul
             Err(DirectoryError::PreparedForOtherCluster { path: options.data.clone(), found: *found, wanted })
         }
         _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::serve::Flags;
+    use vsr_actor::vsr_core::{GroupId, Incarnation, Member, OpNumber, ReplicaId, ViewNumber};
+
+    #[test]
+    fn a_group_that_an_earlier_release_restored_keeps_its_flags() {
+        let (replica, incarnation, view) = (ReplicaId(0), Incarnation(1), ViewNumber(0));
+        let members = vec![Member { id: replica, incarnation }];
+        let membership = Membership { epoch: EpochNumber(1 << 16), members, ..Membership::default() };
+        let record = Record {
+            cluster: ClusterId(7),
+            group: GroupId(0),
+            replica,
+            incarnation,
+            membership: Some(membership.clone()),
+            formed: true,
+            view,
+            log_view: view,
+            start_op: OpNumber(0),
+        };
+        let start = |cluster_id| {
+            let peer = ["0=a:1", "1=b:1"].map(|peer| peer.parse().expect("a peer")).into();
+            let flags = Flags { id: Some(0), peer, data: Some("d".into()), cluster_id, ..Flags::default() };
+            check_members(&flags.complete().expect("complete"), &record, &membership)
+                .map_err(|it| it.to_string())
+        };
+        assert_eq!(start(Some(7)), Ok(()));
+        assert!(start(None).is_err_and(|error| error.contains("only `--peer 0=a:1 --cluster-id 7`")));
     }
 }

@@ -46,6 +46,10 @@ pub(crate) fn write_alone(
     let snapshot = part.with(state);
     let blob: &dyn Any = &**snapshot.state().blob();
     let blob = blob.downcast_ref::<FileBlob>().expect("it was staged here");
+    // The caller has checked this too, but writing the state may have taken minutes.
+    if to.symlink_metadata().is_ok() {
+        return Err(failed(io::ErrorKind::AlreadyExists.into()).into());
+    }
     complete(blob, &snapshot, &Identity::of(owner), name).map_err(failed)?;
     Ok(snapshot)
 }

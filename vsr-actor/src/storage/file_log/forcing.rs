@@ -11,12 +11,13 @@ use std::{fs, path::Path, sync::Arc};
 use vsr_core::{ClusterId, Record, Remains, ReplicaId};
 
 impl FileLog {
-    /// Makes the replica of this directory a group of its own, when the majority of its group is lost for ever. The replica must be stopped, and
+    /// Makes the replica of this directory a group of one, after the majority of its group is lost. The replica must be stopped, and
     /// `machine` is as for its start. Returns the record of the new group; start the replica as before.
     ///
-    /// What is lost is all that only others had, and all sessions: clients are told that they do not know what came of their last requests. The
-    /// other members, if they come back, are told that they were removed. **Never do this while a majority may be alive**, and not at two
-    /// replicas of one group: both would serve. The old files are moved to a new subdirectory `before-e…`; files
+    /// Operations that only other replicas had are lost, and so are all sessions: clients get an unknown outcome for their last requests.
+    /// The new group starts a history that names the old group as its predecessor, so old members that return stop as removed.
+    /// **Never call this while a majority may be alive**; [`probe`](crate::probe()) helps to check. Force only one replica: two are rivals,
+    /// which both serve until they meet, and an operator must stop one. The old files are moved to a new subdirectory `before-e…`; files
     /// that do not belong to the log stay in place.
     ///
     /// The change is atomic. If an earlier call was [interrupted](Self::is_interrupted) after its commit point, this call completes it.

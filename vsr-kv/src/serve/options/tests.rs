@@ -85,7 +85,7 @@ fn it_runs_on_as_many_threads_as_it_was_told() {
         let several = runtime.handle().runtime_flavor() == runtime::RuntimeFlavor::MultiThread;
         assert_eq!(several, workers > 1, "{told}");
     }
-    assert!(Line::try_parse_from(["serve", "--threads", "0"]).is_err(), "somebody has to serve");
+    assert!(Line::try_parse_from(["serve", "--threads", "0"]).is_err(), "at least one thread is needed");
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn what_is_not_given_is_the_safe_choice() {
     let options = flags(&format!("--id 0 {GROUP} --data d")).complete().expect("complete");
     assert_eq!(options.durability.to_string(), "sync");
     assert_eq!((options.redis.as_str(), options.admin.as_str()), ("127.0.0.1:6379", "127.0.0.1:8400"));
-    assert_eq!(options.listen, "a:1", "the own address among the peers");
+    assert_eq!(options.listen, "a:1", "its address in the list of peers");
     assert_eq!(options.config.cluster, cluster_of(&options.peers));
 }
 

@@ -49,6 +49,9 @@ fn the_last_replica_is_forced_to_be_a_group() {
     assert!(!done && text.contains("nothing was changed"), "nobody has said yes: {text}");
     let (done, text) = force(&[&peers[..], &["--yes"]].concat());
     assert!(done && text.contains("R0 is a group of its own now"), "{text}");
+    let history = &text.split_once("with history ").expect("it is printed").1[..16];
+    let (_, text) = told(&["inspect", "--data", &data]);
+    assert!(text.contains(&format!("history           {history} (forced)\n")), "{text}");
     let (done, text) = force(&["--yes"]);
     assert!(!done && text.contains("R0 is a group of its own already"), "{text}");
     let first = group.start(0);
