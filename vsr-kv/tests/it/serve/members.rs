@@ -124,8 +124,8 @@ fn a_founder_that_lost_its_disk_does_not_begin_a_second_group() {
     order(&[&first], "VSR.PROMOTE 1");
     first.kill();
     fs::remove_dir_all(group.data(0)).expect("it was there");
-    let (_, told) = group.start(0).ended();
-    assert!(told.contains("the group has removed R0"), "{told}");
+    let (code, told) = group.start(0).ended();
+    assert!(code == Some(78) && told.contains("the storage of R0 was emptied"), "{told}");
     drop(second);
 }
 
