@@ -2,12 +2,13 @@
 
 use super::{
     NEEDS_OPERATOR, Operator, Outcome, POLL_INTERVAL, TIMEOUT,
+    command::ask,
     fleet::{Process, Role, Site},
     tasks::Fate,
 };
 use crate::chaos::{disk, nemesis::text, replica::readiness, verify::same_place};
 use std::{fs, path::PathBuf, time::Duration};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 /// The run's only backup, relative to its directory. Restoring the same file again is part of the carelessness.
 const BACKUP: &str = "backup";
@@ -98,8 +99,17 @@ impl Operator {
         let name = self.fleet.name(process);
         // With `--join` and no reachable contact, the replica waits before it creates its directory.
         fs::create_dir_all(&self.fleet[process].replica.data).map_err(text)?;
+        // The longer it was down, the less often the others dial it, and the longer it is alone.
+        sleep(Duration::from_millis(self.random.below(2500))).await;
         self.fleet.start_without_clients(process)?;
-        sleep(STRAY_FOR).await;
+        // Writes that no client sees: with them, its log differs from the group's.
+        let writes = async {
+            loop {
+                ask(self.fleet[process].replica.redis, "SET stray 1").await;
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        let _ = timeout(STRAY_FOR, writes).await;
         if self.serves_outside_the_group(process).await? {
             return Err(format!(
                 "{name} lost its history, and still serves beside the group after {TIMEOUT:?}"
