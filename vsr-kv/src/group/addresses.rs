@@ -120,7 +120,8 @@ mod tests {
         let flags = ["0.0.0.0:7400", "db-1:7400", "db-2:7400", "db-3:7400"].map(str::to_owned);
         let configured = ids.into_iter().zip(flags).collect();
         let locator = Locator { configured, asks_as: TcpConfig::new(ids[0], []), tcp: None };
-        let found = locator.addresses_for(&Order::Remove(9), &now).await.expect("nobody is asked");
+        let found =
+            locator.addresses_for(&Order::Remove(9), &now).await.expect("a removal checks no address");
         assert_eq!(Vec::from_iter(found), [(ids[1], "db-1:7400".into()), (ids[2], "db-2:7400".into())]);
     }
 }
