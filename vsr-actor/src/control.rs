@@ -36,6 +36,8 @@ pub(crate) struct Copy {
 
 /// What an operator tells a replica's task.
 pub(crate) enum Order {
+    /// Ask the members for a sign of life, ahead of a change.
+    Confirm,
     /// Propose a change, and answer with the membership that it leads to.
     Change(Change, oneshot::Sender<Result<Membership, ChangeError>>),
     /// Tell the transport the members again, in place of the address from a refused change.

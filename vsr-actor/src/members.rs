@@ -81,9 +81,9 @@ impl WatchMembers {
 /// How long a change that was proposed waits for the quorum of the next epoch.
 const PATIENCE_TIMEOUTS: u32 = 20;
 
-/// A change is asked for again so often, five times in a time-out, while a replica is still to answer. Counted, and not timed: when the machine has stood
-/// still, the replicas have had no time either, and the refusal would name a cause that is none.
-const RETRIES_MAX: u32 = 20;
+/// How often a change is retried while answers of members are outstanding. The pauses grow to a fifth of a timeout, and add up to about four
+/// timeouts. Retries are counted instead of timed: if the machine stalls, the members have had no time to answer either.
+const RETRIES_MAX: u32 = 25;
 
 impl<M: StateMachine> Handle<M> {
     /// Who belongs to the group, as this replica knows it.
@@ -162,8 +162,9 @@ impl<M: StateMachine> Handle<M> {
 
     /// Some answers are true only now: who was asked a moment ago may have answered by then.
     async fn propose(&self, change: &Change, timeout: Duration) -> Result<Membership, ChangeError> {
-        let mut retries = 0..RETRIES_MAX;
         let mut has_answered = None;
+        let (mut retries, mut pause) = (0..RETRIES_MAX, timeout / 200);
+        self.tell(Control::Members(Order::Confirm)).await;
         loop {
             let (tell, told) = oneshot::channel();
             self.tell(Control::Members(Order::Change(change.clone(), tell))).await;
@@ -192,7 +193,8 @@ impl<M: StateMachine> Handle<M> {
             if !may_pass || retries.next().is_none() {
                 return answer;
             }
-            sleep(timeout / 5).await;
+            sleep(pause).await;
+            pause = (pause * 2).min(timeout / 5);
         }
     }
 

@@ -447,6 +447,8 @@ switches! {
     ForceWithoutPredecessor = "force-without-predecessor",
     /// R15: a sole voter keeps serving while it hears a rival.
     ServeBesideRival = "serve-beside-rival",
+    /// R15: a new history does not contact the other replicas in its configuration.
+    StartInSecret = "start-in-secret",
     /// R16: keep serving an epoch that the group has ended.
     ServeFromFork = "serve-from-fork",
     /// R17: lead the first view of an epoch without having proposed it since the last start.

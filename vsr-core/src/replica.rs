@@ -55,7 +55,7 @@ use crate::{
     log::{Log, Point},
     membership::{Membership, Record},
     message::Suffix,
-    mutation::Mutation,
+    mutation::{Mutation, RuleSwitch},
     quorum::{logs_needed, quorum},
     rng::Rng,
     run::{Request, Run},
@@ -216,6 +216,10 @@ impl Replica {
                 start_op: OpNumber(0),
             },
         };
+        let is_alone = |it: &Membership| it.history().is_some() && it.everybody().count() == 1;
+        let announces = record.membership.as_ref().is_some_and(is_alone)
+            && !config.switched_off(RuleSwitch::StartInSecret);
+        let expected = if announces { config.members.clone() } else { Vec::new() };
         let roles = Roles::take(&mut config, record.membership.as_ref(), record.incarnation);
         let base = restored.snapshot.as_ref().map_or(Point::default(), |snapshot| snapshot.point());
         let log = restore_log(base, restored.entries)?;
@@ -262,7 +266,7 @@ impl Replica {
             commit,
             commits: Commits::after(replayed_from),
             digests: Digests::new(config.members.len(), replies),
-            news: News::of(epoch),
+            news: News::of(epoch, expected),
             versions: alloc::vec![(base.op, version)],
             ends_epoch: false,
             sessions,

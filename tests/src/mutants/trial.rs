@@ -35,6 +35,7 @@ const RULE_SWITCHES: &[(&str, RuleSwitch, &str, &str)] = &[
     ("R10", OrderHistoriesByEpoch, "second_restore_leaves_the_living_group_alone", "R1 status Normal"),
     ("R10", ForceWithoutPredecessor, "forced_group_fences_the_old_majority", "R0 primary"),
     ("R15", ServeBesideRival, "two_forced_groups_wait_for_the_operator", "R0 unready Rival"),
+    ("R15", StartInSecret, "seeds_on_three_machines_find_each_other", "R0 unready Rival"),
     ("R16", ServeFromFork, "rolled_back_sole_voter_stops", "R0 stopped Forked"),
     ("R16", ServeFromFork, "wiped_founder_of_a_grown_group_stops", "R0 stopped Forked"),
     ("R16", ServeFromFork, "rolled_back_quorum_stops", "R0 stopped Forked"),

@@ -329,6 +329,7 @@ impl<M: StateMachine> ReplicaTask<M> {
                 Control::Members(Order::Change(change, tell)) => {
                     drop(tell.send(self.propose_change(now, &change)?));
                 }
+                Control::Members(Order::Confirm) => self.core.confirm_members(now, &mut self.effects),
                 Control::Members(Order::TellTransport) => self.members_seen = None,
                 Control::Members(Order::HandOver(to, tell)) => {
                     drop(tell.send(self.core.hand_over(now, to, &mut self.effects)));

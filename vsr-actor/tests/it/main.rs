@@ -17,6 +17,7 @@ mod file_log;
 mod former_names;
 mod full_disks;
 mod groups;
+mod histories;
 mod history;
 mod large_replies;
 mod large_states;

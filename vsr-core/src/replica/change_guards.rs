@@ -5,8 +5,9 @@
 use super::{Mode, Replica};
 use crate::{
     change::ChangeError,
+    effect::Effect,
     entry::Entry,
-    id::ReplicaId,
+    id::{Now, ReplicaId, Time},
     membership::{Member, Membership},
     mutation::RuleSwitch,
     quorum::quorum,
@@ -16,19 +17,33 @@ use alloc::vec::Vec;
 /// What the primary knows about whether a member runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Presence {
-    /// It has answered within a timeout.
+    /// It has answered within a timeout, and since the primary last asked for a confirmation.
     Here,
-    /// It has not, but the primary has not asked for a whole timeout either: the view is new, or the group was idle.
+    /// It has not, but the primary has not asked for a whole timeout either: the view or the question is new, or the group was idle.
     Unconfirmed,
     Gone,
 }
 
 impl Replica {
+    /// Asks all members for a sign of life, and makes [`change`](Self::change) count only those that have answered. Call it once before the first
+    /// attempt at a change: otherwise a voter that died less than a heartbeat timeout ago still counts as present. It has no effect on a backup.
+    pub fn confirm_members(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        self.within(now, effects, |replica| {
+            let is_primary = replica.is_primary();
+            if let Mode::Primary(primary) = &mut replica.mode
+                && is_primary
+            {
+                primary.progress.iter_mut().for_each(|it| it.owes_answer = true);
+                replica.broadcast_commit(true);
+            }
+        });
+    }
+
     pub(super) fn presence(&self, place: usize) -> Presence {
         let Mode::Primary(primary) = &self.mode else { return Presence::Gone };
-        let is_recent =
-            |heard: crate::id::Time| self.now.monotonic < heard.after(self.config.heartbeat_timeout);
-        if place == self.roles.me || primary.progress[place].heard.is_some_and(is_recent) {
+        let progress = &primary.progress[place];
+        let is_recent = |heard: Time| self.now.monotonic < heard.after(self.config.heartbeat_timeout);
+        if place == self.roles.me || progress.heard.is_some_and(is_recent) && !progress.owes_answer {
             Presence::Here
         } else if !self.is_awaited(place) {
             Presence::Gone

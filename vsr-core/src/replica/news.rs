@@ -35,6 +35,8 @@ pub(crate) struct News {
     pub(super) due: bool,
     /// Members of the epoch before that are none any more: they wait for the news.
     pub(super) former: Vec<ReplicaId>,
+    /// Replicas that the configuration names although this replica is alone in its history. They may run a rival (rule R15).
+    expected: Vec<ReplicaId>,
     outside: Vec<Outsider>,
     /// Who was told since the last heartbeat interval began.
     told: Vec<ReplicaId>,
@@ -51,8 +53,19 @@ pub(crate) struct News {
 /// When somebody was heard is a matter of clocks.
 impl Hash for News {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let Self { newer, formed, due, former, outside, told, version: _, builds, asked_at: _, proposed } =
-            self;
+        let Self {
+            newer,
+            formed,
+            due,
+            former,
+            expected: _,
+            outside,
+            told,
+            version: _,
+            builds,
+            asked_at: _,
+            proposed,
+        } = self;
         (newer, formed, due, former, told, builds, proposed).hash(hasher);
         outside.iter().for_each(|it| it.member.hash(hasher));
     }
@@ -60,8 +73,8 @@ impl Hash for News {
 
 impl News {
     /// At a start. Whether an epoch is formed is asked anew; the first one is, or else the group does not exist.
-    pub(super) fn of(epoch: EpochNumber) -> Self {
-        Self { formed: epoch == EpochNumber(0), ..Self::default() }
+    pub(super) fn of(epoch: EpochNumber, expected: Vec<ReplicaId>) -> Self {
+        Self { formed: epoch == EpochNumber(0), expected, ..Self::default() }
     }
 
     /// The replica is in this epoch.
@@ -72,6 +85,7 @@ impl News {
             Some(newer) if newer.epoch > epoch => {}
             _ => (self.newer, self.formed) = (None, false),
         }
+        self.expected.clear();
         self.outside.clear();
         self.told.clear();
     }
@@ -162,12 +176,13 @@ impl Replica {
         }
     }
 
-    /// A group that was made of what one replica has left (rule R10) knows where the former members were. Nobody else would tell those that had
-    /// left this replica out.
+    /// A new history contacts the members of its predecessor, and the other replicas in its configuration. Those that do not list this replica would
+    /// never contact it (rules R10 and R15).
     pub(super) fn tell_former_members(&mut self) {
         let Some(now) = self.membership.as_ref().filter(|it| it.epoch > EpochNumber(0)) else { return };
         let is_member = |id: ReplicaId| now.everybody().any(|it| it.id == id);
-        let former: Vec<_> = now.places.iter().map(|(id, _)| *id).filter(|id| !is_member(*id)).collect();
+        let known = now.places.iter().map(|(id, _)| id).chain(&self.news.expected).copied();
+        let former: Vec<_> = known.filter(|id| !is_member(*id)).collect();
         former.into_iter().for_each(|id| self.tell(id));
     }
 

@@ -65,12 +65,20 @@ pub(crate) struct Primary {
 pub(super) struct Progress {
     pub(super) acked: OpNumber,
     pub(super) heard: Option<Time>,
+    /// The primary has asked for a sign of life since `heard` (rule R11).
+    pub(super) owes_answer: bool,
     /// What its log must hold by what it has acknowledged, unless it says that it has lost it (rule F13).
     pub(super) must_hold: OpNumber,
     /// When it was last reminded of that.
     pub(super) reminded: Option<Time>,
     /// What it asked for last, and since when.
     pub(super) question: Option<(OpNumber, u64, Time)>,
+}
+
+impl Progress {
+    pub(super) fn hear(&mut self, now: Time) {
+        (self.heard, self.owes_answer) = (Some(now), false);
+    }
 }
 
 /// When it was heard is a matter of clocks.
@@ -440,7 +448,7 @@ impl Replica {
             found == Some(hash) || op < self.log.base() || self.switched_off(RuleSwitch::OtherLogIsAlive);
         let Mode::Primary(primary) = &mut self.mode else { return Err(Ignored::NotPrimary) };
         if follows {
-            primary.progress[from].heard = Some(now);
+            primary.progress[from].hear(now);
         }
         if found != Some(hash) && !(any_log && op <= self.log.op()) {
             // An acknowledgement of what was trimmed since is late, not wrong.

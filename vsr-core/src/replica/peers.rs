@@ -166,7 +166,7 @@ impl Replica {
     fn heard_from(&mut self, from: usize) {
         let now = self.now.monotonic;
         if let Mode::Primary(primary) = &mut self.mode {
-            primary.progress[from].heard = Some(now);
+            primary.progress[from].hear(now);
         }
     }
 }
