@@ -446,6 +446,7 @@ impl Host {
                 watch.trace.fold(write.id.sequence);
                 watch.trace.note(|| format!("  {id} writes {}", describe_write(&write)));
                 watch.checkers.on_write(self.index, &write)?;
+                self.check_record(&write)?;
                 if self.disk.full {
                     self.fail(Failure::DiskFull, watch);
                     return Ok(());

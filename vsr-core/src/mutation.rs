@@ -451,8 +451,12 @@ switches! {
     StartInSecret = "start-in-secret",
     /// R16: keep serving an epoch that the group has ended.
     ServeFromFork = "serve-from-fork",
+    /// F13: write a record without the view of the log that was lost.
+    ForgetLostLogView = "forget-lost-log-view",
     /// R17: lead the first view of an epoch without having proposed it since the last start.
     LeadFirstViewAgain = "lead-first-view-again",
+    /// R17: a first voter that may have been rolled back sends its log at once.
+    OfferSuspectLog = "offer-suspect-log",
     /// R17: count an acknowledgement of another log as a sign of life.
     OtherLogIsAlive = "other-log-is-alive",
     /// R11: count a silent member as present during the primary's grace period.

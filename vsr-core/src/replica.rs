@@ -55,7 +55,7 @@ use crate::{
     log::{Log, Point},
     membership::{Membership, Record},
     message::Suffix,
-    mutation::{Mutation, RuleSwitch},
+    mutation::Mutation,
     quorum::{logs_needed, quorum},
     rng::Rng,
     run::{Request, Run},
@@ -108,6 +108,8 @@ pub struct Replica {
     view: ViewNumber,
     /// The latest view whose log was installed: the paper's v'.
     log_view: ViewNumber,
+    /// The `log_view` of a log that was lost before this start. The record keeps it until there is a log again, because a record never falls back.
+    lost_log_view: ViewNumber,
     /// The op at which `log_view` started.
     start_op: OpNumber,
     log: Log,
@@ -216,10 +218,7 @@ impl Replica {
                 start_op: OpNumber(0),
             },
         };
-        let is_alone = |it: &Membership| it.history().is_some() && it.everybody().count() == 1;
-        let announces = record.membership.as_ref().is_some_and(is_alone)
-            && !config.switched_off(RuleSwitch::StartInSecret);
-        let expected = if announces { config.members.clone() } else { Vec::new() };
+        let expected = histories::to_contact(&config, record.membership.as_ref());
         let roles = Roles::take(&mut config, record.membership.as_ref(), record.incarnation);
         let base = restored.snapshot.as_ref().map_or(Point::default(), |snapshot| snapshot.point());
         let log = restore_log(base, restored.entries)?;
@@ -262,6 +261,7 @@ impl Replica {
             mode: Mode::Stopped,
             view: record.view,
             log_view: if lost { ViewNumber(0) } else { record.log_view },
+            lost_log_view: if lost { record.log_view } else { ViewNumber(0) },
             start_op: if lost { OpNumber(0) } else { record.start_op },
             commit,
             commits: Commits::after(replayed_from),

@@ -5,6 +5,7 @@ use vsr_core::Record;
 
 /// What is found where a copy should be.
 #[derive(Clone, Debug, Default)]
+#[expect(clippy::large_enum_variant, reason = "a disk has two, and both are usually valid")]
 pub(super) enum Slot {
     /// Zeros: the storage was never used.
     #[default]

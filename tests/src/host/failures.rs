@@ -2,9 +2,11 @@
 
 use super::{Host, Watch};
 use crate::{
+    checkers::Violation,
     disk::{Failure, Fate},
     states::States,
 };
+use vsr_core::Write;
 
 impl Host {
     /// The storage engine gives up, and the process with it.
@@ -42,5 +44,15 @@ impl Host {
         self.readers.clear();
         self.effects.clear();
         self.follow_ups.clear();
+    }
+
+    /// The file log refuses a record whose log view falls, and stops the replica (rule F4).
+    pub(super) fn check_record(&self, write: &Write) -> Result<(), Violation> {
+        let Some((stored, next)) = self.disk.record().zip(write.record.as_deref()) else { return Ok(()) };
+        if next.log_view >= stored.log_view || next.is_removed() {
+            return Ok(());
+        }
+        let what = format!("{} writes the log view {} over {}", self.id(), next.log_view, stored.log_view);
+        Err(Violation::new("F4 record", what))
     }
 }

@@ -47,7 +47,7 @@ pub const MUTANTS: &[Mutant] = &[
     ),
     mutant("B7", LowerCommit, "commit_number_never_falls", property("J6 monotone")),
     mutant("B6", CommitOwnSuffix, "commit_of_a_newer_view_is_not_for_the_old_log", property("J2 prefix")),
-    mutant("C8", AcceptOldStartView, "start_view_of_an_older_view_is_ignored", property("J6 monotone")),
+    mutant("C8", AcceptOldStartView, "start_view_of_an_older_view_is_ignored", property("F4 record")),
     mutant("C8", KeepLongerLog, "longer_log_gives_way_to_a_shorter_one", claim("R0 op 1")),
     mutant("D2", TruncateWhenAsking, "asking_for_state_changes_nothing", property("J3 durability")),
     mutant("D2", EagerView, "newer_view_is_taken_with_its_log", property("J7 comparable")),

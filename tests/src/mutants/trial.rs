@@ -52,6 +52,8 @@ const RULE_SWITCHES: &[(&str, RuleSwitch, &str, &str)] = &[
 /// The same for scenarios in which a checker notices first, with the name of its property.
 const CHECKED_RULE_SWITCHES: &[(&str, RuleSwitch, &str, &str)] = &[
     ("R17", LeadFirstViewAgain, "rolled_back_primary_leads_no_view_twice", "J5 one primary"),
+    ("R17", OfferSuspectLog, "rolled_back_primary_lets_the_others_choose_the_log", "J3 durability"),
+    ("F13", ForgetLostLogView, "restart_during_recovery_from_a_rollback", "F4 record"),
     ("R14", TrustOldVersions, "old_version_report_does_not_count", "stop"),
 ];
 

@@ -103,7 +103,14 @@ impl Course {
         }
         self.work()?;
         self.come_to_rest()?;
-        if !self.world.is_member(&self.world.hosts[victim]) || !self.world.may_lose_memory(victim) {
+        self.run_for(self.swarm.heartbeat_timeout)?;
+        // The protocol makes no promise for an operation that was committed with the victim's help and is missing on another disk.
+        let op = self.world.hosts[victim].status().map(|it| it.op);
+        let is_covered = self.members().all(|host| Some(host.disk().op()) >= op);
+        if !is_covered
+            || !self.world.is_member(&self.world.hosts[victim])
+            || !self.world.may_lose_memory(victim)
+        {
             return Ok(());
         }
         if self.drills.chance(300) && !self.members().any(Host::is_forgetful) {

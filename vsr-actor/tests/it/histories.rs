@@ -1,7 +1,8 @@
-//! A second seed beside a living group, and a change right after a crash.
+//! A second seed beside a living group, and changes right after a crash.
 
-use crate::file_log::Directory;
-use tokio::task::JoinSet;
+use crate::{common::deliver, file_log::Directory};
+use std::time::Duration;
+use tokio::{task::JoinSet, time::advance};
 use vsr_actor::{
     ChangeError, Cluster, Config, FileLog, Handle, InProcessNetwork, ReplicaBuilder, ReplicaId,
     doc_example::Counter, vsr_core::Unready,
@@ -17,14 +18,9 @@ struct Machines {
 
 impl Machines {
     async fn start(&mut self, id: ReplicaId, builder: ReplicaBuilder<Counter>) -> Handle<Counter> {
-        let (transport, mut arrived) = self.network.connect(id, 1024);
+        let (transport, arrived) = self.network.connect(id, 1024);
         let replica = builder.transport(transport).start().await.expect("it starts");
-        let to = replica.clone();
-        self.pumps.spawn(async move {
-            while let Some(message) = arrived.recv().await {
-                to.deliver(message);
-            }
-        });
+        deliver(&mut self.pumps, arrived, &replica);
         replica
     }
 
@@ -39,6 +35,7 @@ impl Machines {
 async fn a_second_seed_is_suspended_and_the_living_group_keeps_serving() {
     let (mut machines, disks) = (Machines::default(), [Directory::new(), Directory::new()]);
     let founder = machines.seed(&disks[0]).await;
+    assert_eq!(founder.client().request(0).await, Ok(100));
     let mut others = Vec::new();
     for id in [IDS[1], IDS[2]] {
         others.push(machines.start(id, ReplicaBuilder::join(id, [IDS[0]], Counter::default())).await);
@@ -77,4 +74,20 @@ async fn a_voter_that_crashed_a_moment_ago_does_not_count_for_a_change() {
     let refused = primary.change(primary.members().now.change().without(backups[1])).await;
     assert_eq!(refused, Err(ChangeError::NoQuorum { here: 1, needed: 2 }));
     assert_eq!(cluster.client().request(1).await, Ok(2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_applicant_that_stopped_a_moment_ago_is_not_admitted() {
+    let mut machines = Machines::default();
+    let founder = machines.start(IDS[0], ReplicaBuilder::new(IDS[0], [IDS[0]], Counter::default())).await;
+    assert_eq!(founder.client().request(1).await, Ok(1));
+    let applicant = machines.start(IDS[1], ReplicaBuilder::join(IDS[1], [IDS[0]], Counter::default())).await;
+    let mut members = founder.watch_members();
+    while members.latest().outside.is_empty() {
+        members.next().await.expect("it runs");
+    }
+    applicant.shutdown().await.expect("it was running");
+    advance(Duration::from_millis(1)).await;
+    let refused = founder.change(founder.members().now.change().learner(IDS[1], "")).await;
+    assert_eq!(refused, Err(ChangeError::NotHeard { id: IDS[1] }));
 }

@@ -34,6 +34,7 @@ impl Replica {
                 && is_primary
             {
                 primary.progress.iter_mut().for_each(|it| it.owes_answer = true);
+                replica.news.confirmed_since = replica.now.monotonic;
                 replica.broadcast_commit(true);
             }
         });
@@ -52,6 +53,20 @@ impl Replica {
         } else {
             Presence::Unconfirmed
         }
+    }
+
+    /// Refuses to admit a replica that has not asked since the last confirmation. It may have been killed, and another started in its place.
+    pub(super) fn check_applicants(
+        &self,
+        now: &Membership,
+        next: Membership,
+    ) -> Result<Membership, ChangeError> {
+        let is_admitted = |it: Member| next.lists(it) && !now.lists(it);
+        let silent = self
+            .outsiders()
+            .into_iter()
+            .find(|it| is_admitted(it.member) && it.heard < self.news.confirmed_since);
+        silent.map_or(Ok(next), |it| Err(ChangeError::NotHeard { id: it.member.id }))
     }
 
     /// Checks that the next voters can serve at once. If that depends on members whose presence is unconfirmed, the primary asks them.

@@ -50,7 +50,7 @@ impl Replica {
         if self.epoch_is_closing() {
             return Err(ChangeError::UnderWay);
         }
-        let next = change.apply(&now, &self.outsiders());
+        let next = change.apply(&now, &self.outsiders()).and_then(|next| self.check_applicants(&now, next));
         if next.as_ref() == Ok(&now) {
             return Ok(now.epoch);
         }
@@ -58,6 +58,7 @@ impl Replica {
             return Err(ChangeError::OtherEpoch { now: now.epoch });
         }
         if let Err(ChangeError::NotHeard { id }) = next {
+            self.wake_up();
             if self.others().any(|place| self.id_of(place) == id && self.presence(place) == Presence::Here) {
                 return Err(ChangeError::InItsSeat { id });
             }

@@ -8,7 +8,7 @@ use crate::{
     hint::seldom,
     id::{OpNumber, Time, ViewNumber, WriteId},
     membership::Record,
-    mutation::Mutation,
+    mutation::{Mutation, RuleSwitch},
     snapshot::Snapshot,
 };
 use alloc::{boxed::Box, collections::VecDeque, sync::Arc};
@@ -407,7 +407,11 @@ impl Replica {
             membership: self.membership.clone(),
             formed: self.durability.formation == Formation::Formed,
             view: self.view,
-            log_view: self.log_view,
+            log_view: if self.switched_off(RuleSwitch::ForgetLostLogView) {
+                self.log_view
+            } else {
+                self.log_view.max(self.lost_log_view)
+            },
             start_op: if matches!(self.mode, Mode::Recovering(_)) { NO_LOG } else { self.start_op },
         }
     }

@@ -18,6 +18,9 @@ use crate::{
 };
 use alloc::vec::Vec;
 
+/// For this many timeouts a first voter that may have been rolled back withholds its log: one for the others to miss it, one for their view change.
+const SUSPECT_TIMEOUTS: u32 = 2;
+
 /// Who votes, who learns and who this replica is, by their indices in the list of members.
 #[derive(Clone, Copy, Debug, Hash)]
 pub(crate) struct Roles {
@@ -128,6 +131,7 @@ impl Replica {
         let votes_at_once = self.first_primary_was_left(&next);
         let proposed =
             self.news.proposed == Some(next.since_hash) || self.switched_off(RuleSwitch::LeadFirstViewAgain);
+        let was_away = !self.is_primary() && !self.follows_a_primary();
         let bound_until = self.timers.bound_until;
         if self.log.point_at(since).is_some() {
             self.set_commit(since);
@@ -150,10 +154,7 @@ impl Replica {
             // It has led this view, and does not know any more: nobody leads a view twice (rule C10).
             self.enter_view(view.next());
         } else if self.primary_of(view) == self.roles.me && !proposed {
-            // Its storage may have been rolled back from a time when it led this view. Only having proposed the boundary since the last start
-            // rules that out (rule R17). The other voters wait for it, so it calls them into the next view at once.
-            self.enter_view(view.next());
-            self.call_all_voters();
+            self.skip_first_view(was_away);
         } else if self.primary_of(view) == self.roles.me {
             self.become_primary(0, self.committed_point());
             self.news.due = true;
@@ -165,6 +166,19 @@ impl Replica {
         if !self.is_member() && self.mutated(Mutation::StopWhenCommitted) {
             self.leave_for_good(epoch);
         }
+    }
+
+    /// The first voter passes its role on, because its storage may have been rolled back from a time when it led this view (rule R17). Only having
+    /// proposed the boundary since the last start rules that out.
+    fn skip_first_view(&mut self, was_away: bool) {
+        if was_away && self.replicas() > 2 && !self.switched_off(RuleSwitch::OfferSuspectLog) {
+            // After a rollback its log would displace one that has what it lost. So the other voters get time to start a view without it.
+            self.timers.bound_until =
+                self.now.monotonic.after(self.config.heartbeat_timeout * SUSPECT_TIMEOUTS);
+        }
+        self.enter_view(self.view.next());
+        // The other voters wait for this one, and would otherwise need a timeout to move on.
+        self.call_all_voters();
     }
 
     /// Whether the epoch begins with a primary that this replica has given up: it proposed the boundary in a view that is over here. Nobody waits
@@ -186,6 +200,9 @@ impl Replica {
         self.news.former =
             before.map_or_else(Vec::new, |it| it.everybody().map(|it| it.id).filter(is_gone).collect());
         self.roles = Roles::take(&mut self.config, Some(&next), self.incarnation);
+        if self.replicas() > 1 {
+            self.news.expected.clear();
+        }
         self.votes = Votes::new(self.places());
         self.peers = Peers::default();
         self.links = Links::new(self.places());

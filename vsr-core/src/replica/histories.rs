@@ -5,6 +5,7 @@
 
 use super::{Mode, Replica, durability::Formation};
 use crate::{
+    config::Config,
     event::Event,
     history::History,
     id::{Incarnation, ReplicaId, Time},
@@ -43,6 +44,18 @@ pub(super) struct Foreigner {
     is_rival: bool,
     heard: Time,
     reported: Time,
+}
+
+/// The replicas that the only voter of a new history contacts: the members of its predecessor, and those in its configuration. A rival or an
+/// old majority that does not list it would never make contact.
+pub(super) fn to_contact(config: &Config, membership: Option<&Membership>) -> Vec<ReplicaId> {
+    let Some(now) = membership.filter(|it| it.history().is_some() && it.members.len() == 1) else {
+        return Vec::new();
+    };
+    if config.switched_off(RuleSwitch::StartInSecret) {
+        return Vec::new();
+    }
+    now.places.iter().map(|(id, _)| *id).chain(config.members.iter().copied()).collect()
 }
 
 impl Replica {

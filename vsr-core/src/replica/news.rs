@@ -35,8 +35,8 @@ pub(crate) struct News {
     pub(super) due: bool,
     /// Members of the epoch before that are none any more: they wait for the news.
     pub(super) former: Vec<ReplicaId>,
-    /// Replicas that the configuration names although this replica is alone in its history. They may run a rival (rule R15).
-    expected: Vec<ReplicaId>,
+    /// The replicas that a new history contacts until it has a second voter (rules R10 and R15).
+    pub(super) expected: Vec<ReplicaId>,
     outside: Vec<Outsider>,
     /// Who was told since the last heartbeat interval began.
     told: Vec<ReplicaId>,
@@ -46,6 +46,8 @@ pub(crate) struct News {
     pub(super) builds: Vec<Build>,
     /// When they were asked last.
     pub(super) asked_at: Option<Time>,
+    /// When the host last asked to confirm who is running.
+    pub(super) confirmed_since: Time,
     /// The hash of the last boundary that this replica has proposed since it started.
     pub(super) proposed: Option<LogHash>,
 }
@@ -64,6 +66,7 @@ impl Hash for News {
             version: _,
             builds,
             asked_at: _,
+            confirmed_since: _,
             proposed,
         } = self;
         (newer, formed, due, former, told, builds, proposed).hash(hasher);
@@ -85,7 +88,6 @@ impl News {
             Some(newer) if newer.epoch > epoch => {}
             _ => (self.newer, self.formed) = (None, false),
         }
-        self.expected.clear();
         self.outside.clear();
         self.told.clear();
     }
@@ -176,8 +178,8 @@ impl Replica {
         }
     }
 
-    /// A new history contacts the members of its predecessor, and the other replicas in its configuration. Those that do not list this replica would
-    /// never contact it (rules R10 and R15).
+    /// Sends the news to the replicas outside the group that a new history must contact. A group that an earlier release forced has only its
+    /// places to go by.
     pub(super) fn tell_former_members(&mut self) {
         let Some(now) = self.membership.as_ref().filter(|it| it.epoch > EpochNumber(0)) else { return };
         let is_member = |id: ReplicaId| now.everybody().any(|it| it.id == id);

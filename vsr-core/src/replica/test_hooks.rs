@@ -39,6 +39,7 @@ impl Replica {
             mode,
             view,
             log_view,
+            lost_log_view: _,
             start_op,
             log,
             commit,
