@@ -162,22 +162,13 @@ impl<M: StateMachine> Handle<M> {
 
     /// Some answers are true only now: who was asked a moment ago may have answered by then.
     async fn propose(&self, change: &Change, timeout: Duration) -> Result<Membership, ChangeError> {
-        let mut has_answered = None;
         let (mut retries, mut pause) = (0..RETRIES_MAX, timeout / 200);
         self.tell(Control::Members(Order::Confirm)).await;
         loop {
             let (tell, told) = oneshot::channel();
             self.tell(Control::Members(Order::Change(change.clone(), tell))).await;
             // A replica that has ended knows nobody who could.
-            let Ok(mut answer) = told.await else { return Err(ChangeError::NotPrimary { primary: None }) };
-            // In an idle group a member answers once and is then quiet for longer than these retries take.
-            match answer {
-                Err(ChangeError::InItsSeat { id }) => has_answered = Some(id),
-                Err(ChangeError::NotHeard { id }) if has_answered == Some(id) => {
-                    answer = Err(ChangeError::InItsSeat { id });
-                }
-                _ => {}
-            }
+            let Ok(answer) = told.await else { return Err(ChangeError::NotPrimary { primary: None }) };
             let may_pass = matches!(
                 answer,
                 Err(ChangeError::OldVersion { .. }
