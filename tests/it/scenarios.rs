@@ -1,6 +1,6 @@
 //! Every scenario passes; every mutant fails its own.
 
-use vsr_core::{Mutation, RuleSwitch};
+use vsr_core::{Mutation, Mutations, RuleSwitch};
 use vsr_test::{
     disk::StorageMutation,
     mutants::trials,
@@ -41,4 +41,12 @@ fn a_crash_before_any_effect_is_survived() {
             crashes::everywhere(crashes::STORY, replica).unwrap_or_else(|failure| panic!("{failure}"));
         assert!(effects > 100, "R{replica} does something in the story: {effects} effects");
     }
+}
+
+/// Release `ba03735` closes a connection on a message of format 6, and would miss the notice that stops it.
+#[test]
+fn a_forced_replica_sends_no_membership_before_it_knows_the_receiver() {
+    let story = "cluster 3\nclients c1\ncrash R1\ncrash R2\nforce R0\nhold R0->R1 Bootstrap\nrestart R0\nrun 1s\nexpect not sent R0->R1 Bootstrap\n\
+                 restart R1\nrun 1s\nexpect sent R0->R1 Bootstrap\nrelease\nsettle\nexpect R1 stopped Removed\n";
+    scenario::run(story, Mutations::default()).unwrap_or_else(|failure| panic!("{failure}"));
 }

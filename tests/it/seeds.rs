@@ -118,3 +118,18 @@ fn five_replicas_hold_all_properties() {
         assert_eq!(report.violation, None, "seed {seed} with five replicas");
     }
 }
+
+#[test]
+fn a_wiped_founder_that_hears_its_group_before_it_is_bound_is_not_called_removed() {
+    assert_eq!(run(900_001_385, Options::default()).violation, None);
+}
+
+#[test]
+fn a_rolled_back_primary_that_installs_its_own_view_learns_the_commit_number() {
+    assert_eq!(run(900_008_765, Options::default()).violation, None);
+}
+
+#[test]
+fn a_replica_that_joins_is_not_drawn_into_a_group_of_wiped_founders() {
+    assert_eq!(run(910_015_354, Options::default()).violation, None);
+}

@@ -1,8 +1,9 @@
 //! The identity of a group that was seeded, restored or forced (rule R10).
 
 use crate::{id::Incarnation, membership::Membership};
+use alloc::{format, string::String};
 use core::fmt;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
 /// How many ancestors a history can name.
 const ANCESTORS: usize = 5;
@@ -11,7 +12,7 @@ const ANCESTORS: usize = 5;
 ///
 /// It stays the same through all later membership changes. A group that was founded by its members has none, because their random incarnations
 /// already identify it. [`Membership::history`] returns it, and it is displayed as 16 hexadecimal digits.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct History {
     /// Two halves, so that the alignment does not enlarge the errors that contain limits.
     id: [u32; 2],
@@ -73,6 +74,32 @@ impl History {
 impl fmt::Display for History {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:016x}", self.id())
+    }
+}
+
+/// Text formats get one hexadecimal string that starts with the id as it is displayed.
+impl Serialize for History {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if !serializer.is_human_readable() {
+            return (self.id, self.ancestors).serialize(serializer);
+        }
+        let words = self.id.iter().chain(&self.ancestors);
+        words.map(|word| format!("{word:08x}")).collect::<String>().serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for History {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        if !deserializer.is_human_readable() {
+            return Deserialize::deserialize(deserializer).map(|(id, ancestors)| Self { id, ancestors });
+        }
+        let (text, mut history) = (String::deserialize(deserializer)?, Self::new(0));
+        for (index, word) in history.id.iter_mut().chain(&mut history.ancestors).enumerate() {
+            let digits = text.get(index * 8..index * 8 + 8).filter(|_| text.len() == (2 + ANCESTORS) * 8);
+            let parsed = digits.and_then(|it| u32::from_str_radix(it, 16).ok());
+            *word = parsed.ok_or_else(|| D::Error::custom("a history has 56 hexadecimal digits"))?;
+        }
+        Ok(history)
     }
 }
 

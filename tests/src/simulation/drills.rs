@@ -3,7 +3,7 @@
 //! During the random faults almost any outcome is allowed, so a guard that decides wrongly or a timer that fires late goes unnoticed. A drill
 //! starts from a quiet group, so it can say exactly what must happen.
 
-use super::{Course, Event};
+use super::{Course, Event, network::STRAGGLER_TIMEOUTS};
 use crate::{
     checkers::Violation,
     host::Host,
@@ -156,6 +156,8 @@ impl Course {
 
     /// Every member must report the true fault tolerance, and the primary must name the broken links.
     fn cut_links_between_backups(&mut self) -> Result<(), Violation> {
+        // A report that was delayed during the faults would be believed for one round.
+        self.run_for(self.swarm.heartbeat_timeout * STRAGGLER_TIMEOUTS)?;
         let (Some(primary), Some(now)) = (self.primary(), self.world.newest_members()) else { return Ok(()) };
         let voters: Vec<usize> = now.members.iter().map(|it| it.id.0 as usize).collect();
         let up: Vec<usize> = self.members().map(|host| host.index).filter(|it| voters.contains(it)).collect();
@@ -171,7 +173,8 @@ impl Course {
         cut.dedup();
         let view = self.world.hosts[primary].status().map(|it| it.view);
         let slowest = self.swarm.idle_heartbeat_interval.map_or(1, |it| it / self.swarm.heartbeat_interval);
-        self.run_for(self.swarm.heartbeat_timeout * slowest * 4)?;
+        // It takes two rounds of pings to miss a link, and the pace slows down in powers of two.
+        self.run_for(self.swarm.heartbeat_timeout * slowest.next_power_of_two() * 4)?;
         // A slow disk may have caused a view change, and then the broken links were not between backups all the time.
         let is_steady =
             self.primary() == Some(primary) && self.world.hosts[primary].status().map(|it| it.view) == view;
@@ -208,7 +211,9 @@ impl Course {
         let Some(primary) = self.primary().filter(|_| self.swarm.order_mean > 0) else { return Ok(None) };
         let Some(core) = &self.world.hosts[primary].core else { return Ok(None) };
         let Some(now) = core.membership().cloned() else { return Ok(None) };
-        let outside: Vec<Member> = core.outsiders().iter().map(|it| it.member).collect();
+        // A late message may tell of a machine that has stopped since.
+        let is_up = |it: &Member| self.world.hosts[it.id.0 as usize].is_up();
+        let outside: Vec<Member> = core.outsiders().iter().map(|it| it.member).filter(is_up).collect();
         let drills = &mut self.drills;
         let mut one_of = |list: &[Member]| (!list.is_empty()).then(|| list[drills.index(list.len())].id);
         let is_new = |id: &ReplicaId| now.everybody().all(|it| it.id != *id);

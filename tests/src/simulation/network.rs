@@ -5,8 +5,13 @@ use crate::trace::damage_piece;
 use std::fmt;
 use vsr_core::Message;
 
+/// A message is delayed by at most this many timeouts.
+pub(super) const STRAGGLER_TIMEOUTS: u64 = 8;
+
 #[derive(Clone, Debug)]
 pub(super) struct Network {
+    /// Only one replica is sure to reach a quorum in both directions.
+    pub(super) has_one_centre: bool,
     cut: Vec<Vec<bool>>,
     /// Tells a heal of an older partition from that of this one.
     pub(super) generation: u64,
@@ -14,7 +19,7 @@ pub(super) struct Network {
 
 impl Network {
     pub(super) fn new(replicas: usize) -> Self {
-        Self { cut: vec![vec![false; replicas]; replicas], generation: 0 }
+        Self { has_one_centre: false, cut: vec![vec![false; replicas]; replicas], generation: 0 }
     }
 
     pub(super) fn cut(&mut self, from: usize, to: usize) {
@@ -24,6 +29,7 @@ impl Network {
     pub(super) fn heal(&mut self) {
         self.cut.iter_mut().flatten().for_each(|cut| *cut = false);
         self.generation += 1;
+        self.has_one_centre = false;
     }
 }
 
@@ -43,6 +49,7 @@ impl Course {
     /// Most links work one way, or not at all; but one replica reaches a quorum that reaches it. That must be enough (rule C17).
     pub(super) fn cut_one_way(&mut self) {
         let replicas = self.swarm.replicas;
+        self.network.has_one_centre = true;
         let (centre, works) = (self.prng.index(replicas), self.prng.pick(&[0, 200, 500]));
         let mut others: Vec<_> = (0..replicas).filter(|other| *other != centre).collect();
         while others.len() > replicas / 2 {
@@ -81,7 +88,7 @@ impl Course {
         for _ in 0..copies {
             let mut delay = self.prng.delay(swarm.delay_mean);
             if self.prng.chance(swarm.straggler) {
-                delay += self.prng.below(swarm.heartbeat_timeout * 8);
+                delay += self.prng.below(swarm.heartbeat_timeout * STRAGGLER_TIMEOUTS);
             }
             self.queue.at(self.now + delay, Event::Deliver { replica: to, message: message.clone() });
         }

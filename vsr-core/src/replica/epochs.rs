@@ -152,9 +152,9 @@ impl Replica {
         self.durability.record_changed();
         if self.primary_of(view) == self.roles.me && view.in_epoch() > 0 {
             // It has led this view, and does not know any more: nobody leads a view twice (rule C10).
-            self.enter_view(view.next());
+            self.skip_own_view(true);
         } else if self.primary_of(view) == self.roles.me && !proposed {
-            self.skip_first_view(was_away);
+            self.skip_own_view(was_away);
         } else if self.primary_of(view) == self.roles.me {
             self.become_primary(0, self.committed_point());
             self.news.due = true;
@@ -168,9 +168,9 @@ impl Replica {
         }
     }
 
-    /// The first voter passes its role on, because its storage may have been rolled back from a time when it led this view (rule R17). Only having
+    /// A replica that enters an epoch in a view of its own passes the role on, because its storage may have been rolled back from a time when it led this view (rule R17). Only having
     /// proposed the boundary since the last start rules that out.
-    fn skip_first_view(&mut self, was_away: bool) {
+    fn skip_own_view(&mut self, was_away: bool) {
         if was_away && self.replicas() > 2 && !self.switched_off(RuleSwitch::OfferSuspectLog) {
             // After a rollback its log would displace one that has what it lost. So the other voters get time to start a view without it.
             self.timers.bound_until =

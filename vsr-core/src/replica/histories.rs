@@ -60,7 +60,9 @@ pub(super) fn to_contact(config: &Config, membership: Option<&Membership>) -> Ve
 
 impl Replica {
     pub(super) fn relation_to(&self, theirs: &Membership, sender: Member) -> Relation {
-        let Some(ours) = self.membership.as_ref() else { return Relation::Same };
+        // Until its group is formed, a replica has no history and no data to protect.
+        let is_formed = self.durability.wanted_formation() == Formation::Formed;
+        let Some(ours) = self.membership.as_ref().filter(|_| is_formed) else { return Relation::Same };
         match (ours.history(), theirs.history()) {
             _ if self.switched_off(RuleSwitch::OrderHistoriesByEpoch) => Relation::Same,
             (Some(own), Some(other)) if own.id() == other.id() => Relation::Same,
@@ -105,25 +107,33 @@ impl Replica {
         }
     }
 
-    /// The news makes it stop, unless its release cannot read it. Then only the warning helps.
-    pub(super) fn on_predecessor(&mut self, from: ReplicaId) {
+    /// Makes a member of the predecessor stop. If its release cannot read the message, only the warning helps.
+    pub(super) fn on_predecessor(&mut self, from: ReplicaId, has_history: bool) {
         if self.note_foreigner(from, false) {
             self.observe(Event::PredecessorHeard { peer: from });
         }
-        self.tell(from);
+        if has_history {
+            self.tell(from);
+        } else if self.may_tell() {
+            // It may run a release without histories, which closes the connection on a membership that has one. So it gets only the form in which
+            // that release announced a force.
+            let places = vec![(from, Place::default())];
+            let notice = Membership {
+                epoch: self.epoch(),
+                members: vec![self.own()],
+                places,
+                ..Membership::default()
+            };
+            self.send_to(
+                from,
+                Body::Bootstrap(Box::new(Bootstrap { membership: Some(notice), formed: true })),
+            );
+        }
     }
 
-    /// Handles any message from a member of the founded group that this one replaces.
-    pub(super) fn fence_if_replaced(&mut self, from: ReplicaId, incarnation: Incarnation) {
-        if !self.history().is_some_and(|it| it.replaces_storage(incarnation)) || !self.may_tell() {
-            return;
-        }
-        // It may run a release without histories, so it first gets the news in the form in which that release announced a force.
-        let places = vec![(from, Place::default())];
-        let notice =
-            Membership { epoch: self.epoch(), members: vec![self.own()], places, ..Membership::default() };
-        self.send_to(from, Body::Bootstrap(Box::new(Bootstrap { membership: Some(notice), formed: true })));
-        self.on_predecessor(from);
+    /// Whether this history names the storage as a member of the founded group that it replaces.
+    pub(super) fn replaces_storage(&self, incarnation: Incarnation) -> bool {
+        self.history().is_some_and(|it| it.replaces_storage(incarnation))
     }
 
     /// Returns whether it is time to report this replica.

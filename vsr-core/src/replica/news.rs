@@ -178,14 +178,20 @@ impl Replica {
         }
     }
 
-    /// Sends the news to the replicas outside the group that a new history must contact. A group that an earlier release forced has only its
-    /// places to go by.
+    /// Contacts the replicas outside the group that a new history must find. A group that an earlier release forced has only its places to go by.
     pub(super) fn tell_former_members(&mut self) {
         let Some(now) = self.membership.as_ref().filter(|it| it.epoch > EpochNumber(0)) else { return };
-        let is_member = |id: ReplicaId| now.everybody().any(|it| it.id == id);
+        let is_outside = |id: &ReplicaId| now.everybody().all(|it| it.id != *id);
         let known = now.places.iter().map(|(id, _)| id).chain(&self.news.expected).copied();
-        let former: Vec<_> = known.filter(|id| !is_member(*id)).collect();
-        former.into_iter().for_each(|id| self.tell(id));
+        let mut outside: Vec<_> = known.filter(is_outside).collect();
+        outside.sort_unstable();
+        outside.dedup();
+        if now.history().is_some() {
+            // Earlier releases can read this, and a replica answers any message of another epoch with its membership.
+            outside.into_iter().for_each(|id| self.send_to(id, Body::Wake));
+        } else {
+            outside.into_iter().for_each(|id| self.tell(id));
+        }
     }
 
     /// An epoch was entered, and its record is durable: now the others may hear of it.
@@ -244,7 +250,10 @@ impl Replica {
         if between_groups || from == self.config.replica && incarnation == self.incarnation {
             return Err(reason);
         }
-        self.fence_if_replaced(from, incarnation);
+        if self.replaces_storage(incarnation) {
+            self.on_predecessor(from, false);
+            return Err(reason);
+        }
         match body {
             Body::Bootstrap(body) => self.on_news(from, incarnation, *body),
             Body::NewState(body) if self.transfer.as_ref().is_some_and(|it| it.nonce == body.nonce) => {
@@ -286,8 +295,8 @@ impl Replica {
                 self.stop_permanently(theirs.clone(), StopReason::Removed { replica, epoch });
                 return Ok(());
             }
-            Some((Relation::Predecessor, _)) => {
-                self.on_predecessor(from);
+            Some((Relation::Predecessor, theirs)) => {
+                self.on_predecessor(from, theirs.history().is_some());
                 return Ok(());
             }
             Some((Relation::Rival, theirs)) => {
@@ -398,6 +407,10 @@ impl Replica {
         if !belongs && !was_member {
             return self.refuse_to_found(source, epoch);
         }
+        if !was_member && epoch == EpochNumber(0) && !self.mutated(Mutation::MemberById) {
+            // Wiped founders have taken this replica for one of them. Only a membership change admits a replica that joins.
+            return self.news.forget_newer();
+        }
         let Some(newer) = &self.news.newer else { return };
         let recovers = matches!(self.mode, Mode::Recovering(_));
         let has_boundary = match self.log.hash_at(newer.since) {
@@ -422,11 +435,15 @@ impl Replica {
 
     /// A replica without a group has heard of one that it does not belong to. It waits, if it was told to join; it never founds another.
     fn refuse_to_found(&mut self, peer: ReplicaId, epoch: EpochNumber) {
-        if self.config.joins || epoch == EpochNumber(0) {
+        if self.config.joins {
             return;
         }
         let replica = self.config.replica;
         let seat = self.newest().and_then(|it| it.everybody().find(|it| it.id == replica));
+        if epoch == EpochNumber(0) && !(seat.is_some() && self.news.formed) {
+            // It is a stranger's group, and must not be taken for a later state of the one that this replica is founding.
+            return self.news.forget_newer();
+        }
         self.stop(match seat {
             Some(Member { incarnation: expected, .. }) => {
                 StopReason::StrangeIncarnation { peer, replica, expected, found: self.incarnation }

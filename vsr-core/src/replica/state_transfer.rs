@@ -489,6 +489,11 @@ impl Replica {
             self.set_commit(commit.min(self.log.op()));
         }
         self.learn_commit(commit);
+        let known = commit.min(self.log.op());
+        if matches!(self.mode, Mode::ViewChange(_)) && known > self.commit && self.log.ends_at(known) {
+            // It has left the view at once, and is no backup that would learn this. Its uncommitted log must stay within its bound.
+            self.set_commit(known);
+        }
         self.follow();
         let (op, primary) = (self.log.op(), self.id_of(self.primary_of(view)));
         self.observe(Event::ViewInstalled { view, op });

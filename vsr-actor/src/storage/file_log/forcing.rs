@@ -175,14 +175,24 @@ impl FileLog {
         let (directory, shown) = (Arc::new(Directory(self.directory.clone())), self.directory.display());
         directory.create_durably().map_err(|error| failed_at(&shown, "make the directory", error))?;
         let lock = lock::take(&self.directory)?;
-        // Opening refuses a log whose record is missing, so only leftovers of a first start are removed below.
-        if self.record()?.is_some()
-            || opening::open(directory.clone(), self.options())?.restored.record.is_some()
-        {
+        let in_use = || {
             let what = format!("{shown} is in use already: a new group needs an empty directory");
-            return Err(StorageError::new(what).for_a_person());
+            StorageError::new(what).for_a_person()
+        };
+        if self.record()?.is_some() {
+            return Err(in_use());
         }
+        // The mark precedes the opening, which writes files and takes long enough to be interrupted.
+        let was_interrupted = self.is_interrupted();
         let replacement = Replacement::begin(&self.directory, lock)?;
+        // Opening refuses a log whose record is missing, so only leftovers of a first start are removed below.
+        let opened = opening::open(directory.clone(), self.options());
+        if let Err(error) = opened.and_then(|it| it.restored.record.map_or(Ok(()), |_| Err(in_use()))) {
+            if !was_interrupted {
+                replacement.abandon();
+            }
+            return Err(error);
+        }
         directory.remove_all().map_err(|error| failed_at(&shown, "remove files from", error))?;
         Ok(replacement)
     }
