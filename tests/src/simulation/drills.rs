@@ -62,6 +62,8 @@ impl Course {
 
     /// Issues changes back to back while a voter is long dead. The primary must refuse each one that would leave no live quorum.
     fn change_members_beside_a_dead_voter(&mut self) -> Result<(), Violation> {
+        // A message that was delayed during the faults would arrive after its sender's death, and no primary can tell it from a fresh one.
+        self.run_for(self.swarm.heartbeat_timeout * STRAGGLER_TIMEOUTS)?;
         let Some(dead) = self.draw_voter().filter(|it| self.world.can_bear_an_end(*it)) else {
             return Ok(());
         };
