@@ -441,7 +441,7 @@ switches! {
     #[cfg_attr(not(feature = "inject"), expect(unreachable_pub, reason = "public only with the feature"))]
     #[non_exhaustive]
     enum RuleSwitch;
-    /// R10: take any membership with a higher epoch for the own group's.
+    /// R10: treat any membership with a higher epoch as a later state of this group.
     OrderHistoriesByEpoch = "order-histories-by-epoch",
     /// R10: a forced group does not name its predecessor.
     ForceWithoutPredecessor = "force-without-predecessor",

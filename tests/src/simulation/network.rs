@@ -10,8 +10,6 @@ pub(super) const STRAGGLER_TIMEOUTS: u64 = 8;
 
 #[derive(Clone, Debug)]
 pub(super) struct Network {
-    /// Only one replica is sure to reach a quorum in both directions.
-    pub(super) has_one_centre: bool,
     cut: Vec<Vec<bool>>,
     /// Tells a heal of an older partition from that of this one.
     pub(super) generation: u64,
@@ -19,7 +17,7 @@ pub(super) struct Network {
 
 impl Network {
     pub(super) fn new(replicas: usize) -> Self {
-        Self { has_one_centre: false, cut: vec![vec![false; replicas]; replicas], generation: 0 }
+        Self { cut: vec![vec![false; replicas]; replicas], generation: 0 }
     }
 
     pub(super) fn cut(&mut self, from: usize, to: usize) {
@@ -29,7 +27,6 @@ impl Network {
     pub(super) fn heal(&mut self) {
         self.cut.iter_mut().flatten().for_each(|cut| *cut = false);
         self.generation += 1;
-        self.has_one_centre = false;
     }
 }
 
@@ -49,7 +46,6 @@ impl Course {
     /// Most links work one way, or not at all; but one replica reaches a quorum that reaches it. That must be enough (rule C17).
     pub(super) fn cut_one_way(&mut self) {
         let replicas = self.swarm.replicas;
-        self.network.has_one_centre = true;
         let (centre, works) = (self.prng.index(replicas), self.prng.pick(&[0, 200, 500]));
         let mut others: Vec<_> = (0..replicas).filter(|other| *other != centre).collect();
         while others.len() > replicas / 2 {

@@ -23,8 +23,6 @@ const STEPS_PER_OPERATION_MIN: u64 = 50;
 const STEPS_PER_OPERATION_PATIENCE: u64 = 200;
 /// Time-outs within which a healed group must get somewhere.
 pub(super) const PATIENCE_TIMEOUTS: u64 = 60;
-/// The longest wait for one view, in timeouts: the largest backoff, and jitter.
-const VIEW_TIMEOUTS_MAX: u64 = 9;
 /// Events on their way at once; a group that talks more than that has lost itself.
 const QUEUE_MAX: usize = 20_000;
 
@@ -273,11 +271,7 @@ impl Course {
         what: &str,
         mut done: impl FnMut(&Self) -> Result<bool, Violation>,
     ) -> Result<(), Violation> {
-        // If only one replica can lead, and it has just missed its turn, a view of each other replica must time out first.
-        let rotation =
-            if self.network.has_one_centre { self.swarm.replicas as u64 * VIEW_TIMEOUTS_MAX } else { 0 };
-        let timeout = self.swarm.heartbeat_timeout.max(self.swarm.client_timeout);
-        let end = self.now + PATIENCE_TIMEOUTS * timeout + rotation * self.swarm.heartbeat_timeout;
+        let end = self.now + PATIENCE_TIMEOUTS * self.swarm.heartbeat_timeout.max(self.swarm.client_timeout);
         while !done(self)? {
             if self.now > end {
                 let states: Vec<_> = self.world.hosts.iter().map(Host::status).collect();

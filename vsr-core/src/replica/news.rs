@@ -441,7 +441,7 @@ impl Replica {
         let replica = self.config.replica;
         let seat = self.newest().and_then(|it| it.everybody().find(|it| it.id == replica));
         if epoch == EpochNumber(0) && !(seat.is_some() && self.news.formed) {
-            // It is a stranger's group, and must not be taken for a later state of the one that this replica is founding.
+            // The membership belongs to an unrelated group, so it is no later state of the group that this replica is founding.
             return self.news.forget_newer();
         }
         self.stop(match seat {
