@@ -1,7 +1,7 @@
 #!/bin/sh
 # Stock Redis clients against three replicas: redis-cli in both versions of the protocol, redis-benchmark against each port while
 # all replicas are up, redis-py with its defaults: pipelines, loops of WATCH, keys that end, SCAN; locks, caches and rate limiters of usual
-# libraries; and a port with a password. A tool that is not installed is skipped, and named; STRICT=1 makes that a failure.
+# libraries; scripts compared with redis-server; and a port with a password. A tool that is not installed is skipped, and named; STRICT=1 makes that a failure.
 #
 # Usage: real_clients.sh [path of the program] [first port]
 set -eu
@@ -13,10 +13,12 @@ ports="$port $((port + 1)) $((port + 2))"
 log=$(mktemp)
 data=$(mktemp -d)
 server=
+redis=
 
 finish() {
     code=$?
     if [ -n "$server" ]; then kill "$server" 2>/dev/null || true; fi
+    if [ -n "$redis" ]; then kill "$redis" 2>/dev/null || true; fi
     rm -rf "$log" "$data" "$data.key" "$data.pem"
     exit "$code"
 }
@@ -221,6 +223,20 @@ print("locks, caches, rate limiters: ok")
 PYTHON
 else
     skip "limits, cachelib or rq for Python"
+fi
+
+if have redis-server && have redis-cli && have python3; then
+    reference=$((port + 6))
+    redis-server --bind 127.0.0.1 --port "$reference" --save '' >/dev/null &
+    redis=$!
+    # The comparison flushes the server, so it must be the one started here.
+    until redis-cli -p "$reference" INFO server 2>/dev/null | tr -d '\r' | grep -qx "process_id:$redis"; do
+        kill -0 "$redis" 2>/dev/null || { redis=; fail "redis-server does not start"; }
+        sleep 0.1
+    done
+    python3 "$(dirname "$0")/redis_scripts.py" "$port" "$reference" || fail "scripts differ from Redis"
+    kill "$redis"
+    redis=
 fi
 
 stop() {

@@ -52,6 +52,30 @@ impl Seen {
 
 pub(crate) type Keys = BTreeMap<Bytes, Seen>;
 
+/// The state that a draft starts from, as one linearizable read saw it.
+#[derive(Debug)]
+pub(crate) enum Base {
+    /// The keys that the command is expected to use.
+    Keys(Keys),
+    /// A [view](Store::view) of all keys. It costs more than reading a few.
+    Store(Store),
+}
+
+impl Base {
+    /// Returns `None` if the key was not read.
+    pub(crate) fn get(&self, key: &Bytes) -> Option<Seen> {
+        match self {
+            Self::Keys(keys) => keys.get(key).cloned(),
+            Self::Store(store) => Some(Seen::new(store, key)),
+        }
+    }
+}
+
+/// How many keys a draft may use.
+pub(crate) const KEYS_MAX: usize = 10_000;
+/// How many bytes the names of these keys may have, and how many their values.
+const KEYS_BYTES_MAX: usize = 8 << 20;
+
 /// The changes are one operation of the log, so they must fit one.
 const CHANGED_BYTES_MAX: usize = 3 << 20;
 
@@ -59,7 +83,11 @@ const CHANGED_BYTES_MAX: usize = 3 << 20;
 const NO_TIME: u64 = 1;
 
 pub(crate) struct Draft<'a> {
-    keys: &'a Keys,
+    base: &'a Base,
+    /// The keys that were used, as `base` has them.
+    keys: Keys,
+    name_bytes: usize,
+    value_bytes: usize,
     now: Option<u64>,
     store: Store,
     changes: Vec<Operation>,
@@ -70,22 +98,27 @@ pub(crate) struct Draft<'a> {
 
 impl<'a> Draft<'a> {
     /// `now`: in milliseconds since 1970 by the log's time, if it was asked for.
-    pub(crate) fn new(keys: &'a Keys, now: Option<u64>) -> Self {
-        let (store, changes) = (Store::default(), Vec::new());
-        let mut draft = Self { keys, now, store, changes, changed_bytes: 0, has_set_ends: false };
-        for (key, seen) in keys {
-            if let Some(value) = &seen.value {
-                let expiry = seen.deadline.map_or(Expiry::Clear, |at| Expiry::At(When::At(at.cast_signed())));
-                let (key, value, condition) = (key.clone(), value.clone(), Condition::Always);
-                draft.apply(&Operation::Set { key, value, condition, get: false, expiry });
-            }
+    pub(crate) fn new(base: &'a Base, now: Option<u64>) -> Self {
+        Self {
+            base,
+            keys: Keys::new(),
+            name_bytes: 0,
+            value_bytes: 0,
+            now,
+            store: Store::default(),
+            changes: Vec::new(),
+            changed_bytes: 0,
+            has_set_ends: false,
         }
-        draft
     }
 
-    /// What is to be done to the store of the group.
-    pub(crate) fn into_changes(self) -> Vec<Operation> {
-        self.changes
+    pub(crate) fn change_count(&self) -> usize {
+        self.changes.len()
+    }
+
+    /// Returns the keys that were used, which must not have changed, and the operations to execute in that case.
+    pub(crate) fn into_changes(self) -> (Keys, Vec<Operation>) {
+        (self.keys, self.changes)
     }
 
     fn apply(&mut self, operation: &Operation) -> Reply {
@@ -114,7 +147,7 @@ impl<'a> Draft<'a> {
                 "ERR what goes through all keys cannot be part of a script, nor of a transaction with one";
             return Err(Stop::Refused(text.into()));
         };
-        self.fetched(&touched)?;
+        self.load(&touched)?;
         if self.now.is_none() && self.needs_time(&operation, &touched) {
             return Err(Stop::Time);
         }
@@ -123,17 +156,43 @@ impl<'a> Draft<'a> {
 
     /// Sets a key that ends when another one does.
     pub(crate) fn set_until(&mut self, key: Bytes, value: Bytes, deadline: Option<i64>) -> Result<(), Stop> {
-        self.fetched(&[&key])?;
+        self.load(&[&key])?;
         self.has_set_ends |= deadline.is_some();
         let expiry = deadline.map_or(Expiry::Clear, |at| Expiry::At(When::At(at)));
         let condition = Condition::Always;
         self.carry_out(Operation::Set { key, value, condition, get: false, expiry }).map(drop)
     }
 
-    fn fetched(&self, keys: &[&Bytes]) -> Result<(), Stop> {
-        let missing = keys.iter().filter(|key| !self.keys.contains_key(**key));
-        let missing: Vec<Bytes> = missing.map(|key| (*key).clone()).collect();
+    /// Copies keys from the base when they are first used.
+    fn load(&mut self, keys: &[&Bytes]) -> Result<(), Stop> {
+        let mut missing = Vec::new();
+        for &key in keys {
+            if !self.keys.contains_key(key) {
+                match self.base.get(key) {
+                    Some(seen) => self.admit(key, seen)?,
+                    None => missing.push(key.clone()),
+                }
+            }
+        }
         if missing.is_empty() { Ok(()) } else { Err(Stop::Keys(missing)) }
+    }
+
+    fn admit(&mut self, key: &Bytes, seen: Seen) -> Result<(), Stop> {
+        self.name_bytes += key.len();
+        self.value_bytes += seen.value.as_ref().map_or(0, Bytes::len);
+        if self.keys.len() == KEYS_MAX || self.name_bytes.max(self.value_bytes) > KEYS_BYTES_MAX {
+            let text = format!(
+                "ERR it touches more than {KEYS_MAX} keys, or {KEYS_BYTES_MAX} bytes of values or of key names; nothing was executed"
+            );
+            return Err(Stop::Refused(text.into()));
+        }
+        if let Some(value) = &seen.value {
+            let expiry = seen.deadline.map_or(Expiry::Clear, |at| Expiry::At(When::At(at.cast_signed())));
+            let (key, value, condition) = (key.clone(), value.clone(), Condition::Always);
+            self.apply(&Operation::Set { key, value, condition, get: false, expiry });
+        }
+        self.keys.insert(key.clone(), seen);
+        Ok(())
     }
 
     fn carry_out(&mut self, operation: Operation) -> Result<Reply, Stop> {
@@ -146,9 +205,10 @@ impl<'a> Draft<'a> {
         {
             self.changed_bytes += change.size();
             if self.changed_bytes > CHANGED_BYTES_MAX {
-                return Err(Stop::Refused(
-                    "ERR the script changes too much at once; nothing was executed".into(),
-                ));
+                let text = format!(
+                    "ERR the writes exceed the limit of {CHANGED_BYTES_MAX} bytes; nothing was executed"
+                );
+                return Err(Stop::Refused(text.into()));
             }
             self.changes.push(change);
         }

@@ -62,9 +62,10 @@ fn changes(row: &Command, present: &[&str]) -> usize {
     let words: Vec<Bytes> = [row.name.into()].into_iter().chain(arguments).collect();
     let (mut keys, store) = (Keys::new(), Store::default());
     loop {
-        let mut draft = Draft::new(&keys, Some(1));
+        let base = super::draft::Base::Keys(keys.clone());
+        let mut draft = Draft::new(&base, Some(1));
         let done = draft.command(&words);
-        let changes = draft.into_changes().len();
+        let changes = draft.change_count();
         let Err(Stop::Keys(missing)) = done else { return changes };
         keys.extend(missing.into_iter().map(|key| {
             let value = present.iter().any(|name| name.as_bytes() == key).then(|| "value".into());

@@ -1,82 +1,91 @@
-//! Scripts: a small part of Lua, enough for the locks, counters and rate limiters that client libraries send. What is not in it is
-//! refused before anything is executed.
+//! Lua 5.1 scripts for `EVAL`, run in a sandbox on a [`Draft`].
+//!
+//! Compiling or running a script can take long, so the server calls this module only on its script threads.
 
-mod lexer;
-mod parser;
-mod run;
-mod syntax;
-mod value;
+mod budget;
+mod convert;
+mod pattern;
+mod sandbox;
 
 use super::{
-    ErrorText, Run,
+    ErrorText,
     draft::{Draft, Stop},
-    find,
 };
-use crate::resp::{Protocol, Writer};
-use bytes::{Bytes, BytesMut};
+use crate::resp::Writer;
+pub(crate) use budget::Budget;
+use bytes::Bytes;
+use mlua::{Function, Lua, LuaOptions, StdLib, chunk::ChunkMode};
+use sandbox::Sandbox;
 
-/// The longest script.
-const SCRIPT_BYTES_MAX: usize = 16 << 10;
-/// The longest reply.
-const REPLY_BYTES_MAX: usize = 4 << 20;
-/// How deep tables may lie within each other in a reply.
-const REPLY_DEPTH_MAX: usize = 16;
+/// The longest source. The compiler cannot be interrupted and is quadratic for some sources, so this also bounds compile time.
+const SOURCE_BYTES_MAX: usize = 16 << 10;
 
+/// The source of a script.
 #[derive(Debug)]
-pub(crate) struct Script(syntax::Program);
+pub(crate) struct Script(Box<[u8]>);
 
 impl Script {
-    /// # Errors
-    /// It is no Lua, or not in the part that is known here.
-    pub(crate) fn compile(text: &[u8]) -> Result<Self, ErrorText> {
-        let refused = |what: &str, line: usize| -> ErrorText {
-            format!(
-                "ERR Error compiling script: line {line}: {what}. This server runs short scripts on byte strings: \
-                 locks, counters, rate limiters"
-            )
-            .into()
-        };
-        if text.len() > SCRIPT_BYTES_MAX {
-            return Err(refused(&format!("it has more than {SCRIPT_BYTES_MAX} bytes"), 1));
+    /// Copies the source, so that a cached script does not keep its request in memory.
+    pub(crate) fn new(source: &[u8]) -> Result<Self, ErrorText> {
+        if source.len() > SOURCE_BYTES_MAX {
+            return Err(compile_error(&format!("line 1: it has more than {SOURCE_BYTES_MAX} bytes")));
         }
-        parser::parse(text, &has_command).map(Self).map_err(|(what, line)| refused(&what, line))
+        Ok(Self(source.into()))
     }
 
-    /// Runs it, and writes its reply.
-    pub(crate) fn run(
-        &self,
-        (keys, arguments): (&[Bytes], &[Bytes]),
-        draft: &mut Draft<'_>,
-        protocol: Protocol,
-        out: &mut BytesMut,
-    ) -> Result<(), Stop> {
-        let returned = run::Run::new(draft, &self.0, keys, arguments).block(&self.0.block);
-        let mut writer = Writer::new(out, protocol);
-        match returned {
-            Ok(value) => {
-                let value = value.unwrap_or(value::Value::Nil);
-                if !value.fits(&mut REPLY_BYTES_MAX.clone(), REPLY_DEPTH_MAX) {
-                    let text = format!(
-                        "ERR the reply would be larger than {REPLY_BYTES_MAX} bytes; nothing was executed"
-                    );
-                    return Err(Stop::Refused(text.into()));
-                }
-                value.write(&mut writer, REPLY_DEPTH_MAX);
-            }
-            Err(Stop::Failed(text)) => writer.error(&text),
-            Err(other) => return Err(other),
-        }
-        Ok(())
+    /// Returns the syntax error of the script, if it has one.
+    pub(crate) fn check(&self) -> Result<(), ErrorText> {
+        let lua = Lua::new_with(StdLib::NONE, LuaOptions::new());
+        lua.and_then(|lua| self.compile(&lua).map(drop)).map_err(|error| match error {
+            mlua::Error::SyntaxError { message, .. } => match message.strip_prefix("user_script:") {
+                Some(rest) => compile_error(&format!("line {rest}")),
+                None => compile_error(&message),
+            },
+            other => compile_error(&other.to_string()),
+        })
+    }
+
+    fn compile(&self, lua: &Lua) -> mlua::Result<Function> {
+        // Lua does not verify bytecode, and crafted bytecode can write to any address.
+        lua.load(&*self.0).set_name("@user_script").set_mode(ChunkMode::Text).into_function()
     }
 }
 
-/// Whether a script may name it: what touches certain keys, and `TIME`.
-fn has_command(name: &[u8]) -> bool {
-    find(name).is_some_and(|row| match row.run {
-        Run::Store(_) | Run::Composed(_) => row.keys != super::NONE,
-        Run::Local(local) => local == crate::server::Local::Time,
-        Run::Transaction(_) | Run::Control(_) | Run::Order(_) | Run::Script(_) => false,
-    })
+fn compile_error(cause: &str) -> ErrorText {
+    format!("ERR Error compiling script: {cause}. A script must be Lua 5.1 source code").into()
+}
+
+/// Runs the scripts of one attempt at a command or transaction. The Lua state is created for the first script and is never shared with
+/// another client.
+pub(crate) struct Interpreter {
+    budget: Budget,
+    sandbox: Option<Sandbox>,
+}
+
+impl Interpreter {
+    pub(crate) fn new(budget: Budget) -> Self {
+        Self { budget, sandbox: None }
+    }
+
+    /// Runs a script and writes its reply. After an error, the interpreter and what it wrote must be discarded.
+    pub(crate) fn run(
+        &mut self,
+        script: &Script,
+        arguments: (&[Bytes], &[Bytes]),
+        draft: &mut Draft<'_>,
+        writer: &mut Writer<'_>,
+    ) -> Result<(), Stop> {
+        let sandbox = match &mut self.sandbox {
+            Some(sandbox) => sandbox,
+            none => none.insert(Sandbox::new(self.budget)?),
+        };
+        sandbox.run(script, arguments, draft, writer)
+    }
+
+    /// Returns what is left for the next attempt.
+    pub(crate) fn into_budget(self) -> Budget {
+        self.sandbox.map_or(self.budget, |sandbox| sandbox.budget())
+    }
 }
 
 /// The keys and the other arguments of `EVAL` and `EVALSHA`.

@@ -1,15 +1,16 @@
 //! Executes what is made of several operations as one: see [`draft`](crate::command::draft).
 
-use super::{Backend, Freshness};
+use super::{Backend, Freshness, scripts::Scripts};
 use crate::command::{
     ErrorText,
-    draft::{Draft, Keys, Seen, Stop},
-    script::{self, Script},
+    draft::{Base, Draft, KEYS_MAX, Keys, Seen, Stop},
+    script::{self, Budget, Interpreter, Script},
 };
 use crate::resp::{Protocol, Writer};
 use crate::store::{Condition, Expiry, Operation, Reply, Store, TimeUnit, Version, When};
 use bytes::{Bytes, BytesMut};
 use std::{
+    collections::BTreeMap,
     hash::{BuildHasher, RandomState},
     sync::Arc,
     time::Instant,
@@ -48,17 +49,29 @@ impl Action {
         }
     }
 
-    fn run(&self, draft: &mut Draft<'_>, protocol: Protocol, out: &mut BytesMut) -> Result<(), Stop> {
+    /// The keys that it probably uses. They are read before the first run.
+    fn expected_keys(&self) -> &[Bytes] {
+        match self {
+            Self::Script(_, words) => script::arguments(words).map_or(&[], |(keys, _)| keys),
+            _ => self.key().map_or(&[], std::slice::from_ref),
+        }
+    }
+
+    fn run(
+        &self,
+        draft: &mut Draft<'_>,
+        interpreter: &mut Interpreter,
+        protocol: Protocol,
+        out: &mut BytesMut,
+    ) -> Result<(), Stop> {
         let reply = match self {
             Self::Done(bytes) => {
                 out.extend_from_slice(bytes);
                 return Ok(());
             }
             Self::Script(script, words) => {
-                return match script::arguments(words) {
-                    Ok(arguments) => script.run(arguments, draft, protocol, out),
-                    Err(text) => Err(Stop::Failed(text)),
-                };
+                let arguments = script::arguments(words).map_err(Stop::Failed)?;
+                return interpreter.run(script, arguments, draft, &mut Writer::new(out, protocol));
             }
             Self::Operation(operation) => draft.execute(operation.clone()),
             Self::Composed(run, words) => run(words, draft),
@@ -84,11 +97,10 @@ impl Default for Turns {
     }
 }
 
-/// How often all may begin again.
+/// How often a job runs while other clients keep changing its keys.
 const TRIES_MAX: usize = 200;
-/// How many keys may be touched, and how many bytes they may have.
-const KEYS_MAX: usize = 10_000;
-const KEYS_BYTES_MAX: usize = 8 << 20;
+/// How often unexpected keys are read by name. After that the job runs on a view of all keys, so that it does not run once per key.
+const MISSES_MAX: usize = 2;
 
 /// What came of it.
 #[derive(Debug)]
@@ -107,11 +119,22 @@ pub(super) struct Job {
     pub(super) protocol: Protocol,
 }
 
+/// The result of one run of a job.
+struct Drafted {
+    replies: BytesMut,
+    used: Keys,
+    changes: Vec<Operation>,
+}
+
 impl Job {
-    fn run(&self, draft: &mut Draft<'_>) -> Result<BytesMut, Stop> {
-        let mut out = BytesMut::new();
-        self.actions.iter().try_for_each(|action| action.run(draft, self.protocol, &mut out))?;
-        Ok(out)
+    /// Runs all actions on a draft. Also returns what is left of the budget.
+    fn run(&self, base: &Base, now: Option<u64>, budget: Budget) -> (Result<Drafted, Stop>, Budget) {
+        let (mut draft, mut interpreter) = (Draft::new(base, now), Interpreter::new(budget));
+        let mut replies = BytesMut::new();
+        let run = |action: &Action| action.run(&mut draft, &mut interpreter, self.protocol, &mut replies);
+        let result = self.actions.iter().try_for_each(run);
+        let (used, changes) = draft.into_changes();
+        (result.map(|()| Drafted { replies, used, changes }), interpreter.into_budget())
     }
 
     /// Executes all of it, or nothing.
@@ -119,6 +142,7 @@ impl Job {
         self,
         backend: &B,
         turns: &Turns,
+        scripts: &Scripts,
         told: impl Fn(&RequestError) -> String,
     ) -> Executed {
         let keys = self.actions.iter().filter_map(Action::key);
@@ -130,58 +154,80 @@ impl Job {
         for place in places {
             held.push(turns.0[place].lock().await);
         }
-        match self.attempt(backend).await {
+        match Arc::new(self).attempt(backend, scripts).await {
             Ok(executed) => executed,
             Err(error) => Executed::Refused(told(&error).into()),
         }
     }
 
-    async fn attempt<B: Backend>(&self, backend: &B) -> Result<Executed, RequestError> {
+    async fn attempt<B: Backend>(
+        self: Arc<Self>,
+        backend: &B,
+        scripts: &Scripts,
+    ) -> Result<Executed, RequestError> {
+        let has_script = self.actions.iter().any(|action| matches!(action, Action::Script(..)));
         let mut names: Vec<Bytes> = self.watched.iter().map(|(key, _)| key.clone()).collect();
-        names.extend(self.actions.iter().filter_map(Action::key).cloned());
-        let mut clock = None;
-        for _ in 0..TRIES_MAX {
-            let keys = look(backend, &names).await?;
-            let bytes: usize = keys.values().filter_map(|seen| seen.value.as_ref()).map(Bytes::len).sum();
-            if keys.len() > KEYS_MAX || bytes > KEYS_BYTES_MAX {
-                let text = format!(
-                    "ERR it touches more than {KEYS_MAX} keys, or {KEYS_BYTES_MAX} bytes of values; nothing was executed"
-                );
-                return Ok(Executed::Refused(text.into()));
-            }
+        names.extend(self.actions.iter().flat_map(Action::expected_keys).take(KEYS_MAX).cloned());
+        let (mut clock, mut budget, mut misses, mut conflicts) = (None, Budget::FULL, 0, 0);
+        while conflicts < TRIES_MAX {
+            // A view keeps old values in memory, so a script does not wait for a thread while it holds one.
+            let needs_view = misses > MISSES_MAX;
+            let thread = if has_script && needs_view { Some(scripts.thread().await) } else { None };
+            let base = if needs_view { view(backend).await? } else { look(backend, &names).await? };
             if self
                 .watched
                 .iter()
-                .any(|(key, version)| keys.get(key).is_none_or(|seen| seen.version != *version))
+                .any(|(key, version)| base.get(key).is_none_or(|seen| seen.version != *version))
             {
                 return Ok(Executed::Aborted);
             }
-            let now = clock.map(|(now, since): (u64, Instant)| now + since.elapsed().as_millis() as u64);
-            let mut draft = Draft::new(&keys, now);
-            let out = match self.run(&mut draft) {
-                Ok(out) => out,
+            let job = self.clone();
+            let run = move || {
+                let now = clock.map(|(now, since): (u64, Instant)| now + since.elapsed().as_millis() as u64);
+                job.run(&base, now, budget)
+            };
+            let ran = match thread {
+                Some(thread) => thread.run(run).await,
+                None if has_script => scripts.thread().await.run(run).await,
+                None => Ok(run()),
+            };
+            let result;
+            (result, budget) = ran.unwrap_or_else(|text| (Err(Stop::Refused(text)), budget));
+            let Drafted { replies, used, changes: commands } = match result {
+                Ok(drafted) => drafted,
                 Err(Stop::Keys(more)) => {
+                    misses += if names.len() + more.len() > KEYS_MAX { MISSES_MAX + 1 } else { 1 };
                     names.extend(more);
                     continue;
                 }
+                // This happens once: with a clock, the draft does not ask again.
                 Err(Stop::Time) => {
                     clock = Some((time(backend).await?, Instant::now()));
                     continue;
                 }
+                // The script fitted the budget before, so it can succeed when the client sends it again.
+                Err(Stop::Refused(text)) if conflicts > 0 && budget.is_spent() => {
+                    let text = text.trim_start_matches("ERR ");
+                    let text = format!("TRYAGAIN other clients changed the keys, and with its reruns {text}");
+                    return Ok(Executed::Refused(text.into()));
+                }
                 Err(Stop::Failed(text) | Stop::Refused(text)) => return Ok(Executed::Refused(text)),
             };
-            let commands = draft.into_changes();
             if commands.is_empty() {
-                return Ok(Executed::Replies(out));
+                return Ok(Executed::Replies(replies));
             }
-            let watched = keys.into_iter().map(|(key, seen)| (key, seen.version)).collect();
+            let mut watched: BTreeMap<Bytes, Version> = self.watched.iter().cloned().collect();
+            watched.extend(used.into_iter().map(|(key, seen)| (key, seen.version)));
+            let watched = watched.into_iter().collect();
             match backend.submit(Operation::Transaction { watched, commands }).await?.await? {
-                Reply::Aborted => {}
+                Reply::Aborted => conflicts += 1,
                 Reply::Error(error) => return Ok(Executed::Refused(error.to_string().into())),
-                _ => return Ok(Executed::Replies(out)),
+                _ => return Ok(Executed::Replies(replies)),
             }
         }
-        let text = "TRYAGAIN others changed the keys each time before it was done; nothing was executed";
+        let text = format!(
+            "TRYAGAIN other clients changed the keys during each of {TRIES_MAX} attempts; nothing was executed"
+        );
         Ok(Executed::Refused(text.into()))
     }
 }
@@ -190,12 +236,17 @@ fn place(key: &[u8]) -> usize {
     vsr_actor::vsr_core::checksum(key) as usize
 }
 
-async fn look<B: Backend>(backend: &B, names: &[Bytes]) -> Result<Keys, RequestError> {
+async fn look<B: Backend>(backend: &B, names: &[Bytes]) -> Result<Base, RequestError> {
     let names = names.to_vec();
     let read = move |store: &Store| {
         let keys = names.iter().map(|key| (key.clone(), Seen::new(store, key))).collect();
-        (keys, names.iter().filter_map(|key| store.deadline_of(key)).min())
+        (Base::Keys(keys), names.iter().filter_map(|key| store.deadline_of(key)).min())
     };
+    backend.look_unexpired(Freshness::Linearizable, read).await
+}
+
+async fn view<B: Backend>(backend: &B) -> Result<Base, RequestError> {
+    let read = |store: &Store| (Base::Store(store.view()), store.valid_until(&Operation::Size));
     backend.look_unexpired(Freshness::Linearizable, read).await
 }
 

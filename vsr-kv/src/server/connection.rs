@@ -19,7 +19,7 @@ use super::{
     Backend, Control, Freshness, Local, Order, Shared, Source, access,
     composed::{Action, Executed, Job},
     guesses::Crowded,
-    local,
+    local, scripts,
     session::Session,
     stopped,
     stream::{Reading, Stream, Writing},
@@ -201,6 +201,16 @@ impl<B: Backend> Connection<B> {
                 return Ok(());
             }
         };
+        if let Some(source) = scripts::source_in(command.run, request) {
+            let shared = self.shared.clone();
+            if let Err(text) = self.meanwhile(pin!(shared.scripts.check(source)), write).await? {
+                match self.session.transaction {
+                    Some(_) => self.enqueue(Ok(Queued::Failed(text))),
+                    None => self.refuse(&text),
+                }
+                return Ok(());
+            }
+        }
         match command.run {
             _ if self.session.transaction.is_some() && is_for_transactions(command.run) => {
                 self.queue(command, request);
@@ -311,6 +321,10 @@ impl<B: Backend> Connection<B> {
             Run::Transaction(_) => Ok(Queued::Unwatch),
             Run::Control(_) | Run::Order(_) => Err("ERR Command not allowed inside a transaction"),
         };
+        self.enqueue(queued);
+    }
+
+    fn enqueue(&mut self, queued: Result<Queued, &'static str>) {
         let Some(transaction) = &mut self.session.transaction else { return };
         match queued.and_then(|queued| transaction.queue(queued)) {
             Ok(()) => self.answer(|session, _, out| Writer::new(out, session.protocol()).simple("QUEUED")),
@@ -341,7 +355,8 @@ impl<B: Backend> Connection<B> {
     async fn execute(&mut self, job: Job, write: &mut Writing<'_>) -> io::Result<Executed> {
         self.settle(write, Queue::is_empty).await?;
         let shared = self.shared.clone();
-        let executed = job.execute(&shared.backend, &shared.turns, |error| shared.told(error));
+        let executed =
+            job.execute(&shared.backend, &shared.turns, &shared.scripts, |error| shared.told(error));
         self.meanwhile(pin!(executed), write).await
     }
 

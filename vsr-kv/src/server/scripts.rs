@@ -1,10 +1,17 @@
-//! The scripts that a front-end knows, by their SHA1. Clients send a script again when it is not known, so few need to be kept.
+//! The script cache of a Redis port, and the threads that compile and run its scripts.
 
-use crate::command::{ErrorText, script::Script};
+use super::Local;
+use crate::command::{ErrorText, Run, script::Script};
 use bytes::Bytes;
 use std::{
     collections::{HashMap, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore},
+    task::spawn_blocking,
+    time::timeout,
 };
 
 /// Where a script comes from.
@@ -16,11 +23,45 @@ pub(crate) enum Source {
     Digest,
 }
 
-/// With more the one that came first is forgotten.
+/// The size of the cache. The oldest script is evicted; clients send a script again after NOSCRIPT.
 const SCRIPTS_MAX: usize = 256;
+/// How many scripts run at once. This bounds the memory of all Lua states, and the CPU that they take from the replica.
+const THREADS_MAX: usize = 2;
+/// How long a client waits for a running script. The limits of the sandbox apply between Lua instructions; this one also ends the wait
+/// for a single slow instruction.
+const RUN_TIMEOUT: Duration = Duration::from_millis(900);
 
-#[derive(Debug, Default)]
-pub(super) struct Scripts(Mutex<Known>);
+#[derive(Debug)]
+pub(super) struct Scripts {
+    known: Mutex<Known>,
+    threads: Arc<Semaphore>,
+}
+
+impl Default for Scripts {
+    fn default() -> Self {
+        Self { known: Mutex::default(), threads: Arc::new(Semaphore::new(THREADS_MAX)) }
+    }
+}
+
+/// The right to use one script thread. Scripts never run on a tokio worker, where they would delay the replica's heartbeats.
+pub(super) struct Thread(Option<OwnedSemaphorePermit>);
+
+impl Thread {
+    pub(super) async fn run<T: Send + 'static>(
+        self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, ErrorText> {
+        let Self(permit) = self;
+        // The thread counts as busy until the work ends, even after a timeout.
+        let task = spawn_blocking(move || (work(), drop(permit)).0);
+        let cause = match timeout(RUN_TIMEOUT, task).await {
+            Ok(Ok(result)) => return Ok(result),
+            Ok(Err(error)) => format!("the script thread failed: {error}"),
+            Err(_) => format!("the script exceeds the limit of {} ms for one run", RUN_TIMEOUT.as_millis()),
+        };
+        Err(format!("ERR {cause}; nothing was executed").into())
+    }
+}
 
 #[derive(Debug, Default)]
 struct Known {
@@ -31,7 +72,22 @@ struct Known {
 impl Scripts {
     fn known(&self) -> MutexGuard<'_, Known> {
         // Nothing panics between two changes that belong together.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits for a free script thread, in the order of the calls.
+    pub(super) async fn thread(&self) -> Thread {
+        // The semaphore is never closed.
+        Thread(self.threads.clone().acquire_owned().await.ok())
+    }
+
+    /// Returns the syntax error of a script, if it has one. A cached script is not compiled again.
+    pub(super) async fn check(&self, text: &[u8]) -> Result<(), ErrorText> {
+        let script = Script::new(text)?;
+        if self.find(digest(text).as_bytes()).is_some() {
+            return Ok(());
+        }
+        self.thread().await.run(move || script.check()).await?
     }
 
     pub(super) fn find(&self, digest: &[u8]) -> Option<Arc<Script>> {
@@ -39,13 +95,13 @@ impl Scripts {
         self.known().scripts.get(&digest).cloned()
     }
 
-    /// The script with its SHA1; it is known from now on.
+    /// Caches a script that has passed [`check`](Self::check), and returns it with its SHA1.
     pub(super) fn load(&self, text: &Bytes) -> Result<(String, Arc<Script>), ErrorText> {
-        let digest = sha1_smol::Sha1::from(text).digest().to_string();
+        let digest = digest(text);
         if let Some(script) = self.find(digest.as_bytes()) {
             return Ok((digest, script));
         }
-        let script = Arc::new(Script::compile(text)?);
+        let script = Arc::new(Script::new(text)?);
         let mut known = self.known();
         if known.scripts.insert(digest.clone(), script.clone()).is_none() {
             known.order.push_back(digest.clone());
@@ -70,5 +126,18 @@ impl Scripts {
                 self.find(word).ok_or_else(|| "NOSCRIPT No matching script. Please use EVAL.".into())
             }
         }
+    }
+}
+
+fn digest(text: &[u8]) -> String {
+    sha1_smol::Sha1::from(text).digest().to_string()
+}
+
+/// Returns the source in an `EVAL` or `SCRIPT LOAD` request.
+pub(super) fn source_in(run: Run, request: &[Bytes]) -> Option<&Bytes> {
+    match (run, request) {
+        (Run::Script(Source::Text), [_, text, ..]) => Some(text),
+        (Run::Local(Local::Script), [_, action, text]) if action.eq_ignore_ascii_case(b"LOAD") => Some(text),
+        _ => None,
     }
 }

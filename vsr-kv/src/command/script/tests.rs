@@ -1,8 +1,17 @@
-//! Scripts as client libraries send them, and the Lua in them. The replies are those of Redis 7.
+//! Scripts as client libraries send them, and the Lua in them. `tests/redis_scripts.py` compares many more with Redis.
+
+mod limits;
+mod patterns;
 
 use super::*;
-use crate::command::draft::{Keys, Seen};
+use crate::command::draft::Base;
+use crate::resp::Protocol;
 use crate::store::{Condition, Expiry, Moment, Operation, Store, When};
+use bytes::BytesMut;
+use std::time::Duration;
+
+/// No result may depend on the speed of the machine.
+const UNTIMED: Budget = Budget { time: Duration::from_secs(3600), ..Budget::FULL };
 
 const NOW: u64 = 1_700_000_000_000;
 
@@ -16,28 +25,44 @@ fn store() -> Store {
     store
 }
 
-/// The reply, and what is to be written: all keys that it touches are fetched first, and the time if it asks.
-fn run(text: &str, keys: &[&str], arguments: &[&str]) -> Result<(String, usize), String> {
-    let script = Script::compile(text.as_bytes()).map_err(ErrorText::into_owned)?;
+/// Runs scripts as one transaction does. Returns their replies and the number of writes.
+fn run_all(
+    budget: Budget,
+    texts: &[&str],
+    keys: &[&str],
+    arguments: &[&str],
+) -> Result<(String, usize), String> {
     let words =
         |words: &[&str]| words.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect::<Vec<_>>();
-    let (keys, arguments, store) = (words(keys), words(arguments), store());
-    let (mut seen, mut now) = (Keys::new(), None);
+    let (keys, arguments, base) = (words(keys), words(arguments), Base::Store(store()));
+    let mut now = None;
     loop {
-        let mut draft = Draft::new(&seen, now);
+        let (mut draft, mut interpreter) = (Draft::new(&base, now), Interpreter::new(budget));
         let mut out = BytesMut::new();
-        match script.run((&keys, &arguments), &mut draft, Protocol::Resp2, &mut out) {
+        let result = texts.iter().try_for_each(|text| {
+            let script = Script::new(text.as_bytes()).map_err(Stop::Failed)?;
+            script.check().map_err(Stop::Failed)?;
+            interpreter.run(
+                &script,
+                (&keys, &arguments),
+                &mut draft,
+                &mut Writer::new(&mut out, Protocol::Resp2),
+            )
+        });
+        match result {
             Ok(()) => {
                 let reply = String::from_utf8_lossy(&out).replace("\r\n", " ");
-                return Ok((reply.trim_end().to_owned(), draft.into_changes().len()));
+                return Ok((reply.trim_end().to_owned(), draft.change_count()));
             }
-            Err(Stop::Keys(more)) => {
-                seen.extend(more.into_iter().map(|key| (key.clone(), Seen::new(&store, &key))))
-            }
+            Err(Stop::Keys(keys)) => panic!("the base has all keys, also {keys:?}"),
             Err(Stop::Time) => now = Some(NOW),
             Err(Stop::Failed(text) | Stop::Refused(text)) => return Err(text.into_owned()),
         }
     }
+}
+
+fn run(text: &str, keys: &[&str], arguments: &[&str]) -> Result<(String, usize), String> {
+    run_all(UNTIMED, &[text], keys, arguments)
 }
 
 fn reply(text: &str, keys: &[&str], arguments: &[&str]) -> String {
@@ -73,7 +98,7 @@ fn locks_counters_and_limiters() {
 }
 
 #[test]
-fn lua_as_far_as_it_is_known() {
+fn values_and_errors_become_replies() {
     for (text, expected) in [
         ("return {1, 2.9, 'x', false, true, {3}, nil, 4}", "*6 :1 :2 $1 x $-1 :1 *1 :3"),
         ("return 2^3^2 - -2^2 + 7 % 3 + -7 % 3 * 10", ":537"),
@@ -94,22 +119,30 @@ fn lua_as_far_as_it_is_known() {
         ("return '1' < 2", "-ERR attempt to compare string with number"),
         ("--[[ two\nlines ]] return [[x]] -- end", "$1 x"),
         ("return string.sub('hello', 2, -2) .. string.upper('x')", "$4 ellX"),
+        (
+            "local s = '' for k in pairs({9, c = 1, a = 1, d = 1, b = 1}) do s = s .. k end return s",
+            "$5 1abcd",
+        ),
+        ("return {tostring({}), tostring(0/0), tostring('table: 0x1')}", "*3 $5 table $3 nan $10 table: 0x1"),
+        ("ARGV = {7} return ARGV", "*1 :7"),
+        ("error('boom')", "-ERR boom"),
+        ("error({err = 'MINE boom'})", "-MINE boom"),
+        ("error({})", "-ERR unknown error"),
+        ("return redis.error_reply('boom')", "-boom"),
+        (
+            "redis.call('mset', 'a', 0.1, 'b', 2^53, 'c', -0) return redis.call('mget', 'a', 'b', 'c')",
+            "*3 $19 0.10000000000000001 $16 9007199254740992 $1 0",
+        ),
     ] {
         assert_eq!(reply(text, &[], &[]), expected, "{text}");
     }
 }
 
 #[test]
-fn what_is_not_known_is_named_with_its_line() {
+fn a_syntax_error_names_its_line() {
     for (text, line, what) in [
-        ("return 1\nreturn 2", 2, "unexpected symbol near 'return'"),
-        ("\n\nreturn cjson.encode({})", 3, "'cjson.encode' is not known"),
-        ("x = 1", 1, "'x' is not known"),
-        ("return redis.call('LPUSH', 'a', 1)", 1, "LPUSH is not supported"),
-        ("return redis.call('flushall')", 1, "FLUSHALL is not supported"),
-        ("repeat until true", 1, "'repeat' is not supported"),
-        ("return 'x", 1, "unfinished string"),
-        ("local function f() return f() end", 1, "'f' is not known"),
+        ("return 1\nreturn 2", 2, "'<eof>' expected near 'return'"),
+        ("return 'x", 1, "unfinished string near '<eof>'"),
     ] {
         let error = run(text, &[], &[]).expect_err(text);
         assert!(
@@ -117,6 +150,24 @@ fn what_is_not_known_is_named_with_its_line() {
             "{text}: {error}"
         );
     }
+}
+
+#[test]
+fn a_script_that_needs_a_missing_feature_writes_nothing() {
+    for (text, what) in [
+        ("return cjson.encode({})", "nonexistent global variable 'cjson'"),
+        ("x = 1", "Attempt to modify a readonly table"),
+        ("return redis.call('LPUSH', 'a', 1)", "LPUSH"),
+        ("return redis.call('ping')", "not allowed from script"),
+    ] {
+        assert!(reply(text, &[], &[]).contains(what), "{text}: {}", reply(text, &[], &[]));
+        let error = run(&format!("redis.call('set', 'a', 1) {text}"), &[], &[]).expect_err(text);
+        assert!(error.contains(what) && error.ends_with("; nothing was executed"), "{text}: {error}");
+    }
+    assert!(run("return redis.call('flushall')", &[], &[]).is_err());
+    // The script has handled the first error, and the second is an ordinary one.
+    let handled = "pcall(redis.call, 'lpush', 'a', 1) redis.call('set', 'a', 1) error('boom')";
+    assert_eq!(run(handled, &[], &[]), Ok(("-ERR boom".into(), 1)));
 }
 
 #[test]
@@ -133,10 +184,10 @@ fn no_script_takes_long_or_much() {
     // Nor does reading one: whatever lies within itself is counted.
     for text in [
         "(".repeat(9000),
-        "return ".to_owned() + &"1+".repeat(8000) + "1",
+        "return ".to_owned() + &"1^".repeat(8000) + "1",
         "if 1 then ".repeat(1000),
         "return ".to_owned() + &"{".repeat(9000),
     ] {
-        assert!(Script::compile(text.as_bytes()).is_err());
+        assert!(run(&text, &[], &[]).is_err());
     }
 }

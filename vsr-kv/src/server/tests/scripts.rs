@@ -45,16 +45,18 @@ async fn scripts_are_known_by_their_digest_once_they_were_sent() {
 #[tokio::test]
 async fn a_script_that_cannot_run_here_is_refused_before_it_does_anything() {
     let mut peer = start(&Fake::default()).await.connect().await;
-    for (script, what) in [
-        ("redis.call('set', 'k', 1) redis.call('zadd', 'z', 1, 'a')", "line 1: ZADD is not supported"),
-        ("redis.call('set', 'k', 1) while true do end", "line 1: 'while' is not supported"),
-        ("return (", "line 1: unexpected symbol near '<eof>'"),
-    ] {
-        for request in ["EVAL \"$\" 0", "SCRIPT LOAD \"$\""] {
-            peer.send(&format!("{}\r\n", request.replace('$', script))).await;
-            peer.expect(&format!("-ERR Error compiling script: {what}. ")).await;
+    for request in ["EVAL \"return (\" 0", "SCRIPT LOAD \"return (\""] {
+        let error = "-ERR Error compiling script: line 1: unexpected symbol near '<eof>'. ";
+        peer.send(&format!("{request}\r\nMULTI\r\n{request}\r\nEXEC\r\n")).await;
+        for before in ["", "+OK\r\n+QUEUED\r\n*1\r\n"] {
+            peer.expect(&format!("{before}{error}")).await;
             peer.skip_to("\r\n").await;
         }
+    }
+    for rest in ["redis.call('zadd', 'z', 1, 'a')", "string.rep('x', 2^30)"] {
+        peer.send(&format!("EVAL \"redis.call('set', 'k', 1) {rest}\" 0\r\n")).await;
+        peer.expect("-ERR ").await;
+        peer.skip_to("; nothing was executed\r\n").await;
     }
     peer.exchange("EXISTS k", ":0").await;
     // What fails on its way leaves what it did before, as in Redis.
@@ -112,4 +114,58 @@ async fn commands_of_several_operations_answer_as_in_redis() {
     ] {
         peer.exchange(request, reply).await;
     }
+}
+
+#[tokio::test]
+async fn the_number_of_reads_does_not_grow_with_the_keys_of_a_script() {
+    let fake = Fake::default();
+    let mut peer = start(&fake).await.connect().await;
+    let keys: String = (1..=210).map(|number| format!(" {number}")).collect();
+    let declared = "\"for i = 1, #KEYS do redis.call('incr', KEYS[i]) end return 1\"";
+    peer.exchange(&format!("EVAL {declared} 210{keys}"), ":1").await;
+    assert_eq!((fake.looks().len(), fake.executed()), (1, 1));
+    let computed = "\"local sum = 0 for i = 1, 210 do sum = sum + redis.call('incr', i) end return sum\"";
+    peer.exchange(&format!("EVAL {computed} 0"), ":420").await;
+    assert_eq!((fake.looks().len(), fake.executed()), (1 + 4, 2));
+    peer.exchange("GET 210", "$1\r\n2").await;
+}
+
+#[tokio::test]
+async fn the_reruns_of_a_script_share_its_limits() {
+    let mut peer = start(&Fake::default()).await.connect().await;
+    // This is charged as 750 000 instructions, and takes no time. Each unexpected key causes a rerun.
+    let costly = "table.insert({}, 6e6, 1)";
+    peer.exchange(&format!("EVAL \"{costly} return redis.call('exists', 'a', 'b')\" 0"), ":0").await;
+    peer.exchange(
+        &format!("EVAL \"{costly} redis.call('get', 'a') redis.call('get', 'b')\" 0"),
+        "-ERR the script exceeds the limit of 2000000 instructions; nothing was executed",
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn the_oldest_script_is_evicted() {
+    let scripts = Scripts::default();
+    let load = |number| scripts.load(&format!("return {number}").into()).expect("a short script").0;
+    let digests: Vec<String> = (0..257).map(load).collect();
+    assert!(scripts.find(digests[0].as_bytes()).is_none());
+    assert!(digests[1..].iter().all(|digest| scripts.find(digest.as_bytes()).is_some()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stuck_script_blocks_neither_the_runtime_nor_its_client_and_keeps_its_thread() {
+    let scripts = Scripts::default();
+    let (release, released) = std::sync::mpsc::channel::<()>();
+    let stuck = scripts.thread().await.run(move || released.recv());
+    let (result, ()) = tokio::join!(stuck, tokio::time::advance(Duration::from_secs(1)));
+    let error = result.expect_err("a timeout");
+    assert_eq!(error, "ERR the script exceeds the limit of 900 ms for one run; nothing was executed");
+    let _second = scripts.thread().await;
+    let mut third = std::pin::pin!(scripts.thread());
+    tokio::select! {
+        biased;
+        _ = &mut third => panic!("there are only two threads"),
+        () = std::future::ready(()) => drop(release),
+    }
+    third.await;
 }
