@@ -172,7 +172,7 @@ impl Job {
         while conflicts < TRIES_MAX {
             // A view keeps old values in memory, so a script does not wait for a thread while it holds one.
             let needs_view = misses > MISSES_MAX;
-            let thread = if has_script && needs_view { Some(scripts.thread().await) } else { None };
+            let early = if has_script && needs_view { Some(scripts.thread().await) } else { None };
             let base = if needs_view { view(backend).await? } else { look(backend, &names).await? };
             if self
                 .watched
@@ -186,9 +186,9 @@ impl Job {
                 let now = clock.map(|(now, since): (u64, Instant)| now + since.elapsed().as_millis() as u64);
                 job.run(&base, now, budget)
             };
-            let ran = match thread {
-                Some(thread) => thread.run(run).await,
-                None if has_script => scripts.thread().await.run(run).await,
+            let ran = match early {
+                Some(thread) => async { thread?.run(run).await }.await,
+                None if has_script => async { scripts.thread().await?.run(run).await }.await,
                 None => Ok(run()),
             };
             let result;

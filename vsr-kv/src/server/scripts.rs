@@ -30,6 +30,8 @@ const THREADS_MAX: usize = 2;
 /// How long a client waits for a running script. The limits of the sandbox apply between Lua instructions; this one also ends the wait
 /// for a single slow instruction.
 const RUN_TIMEOUT: Duration = Duration::from_millis(900);
+/// How long a script waits for a thread.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(super) struct Scripts {
@@ -44,7 +46,7 @@ impl Default for Scripts {
 }
 
 /// The right to use one script thread. Scripts never run on a tokio worker, where they would delay the replica's heartbeats.
-pub(super) struct Thread(Option<OwnedSemaphorePermit>);
+pub(super) struct Thread(OwnedSemaphorePermit);
 
 impl Thread {
     pub(super) async fn run<T: Send + 'static>(
@@ -53,7 +55,10 @@ impl Thread {
     ) -> Result<T, ErrorText> {
         let Self(permit) = self;
         // The thread counts as busy until the work ends, even after a timeout.
-        let task = spawn_blocking(move || (work(), drop(permit)).0);
+        let task = spawn_blocking(move || {
+            let _permit = permit;
+            work()
+        });
         let cause = match timeout(RUN_TIMEOUT, task).await {
             Ok(Ok(result)) => return Ok(result),
             Ok(Err(error)) => format!("the script thread failed: {error}"),
@@ -76,9 +81,15 @@ impl Scripts {
     }
 
     /// Waits for a free script thread, in the order of the calls.
-    pub(super) async fn thread(&self) -> Thread {
-        // The semaphore is never closed.
-        Thread(self.threads.clone().acquire_owned().await.ok())
+    pub(super) async fn thread(&self) -> Result<Thread, ErrorText> {
+        match timeout(QUEUE_TIMEOUT, self.threads.clone().acquire_owned()).await {
+            Ok(Ok(permit)) => Ok(Thread(permit)),
+            _ => Err(format!(
+                "TRYAGAIN all {THREADS_MAX} script threads were busy for {} s; nothing was executed",
+                QUEUE_TIMEOUT.as_secs()
+            )
+            .into()),
+        }
     }
 
     /// Returns the syntax error of a script, if it has one. A cached script is not compiled again.
@@ -87,7 +98,7 @@ impl Scripts {
         if self.find(digest(text).as_bytes()).is_some() {
             return Ok(());
         }
-        self.thread().await.run(move || script.check()).await?
+        self.thread().await?.run(move || script.check()).await?
     }
 
     pub(super) fn find(&self, digest: &[u8]) -> Option<Arc<Script>> {

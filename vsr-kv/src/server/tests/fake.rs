@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 use vsr_actor::{RequestError, RequestId};
 
 /// Executes at once, but for keys whose names say otherwise: `held` is answered when the test releases it, `refused`, `overloaded`
-/// and `unknown` fail.
+/// and `unknown` fail, and a transaction that watches `contended` is aborted.
 #[derive(Clone)]
 pub(super) struct Fake {
     store: Arc<Mutex<Store>>,
@@ -91,6 +91,11 @@ impl Backend for Fake {
 
     async fn submit(&self, operation: Operation) -> Result<Self::Ticket, RequestError> {
         let waited = Duration::from_secs(1);
+        if let Operation::Transaction { watched, .. } = &operation
+            && watched.iter().any(|(key, _)| key == "contended")
+        {
+            return Ok(Box::pin(async { Ok(Reply::Aborted) }));
+        }
         let key = match &operation {
             Operation::Get { key } | Operation::Add { key, .. } => key.clone(),
             _ => "".into(),

@@ -156,16 +156,30 @@ async fn the_oldest_script_is_evicted() {
 async fn a_stuck_script_blocks_neither_the_runtime_nor_its_client_and_keeps_its_thread() {
     let scripts = Scripts::default();
     let (release, released) = std::sync::mpsc::channel::<()>();
-    let stuck = scripts.thread().await.run(move || released.recv());
+    let stuck = scripts.thread().await.expect("free").run(move || released.recv());
     let (result, ()) = tokio::join!(stuck, tokio::time::advance(Duration::from_secs(1)));
     let error = result.expect_err("a timeout");
     assert_eq!(error, "ERR the script exceeds the limit of 900 ms for one run; nothing was executed");
-    let _second = scripts.thread().await;
-    let mut third = std::pin::pin!(scripts.thread());
-    tokio::select! {
-        biased;
-        _ = &mut third => panic!("there are only two threads"),
-        () = std::future::ready(()) => drop(release),
-    }
-    third.await;
+    let _second = scripts.thread().await.expect("there are two threads");
+    let (third, ()) = tokio::join!(scripts.thread(), tokio::time::advance(Duration::from_secs(11)));
+    let error = third.err().expect("no third thread");
+    assert_eq!(error, "TRYAGAIN all 2 script threads were busy for 10 s; nothing was executed");
+    drop(release);
+    assert!(scripts.thread().await.is_ok());
+}
+
+#[tokio::test]
+async fn conflicts_end_with_tryagain() {
+    let fake = Fake::default();
+    let mut peer = start(&fake).await.connect().await;
+    let error = "-TRYAGAIN other clients changed the keys during each of 200 attempts; nothing was executed";
+    peer.exchange("SETRANGE contended 0 x", error).await;
+    assert_eq!(fake.looks().len(), 200);
+    peer.exchange(
+        "EVAL \"table.insert({}, 6e6, 1) redis.call('incr', KEYS[1])\" 1 contended",
+        "-TRYAGAIN other clients changed the keys, and with its reruns the script exceeds the limit of 2000000 \
+         instructions; nothing was executed",
+    )
+    .await;
+    assert_eq!(fake.looks().len(), 200 + 3);
 }
