@@ -22,7 +22,7 @@ local function pick(from, names)
 end
 
 local base = pick(_G, {
-  '_VERSION', 'assert', 'error', 'getmetatable', 'ipairs', 'next', 'rawequal', 'rawget', 'select', 'setmetatable', 'tonumber', 'type',
+  '_VERSION', 'assert', 'error', 'getmetatable', 'ipairs', 'next', 'rawequal', 'rawget', 'select', 'setmetatable', 'type',
 })
 local strings = pick(string, {'byte', 'len', 'lower', 'reverse', 'sub', 'upper'})
 local tables = pick(table, {'concat', 'getn', 'maxn'})
@@ -152,6 +152,13 @@ function base.unpack(list, first, last)
   if first > last then return end
   if first < -2^29 or last > 2^29 then error('too many results to unpack', 2) end
   return unpack(list, first, last)
+end
+
+-- Parsing a number is slow for each byte, so the charge ends such a loop long before the time limit does.
+function base.tonumber(...)
+  local value = ...
+  if type(value) == 'string' and #value >= 1024 then spend(#value / 16) end
+  return tonumber(...)
 end
 
 -- Functions with any number of arguments can be given one huge string thousands of times, and parse it as a number each time.

@@ -101,6 +101,7 @@ fn work_inside_library_functions_is_charged() {
         &format!("{sparse} table.insert(t, 1, 1)"),
         &format!("{sparse} table.remove(t, 1)"),
         &format!("{sparse} table.sort(t, rawequal)"),
+        &format!("{digits} for i = 1, 100 do tonumber(s) end"),
         &format!("{digits} math.max(unpack(t))"),
         &format!("{digits} math.min(unpack(t))"),
         &format!("{digits} string.char(unpack(t))"),
@@ -149,7 +150,7 @@ fn recursion_does_not_overflow_the_thread_stack() {
 #[test]
 fn time_is_checked_while_few_instructions_run() {
     let budget = Budget { time: Duration::from_millis(1), ..UNTIMED };
-    for action in ["tonumber(s)", "s + 0", "s < s", "s .. 'x'", "s:upper()", "table.concat({s, s})"] {
+    for action in ["math.abs(s)", "s + 0", "s < s", "s .. 'x'", "s:upper()", "table.concat({s, s})"] {
         let text = format!("local s = ('1'):rep(2^16) while true do local _ = {action} end");
         assert_exceeds(budget, &text, "ms of CPU time");
     }
