@@ -34,6 +34,7 @@ impl Store {
     pub fn tick(&mut self, moment: Moment) {
         self.keys.advance(moment);
         self.keys.remove_expired(REMOVED_PER_TICK);
+        self.publish_size();
     }
 
     /// The deadline that is meant, of a key that has this one.

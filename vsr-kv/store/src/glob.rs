@@ -29,6 +29,17 @@ pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
     }
 }
 
+/// Returns a bound of the steps that [`matches`] takes for each byte of the text: the part behind a star may be tried at every position.
+pub(super) fn steps_per_byte(pattern: &[u8]) -> u64 {
+    let Some(first) = pattern.iter().position(|byte| *byte == b'*') else { return 1 };
+    let rest = &pattern[first + 1..];
+    // In a class or behind a backslash a star is an ordinary byte, and does not end a part.
+    if rest.contains(&b'[') || rest.contains(&b'\\') || pattern[..first].contains(&b'[') {
+        return 1 + pattern.len() as u64;
+    }
+    1 + rest.split(|byte| *byte == b'*').map(<[u8]>::len).max().unwrap_or(0) as u64
+}
+
 /// What is left of the pattern if its first part fits the byte.
 fn one(pattern: &[u8], byte: Option<u8>) -> Option<&[u8]> {
     let byte = byte?;

@@ -17,8 +17,34 @@ pub(super) struct Keyspace {
     deadlines: BTreeSet<(u64, Key)>,
     /// The sum of the digests of the entries: so it does not depend on the order in which they were written.
     digest: u128,
+    size: Size,
+    /// During a transaction: the keys whose entries were edited, and still have their former digest.
+    unsealed: Option<BTreeSet<Key>>,
     moment: Moment,
 }
+
+/// Bytes of all entries.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) struct Size {
+    /// With values and overhead.
+    pub(super) total: u64,
+    pub(super) keys: u64,
+}
+
+impl Size {
+    fn add(&mut self, key: &[u8], entry: &Entry) {
+        self.total += entry.bytes(key);
+        self.keys += key.len() as u64;
+    }
+
+    fn subtract(&mut self, key: &[u8], entry: &Entry) {
+        self.total -= entry.bytes(key);
+        self.keys -= key.len() as u64;
+    }
+}
+
+/// A shorter value is hashed faster than its key is remembered.
+const DEFERRED_VALUE_BYTES_MIN: usize = 1024;
 
 impl Drop for Keyspace {
     fn drop(&mut self) {
@@ -30,12 +56,13 @@ impl Keyspace {
     /// What a snapshot held.
     pub(super) fn restored(entries: Map, moment: Moment) -> Self {
         let mut deadlines = BTreeSet::new();
-        let mut digest = 0_u128;
+        let (mut digest, mut size) = (0_u128, Size::default());
         for (key, entry) in entries.iter() {
+            size.add(key, entry);
             digest = digest.wrapping_add(entry.digest());
             deadlines.extend(entry.expires.map(|at| (at, Key::from_slice(key))));
         }
-        Self { entries, deadlines, digest, moment }
+        Self { entries, deadlines, digest, size, unsealed: None, moment }
     }
 
     /// What is enough to read: the same entries at the same moment.
@@ -44,6 +71,8 @@ impl Keyspace {
             entries: self.entries.clone(),
             deadlines: BTreeSet::new(),
             digest: self.digest,
+            size: self.size,
+            unsealed: None,
             moment: self.moment,
         }
     }
@@ -64,6 +93,21 @@ impl Keyspace {
 
     pub(super) fn digest(&self) -> u128 {
         self.digest
+    }
+
+    pub(super) fn size(&self) -> Size {
+        self.size
+    }
+
+    /// Postpones the hashing of edited values until [`seal`](Self::seal), so that many edits of a large value hash it once.
+    pub(super) fn defer_seals(&mut self) {
+        self.unsealed = Some(BTreeSet::new());
+    }
+
+    pub(super) fn seal(&mut self) {
+        for key in self.unsealed.take().into_iter().flatten() {
+            self.change_entry(&key, |entry| entry.seal(&key));
+        }
     }
 
     /// Whether this entry is still there as far as anybody can see.
@@ -104,6 +148,7 @@ impl Keyspace {
         let entry = Entry::new(key, own(value), expires, changed);
         self.digest = self.digest.wrapping_add(entry.digest());
         self.deadlines.extend(expires.map(|at| (at, Key::from_slice(key))));
+        self.size.add(key, &entry);
         self.entries.insert(key, entry);
     }
 
@@ -112,24 +157,32 @@ impl Keyspace {
         if !self.contains(key) {
             return None;
         }
-        let op = self.moment.op;
-        let result = self.change_entry(key, |entry| {
+        let (op, may_defer) = (self.moment.op, self.unsealed.is_some());
+        let (result, is_deferred) = self.change_entry(key, |entry| {
             entry.changed = op;
             let result = change(entry);
-            entry.seal(key);
-            result
+            let is_deferred = may_defer && entry.value.len() >= DEFERRED_VALUE_BYTES_MIN;
+            if !is_deferred {
+                entry.seal(key);
+            }
+            (result, is_deferred)
         })?;
+        if is_deferred && let Some(unsealed) = &mut self.unsealed {
+            unsealed.insert(Key::from_slice(key));
+        }
         if !self.contains(key) {
             self.remove(key);
         }
         Some(result)
     }
 
-    /// `change` leaves a sealed entry.
+    /// `change` must seal the entry, now or at the end of the transaction.
     fn change_entry<T>(&mut self, key: &[u8], change: impl FnOnce(&mut Entry) -> T) -> Option<T> {
         let entry = self.entries.get_mut(key)?;
         let (before, old) = (entry.digest(), entry.expires);
+        self.size.subtract(key, entry);
         let result = change(entry);
+        self.size.add(key, entry);
         let (after, new) = (entry.digest(), entry.expires);
         self.digest = self.digest.wrapping_sub(before).wrapping_add(after);
         if old != new {
@@ -146,6 +199,7 @@ impl Keyspace {
     pub(super) fn remove(&mut self, key: &[u8]) -> Option<Bytes> {
         let entry = self.entries.remove(key)?;
         let shown = self.shows(&entry);
+        self.size.subtract(key, &entry);
         self.digest = self.digest.wrapping_sub(entry.digest());
         if let Some(at) = entry.expires {
             self.deadlines.remove(&(at, Key::from_slice(key)));
@@ -158,7 +212,7 @@ impl Keyspace {
         // Whoever watches a missing key may find it changed: one number for all keys that ever were.
         self.entries = Map::emptied(self.moment.op);
         free_aside(mem::take(&mut self.deadlines));
-        self.digest = 0;
+        (self.digest, self.size) = (0, Size::default());
     }
 
     /// How many keys have an end.
@@ -189,6 +243,9 @@ impl Keyspace {
         let fresh = Self::restored(self.entries.clone(), self.moment);
         if fresh.deadlines != self.deadlines {
             return Err("the deadlines are not those of the entries".into());
+        }
+        if fresh.size != self.size {
+            return Err("the size is not that of the entries".into());
         }
         let is_sealed = |(key, entry): (&[u8], &Entry)| entry.digest() == entry.digest_under(key);
         if !self.entries.iter().all(is_sealed) || fresh.digest != self.digest {

@@ -6,6 +6,7 @@ pub mod glob;
 mod keyspace;
 mod listing;
 mod map;
+mod meter;
 mod moment;
 mod operation;
 mod reply;
@@ -13,7 +14,9 @@ mod snapshot;
 mod strings;
 mod transaction;
 mod wire;
+mod work;
 
+pub use meter::Meter;
 pub use moment::{Moment, Version};
 pub use operation::{Condition, Expiry, ExpiryCondition, Operation, TimeUnit, When};
 pub use reply::{Reply, StoreError, Type};
@@ -39,6 +42,7 @@ const PART_BYTES: usize = 8;
 #[derive(Debug, Default)]
 pub struct Store {
     keys: Keyspace,
+    meter: Option<Meter>,
 }
 
 impl StateMachine for Store {
@@ -75,10 +79,12 @@ impl Store {
     /// Executes one operation of the log.
     pub fn apply(&mut self, moment: Moment, operation: &Operation) -> Reply {
         self.keys.advance(moment);
-        match operation {
+        let reply = match operation {
             Operation::Transaction { watched, commands } => self.transaction(watched, commands),
             other => self.execute(other, REPLY_BYTES_MAX),
-        }
+        };
+        self.publish_size();
+        reply
     }
 
     /// Answers an operation that changes nothing, from the state as it is. An operation that changes something is refused: it belongs
@@ -99,7 +105,7 @@ impl Store {
     /// The store as it is now, to be read elsewhere and later. It shares its entries, and costs as little as a snapshot.
     #[must_use]
     pub fn view(&self) -> Self {
-        Self { keys: self.keys.view() }
+        Self { keys: self.keys.view(), meter: None }
     }
 
     /// What a key is now, to be compared in a transaction.
@@ -211,6 +217,8 @@ impl Store {
 pub fn parse_integer(text: &[u8]) -> Option<i64> {
     let digits = text.strip_prefix(b"-").unwrap_or(text);
     match digits {
+        // An `i64` has at most 19 digits, and a value may have a million.
+        _ if digits.len() > 19 => None,
         b"0" if digits.len() == text.len() => Some(0),
         [b'1'..=b'9', ..] if digits.iter().all(u8::is_ascii_digit) => {
             std::str::from_utf8(text).ok()?.parse().ok()

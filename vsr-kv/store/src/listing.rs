@@ -1,8 +1,12 @@
 //! Which keys there are: all at once, a piece at a time, or any one.
 
-use super::{PART_BYTES, Reply, Store, StoreError, map::SHARDS};
+use super::{
+    PART_BYTES, Reply, Store, StoreError,
+    map::{SHARDS, Shard},
+};
 use crate::glob;
 use bytes::Bytes;
+use std::ops::Range;
 
 /// `KEYS` looks at every key, in a transaction while everybody waits: not at more than these.
 pub(super) const KEYS_MAX: usize = 1 << 20;
@@ -38,29 +42,36 @@ impl Store {
         strings: bool,
         room: usize,
     ) -> Reply {
-        let first = usize::try_from(cursor).unwrap_or(SHARDS).min(SHARDS);
-        let (mut seen, mut seen_bytes, mut bytes) = (0, 0, 0);
+        let Range { start, end: next } = self.scanned_shards(cursor, count);
+        let mut bytes = 0;
         let mut keys = Vec::new();
-        let mut next = SHARDS;
-        for (index, shard) in self.keys.entries().shards().enumerate().skip(first) {
-            if seen >= count.min(SCANNED_MAX) || seen_bytes >= SCANNED_BYTES_MAX {
-                next = index;
-                break;
-            }
-            for (key, entry) in shard.iter() {
-                seen += 1;
-                seen_bytes += key.len();
-                let fits = pattern.is_none_or(|pattern| glob::matches(pattern, key));
-                if strings && fits && self.keys.shows(entry) {
-                    bytes += key.len() + PART_BYTES;
-                    keys.push(Bytes::copy_from_slice(key));
-                }
+        for (key, entry) in self.keys.entries().shards().take(next).skip(start).flat_map(Shard::iter) {
+            if strings && pattern.is_none_or(|pattern| glob::matches(pattern, key)) && self.keys.shows(entry)
+            {
+                bytes += key.len() + PART_BYTES;
+                keys.push(Bytes::copy_from_slice(key));
             }
         }
         if bytes > room {
             return Reply::Error(StoreError::ReplyTooLarge);
         }
         Reply::Scanned { cursor: if next == SHARDS { 0 } else { next as u64 }, keys }
+    }
+
+    /// Returns the shards that one call of `SCAN` reads.
+    pub(super) fn scanned_shards(&self, cursor: u64, count: u64) -> Range<usize> {
+        let first = usize::try_from(cursor).unwrap_or(SHARDS).min(SHARDS);
+        let (mut seen, mut seen_bytes) = (0, 0);
+        for (index, shard) in self.keys.entries().shards().enumerate().skip(first) {
+            if seen >= count.min(SCANNED_MAX) || seen_bytes >= SCANNED_BYTES_MAX {
+                return first..index;
+            }
+            for (key, _) in shard.iter() {
+                seen += 1;
+                seen_bytes += key.len();
+            }
+        }
+        first..SHARDS
     }
 
     /// Any key: the first that `seed` leads to. Shards of a few keys are as likely as shards of many.

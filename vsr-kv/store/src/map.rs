@@ -3,15 +3,15 @@
 
 use bytes::Bytes;
 use smallvec::SmallVec;
-use std::{fmt, hint::black_box, mem, sync::Arc};
+use std::{collections::BTreeMap, fmt, hint::black_box, mem, sync::Arc};
 use vsr_actor::{free_aside, vsr_core::checksum};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed, xxh3_128_with_seed};
 
 /// With two million keys a shard has about 120: copied in a few microseconds. All together are pointers of 128 KiB.
 pub(super) const SHARDS: usize = 1 << 14;
 
-/// A larger shard is searched without its tags: whoever chooses keys can make one as large as they like.
-const TAGS_SCANNED_MAX: usize = 1024;
+/// A larger shard becomes a tree. Clients can choose keys that fall into one shard, and each insertion into an array would move them all.
+const ARRAY_ENTRIES_MAX: usize = 1024;
 
 /// So many keys are prefetched together: about as many reads as a processor has under way.
 pub(super) const PREFETCH_MAX: usize = 32;
@@ -84,7 +84,7 @@ impl Entry {
     }
 }
 
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Shard {
     /// In the order of the keys, side by side; one or two, as most are until there are many keys, are in the shard itself. To find a
     /// key is to wait for memory: each step from one place to another costs as much as all that is done with what lies there.
@@ -92,6 +92,8 @@ pub(super) struct Shard {
     /// The [tag](Hashed::tag) of each entry, in the same order. With a million keys a binary search of the entries waits for memory six times, and a
     /// look at these twice.
     tags: SmallVec<[u16; 8]>,
+    /// Holds all entries in place of the arrays, from when they overflow until it is empty.
+    tree: BTreeMap<Key, Entry>,
     /// The latest change of a key that is gone: see [`Version`](super::Version).
     pub(super) gone: u64,
 }
@@ -118,19 +120,25 @@ impl Shard {
         self.entries.binary_search_by(|(own, _)| own.as_slice().cmp(key))
     }
 
-    /// Where a key is.
+    /// Where a key is in the arrays.
     fn find(&self, Hashed { key, tag, .. }: Hashed<'_>) -> Option<usize> {
-        if self.tags.len() <= TAGS_SCANNED_MAX {
-            let at = self.tags.iter().position(|own| *own == tag)?;
-            if self.entries[at].0.as_slice() == key {
-                return Some(at);
-            }
-        }
-        self.search(key).ok()
+        let at = self.tags.iter().position(|own| *own == tag)?;
+        if self.entries[at].0.as_slice() == key { Some(at) } else { self.search(key).ok() }
+    }
+
+    fn get(&self, key: Hashed<'_>) -> Option<&Entry> {
+        self.find(key).map_or_else(|| self.tree.get(key.key), |at| Some(&self.entries[at].1))
     }
 
     /// False if the key was there.
     fn insert(&mut self, Hashed { key, tag, .. }: Hashed<'_>, entry: Entry) -> bool {
+        if self.entries.len() >= ARRAY_ENTRIES_MAX {
+            self.tree = mem::take(&mut self.entries).into_iter().collect();
+            self.tags = SmallVec::new();
+        }
+        if !self.tree.is_empty() {
+            return self.tree.insert(Key::from_slice(key), entry).is_none();
+        }
         let found = self.search(key);
         match found {
             Ok(at) => self.entries[at].1 = entry,
@@ -144,7 +152,14 @@ impl Shard {
 
     /// In the order of the keys.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&[u8], &Entry)> {
-        self.entries.iter().map(|(key, entry)| (key.as_slice(), entry))
+        let array = self.entries.iter().map(|(key, entry)| (key, entry));
+        array.chain(&self.tree).map(|(key, entry)| (key.as_slice(), entry))
+    }
+}
+
+impl PartialEq for Shard {
+    fn eq(&self, other: &Self) -> bool {
+        self.gone == other.gone && self.iter().eq(other.iter())
     }
 }
 
@@ -180,8 +195,7 @@ impl Map {
 
     pub(super) fn get(&self, key: &[u8]) -> Option<&Entry> {
         let key = Hashed::new(key);
-        let shard = &self.shards[key.shard];
-        shard.find(key).map(|at| &shard.entries[at].1)
+        self.shards[key.shard].get(key)
     }
 
     /// Brings into the cache what a look at the first of these keys needs. Each step is taken for all keys before the next, so that they wait together.
@@ -199,7 +213,7 @@ impl Map {
             );
         }
         let found = shards().zip(&keys).filter_map(|(shard, key)| {
-            let at = shard.tags.iter().take(TAGS_SCANNED_MAX).position(|own| *own == key.tag)?;
+            let at = shard.tags.iter().position(|own| *own == key.tag)?;
             Some(&shard.entries[at])
         });
         let found: Each<_> = found.collect();
@@ -212,15 +226,18 @@ impl Map {
     }
 
     pub(super) fn get_mut(&mut self, key: &[u8]) -> Option<&mut Entry> {
-        self.shard_with(key).map(|(shard, at)| &mut shard.entries[at].1)
+        match self.shard_with(key)? {
+            (shard, Some(at)) => Some(&mut shard.entries[at].1),
+            (shard, None) => shard.tree.get_mut(key),
+        }
     }
 
-    /// The shard of a key, to be changed, and where the key is in it. None is copied for a key that is not there.
-    fn shard_with(&mut self, key: &[u8]) -> Option<(&mut Shard, usize)> {
+    /// Returns the shard of a key for writing, and the key's index unless it is in the tree. No shard is copied for a missing key.
+    fn shard_with(&mut self, key: &[u8]) -> Option<(&mut Shard, Option<usize>)> {
         let key = Hashed::new(key);
         let shard = &mut self.shards[key.shard];
-        let at = shard.find(key)?;
-        Some((Arc::make_mut(shard), at))
+        let at = shard.find(key);
+        (at.is_some() || shard.tree.contains_key(key.key)).then(|| (Arc::make_mut(shard), at))
     }
 
     pub(super) fn insert(&mut self, key: &[u8], entry: Entry) {
@@ -229,9 +246,13 @@ impl Map {
     }
 
     pub(super) fn remove(&mut self, key: &[u8]) -> Option<Entry> {
-        let (shard, at) = self.shard_with(key)?;
-        shard.tags.remove(at);
-        let (_, removed) = shard.entries.remove(at);
+        let removed = match self.shard_with(key)? {
+            (shard, Some(at)) => {
+                shard.tags.remove(at);
+                shard.entries.remove(at).1
+            }
+            (shard, None) => shard.tree.remove(key)?,
+        };
         self.len -= 1;
         Some(removed)
     }
@@ -307,16 +328,31 @@ mod tests {
 
     #[test]
     fn keys_are_told_apart_whose_tags_are_equal_in_a_shard_of_any_size() {
-        let keys: Vec<_> = (0..TAGS_SCANNED_MAX + 10).map(b).collect();
+        let keys: Vec<_> = (0..ARRAY_ENTRIES_MAX + 10).map(b).collect();
         let hashed = |number: usize| Hashed { key: &keys[number], shard: 0, tag: (number % 7) as u16 };
         let mut shard = Shard::default();
         for number in 0..keys.len() {
-            assert_eq!(shard.find(hashed(number)), None);
+            assert_eq!(shard.get(hashed(number)), None);
             assert!(shard.insert(hashed(number), entry(number)));
             for number in [number / 2, number] {
-                assert_eq!(shard.find(hashed(number)).map(|at| &shard.entries[at].1), Some(&entry(number)));
+                assert_eq!(shard.get(hashed(number)), Some(&entry(number)));
             }
         }
+    }
+
+    #[test]
+    fn a_crowded_shard_is_a_tree_in_the_same_order() {
+        let mut map = Map::default();
+        let shard = shard_of(b"7");
+        for number in (0..2 * ARRAY_ENTRIES_MAX).rev().filter(|number| *number != 7) {
+            Arc::make_mut(&mut map.shards[shard]).insert(Hashed::new(&b(number)), entry(number));
+        }
+        map.insert(b"7", entry(7));
+        assert!(map.shards[shard].entries.is_empty(), "an insertion would move every entry");
+        assert!(map.iter().map(|(key, _)| key).is_sorted() && map.iter().count() == 2 * ARRAY_ENTRIES_MAX);
+        *map.get_mut(b"7").expect("it is there") = entry(1);
+        assert_eq!(map.get(b"7"), Some(&entry(1)));
+        assert_eq!((map.remove(b"7"), map.remove(b"7")), (Some(entry(1)), None));
     }
 
     #[test]

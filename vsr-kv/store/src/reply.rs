@@ -98,7 +98,11 @@ pub enum StoreError {
     )]
     ReplyTooLarge,
     /// There are too many keys to be listed at once.
-    #[error("ERR there are too many keys for one reply, go through them with SCAN")]
+    #[error(
+        "ERR there are too many keys for one reply, go through them with SCAN: KEYS is limited to a store of {} keys and a reply of {} bytes",
+        super::listing::KEYS_MAX,
+        super::REPLY_BYTES_MAX
+    )]
     TooManyKeys,
     /// A transaction was put into a transaction.
     #[error("ERR MULTI calls can not be nested")]

@@ -23,6 +23,7 @@ impl Snapshot for Store {
 
     fn restore(&mut self, from: &mut dyn Read) -> io::Result<()> {
         self.keys = read(from)?;
+        self.publish_size();
         Ok(())
     }
 
