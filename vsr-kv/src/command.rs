@@ -13,7 +13,7 @@ mod page;
 pub(crate) mod script;
 mod subcommands;
 
-pub(crate) use describe::command;
+pub(crate) use describe::{command, keys};
 pub(crate) use subcommands::{help, is_help};
 
 use crate::server::{Control, Local, Order, Source, Step};
@@ -109,7 +109,7 @@ use Run::{Composed, Control as Group, Local as Here, Order as Members, Script, S
 
 /// Sorted by name.
 #[rustfmt::skip]
-static TABLE: &[Command] = &[
+pub(crate) static TABLE: &[Command] = &[
     row("append", 3, WRITE, ONE, "string", "Appends to the value of a key.", Store(keys::append)),
     row("auth", -2, CONNECTION, NONE, "connection", "Proves that the client knows the password.", Here(Local::Auth)),
     row("cas", 4, WRITE, ONE, "string", "Sets a key to a new value if it has the old one: 1, 0, nil when it is missing.", Store(keys::compare_and_set)),

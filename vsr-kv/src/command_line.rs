@@ -125,6 +125,10 @@ struct ServeFlags {
     /// lost its disk from serving an empty store.
     #[arg(long)]
     no_new_group: bool,
+    /// Refuses writes that grow the store once it is larger than this, such as 100mb or 4gb; 0 means no limit. Default: about half of the
+    /// memory available to the process.
+    #[arg(long, value_name = "SIZE")]
+    maxmemory: Option<crate::serve::ByteCount>,
 }
 
 /// Where people look at a group.
@@ -274,9 +278,10 @@ async fn dev(port: u16, admin_port: Option<u16>, data: Option<PathBuf>) -> Resul
 }
 
 /// A replica, until it fails or is told to end.
-fn serve(ServeFlags { flags, no_new_group }: ServeFlags) -> ExitCode {
+fn serve(ServeFlags { flags, no_new_group, maxmemory }: ServeFlags) -> ExitCode {
     let served = flags.complete().map_err(ServeError::from).and_then(|mut options| {
         options.no_new_group |= no_new_group;
+        options.maxmemory = maxmemory.map(|bytes| bytes.0).or(options.maxmemory);
         let runtime = options.runtime().map_err(ServeError::Threads)?;
         with_inline_flushes(&runtime, async {
             if let Err(error) = serve_until_told(options).await {

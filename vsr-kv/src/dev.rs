@@ -59,6 +59,8 @@ pub fn config() -> Config {
     // All connections of a front-end share its session: as many commands may be under way as a thousand deep pipelines have.
     config.replicated.window = 8192;
     config.replicated.session_reply_bytes_max = 4 << 20;
+    // A short command may copy or hash a value of 1 MiB, and heartbeats are sent only between turns.
+    config.limits.turn_ops_max = 512;
     config
 }
 

@@ -10,7 +10,7 @@ pub use any::AnyGroup;
 pub use in_process::InProcess;
 pub use member::Member;
 
-use crate::server::{Backend, Control, Freshness, MembersReport, Order, Progress, ReplicaLine};
+use crate::server::{Backend, Control, Freshness, MembersReport, Order, Progress, ReplicaLine, work};
 use crate::store::{Operation, Reply, Store};
 use std::{
     fmt::Debug,
@@ -183,7 +183,7 @@ impl<G: Group> Backend for Front<G> {
     type Ticket = FrontTicket;
 
     async fn submit(&self, operation: Operation) -> Result<Self::Ticket, RequestError> {
-        let size = operation.size();
+        let size = work::weight(&operation);
         if size <= LARGE_BYTES {
             return Ok(FrontTicket(Waiting::Small(self.client.submit(operation).await?)));
         }

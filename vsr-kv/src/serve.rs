@@ -6,6 +6,7 @@ mod directory;
 mod durability;
 mod error;
 mod joining;
+mod memory;
 mod options;
 mod peers;
 mod preferred;
@@ -15,15 +16,16 @@ mod state;
 pub use directory::DirectoryError;
 pub use durability::{DurabilityError, StoredWhen};
 pub use error::{NEEDS_A_PERSON, ServeError};
+pub(crate) use memory::ByteCount;
 pub use options::{Flags, Options, OptionsError};
 pub use peers::{Peer, PeerError};
 pub(crate) use peers::{check_address, cluster_of};
 
 use crate::group::{AnyGroup, Front, Member};
 use crate::live::{Journal, Live};
-use crate::server::{Settings, serve_some};
+use crate::server::{Settings, serve_within};
 use crate::sockets;
-use crate::store::Store;
+use crate::store::{Meter, Store};
 use admin::Admin;
 use state::{Phase, State};
 use std::{collections::HashMap, io, net::SocketAddr, sync::Arc, time::Duration};
@@ -91,7 +93,11 @@ impl Serve {
             background.spawn(tls.keep_renewed());
         }
         background.spawn(tell_refusals(tcp.clone()));
-        let replica = start_replica(&options, &members, &tcp, journal).await?;
+        let meter = Meter::default();
+        let bounds = memory::bounds(options.maxmemory, &meter);
+        let maxmemory = bounds.maxmemory.as_ref().map_or(0, |(bytes, _)| *bytes);
+        background.spawn(memory::report(options.id, meter.clone(), maxmemory));
+        let replica = start_replica(&options, &members, &tcp, journal, Store::with_meter(meter)).await?;
         if options.peer_security.as_ref().is_some_and(|it| !it.is_optional()) {
             let failed =
                 |error| StorageError::new(format!("cannot write into {}: {error}", options.data.display()));
@@ -109,7 +115,7 @@ impl Serve {
         live.show(group.clone(), options.id);
         let front = Front::new(group, options.id, &replica.client(), options.config.client.deadline);
         let mut fronts = JoinSet::new();
-        fronts.spawn(serve_some(redis, front, settings, options.access.clone(), stopped));
+        fronts.spawn(serve_within(redis, front, settings, options.access.clone(), bounds, stopped));
         Ok(Self {
             replica,
             state,
@@ -171,13 +177,14 @@ async fn start_replica(
     members: &[ReplicaId],
     tcp: &Tcp,
     journal: Journal,
+    store: Store,
 ) -> Result<Handle<Store>, ServeError> {
     let others: Vec<_> = members.iter().copied().filter(|id| *id != options.id).collect();
     // One that has been a member knows its group from its directory, also where it is alone in it.
     let builder = if options.join.is_empty() || others.is_empty() {
-        ReplicaBuilder::new(options.id, members.iter().copied(), Store::default())
+        ReplicaBuilder::new(options.id, members.iter().copied(), store)
     } else {
-        ReplicaBuilder::join(options.id, others, Store::default())
+        ReplicaBuilder::join(options.id, others, store)
     };
     let log = FileLog::new(&options.data).durability(options.durability.0);
     Ok(tcp.start(builder.config(options.config.clone()).storage(log).observer(journal)).await?)

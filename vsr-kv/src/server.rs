@@ -2,6 +2,7 @@
 
 mod access;
 mod backend;
+mod bounds;
 mod clients;
 mod composed;
 mod connection;
@@ -9,14 +10,19 @@ mod counters;
 mod error;
 mod guesses;
 mod local;
+mod memory;
+mod pace;
 mod password;
+mod places;
 mod scripts;
 mod session;
 mod stream;
 mod transaction;
+pub(crate) mod work;
 
 pub use access::{Access, Reader, ReaderError, ReaderFile};
 pub use backend::{Backend, Control, Freshness, MemberLine, MembersReport, Order, Progress, ReplicaLine};
+pub(crate) use bounds::Bounds;
 pub(crate) use guesses::Guesses;
 pub(crate) use local::Local;
 pub use password::Password;
@@ -29,6 +35,9 @@ use clients::Clients;
 use composed::Turns;
 use connection::Connection;
 use counters::Counters;
+use memory::Memory;
+use pace::Pace;
+use places::Places;
 use scripts::Scripts;
 use std::{
     io::{self, Write as _},
@@ -39,7 +48,7 @@ use std::{
 use stream::Stream;
 use tokio::{
     net::{TcpListener, TcpStream},
-    sync::{Semaphore, watch},
+    sync::{Mutex, watch},
     task::JoinSet,
     time::timeout,
 };
@@ -89,7 +98,14 @@ struct Shared<B> {
     guesses: Guesses,
     address: SocketAddr,
     started: Instant,
-    places: Arc<Semaphore>,
+    places: Arc<Places>,
+    auth_timeout: Option<Duration>,
+    memory: Option<Memory>,
+    pace: Pace,
+    /// Held by the read that runs on a separate thread.
+    walker: Arc<Mutex<()>>,
+    /// Held by the expensive transaction that is in flight.
+    estimated: Mutex<()>,
     clients: Clients,
     /// Bytes of replies that clients have not taken yet: see `connection/output.rs`.
     kept_bytes: Arc<AtomicUsize>,
@@ -116,7 +132,7 @@ impl<B: Backend> Shared<B> {
 
 impl<B> Shared<B> {
     fn connected(&self) -> usize {
-        self.settings.connections_max.saturating_sub(self.places.available_permits())
+        self.places.taken()
     }
 }
 
@@ -149,6 +165,18 @@ pub async fn serve_some<B: Backend>(
     backend: B,
     settings: Settings,
     access: Access,
+    stop: watch::Receiver<bool>,
+) -> io::Result<()> {
+    serve_within(listener, backend, settings, access, Bounds::default(), stop).await
+}
+
+/// Like [`serve_some`], with other bounds than the default.
+pub(crate) async fn serve_within<B: Backend>(
+    listener: TcpListener,
+    backend: B,
+    settings: Settings,
+    access: Access,
+    bounds: Bounds,
     mut stop: watch::Receiver<bool>,
 ) -> io::Result<()> {
     let shutdown_timeout = settings.shutdown_timeout;
@@ -157,7 +185,12 @@ pub async fn serve_some<B: Backend>(
         backend,
         address: listener.local_addr()?,
         started: Instant::now(),
-        places: Arc::new(Semaphore::new(settings.connections_max)),
+        places: Places::new(settings.connections_max, bounds.client_bytes_max),
+        auth_timeout: bounds.auth_timeout,
+        memory: bounds.maxmemory.map(Memory::new),
+        pace: Pace::default(),
+        walker: Arc::default(),
+        estimated: Mutex::default(),
         settings,
         access,
         guesses: Guesses::default(),
@@ -175,7 +208,8 @@ pub async fn serve_some<B: Backend>(
             () = stopped(&mut stop) => break,
             // Takes ended tasks out of the set as they end.
             Some(ended) = connections.join_next() => {
-                if let Err(error) = ended {
+                // A cancelled task was closed by `Places`, which logs the reason.
+                if let Err(error) = ended && !error.is_cancelled() {
                     warn!(%error, "a connection failed");
                 }
             }
@@ -215,7 +249,8 @@ fn accept<B: Backend>(
     connections: &mut JoinSet<()>,
 ) {
     shared.counters.connections.add(1);
-    let Ok(place) = shared.places.clone().try_acquire_owned() else {
+    let is_authenticated = shared.settings.requirepass.is_none() && shared.access.tls.is_none();
+    let Some(place) = shared.places.take(peer, is_authenticated) else {
         debug!(%peer, "refused: too many connections");
         shared.counters.refused();
         refuse(stream);
@@ -224,22 +259,23 @@ fn accept<B: Backend>(
     if let Err(error) = keep_alive(&stream) {
         debug!(%peer, %error, "whether this client is still there will not be noticed while it is silent");
     }
-    let shared = shared.clone();
-    connections.spawn(async move {
-        let (_place, _connected) = (place, shared.counters.connected());
+    let (places, id, shared) = (&shared.places, place.id(), shared.clone());
+    let task = connections.spawn(async move {
+        let _connected = shared.counters.connected();
         let served = async {
             stream.set_nodelay(true)?;
             let stream = match &shared.access.tls {
                 None => Stream::Plain(stream),
                 Some(tls) => Stream::Secured(Box::new(tls.accept(stream, NEEDS_TLS).await?)),
             };
-            Connection::new(shared, peer).run(stream).await
+            Connection::new(shared, peer, place).run(stream).await
         };
         match served.await {
             Ok(()) => debug!(%peer, "connection closed"),
             Err(error) => debug!(%peer, %error, "connection lost"),
         }
     });
+    places.set_task(id, task);
 }
 
 /// Tells a client that there is no place for it, and closes the connection at once: it takes a descriptor.

@@ -6,6 +6,8 @@ use crate::server::{Control, Order};
 use crate::store::parse_integer;
 use bytes::Bytes;
 
+const MEMBERS_MAX: usize = 63;
+
 fn replica(word: &[u8]) -> Result<u64, ErrorText> {
     parse_integer(word).and_then(|id| u64::try_from(id).ok()).ok_or_else(|| {
         format!("ERR '{}' is no replica: replicas are numbered from 0", readable(word, 32)).into()
@@ -35,6 +37,9 @@ pub(super) fn partition(words: &[Bytes]) -> Result<Control, ErrorText> {
         for id in &group {
             if named.contains(id) {
                 return Err(format!("ERR replica {id} is named twice").into());
+            }
+            if named.len() == MEMBERS_MAX {
+                return Err(format!("ERR a group has at most {MEMBERS_MAX} replicas").into());
             }
             named.push(*id);
         }

@@ -1,9 +1,12 @@
 //! `COMMAND` and its kind: the table as clients ask for it.
 
-use super::{Command, ErrorText, Run, TABLE, find, keys::SYNTAX, script, takes};
+use super::{Command, ErrorText, Run, TABLE, find, keys::SYNTAX, listing, script, takes};
 use crate::resp::Writer;
-use crate::store::glob::{self, PATTERN_BYTES_MAX};
+use crate::store::glob;
 use bytes::Bytes;
+
+/// The description of a command is much longer than its name.
+const NAMES_MAX: usize = 1024;
 
 /// Answers `COMMAND [COUNT | INFO | DOCS | LIST | GETKEYS]`.
 pub(crate) fn command(words: &[Bytes], writer: &mut Writer<'_>) -> Result<(), ErrorText> {
@@ -28,6 +31,9 @@ pub(crate) fn command(words: &[Bytes], writer: &mut Writer<'_>) -> Result<(), Er
             let keys = keys(named)?;
             writer.array(keys.len());
             keys.into_iter().for_each(|key| writer.bulk(key));
+        }
+        b"INFO" | b"DOCS" if named.len() > NAMES_MAX => {
+            return Err(format!("ERR COMMAND INFO and COMMAND DOCS take at most {NAMES_MAX} names").into());
         }
         b"INFO" if named.is_empty() => {
             writer.array(TABLE.len());
@@ -63,8 +69,8 @@ fn filter(words: &[Bytes]) -> Result<impl Fn(&&Command) -> bool, ErrorText> {
             let is_pattern = what.eq_ignore_ascii_case(b"PATTERN");
             let is_known = is_pattern
                 || [&b"MODULE"[..], b"ACLCAT"].iter().any(|known| what.eq_ignore_ascii_case(known));
-            if is_known && wanted.len() <= PATTERN_BYTES_MAX {
-                let wanted = wanted.to_ascii_lowercase();
+            if is_known {
+                let wanted = listing::pattern(wanted)?.to_ascii_lowercase();
                 return Ok(move |row: &&Command| is_pattern && glob::matches(&wanted, row.name.as_bytes()));
             }
             Err(SYNTAX.into())
@@ -74,7 +80,7 @@ fn filter(words: &[Bytes]) -> Result<impl Fn(&&Command) -> bool, ErrorText> {
 }
 
 /// The keys among the words of a command.
-fn keys(words: &[Bytes]) -> Result<Vec<&Bytes>, ErrorText> {
+pub(crate) fn keys(words: &[Bytes]) -> Result<Vec<&Bytes>, ErrorText> {
     let row = words.first().and_then(|name| find(name)).ok_or("ERR Invalid command specified")?;
     let (first, last, step) = row.keys;
     if matches!(row.run, Run::Script(_)) && takes(row.arity, words.len()) {

@@ -5,7 +5,10 @@
 //! between; else all is done again. So it is one atomic operation, and replicas need to know nothing of it.
 
 use super::{ErrorText, Run, look_up};
-use crate::server::Local;
+use crate::server::{
+    Local,
+    work::{TRANSACTION_STEPS_MAX, transaction_too_slow},
+};
 use crate::store::{
     Condition, Expiry, ExpiryCondition, Moment, Operation, Reply, Store, TimeUnit, Version, When,
 };
@@ -92,6 +95,10 @@ pub(crate) struct Draft<'a> {
     store: Store,
     changes: Vec<Operation>,
     changed_bytes: usize,
+    /// By how much the changes have grown `store`, or shrunk it.
+    grown_bytes: i64,
+    /// See [`Store::work`].
+    steps: u64,
     /// A key got an end that does not count from now.
     has_set_ends: bool,
 }
@@ -108,8 +115,15 @@ impl<'a> Draft<'a> {
             store: Store::default(),
             changes: Vec::new(),
             changed_bytes: 0,
+            grown_bytes: 0,
+            steps: 0,
             has_set_ends: false,
         }
+    }
+
+    /// Returns the bytes by which the changes grow the store.
+    pub(crate) fn growth(&self) -> u64 {
+        self.grown_bytes.try_into().unwrap_or(0)
     }
 
     pub(crate) fn change_count(&self) -> usize {
@@ -196,7 +210,13 @@ impl<'a> Draft<'a> {
     }
 
     fn carry_out(&mut self, operation: Operation) -> Result<Reply, Stop> {
+        self.steps += self.store.work(&operation);
+        if self.steps > TRANSACTION_STEPS_MAX {
+            return Err(Stop::Refused(transaction_too_slow(self.steps)));
+        }
+        let before = self.store.used_bytes().cast_signed();
         let reply = self.apply(&operation);
+        self.grown_bytes += self.store.used_bytes().cast_signed() - before;
         if let Reply::Error(error) = reply {
             return Err(Stop::Failed(error.to_string().into()));
         }
@@ -252,7 +272,7 @@ impl<'a> Draft<'a> {
 }
 
 /// The keys that an operation touches; nothing if that could be any.
-fn keys(operation: &Operation) -> Option<Vec<&Bytes>> {
+pub(crate) fn keys(operation: &Operation) -> Option<Vec<&Bytes>> {
     Some(match operation {
         Operation::Get { key }
         | Operation::Set { key, .. }

@@ -12,7 +12,7 @@ use std::hash::{BuildHasher, RandomState};
 /// What a call of `SCAN` without `COUNT` looks at.
 const COUNT: u64 = 10;
 
-fn pattern(word: &Bytes) -> Result<Bytes, ErrorText> {
+pub(super) fn pattern(word: &Bytes) -> Result<Bytes, ErrorText> {
     if word.len() > PATTERN_BYTES_MAX {
         return Err(format!("ERR a pattern has at most {PATTERN_BYTES_MAX} bytes").into());
     }

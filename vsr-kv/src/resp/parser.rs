@@ -36,7 +36,8 @@ impl Limits {
         Self {
             bulk_bytes_max: self.bulk_bytes_max.min(16 << 10),
             arguments_max: self.arguments_max.min(10),
-            ..self
+            request_bytes_max: self.request_bytes_max.min(20 << 10),
+            inline_bytes_max: self.inline_bytes_max.min(20 << 10),
         }
     }
 }
@@ -161,6 +162,11 @@ impl Parser {
     /// What requests may take from now on.
     pub fn set_limits(&mut self, limits: Limits) {
         self.limits = limits;
+    }
+
+    /// Returns the memory that the parser holds for an incomplete request.
+    pub(crate) fn held_bytes(&self) -> usize {
+        self.arguments.capacity() * size_of::<Range<usize>>()
     }
 
     /// The next request at the start of `buffer`, cut off it: at least one argument, sharing the buffer's memory. `None`

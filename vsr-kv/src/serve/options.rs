@@ -1,6 +1,6 @@
 //! What `serve` is told: flags, or a file with the same names. A flag wins over the file.
 
-use super::{Peer, StoredWhen, check_address, cluster_of, secrets};
+use super::{ByteCount, Peer, StoredWhen, check_address, cluster_of, secrets};
 use crate::{dev, server, tls::TlsError};
 use serde::Deserialize;
 use std::{fs, io, num::NonZeroUsize, path::PathBuf, time::Duration};
@@ -239,6 +239,8 @@ pub struct Options {
     pub lead: bool,
     /// The replica refuses to found a group on an empty directory.
     pub no_new_group: bool,
+    /// The size of the store above which writes are refused. 0 means no limit, and `None` a limit derived from the available memory.
+    pub maxmemory: Option<u64>,
     /// Everything else that the replica is told.
     pub config: Config,
     /// What connections of clients are told.
@@ -251,32 +253,40 @@ pub struct Options {
     pub peer_security: Option<PeerSecurity>,
 }
 
+/// Keys of the file that are not in [`Flags`]: a new field there would break programs that construct it.
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct MoreKeys {
+    no_new_group: bool,
+    maxmemory: Option<ByteCount>,
+}
+
 impl Flags {
     /// Reads the file, if there is one, and takes from it what the flags leave open.
     ///
     /// # Errors
     /// See [`OptionsError`].
     pub fn complete(self) -> Result<Options, OptionsError> {
-        let (flags, no_new_group) = self.with_file()?;
-        Ok(Options { no_new_group, ..flags.options()? })
+        let (flags, MoreKeys { no_new_group, maxmemory }) = self.with_file()?;
+        Ok(Options { no_new_group, maxmemory: maxmemory.map(|bytes| bytes.0), ..flags.options()? })
     }
 
-    /// Returns the flags completed from the file, and the file's `no-new-group`.
-    pub(crate) fn with_file(mut self) -> Result<(Self, bool), OptionsError> {
-        let Some(path) = self.config.take() else { return Ok((self, false)) };
+    /// Returns the flags completed from the file, and the file's other keys.
+    pub(crate) fn with_file(mut self) -> Result<(Self, MoreKeys), OptionsError> {
+        let Some(path) = self.config.take() else { return Ok((self, MoreKeys::default())) };
         match fs::read_to_string(&path).map(|text| Self::parse_file(&text)) {
-            Ok(Ok((file, no_new_group))) => Ok((self.over(file), no_new_group)),
+            Ok(Ok((file, more))) => Ok((self.over(file), more)),
             Ok(Err(error)) => Err(OptionsError::File { path, error }),
             Err(error) => Err(OptionsError::Unreadable { path, error }),
         }
     }
 
-    /// `no-new-group` is taken out first: a new field in `Flags` would break programs that construct it.
-    fn parse_file(text: &str) -> Result<(Self, bool), toml::de::Error> {
+    fn parse_file(text: &str) -> Result<(Self, MoreKeys), toml::de::Error> {
         let mut table = DeTable::parse(text)?;
-        let value = table.get_mut().remove("no-new-group");
-        let no_new_group = value.map_or(Ok(false), |value| bool::deserialize(ValueDeserializer::from(value)));
-        let both = Self::deserialize(Deserializer::from(table)).and_then(|flags| Ok((flags, no_new_group?)));
+        let mut take = |key| table.get_mut().remove(key).map(ValueDeserializer::from);
+        let no_new_group = take("no-new-group").map_or(Ok(false), bool::deserialize);
+        let maxmemory = take("maxmemory").map(ByteCount::deserialize).transpose();
+        let both = Self::deserialize(Deserializer::from(table))
+            .and_then(|flags| Ok((flags, MoreKeys { no_new_group: no_new_group?, maxmemory: maxmemory? })));
         both.map_err(|mut error| {
             error.set_input(Some(text));
             error
@@ -382,6 +392,7 @@ impl Flags {
             threads: self.threads.unwrap_or(NonZeroUsize::MIN),
             lead: self.lead,
             no_new_group: false,
+            maxmemory: None,
             config,
             settings: server::Settings { requirepass, ..server::Settings::default() },
             access,

@@ -1,16 +1,18 @@
 //! Executes what is made of several operations as one: see [`draft`](crate::command::draft).
 
-use super::{Backend, Freshness, scripts::Scripts};
+use super::{Backend, Freshness, Shared};
 use crate::command::{
-    ErrorText,
-    draft::{Base, Draft, KEYS_MAX, Keys, Seen, Stop},
+    self, ErrorText,
+    draft::{self, Base, Draft, KEYS_MAX, Keys, Seen, Stop},
     script::{self, Budget, Interpreter, Script},
 };
 use crate::resp::{Protocol, Writer};
-use crate::store::{Condition, Expiry, Operation, Reply, Store, TimeUnit, Version, When};
+use crate::store::{
+    Condition, Expiry, Operation, REPLY_BYTES_MAX, Reply, Store, StoreError, TimeUnit, Version, When,
+};
 use bytes::{Bytes, BytesMut};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     hash::{BuildHasher, RandomState},
     sync::Arc,
     time::Instant,
@@ -50,18 +52,21 @@ impl Action {
     }
 
     /// The keys that it probably uses. They are read before the first run.
-    fn expected_keys(&self) -> &[Bytes] {
+    fn expected_keys(&self) -> Vec<&Bytes> {
         match self {
-            Self::Script(_, words) => script::arguments(words).map_or(&[], |(keys, _)| keys),
-            _ => self.key().map_or(&[], std::slice::from_ref),
+            Self::Operation(operation) => draft::keys(operation).unwrap_or_default(),
+            Self::Composed(_, words) | Self::Script(_, words) => command::keys(words).unwrap_or_default(),
+            Self::Done(_) => Vec::new(),
         }
     }
 
+    /// `room`: the bytes of values that the reply may still take.
     fn run(
         &self,
         draft: &mut Draft<'_>,
         interpreter: &mut Interpreter,
         protocol: Protocol,
+        room: &mut usize,
         out: &mut BytesMut,
     ) -> Result<(), Stop> {
         let reply = match self {
@@ -73,9 +78,24 @@ impl Action {
                 let arguments = script::arguments(words).map_err(Stop::Failed)?;
                 return interpreter.run(script, arguments, draft, &mut Writer::new(out, protocol));
             }
+            // A write that returns a value must fail before it changes anything.
+            Self::Operation(
+                Operation::Set { key, get: true, .. }
+                | Operation::GetDelete { key }
+                | Operation::GetExpire { key, .. },
+            ) if reply_bytes(&draft.execute(Operation::Get { key: key.clone() })?) > *room => {
+                Ok(Reply::Error(StoreError::ReplyTooLarge))
+            }
             Self::Operation(operation) => draft.execute(operation.clone()),
             Self::Composed(run, words) => run(words, draft),
         };
+        let reply = reply.map(|reply| match room.checked_sub(reply_bytes(&reply)) {
+            Some(left) => {
+                *room = left;
+                reply
+            }
+            None => Reply::Error(StoreError::ReplyTooLarge),
+        });
         let mut writer = Writer::new(out, protocol);
         match reply {
             Ok(reply) => super::connection::write_reply(&reply, &mut writer),
@@ -83,6 +103,16 @@ impl Action {
             Err(other) => return Err(other),
         }
         Ok(())
+    }
+}
+
+/// Returns what a reply counts against [`REPLY_BYTES_MAX`], as in a transaction of the store.
+fn reply_bytes(reply: &Reply) -> usize {
+    const PART_BYTES: usize = 8;
+    match reply {
+        Reply::Bulk(value) => value.len() + PART_BYTES,
+        Reply::Array(values) => reply.size() + values.len() * PART_BYTES,
+        _ => 0,
     }
 }
 
@@ -124,6 +154,8 @@ struct Drafted {
     replies: BytesMut,
     used: Keys,
     changes: Vec<Operation>,
+    /// Bytes by which the changes grow the store.
+    growth: u64,
 }
 
 impl Job {
@@ -131,20 +163,18 @@ impl Job {
     fn run(&self, base: &Base, now: Option<u64>, budget: Budget) -> (Result<Drafted, Stop>, Budget) {
         let (mut draft, mut interpreter) = (Draft::new(base, now), Interpreter::new(budget));
         let mut replies = BytesMut::new();
-        let run = |action: &Action| action.run(&mut draft, &mut interpreter, self.protocol, &mut replies);
+        let mut room = REPLY_BYTES_MAX;
+        let run = |action: &Action| {
+            action.run(&mut draft, &mut interpreter, self.protocol, &mut room, &mut replies)
+        };
         let result = self.actions.iter().try_for_each(run);
-        let (used, changes) = draft.into_changes();
-        (result.map(|()| Drafted { replies, used, changes }), interpreter.into_budget())
+        let (growth, (used, changes)) = (draft.growth(), draft.into_changes());
+        (result.map(|()| Drafted { replies, used, changes, growth }), interpreter.into_budget())
     }
 
     /// Executes all of it, or nothing.
-    pub(super) async fn execute<B: Backend>(
-        self,
-        backend: &B,
-        turns: &Turns,
-        scripts: &Scripts,
-        told: impl Fn(&RequestError) -> String,
-    ) -> Executed {
+    pub(super) async fn execute<B: Backend>(self, shared: &Shared<B>) -> Executed {
+        let turns = &shared.turns;
         let keys = self.actions.iter().filter_map(Action::key);
         let mut places: Vec<usize> = keys.map(|key| place(key) % turns.0.len()).collect();
         // In one order for all, so that nobody waits for somebody who waits for him.
@@ -154,19 +184,16 @@ impl Job {
         for place in places {
             held.push(turns.0[place].lock().await);
         }
-        match Arc::new(self).attempt(backend, scripts).await {
+        match Arc::new(self).attempt(shared).await {
             Ok(executed) => executed,
-            Err(error) => Executed::Refused(told(&error).into()),
+            Err(error) => Executed::Refused(shared.told(&error).into()),
         }
     }
 
-    async fn attempt<B: Backend>(
-        self: Arc<Self>,
-        backend: &B,
-        scripts: &Scripts,
-    ) -> Result<Executed, RequestError> {
+    async fn attempt<B: Backend>(self: Arc<Self>, shared: &Shared<B>) -> Result<Executed, RequestError> {
+        let Shared { backend, scripts, .. } = shared;
         let has_script = self.actions.iter().any(|action| matches!(action, Action::Script(..)));
-        let mut names: Vec<Bytes> = self.watched.iter().map(|(key, _)| key.clone()).collect();
+        let mut names: BTreeSet<Bytes> = self.watched.iter().map(|(key, _)| key.clone()).collect();
         names.extend(self.actions.iter().flat_map(Action::expected_keys).take(KEYS_MAX).cloned());
         let (mut clock, mut budget, mut misses, mut conflicts) = (None, Budget::FULL, 0, 0);
         while conflicts < TRIES_MAX {
@@ -193,7 +220,7 @@ impl Job {
             };
             let result;
             (result, budget) = ran.unwrap_or_else(|text| (Err(Stop::Refused(text)), budget));
-            let Drafted { replies, used, changes: commands } = match result {
+            let Drafted { replies, used, changes: commands, growth } = match result {
                 Ok(drafted) => drafted,
                 Err(Stop::Keys(more)) => {
                     misses += if names.len() + more.len() > KEYS_MAX { MISSES_MAX + 1 } else { 1 };
@@ -216,6 +243,10 @@ impl Job {
             if commands.is_empty() {
                 return Ok(Executed::Replies(replies));
             }
+            let _reservation = match shared.reserve(growth).await {
+                Ok(reservation) => reservation,
+                Err(text) => return Ok(Executed::Refused(text)),
+            };
             let mut watched: BTreeMap<Bytes, Version> = self.watched.iter().cloned().collect();
             watched.extend(used.into_iter().map(|(key, seen)| (key, seen.version)));
             let watched = watched.into_iter().collect();
@@ -236,8 +267,8 @@ fn place(key: &[u8]) -> usize {
     vsr_actor::vsr_core::checksum(key) as usize
 }
 
-async fn look<B: Backend>(backend: &B, names: &[Bytes]) -> Result<Base, RequestError> {
-    let names = names.to_vec();
+async fn look<B: Backend>(backend: &B, names: &BTreeSet<Bytes>) -> Result<Base, RequestError> {
+    let names = names.clone();
     let read = move |store: &Store| {
         let keys = names.iter().map(|key| (key.clone(), Seen::new(store, key))).collect();
         (Base::Keys(keys), names.iter().filter_map(|key| store.deadline_of(key)).min())

@@ -8,6 +8,7 @@
 //! sees that write and no later one.
 
 mod form;
+mod guards;
 mod idle;
 mod output;
 mod queue;
@@ -19,11 +20,15 @@ use super::{
     Backend, Control, Freshness, Local, Order, Shared, Source, access,
     composed::{Action, Executed, Job},
     guesses::Crowded,
-    local, scripts,
-    session::Session,
+    local,
+    pace::{self, ARGUMENT_BYTES},
+    places::Place,
+    scripts,
+    session::{KeyCounts, Session},
     stopped,
     stream::{Reading, Stream, Writing},
     transaction::Queued,
+    work,
 };
 use crate::command::{self, Command, ErrorText, Run, script};
 use crate::resp::{Parser, ProtocolError, Request, Writer};
@@ -44,11 +49,9 @@ use std::{
 };
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    task::spawn_blocking,
-    time::{sleep_until, timeout},
+    time::{Instant, sleep_until, timeout},
 };
 use tracing::debug;
-use vsr_actor::{Outcome, RequestError};
 
 /// Room made for a read: small while a connection says little, since there may be many.
 const READ_BYTES_MIN: usize = 4 << 10;
@@ -69,23 +72,34 @@ pub(super) struct Connection<B: Backend> {
     out: Output,
     /// Not added to those of the front-end yet.
     commands: u64,
+    place: Place,
+    /// Set while the connection is not authenticated.
+    unauthenticated_since: Option<Instant>,
+    /// Memory of the request that is being executed.
+    request_bytes: usize,
+    /// Work that was not reported to the port's [`pace`] yet.
+    work: usize,
 }
 
 impl<B: Backend> Connection<B> {
-    pub(super) fn new(shared: Arc<Shared<B>>, peer: SocketAddr) -> Self {
+    pub(super) fn new(shared: Arc<Shared<B>>, peer: SocketAddr, place: Place) -> Self {
         let admitted = shared.settings.requirepass.is_none();
-        let requests = shared.settings.requests;
-        let out = Output::new(peer, shared.settings.pending_bytes_max, shared.kept_bytes.clone());
-        Self {
+        let mut connection = Self {
             session: Session::new(peer, &shared.clients, admitted),
-            parser: Parser::new(if admitted { requests } else { requests.of_strangers() }),
+            parser: Parser::new(shared.settings.requests),
             input: BytesMut::new(),
             input_ended: false,
             pending: Queue::new(),
-            out,
+            out: Output::new(peer, shared.settings.pending_bytes_max, shared.kept_bytes.clone()),
             commands: 0,
+            place,
+            unauthenticated_since: None,
+            request_bytes: 0,
+            work: 0,
             shared,
-        }
+        };
+        connection.apply_limits();
+        connection
     }
 
     /// Serves until the client is gone, or until all is answered after `QUIT`, a malformed request or a shutdown.
@@ -120,11 +134,14 @@ impl<B: Backend> Connection<B> {
             }
             let reads = !self.session.ends && !self.input_ended && self.has_room();
             if reads {
-                self.input.reserve(room);
+                self.input.reserve(if self.session.admitted { room } else { READ_BYTES_MIN });
             }
+            self.account().await;
+            let auth_deadline = self.auth_deadline();
             let answers = !self.pending.is_empty() && self.out.has_room();
             tokio::select! {
                 biased;
+                error = guards::auth_timeout(auth_deadline), if auth_deadline.is_some() => return Err(error),
                 answer = self.pending.next(), if answers => self.write(answer),
                 written = self.out.write_to(write), if !self.out.is_empty() => {
                     written?;
@@ -132,7 +149,11 @@ impl<B: Backend> Connection<B> {
                 }
                 count = read.read_buf(&mut self.input), if reads => match count? {
                     0 => self.input_ended = true,
-                    count => room = (2 * count).clamp(READ_BYTES_MIN, READ_BYTES_MAX),
+                    count => {
+                        room = (2 * count).clamp(READ_BYTES_MIN, READ_BYTES_MAX);
+                        self.work += count;
+                        self.pending.note_input(count);
+                    }
                 },
                 () = &mut told_to_stop, if !self.session.ends => self.session.ends = true,
             }
@@ -148,7 +169,9 @@ impl<B: Backend> Connection<B> {
 
     /// Takes up the complete requests of the input, as far as there is room.
     async fn dispatch(&mut self, write: &mut Writing<'_>) -> io::Result<()> {
+        let buffered = self.input.len();
         while !self.session.ends && self.has_room() {
+            let unparsed = self.input.len();
             let request = if self.session.admitted {
                 self.parser.next_or_too_large(&mut self.input)
             } else {
@@ -160,7 +183,15 @@ impl<B: Backend> Connection<B> {
                     self.session.ends = self.input_ended;
                     break;
                 }
-                Ok(Some(Request::Words(words))) => self.request(&words, write).await?,
+                Ok(Some(Request::Words(words))) => {
+                    self.request_bytes = unparsed - self.input.len() + words.len() * ARGUMENT_BYTES;
+                    self.work += words.len() * ARGUMENT_BYTES;
+                    if self.work >= pace::REPORTED_BYTES_MIN {
+                        self.account().await;
+                    }
+                    self.request(&words, write).await?;
+                    self.request_bytes = 0;
+                }
                 Ok(Some(Request::TooLarge(too_large))) => {
                     self.session.begin();
                     self.reject(&too_large.to_string());
@@ -168,6 +199,7 @@ impl<B: Backend> Connection<B> {
                 Err(error) => self.malformed(&error),
             }
         }
+        idle::detach(&mut self.input, buffered);
         self.count_commands();
         Ok(())
     }
@@ -182,7 +214,7 @@ impl<B: Backend> Connection<B> {
     fn malformed(&mut self, error: &ProtocolError) {
         debug!(peer = %self.session.client.peer, %error, "malformed request");
         self.session.muted = false;
-        self.refuse(&error.to_string());
+        self.refuse(&self.naming_the_limit(error));
         self.session.ends = true;
     }
 
@@ -205,15 +237,16 @@ impl<B: Backend> Connection<B> {
             let shared = self.shared.clone();
             if let Err(text) = self.meanwhile(pin!(shared.scripts.check(source)), write).await? {
                 match self.session.transaction {
-                    Some(_) => self.enqueue(Ok(Queued::Failed(text))),
+                    Some(_) => self.enqueue(Queued::Failed(text), 0),
                     None => self.refuse(&text),
                 }
                 return Ok(());
             }
         }
+        self.work += guards::fixed_work(command.run);
         match command.run {
             _ if self.session.transaction.is_some() && is_for_transactions(command.run) => {
-                self.queue(command, request);
+                self.queue(command, request, write).await?;
             }
             Run::Transaction(step) => self.transaction(step, request, write).await?,
             Run::Local(which) => self.local(which, request, write).await?,
@@ -278,6 +311,7 @@ impl<B: Backend> Connection<B> {
         let out = if at_once { self.out.end() } else { &mut late };
         let before = out.len();
         write(&mut self.session, &self.shared, out);
+        self.work += out.len() - before;
         if self.session.muted {
             out.truncate(before);
         } else if !at_once {
@@ -309,29 +343,6 @@ impl<B: Backend> Connection<B> {
         }
     }
 
-    /// Puts a command into the transaction.
-    fn queue(&mut self, command: &Command, request: &[Bytes]) {
-        let queued = match command.run {
-            Run::Store(parse) => Ok(parse(request).map_or_else(Queued::Failed, Queued::Store)),
-            Run::Local(which) => Ok(Queued::Local(which, request.to_vec())),
-            Run::Composed(run) => Ok(Queued::Composed(Action::Composed(run, request.to_vec()))),
-            Run::Script(source) => {
-                Ok(self.script(source, request).map_or_else(Queued::Failed, Queued::Composed))
-            }
-            Run::Transaction(_) => Ok(Queued::Unwatch),
-            Run::Control(_) | Run::Order(_) => Err("ERR Command not allowed inside a transaction"),
-        };
-        self.enqueue(queued);
-    }
-
-    fn enqueue(&mut self, queued: Result<Queued, &'static str>) {
-        let Some(transaction) = &mut self.session.transaction else { return };
-        match queued.and_then(|queued| transaction.queue(queued)) {
-            Ok(()) => self.answer(|session, _, out| Writer::new(out, session.protocol()).simple("QUEUED")),
-            Err(text) => self.reject(text),
-        }
-    }
-
     fn script(&self, source: Source, request: &[Bytes]) -> Result<Action, ErrorText> {
         let script = self.shared.scripts.get(source, &request[1])?;
         script::arguments(request)?;
@@ -355,8 +366,9 @@ impl<B: Backend> Connection<B> {
     async fn execute(&mut self, job: Job, write: &mut Writing<'_>) -> io::Result<Executed> {
         self.settle(write, Queue::is_empty).await?;
         let shared = self.shared.clone();
-        let executed =
-            job.execute(&shared.backend, &shared.turns, &shared.scripts, |error| shared.told(error));
+        self.work += work::WALK_BYTES;
+        self.account().await;
+        let executed = job.execute(&shared);
         self.meanwhile(pin!(executed), write).await
     }
 
@@ -380,18 +392,18 @@ impl<B: Backend> Connection<B> {
             self.count_keys(write).await?;
         }
         self.answer(|session, shared, out| local::answer(which, request, session, shared, out));
-        if self.session.admitted {
-            self.parser.set_limits(self.shared.settings.requests);
+        if matches!(which, Local::Auth | Local::Hello | Local::Reset) {
+            self.apply_limits();
         }
         Ok(())
     }
 
     /// For `INFO`: as this replica has them, which needs nobody else. Without a replica there is no number, and `INFO` answers all the same.
     async fn count_keys(&mut self, write: &mut Writing<'_>) -> io::Result<()> {
-        let count = |store: &Store| (store.read(&Operation::Size), store.ending());
+        let count = |store: &Store| (store.read(&Operation::Size), store.ending(), store.used_bytes());
         let look = timeout(COUNT_TIMEOUT, self.shared.backend.look(Freshness::Stale, count));
         self.session.keys = match self.meanwhile(pin!(look), write).await? {
-            Ok(Ok((Reply::Int(keys), ending))) => Some((keys, ending)),
+            Ok(Ok((Reply::Int(count), expiring, bytes))) => Some(KeyCounts { count, expiring, bytes }),
             _ => None,
         };
         Ok(())
@@ -406,6 +418,9 @@ impl<B: Backend> Connection<B> {
                 return Ok(());
             }
         };
+        if operation.is_walk() {
+            self.work += work::WALK_BYTES;
+        }
         if operation.is_read() && operation.is_walk() {
             // In the log it would keep every replica from everything else.
             self.settle(write, |pending| !pending.has_writes()).await?;
@@ -420,31 +435,27 @@ impl<B: Backend> Connection<B> {
 
     /// Begins the next look at the state, if there is something to read and nothing before it is under way.
     fn start_reads(&mut self) {
-        let (backend, freshness) = (&self.shared.backend, self.session.freshness);
-        self.pending.start_reads(|operations| {
-            if operations.iter().any(|operation| matches!(operation, Operation::Keys { .. })) {
-                // It looks at every key, and matches each: on a thread of its own, or the replica would be silent meanwhile.
-                let all = Operation::Size;
-                let view =
-                    backend.look_unexpired(freshness, move |store| (store.view(), store.valid_until(&all)));
+        let (shared, freshness) = (&self.shared, self.session.freshness);
+        self.pending.start_reads(|mut operations| {
+            if let Some(walk) = operations.pop_if(|operation| operation.is_walk()) {
+                let shared = shared.clone();
                 return Box::pin(async move {
-                    let view = view.await?;
-                    let all = move || {
-                        (operations.iter().map(|operation| view.read(operation)).collect(), view.op())
-                    };
-                    let stopped = |_| RequestError::Stopped { outcome: Outcome::NotExecuted };
-                    spawn_blocking(all).await.map_err(stopped)
+                    shared.walk(freshness, walk).await.map(|(reply, op)| (vec![reply], op))
                 });
             }
-            Box::pin(backend.look_unexpired(freshness, move |store: &Store| {
+            let look = shared.backend.look_unexpired(freshness, move |store: &Store| {
                 let replies = operations.iter().map(|operation| store.read(operation)).collect();
                 ((replies, store.op()), operations.iter().filter_map(|it| store.valid_until(it)).min())
-            }))
+            });
+            Box::pin(async move { Ok(look.await?) })
         });
     }
 
     fn write(&mut self, answer: Answer) {
-        answer.write(self.out.end(), |error| self.shared.told(error));
+        let out = self.out.end();
+        let before = out.len();
+        answer.write(out, |error| self.shared.told(error));
+        self.work += out.len() - before;
     }
 
     /// Takes replies until so few are pending.
@@ -462,6 +473,7 @@ impl<B: Backend> Connection<B> {
 
     /// Takes a reply, or hands the client some of those that are there. Cancel-safe.
     async fn advance(&mut self, write: &mut Writing<'_>) -> io::Result<()> {
+        self.account().await;
         let answers = self.out.has_room();
         tokio::select! {
             biased;
@@ -487,8 +499,15 @@ impl<B: Backend> Connection<B> {
     }
 
     async fn submit(&mut self, operation: Operation, form: Form, write: &mut Writing<'_>) -> io::Result<()> {
-        let (size, writes) = (operation.size(), !operation.is_read());
         let shared = self.shared.clone();
+        let reservation = match self.reserve(&operation, write).await? {
+            Ok(reservation) => reservation,
+            Err(text) => {
+                self.refuse(&text);
+                return Ok(());
+            }
+        };
+        let (size, writes) = (self.pending.weigh(&operation), !operation.is_read());
         let mut submitted = pin!(shared.backend.submit(operation));
         let result = match at_once(submitted.as_mut()).await {
             Some(result) => result,
@@ -496,7 +515,7 @@ impl<B: Backend> Connection<B> {
             None => self.meanwhile(submitted, write).await?,
         };
         match result {
-            Ok(ticket) => self.pending.push_ticket(ticket, form, size, writes),
+            Ok(ticket) => self.pending.push_ticket(ticket, form.holding(reservation), size, writes),
             Err(error) => self.refuse(&self.shared.told(&error)),
         }
         Ok(())

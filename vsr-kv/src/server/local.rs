@@ -269,7 +269,7 @@ fn config<B: Backend>(words: &[Bytes], shared: &Shared<B>, writer: &mut Writer<'
         ("cluster-enabled", "no".to_owned()),
         ("databases", "1".to_owned()),
         ("maxclients", shared.settings.connections_max.to_string()),
-        ("maxmemory", "0".to_owned()),
+        ("maxmemory", shared.maxmemory().to_string()),
         ("maxmemory-policy", "noeviction".to_owned()),
         ("notify-keyspace-events", String::new()),
         ("port", shared.address.port().to_string()),

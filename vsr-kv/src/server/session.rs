@@ -22,8 +22,8 @@ pub(super) struct Session {
     pub(super) freshness: Freshness,
     /// The op that its last read beside the log reflected.
     pub(super) read_op: u64,
-    /// For `INFO`: how many keys there are, and how many of them have an end.
-    pub(super) keys: Option<(i64, usize)>,
+    /// For `INFO`.
+    pub(super) keys: Option<KeyCounts>,
     /// For `VSR.MEMBERS`.
     pub(super) members: MembersReport,
     /// `CLIENT REPLY`: whether later commands are answered.
@@ -34,11 +34,21 @@ pub(super) struct Session {
     pub(super) transaction: Option<Transaction>,
     /// What must not change before the next transaction.
     pub(super) watched: Vec<(Bytes, Version)>,
+    /// Total length of the watched keys.
+    pub(super) watched_bytes: usize,
     /// A key could not be watched: whoever goes on all the same must not believe that it was.
     pub(super) watch_failed: bool,
     /// Nothing more is read; the connection ends when all replies are out.
     pub(super) ends: bool,
     _place: Registered,
+}
+
+/// What `INFO` reports about the store.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct KeyCounts {
+    pub(super) count: i64,
+    pub(super) expiring: usize,
+    pub(super) bytes: u64,
 }
 
 /// Which commands are answered.
@@ -65,6 +75,7 @@ impl Session {
             muted: false,
             transaction: None,
             watched: Vec::new(),
+            watched_bytes: 0,
             watch_failed: false,
             ends: false,
             _place: place,
@@ -88,6 +99,7 @@ impl Session {
 
     pub(super) fn unwatch(&mut self) {
         self.watched.clear();
+        self.watched_bytes = 0;
         self.watch_failed = false;
     }
 

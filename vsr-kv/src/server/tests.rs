@@ -2,7 +2,10 @@
 
 mod auth;
 mod clients;
+mod costs;
+mod every_command;
 mod fake;
+mod maxmemory;
 mod pipelines;
 mod reads;
 mod scripts;

@@ -1,8 +1,8 @@
 //! Commands between `MULTI` and `EXEC`.
 
-use super::composed::Action;
+use super::{composed::Action, pace::ARGUMENT_BYTES, work::WALK_BYTES};
 use crate::command::ErrorText;
-use crate::store::Operation;
+use crate::store::{COMMANDS_MAX, Operation};
 use bytes::Bytes;
 
 /// Which step of a transaction a command is.
@@ -24,8 +24,6 @@ impl Step {
 
 /// What is queued is one operation of the log, so it must fit one.
 pub(super) const TRANSACTION_BYTES_MAX: usize = 3 << 20;
-/// What looks at many keys counts as if it were so long: all replicas stand still meanwhile.
-const WALK_BYTES: usize = 64 << 10;
 /// So many keys a connection may watch at a time, of so many bytes together.
 pub(super) const WATCHED_MAX: usize = 1024;
 pub(super) const WATCHED_BYTES_MAX: usize = 256 << 10;
@@ -50,13 +48,14 @@ pub(super) enum Queued {
 pub(super) struct Transaction {
     commands: Vec<Queued>,
     bytes: usize,
+    arguments: usize,
     /// A command was refused: the whole will be.
     broken: bool,
 }
 
 impl Transaction {
     /// Takes a command up, if there is room.
-    pub(super) fn queue(&mut self, command: Queued) -> Result<(), &'static str> {
+    pub(super) fn queue(&mut self, command: Queued, arguments: usize) -> Result<(), ErrorText> {
         if self.broken {
             return Ok(());
         }
@@ -68,11 +67,20 @@ impl Transaction {
             Queued::Unwatch => 0,
             Queued::Failed(text) => text.len(),
         };
-        if self.bytes > TRANSACTION_BYTES_MAX || self.commands.len() >= crate::store::COMMANDS_MAX {
-            return Err("ERR the transaction is too large: use several, or fewer and smaller commands");
+        if self.bytes > TRANSACTION_BYTES_MAX || self.commands.len() >= COMMANDS_MAX {
+            return Err(format!(
+                "ERR the transaction is too large: the limit is {COMMANDS_MAX} commands of {TRANSACTION_BYTES_MAX} bytes together; use several"
+            )
+            .into());
         }
+        self.arguments += arguments;
         self.commands.push(command);
         Ok(())
+    }
+
+    /// Returns an estimate of the memory that the queued commands hold.
+    pub(super) fn held_bytes(&self) -> usize {
+        self.bytes + self.arguments * ARGUMENT_BYTES + self.commands.capacity() * size_of::<Queued>()
     }
 
     /// Nothing of it will be executed.

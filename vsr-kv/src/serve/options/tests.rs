@@ -162,12 +162,23 @@ fn a_file_with_a_key_that_is_none_is_refused_by_its_name() {
 #[test]
 fn the_file_can_forbid_a_new_group() {
     let forbids =
-        |text| Flags::parse_file(text).map(|(_, no_new_group)| no_new_group).map_err(|it| it.to_string());
+        |text| Flags::parse_file(text).map(|(_, more)| more.no_new_group).map_err(|it| it.to_string());
     assert_eq!(forbids("id = 0"), Ok(false));
     assert_eq!(forbids("id = 0\nno-new-group = true"), Ok(true));
     for (text, place) in
         [("id = 0\nno-new-group = 1", "line 2"), ("no-new-group = true\n\npears = []", "line 3")]
     {
         assert!(forbids(text).is_err_and(|error| error.contains(place)), "{:?}", forbids(text));
+    }
+}
+
+#[test]
+fn the_file_gives_maxmemory_as_a_number_or_with_a_unit() {
+    let limit = |text| Flags::parse_file(text).map(|(_, more)| more.maxmemory).map_err(|it| it.to_string());
+    assert_eq!(limit("id = 0"), Ok(None));
+    assert_eq!(limit("maxmemory = 5"), Ok(Some(ByteCount(5))));
+    assert_eq!(limit("maxmemory = '1kb'"), Ok(Some(ByteCount(1024))));
+    for text in ["maxmemory = 'much'", "maxmemory = -1"] {
+        assert!(limit(text).is_err_and(|error| error.contains("100mb")), "{:?}", limit(text));
     }
 }

@@ -2,6 +2,7 @@
 
 use super::times::Times;
 use crate::resp::{Protocol, Writer};
+use crate::server::{memory::Reservation, work::Failure};
 use crate::store::Reply;
 use bytes::{Bytes, BytesMut};
 use vsr_actor::RequestError;
@@ -13,6 +14,8 @@ pub(super) struct Form {
     /// Of a transaction.
     places: Vec<Place>,
     times: Times,
+    /// Released when the reply is written.
+    _reservation: Reservation,
 }
 
 /// Where the reply to one command of a transaction comes from.
@@ -39,9 +42,19 @@ impl Form {
         Self { times, ..self }
     }
 
+    pub(super) fn holding(self, reservation: Reservation) -> Self {
+        Self { _reservation: reservation, ..self }
+    }
+
+    /// Returns the memory that it holds for the replies of a transaction.
+    pub(super) fn held_bytes(&self) -> usize {
+        let written = |place: &Place| if let Place::Written(bytes) = place { bytes.len() } else { 0 };
+        self.places.iter().map(|place| size_of::<Place>() + written(place)).sum()
+    }
+
     pub(super) fn write(
         self,
-        mut reply: Result<Reply, RequestError>,
+        mut reply: Result<Reply, Failure>,
         out: &mut BytesMut,
         told: impl FnOnce(&RequestError) -> String,
     ) {
@@ -53,7 +66,8 @@ impl Form {
         }
         let mut writer = Writer::new(out, self.protocol);
         match reply {
-            Err(error) => writer.error(&told(&error)),
+            Err(Failure::Request(error)) => writer.error(&told(&error)),
+            Err(Failure::Refused(text)) => writer.error(&text),
             Ok(Reply::Many(replies)) => {
                 writer.array(self.places.len());
                 let mut replies = replies.iter();

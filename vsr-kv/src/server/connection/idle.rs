@@ -13,6 +13,14 @@ pub(super) fn give_back(buffer: &mut BytesMut) {
     }
 }
 
+/// Moves the rest of a buffer into new memory if much of its former length, `before`, was consumed. A single byte of the next request would
+/// otherwise keep the memory of a large one.
+pub(super) fn detach(buffer: &mut BytesMut, before: usize) {
+    if before - buffer.len() > 4 * KEPT_BYTES {
+        *buffer = BytesMut::from(&buffer[..]);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -36,6 +44,14 @@ mod tests {
             give_back(&mut input);
             assert!(!input.try_reclaim(1), "it is still there");
         }
+    }
+
+    #[test]
+    fn the_start_of_the_next_request_does_not_keep_a_large_buffer() {
+        let mut input = BytesMut::zeroed(1 << 20);
+        let request = input.split_to((1 << 20) - 1).freeze();
+        detach(&mut input, 1 << 20);
+        assert!(request.is_unique() && input.len() == 1);
     }
 
     #[test]

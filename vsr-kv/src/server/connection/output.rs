@@ -37,6 +37,8 @@ pub(super) struct Output {
     peer: SocketAddr,
     /// What this connection may keep whatever the others do.
     own_max: usize,
+    /// Replaces all other bounds while it is set.
+    cap: Option<usize>,
     /// Bytes of the full pieces of all connections.
     together: Arc<AtomicUsize>,
     full: VecDeque<BytesMut>,
@@ -52,20 +54,27 @@ pub(super) struct Output {
 impl Output {
     pub(super) fn new(peer: SocketAddr, own_max: usize, together: Arc<AtomicUsize>) -> Self {
         let (full, open) = (VecDeque::new(), BytesMut::new());
-        Self { peer, own_max, together, full, full_bytes: 0, open, unflushed: false, stuck: None }
+        Self { peer, own_max, cap: None, together, full, full_bytes: 0, open, unflushed: false, stuck: None }
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.open.is_empty() && self.full.is_empty() && !self.unflushed
     }
 
-    fn len(&self) -> usize {
+    pub(super) fn set_cap(&mut self, cap: Option<usize>) {
+        self.cap = cap;
+    }
+
+    pub(super) fn len(&self) -> usize {
         self.full_bytes + self.open.len()
     }
 
     /// Whether another reply may be kept.
     pub(super) fn has_room(&self) -> bool {
         let len = self.len();
+        if let Some(cap) = self.cap {
+            return len < cap;
+        }
         len < self.own_max
             || (len < self.own_max.saturating_mul(CONNECTION_FACTOR)
                 && self.together.load(Ordering::Relaxed) < self.own_max.saturating_mul(TOGETHER_FACTOR))
@@ -146,6 +155,16 @@ mod tests {
 
     fn output(own_max: usize, together: &Arc<AtomicUsize>) -> Output {
         Output::new(SocketAddr::from(([127, 0, 0, 1], 1)), own_max, together.clone())
+    }
+
+    #[test]
+    fn a_cap_replaces_the_other_bounds() {
+        let mut out = output(PIECE_BYTES, &Arc::default());
+        out.end().resize(100, 0);
+        out.set_cap(Some(100));
+        assert!(!out.has_room());
+        out.set_cap(None);
+        assert!(out.has_room());
     }
 
     #[test]

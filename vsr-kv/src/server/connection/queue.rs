@@ -2,6 +2,7 @@
 
 use super::form::Form;
 use super::reads::{Look, Reads};
+use crate::server::work::{self, Failure};
 use crate::store::{Operation, Reply};
 use bytes::{Bytes, BytesMut};
 use std::{
@@ -14,19 +15,27 @@ use vsr_actor::RequestError;
 
 /// A reply that has its place.
 enum Pending<T> {
-    /// The store will answer through the log. `size`: bytes of the operation, and of the reply as far as one can tell.
-    Ticket { ticket: T, form: Form, size: usize, writes: bool },
+    /// The store will answer through the log.
+    Ticket { ticket: T, form: Form, size: Size, writes: bool },
     /// The store will answer beside the log: the next reply of the reads.
-    Read { form: Form, size: usize },
+    Read { form: Form, size: Size },
     /// Answered already, but behind others.
     Done(Bytes),
 }
 
+#[derive(Clone, Copy)]
+struct Size {
+    /// Bytes that are in memory now.
+    held: usize,
+    /// Estimated bytes of the reply.
+    expected: usize,
+}
+
 impl<T> Pending<T> {
-    fn size(&self) -> usize {
+    fn size(&self) -> Size {
         match self {
             Self::Ticket { size, .. } | Self::Read { size, .. } => *size,
-            Self::Done(bytes) => bytes.len(),
+            Self::Done(bytes) => Size { held: bytes.len(), expected: 0 },
         }
     }
 }
@@ -34,7 +43,7 @@ impl<T> Pending<T> {
 /// The first reply, taken off the queue.
 pub(super) enum Answer {
     /// From the store, and how it is written.
-    Store(Result<Reply, RequestError>, Form),
+    Store(Result<Reply, Failure>, Form),
     /// As bytes.
     Done(Bytes),
 }
@@ -48,7 +57,16 @@ pub(super) struct Queue<T> {
     writes: usize,
     /// The largest reply so far: those under way are taken to be as large.
     reply_bytes: usize,
+    /// The part of `bytes` that stands for replies which have not arrived.
+    expected_bytes: usize,
+    /// Bytes received since the last read was queued. Its keys are slices of the input buffer, and may keep all of them in memory.
+    input_bytes: usize,
+    /// A value was requested through the log since the last `APPEND`.
+    shares_value: bool,
 }
+
+/// An `APPEND` copies a value that a pending reply refers to, and then counts as this long.
+const COPY_BYTES: usize = 64 << 10;
 
 /// What a reply is taken for before there was a larger one.
 const REPLY_BYTES: usize = 4 << 10;
@@ -62,6 +80,9 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> Queue<T> {
             tickets: 0,
             writes: 0,
             reply_bytes: REPLY_BYTES,
+            expected_bytes: 0,
+            input_bytes: 0,
+            shares_value: false,
         }
     }
 
@@ -76,6 +97,36 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> Queue<T> {
     /// Bytes of the operations under way, of the replies that wait behind them, and of those to come as far as one can tell.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// Returns the bytes of requests and replies that are in memory now.
+    pub(super) fn held_bytes(&self) -> usize {
+        self.bytes - self.expected_bytes
+    }
+
+    pub(super) fn note_input(&mut self, bytes: usize) {
+        self.input_bytes = self.input_bytes.saturating_add(bytes);
+    }
+
+    /// Returns the size that the next operation for the log counts as.
+    pub(super) fn weigh(&mut self, operation: &Operation) -> usize {
+        let commands = match operation {
+            Operation::Transaction { commands, .. } => commands.as_slice(),
+            command => std::slice::from_ref(command),
+        };
+        let mut copies = false;
+        for command in commands {
+            match command {
+                Operation::Append { .. } => copies |= std::mem::take(&mut self.shares_value),
+                Operation::Get { .. }
+                | Operation::GetMany { .. }
+                | Operation::GetExpire { .. }
+                | Operation::Set { get: true, .. } => self.shares_value = true,
+                _ => {}
+            }
+        }
+        self.input_bytes = 0;
+        work::weight(operation) + if copies { COPY_BYTES } else { 0 }
     }
 
     /// Whether something that changes the store is under way.
@@ -96,12 +147,21 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> Queue<T> {
     pub(super) fn push_ticket(&mut self, ticket: T, form: Form, size: usize, writes: bool) {
         self.tickets += 1;
         self.writes += usize::from(writes);
-        self.push(Pending::Ticket { ticket, form, size: size + self.reply_bytes, writes });
+        let size = Size { held: size + form.held_bytes(), expected: self.reply_bytes };
+        self.push(Pending::Ticket { ticket, form, size, writes });
     }
 
     /// A read beside the log, behind everything that is under way.
     pub(super) fn push_read(&mut self, operation: Operation, form: Form) {
-        let size = operation.size() + self.reply_bytes;
+        let keys = match &operation {
+            Operation::GetMany { keys } | Operation::Exists { keys } => keys.len(),
+            _ => 0,
+        };
+        // The first read keeps one buffer at most, however much input came before it.
+        let input = std::mem::take(&mut self.input_bytes);
+        let input = if self.pending.is_empty() { 0 } else { input };
+        let held = operation.size().max(input) + keys * size_of::<Bytes>();
+        let size = Size { held, expected: self.reply_bytes };
         self.reads.gather(operation);
         self.push(Pending::Read { form, size });
     }
@@ -118,7 +178,9 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> Queue<T> {
     }
 
     fn push(&mut self, pending: Pending<T>) {
-        self.bytes += pending.size();
+        let Size { held, expected } = pending.size();
+        self.bytes += held + expected;
+        self.expected_bytes += expected;
         self.pending.push_back(pending);
     }
 
@@ -133,7 +195,7 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> Queue<T> {
                     let reply = ready!(Pin::new(ticket).poll(context));
                     self.tickets -= 1;
                     self.writes -= usize::from(*writes);
-                    Answer::Store(reply, std::mem::take(form))
+                    Answer::Store(reply.map_err(Failure::from), std::mem::take(form))
                 }
                 Pending::Read { form, .. } => {
                     let reply = ready!(self.reads.poll_next(context));
@@ -144,7 +206,8 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> Queue<T> {
                 self.reply_bytes = self.reply_bytes.max(reply.size());
             }
             self.pending.pop_front();
-            self.bytes -= size;
+            self.bytes -= size.held + size.expected;
+            self.expected_bytes -= size.expected;
             Poll::Ready(answer)
         })
         .await

@@ -1,16 +1,16 @@
 //! Reads beside the log: all that a connection has asked for by the time the one before them is answered is one look at the state.
 //! One look at a time, so that a later read never shows less than an earlier one.
 
+use crate::server::work::Failure;
 use crate::store::{Operation, Reply};
 use std::{
     collections::VecDeque,
     pin::Pin,
     task::{Context, Poll, ready},
 };
-use vsr_actor::RequestError;
 
 /// Becomes the replies, in the order of the operations, and the op that the state reflected.
-pub(super) type Look = Pin<Box<dyn Future<Output = Result<(Vec<Reply>, u64), RequestError>> + Send>>;
+pub(super) type Look = Pin<Box<dyn Future<Output = Result<(Vec<Reply>, u64), Failure>> + Send>>;
 
 /// A look keeps the replica from everything else: it ends with the read that has so many bytes of keys behind it.
 const LOOK_BYTES_MAX: usize = 64 << 10;
@@ -20,7 +20,7 @@ pub(super) struct Reads {
     gathered: VecDeque<Operation>,
     /// With the number of its operations.
     running: Option<(Look, usize)>,
-    ready: VecDeque<Result<Reply, RequestError>>,
+    ready: VecDeque<Result<Reply, Failure>>,
     op: Option<u64>,
 }
 
@@ -57,7 +57,7 @@ impl Reads {
     }
 
     /// The next reply. Pending for ever, if nothing was started.
-    pub(super) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<Reply, RequestError>> {
+    pub(super) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<Reply, Failure>> {
         if self.ready.is_empty()
             && let Some((look, count)) = &mut self.running
         {

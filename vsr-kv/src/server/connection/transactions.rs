@@ -1,16 +1,21 @@
 //! `MULTI`, `EXEC`, `DISCARD`, `WATCH`, `UNWATCH`.
 
-use super::{Backend, Connection, Form, Queue, form::Place, local, times};
+use super::{Answer, Backend, Connection, Form, Queue, form::Place, guards, local, pace, times};
+use crate::command::{Command, Run};
 use crate::resp::Writer;
 use crate::server::{
     Freshness,
     composed::{Action, Executed, Job},
     stream::Writing,
     transaction::{Queued, Step, Transaction, WATCHED_BYTES_MAX, WATCHED_MAX},
+    work,
 };
-use crate::store::{Operation, Store, Version};
+use crate::store::{Operation, REPLY_BYTES_MAX, Store, StoreError, Version};
 use bytes::{Bytes, BytesMut};
-use std::{io, pin::pin};
+use std::{collections::BTreeSet, io, pin::pin};
+
+/// Commands that change the connection have shorter replies than this. Such a reply is never replaced by an error after the fact.
+const SHORT_REPLY_BYTES: usize = 1 << 10;
 
 impl<B: Backend> Connection<B> {
     pub(super) async fn transaction(
@@ -50,20 +55,73 @@ impl<B: Backend> Connection<B> {
         self.answer(|session, _, out| Writer::new(out, session.protocol()).simple("OK"));
     }
 
+    /// Adds a command to the transaction.
+    pub(super) async fn queue(
+        &mut self,
+        command: &Command,
+        request: &[Bytes],
+        write: &mut Writing<'_>,
+    ) -> io::Result<()> {
+        // A slice of the input buffer would keep the whole buffer in memory until EXEC.
+        let words: Vec<Bytes> = request.iter().map(|word| Bytes::copy_from_slice(word)).collect();
+        let queued = match command.run {
+            Run::Store(parse) => parse(&words).map_or_else(Queued::Failed, Queued::Store),
+            Run::Local(which) => Queued::Local(which, words),
+            Run::Composed(run) => Queued::Composed(Action::Composed(run, words)),
+            Run::Script(source) => self.script(source, &words).map_or_else(Queued::Failed, Queued::Composed),
+            Run::Transaction(_) => Queued::Unwatch,
+            Run::Control(_) | Run::Order(_) => {
+                self.reject("ERR Command not allowed inside a transaction");
+                return Ok(());
+            }
+        };
+        // As in Redis, a full store refuses a write when it is queued. EXEC checks again.
+        if command.flags.contains(&"denyoom") && self.shared.try_reserve(1).is_none() {
+            self.settle(write, Queue::is_empty).await?;
+            let shared = self.shared.clone();
+            if let Err(text) = self.meanwhile(pin!(shared.check_room()), write).await? {
+                self.reject(&text);
+                return Ok(());
+            }
+        }
+        self.enqueue(queued, request.len());
+        Ok(())
+    }
+
+    pub(super) fn enqueue(&mut self, queued: Queued, arguments: usize) {
+        match self.session.transaction.as_mut().map(|transaction| transaction.queue(queued, arguments)) {
+            Some(Err(text)) => self.reject(&text),
+            _ => self.answer(|session, _, out| Writer::new(out, session.protocol()).simple("QUEUED")),
+        }
+    }
+
+    /// Returns copies of the keys that are not watched yet, each once, or `None` if they exceed a limit.
+    fn unwatched(&self, keys: &[Bytes]) -> Option<Vec<Bytes>> {
+        let mut known: BTreeSet<&Bytes> = self.session.watched.iter().map(|(key, _)| key).collect();
+        let (mut fresh, mut bytes) = (Vec::new(), self.session.watched_bytes);
+        for key in keys {
+            if known.insert(key) {
+                bytes += key.len();
+                if known.len() > WATCHED_MAX || bytes > WATCHED_BYTES_MAX {
+                    return None;
+                }
+                fresh.push(Bytes::copy_from_slice(key));
+            }
+        }
+        Some(fresh)
+    }
+
     /// Reads what the keys are now, after everything this connection did before.
     async fn watch(&mut self, keys: &[Bytes], write: &mut Writing<'_>) -> io::Result<()> {
-        let watched = &self.session.watched;
-        let fresh: Vec<Bytes> =
-            keys.iter().filter(|key| watched.iter().all(|(known, _)| known != *key)).cloned().collect();
-        let bytes: usize = watched.iter().map(|(key, _)| key.len()).sum();
-        let more: usize = fresh.iter().map(Bytes::len).sum();
-        if watched.len() + fresh.len() > WATCHED_MAX || bytes + more > WATCHED_BYTES_MAX {
+        self.work += self.session.watched.len() * pace::ARGUMENT_BYTES;
+        let Some(fresh) = self.unwatched(keys) else {
             self.session.watch_failed = true;
             self.refuse(&format!(
                 "ERR a connection watches at most {WATCHED_MAX} keys of {WATCHED_BYTES_MAX} bytes together"
             ));
             return Ok(());
-        }
+        };
+        let bytes: usize = fresh.iter().map(Bytes::len).sum();
         self.settle(write, Queue::is_empty).await?;
         let look = self.shared.backend.look_unexpired(Freshness::Linearizable, move |store: &Store| {
             let with_version = |key: &Bytes| (key.clone(), store.version(key));
@@ -73,6 +131,7 @@ impl<B: Backend> Connection<B> {
         match self.meanwhile(pin!(look), write).await? {
             Ok(versions) => {
                 self.session.watched.extend(versions);
+                self.session.watched_bytes += bytes;
                 self.agree();
             }
             Err(error) => {
@@ -86,6 +145,8 @@ impl<B: Backend> Connection<B> {
     async fn exec(&mut self, transaction: Transaction, write: &mut Writing<'_>) -> io::Result<()> {
         let (watched, failed) = (std::mem::take(&mut self.session.watched), self.session.watch_failed);
         self.session.unwatch();
+        self.request_bytes += transaction.held_bytes();
+        self.work += transaction.held_bytes();
         let is_composed = transaction.is_composed();
         let Some(queued) = transaction.into_commands().filter(|_| !failed) else {
             self.refuse("EXECABORT Transaction discarded because of previous errors.");
@@ -96,33 +157,59 @@ impl<B: Backend> Connection<B> {
         }
         let form = Form::new(self.session.protocol(), self.session.muted);
         let (mut commands, mut places) = (Vec::new(), Vec::with_capacity(queued.len()));
+        let mut room = REPLY_BYTES_MAX;
         for command in queued {
             places.push(match command {
                 Queued::Store(operation) => {
                     commands.push(operation);
                     Place::Store(self.session.protocol())
                 }
-                other => Place::Written(self.written(other)),
+                other => Place::Written(self.written(other, &mut room).await),
             });
         }
         self.settle(write, |pending| !pending.has_reads()).await?;
+        let needs_estimate = work::needs_estimate(&commands);
         let mut operation = Operation::Transaction { watched, commands };
-        match times::moved(&self.shared.backend, &mut operation).await {
-            Ok(times) => self.submit(operation, form.with_places(places).with_times(times), write).await,
+        let form = match times::moved(&self.shared.backend, &mut operation).await {
+            Ok(times) => form.with_places(places).with_times(times),
             Err(error) => {
                 self.refuse(&self.shared.told(&error));
-                Ok(())
+                return Ok(());
             }
+        };
+        if !needs_estimate {
+            return self.submit(operation, form, write).await;
         }
+        self.settle(write, Queue::is_empty).await?;
+        match self.reserve(&operation, write).await? {
+            Ok(reservation) => {
+                let shared = self.shared.clone();
+                let reply = self.meanwhile(pin!(shared.execute_estimated(operation)), write).await?;
+                self.write(Answer::Store(reply, form.holding(reservation)));
+            }
+            Err(text) => self.refuse(&text),
+        }
+        Ok(())
     }
 
-    /// The reply to a command that does not need the store.
-    fn written(&mut self, command: Queued) -> Bytes {
+    /// Executes a command that does not need the store, and returns its reply. `room` is what is left for such replies: once it is used
+    /// up, further commands fail without being executed.
+    async fn written(&mut self, command: Queued, room: &mut usize) -> Bytes {
         let mut out = BytesMut::new();
         let protocol = self.session.protocol();
         match command {
             Queued::Local(which, words) => {
-                local::answer(which, &words, &mut self.session, &self.shared, &mut out);
+                if *room > 0 {
+                    local::answer(which, &words, &mut self.session, &self.shared, &mut out);
+                    self.work += guards::fixed_work(Run::Local(which)) + out.len();
+                    self.account().await;
+                }
+                let fits = *room > 0 && out.len() <= SHORT_REPLY_BYTES.max(*room);
+                *room = room.saturating_sub(out.len());
+                if !fits {
+                    out = BytesMut::new();
+                    Writer::new(&mut out, protocol).error(&StoreError::ReplyTooLarge.to_string());
+                }
             }
             Queued::Unwatch => Writer::new(&mut out, protocol).simple("OK"),
             Queued::Failed(text) => Writer::new(&mut out, protocol).error(&text),
@@ -141,11 +228,12 @@ impl<B: Backend> Connection<B> {
     ) -> io::Result<()> {
         let count = queued.len();
         let mut actions = Vec::with_capacity(count);
+        let mut room = REPLY_BYTES_MAX;
         for command in queued {
             actions.push(match command {
                 Queued::Store(operation) => Action::Operation(operation),
                 Queued::Composed(action) => action,
-                other => Action::Done(self.written(other)),
+                other => Action::Done(self.written(other, &mut room).await),
             });
         }
         let job = Job { actions, watched, protocol: self.session.protocol() };

@@ -55,18 +55,28 @@ pub(super) fn answer<B: Backend>(
 
 /// A name of a connection, in one printable word.
 pub(super) fn name(new: &[u8]) -> Result<String, ErrorText> {
+    check_length(new)?;
     word(new).ok_or_else(|| "ERR Client names cannot contain spaces, newlines or special characters.".into())
 }
 
+fn check_length(name: &[u8]) -> Result<(), ErrorText> {
+    if name.len() > NAME_BYTES_MAX {
+        return Err(
+            format!("ERR the name has {} bytes, and the limit is {NAME_BYTES_MAX}", name.len()).into()
+        );
+    }
+    Ok(())
+}
+
 fn word(bytes: &[u8]) -> Option<String> {
-    let fits = bytes.len() <= NAME_BYTES_MAX && bytes.iter().all(|byte| byte.is_ascii_graphic());
-    fits.then(|| readable(bytes, NAME_BYTES_MAX))
+    bytes.iter().all(u8::is_ascii_graphic).then(|| readable(bytes, NAME_BYTES_MAX))
 }
 
 fn set_info(what: &[u8], value: &[u8], session: &mut Session) -> Result<(), ErrorText> {
     let wrong = |field: &str| -> ErrorText {
         format!("ERR {field} cannot contain spaces, newlines or special characters.").into()
     };
+    check_length(value)?;
     match what.to_ascii_lowercase().as_slice() {
         b"lib-name" => session.client.library = word(value).ok_or_else(|| wrong("lib-name"))?,
         b"lib-ver" => session.client.library_version = word(value).ok_or_else(|| wrong("lib-ver"))?,

@@ -1,14 +1,12 @@
 //! `INFO`: lines of `name:value` under headings.
 
-use super::super::{Backend, Progress, Shared};
+use super::super::{Backend, Progress, Shared, session::KeyCounts};
 use super::REDIS_VERSION;
 use bytes::Bytes;
 use std::fmt::Write;
 
 /// The sections asked for; all of them if none is.
-///
-/// `keys`: how many there are, and how many of them have an end, if that is known.
-pub(super) fn text<B: Backend>(sections: &[Bytes], keys: Option<(i64, usize)>, shared: &Shared<B>) -> String {
+pub(super) fn text<B: Backend>(sections: &[Bytes], keys: Option<KeyCounts>, shared: &Shared<B>) -> String {
     let wanted = |name: &str| {
         sections.is_empty()
             || sections.iter().any(|section| {
@@ -19,7 +17,7 @@ pub(super) fn text<B: Backend>(sections: &[Bytes], keys: Option<(i64, usize)>, s
     let parts = [
         ("server", server(shared)),
         ("clients", clients(shared)),
-        ("memory", memory()),
+        ("memory", memory(keys, shared.maxmemory())),
         ("stats", stats(shared)),
         ("replication", replication(shared)),
         ("keyspace", keyspace(keys)),
@@ -57,7 +55,7 @@ fn clients<B: Backend>(shared: &Shared<B>) -> String {
 }
 
 /// Of the whole process. Only Linux tells it without more ado.
-fn memory() -> String {
+fn memory(keys: Option<KeyCounts>, maxmemory: u64) -> String {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let bytes = |name: &str| -> Option<u64> {
         let kilobytes = status.lines().find_map(|line| line.strip_prefix(name))?.trim_start_matches(':');
@@ -70,7 +68,8 @@ fn memory() -> String {
         rows.push(("used_memory_rss", used.to_string()));
     }
     rows.extend(bytes("VmHWM").map(|peak| ("used_memory_peak", peak.to_string())));
-    rows.push(("maxmemory", "0".to_owned()));
+    rows.extend(keys.map(|keys| ("used_memory_dataset", keys.bytes.to_string())));
+    rows.push(("maxmemory", maxmemory.to_string()));
     rows.push(("maxmemory_policy", "noeviction".to_owned()));
     lines("Memory", &rows)
 }
@@ -86,10 +85,10 @@ fn stats<B: Backend>(shared: &Shared<B>) -> String {
 }
 
 /// As in Redis there is no line for a database without keys.
-fn keyspace(keys: Option<(i64, usize)>) -> String {
+fn keyspace(keys: Option<KeyCounts>) -> String {
     let row = keys
-        .filter(|(keys, _)| *keys > 0)
-        .map(|(keys, ending)| ("db0", format!("keys={keys},expires={ending}")));
+        .filter(|keys| keys.count > 0)
+        .map(|keys| ("db0", format!("keys={},expires={}", keys.count, keys.expiring)));
     lines("Keyspace", row.as_slice())
 }
 

@@ -158,11 +158,12 @@ async fn strangers_cannot_make_the_port_keep_much() {
     let server = guarded().await;
     let mut peer = server.connect().await;
     peer.send("*2\r\n$4\r\nAUTH\r\n$20000\r\n").await;
-    peer.expect("-ERR Protocol error: invalid bulk length\r\n").await;
+    peer.expect("-ERR Protocol error: invalid bulk length (the limit before AUTH is 16384 bytes)\r\n").await;
     peer.expect_end().await;
     let mut peer = server.connect().await;
     peer.send("*11\r\n").await;
-    peer.expect("-ERR Protocol error: invalid multibulk length\r\n").await;
+    peer.expect("-ERR Protocol error: invalid multibulk length (the limit before AUTH is 10 arguments)\r\n")
+        .await;
     peer.expect_end().await;
     let mut peer = server.connect().await;
     let value = "v".repeat(20_000);

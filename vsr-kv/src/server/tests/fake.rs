@@ -1,7 +1,7 @@
 //! A store without a group behind the front-end, and a client that speaks in bytes.
 
 use super::super::*;
-use crate::store::{Moment, Operation, Reply, Store};
+use crate::store::{Meter, Moment, Operation, Reply, Store};
 use std::pin::Pin;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -15,6 +15,7 @@ use vsr_actor::{RequestError, RequestId};
 #[derive(Clone)]
 pub(super) struct Fake {
     store: Arc<Mutex<Store>>,
+    pub(super) meter: Meter,
     orders: Arc<Mutex<Vec<Control>>>,
     executed: Arc<AtomicUsize>,
     progress: Arc<Notify>,
@@ -33,8 +34,10 @@ pub(super) struct Fake {
 
 impl Default for Fake {
     fn default() -> Self {
+        let meter = Meter::default();
         Self {
-            store: Arc::default(),
+            store: Arc::new(Mutex::new(Store::with_meter(meter.clone()))),
+            meter,
             orders: Arc::default(),
             executed: Arc::default(),
             progress: Arc::default(),
@@ -185,10 +188,15 @@ pub(super) async fn start_with(fake: &Fake, settings: Settings) -> Server {
 }
 
 pub(super) async fn start_for(fake: &Fake, settings: Settings, access: Access) -> Server {
+    // A paused clock jumps to the next timer whenever a test waits for a socket.
+    start_within(fake, settings, access, Bounds { auth_timeout: None, ..Bounds::default() }).await
+}
+
+pub(super) async fn start_within(fake: &Fake, settings: Settings, access: Access, bounds: Bounds) -> Server {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("a bound socket");
     let (stop, stopped) = watch::channel(false);
-    let task = tokio::spawn(serve_some(listener, fake.clone(), settings, access, stopped));
+    let task = tokio::spawn(serve_within(listener, fake.clone(), settings, access, bounds, stopped));
     Server { address, stop, task }
 }
 
@@ -275,6 +283,27 @@ impl Peer {
         while self.stream.write_all(bytes.as_bytes()).await.is_ok() {}
     }
 
+    /// Sends requests while it reads, and returns all their replies.
+    pub(super) async fn replies(&mut self, requests: &str) -> String {
+        const END: &[u8] = b"$7\r\nthe-end\r\n";
+        let (mut read, mut write) = self.stream.split();
+        let requests = format!("{requests}ECHO the-end\r\n");
+        let mut replies = Vec::new();
+        let (sent, ()) = tokio::join!(write.write_all(requests.as_bytes()), async {
+            while !replies.ends_with(END) {
+                assert_ne!(read.read_buf(&mut replies).await.expect("an open connection"), 0, "closed");
+            }
+        });
+        sent.expect("an open connection");
+        replies.truncate(replies.len() - END.len());
+        String::from_utf8(replies).expect("text")
+    }
+
+    /// Discards replies until the server closes or resets the connection.
+    pub(super) async fn wait_until_closed(&mut self) {
+        while self.stream.read(&mut [0; 4096]).await.is_ok_and(|count| count > 0) {}
+    }
+
     pub(super) async fn close_sending(&mut self) {
         self.stream.shutdown().await.expect("an open connection");
     }
@@ -284,4 +313,10 @@ impl Peer {
         let sent = self.stream.write_all(b"PING\r\n").await.is_ok();
         sent && matches!(self.stream.read(&mut reply).await, Ok(1)) && reply == *b"+"
     }
+}
+
+/// Encodes a request.
+pub(super) fn request(words: &[&str]) -> String {
+    let arguments: String = words.iter().map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
+    format!("*{}\r\n{arguments}", words.len())
 }

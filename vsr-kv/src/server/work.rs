@@ -1,0 +1,124 @@
+//! Keeps short commands that cause much work from stalling replicas. Work is counted in the steps of [`Store::work`].
+
+use super::{Backend, Freshness, Shared};
+use crate::command::ErrorText;
+use crate::store::{Operation, Reply, Store};
+use std::sync::Arc;
+use tokio::task::{JoinError, spawn_blocking};
+use vsr_actor::{Outcome, RequestError};
+
+/// A read with more steps runs on a separate thread.
+const INLINE_STEPS_MAX: u64 = 1 << 20;
+/// The limit for that thread, which all connections of a port share.
+const READ_STEPS_MAX: u64 = 1 << 30;
+/// The limit for a transaction, during which no replica sends or answers heartbeats.
+pub(crate) const TRANSACTION_STEPS_MAX: u64 = 1 << 25;
+
+/// A command that goes through many keys counts as a request of this length.
+pub(super) const WALK_BYTES: usize = 64 << 10;
+/// The same for a command that makes the store hash a value again.
+const EDIT_BYTES: usize = 4 << 10;
+/// A transaction with at most this many such commands needs no estimate.
+const UNCHECKED_EDITS_MAX: usize = 256;
+
+/// Returns the length that an operation counts as among those in flight. This keeps a batch of transactions from adding up to a stall.
+pub(crate) fn weight(operation: &Operation) -> usize {
+    let Operation::Transaction { commands, .. } = operation else { return operation.size() };
+    let walks = commands.iter().filter(|command| command.is_walk()).count();
+    // One edit costs no more than it does outside a transaction.
+    operation.size() + walks * WALK_BYTES + edits(commands).saturating_sub(1) * EDIT_BYTES
+}
+
+fn edits(commands: &[Operation]) -> usize {
+    commands.iter().filter(|command| command.edits_in_place()).count()
+}
+
+/// Returns whether a transaction of these commands could exceed [`TRANSACTION_STEPS_MAX`].
+pub(super) fn needs_estimate(commands: &[Operation]) -> bool {
+    let matches_keys =
+        |command: &Operation| matches!(command, Operation::Keys { .. } | Operation::Scan { .. });
+    commands.iter().any(matches_keys) || edits(commands) > UNCHECKED_EDITS_MAX
+}
+
+pub(crate) fn transaction_too_slow(steps: u64) -> ErrorText {
+    format!(
+        "ERR the transaction needs about {steps} steps, and the limit is {TRANSACTION_STEPS_MAX}: run KEYS and SCAN outside it, or edit \
+         fewer large values at once; nothing was executed"
+    )
+    .into()
+}
+
+/// Why a command has no reply from the store.
+#[derive(Clone, Debug)]
+pub(super) enum Failure {
+    Request(RequestError),
+    Refused(ErrorText),
+}
+
+impl From<RequestError> for Failure {
+    fn from(error: RequestError) -> Self {
+        Self::Request(error)
+    }
+}
+
+/// A task ends early only together with the runtime.
+fn stopped(_: JoinError) -> RequestError {
+    RequestError::Stopped { outcome: Outcome::NotExecuted }
+}
+
+impl<B: Backend> Shared<B> {
+    /// Executes `KEYS`, `SCAN` or `RANDOMKEY`. Also returns the op that the reply reflects.
+    pub(super) async fn walk(
+        self: Arc<Self>,
+        freshness: Freshness,
+        walk: Operation,
+    ) -> Result<(Reply, u64), Failure> {
+        let cheap = walk.clone();
+        let inline = self.backend.look_unexpired(freshness, move |store| {
+            let reply = (store.work(&cheap) <= INLINE_STEPS_MAX).then(|| (store.read(&cheap), store.op()));
+            (reply, store.valid_until(&cheap))
+        });
+        if let Some(reply) = inline.await? {
+            return Ok(reply);
+        }
+        // In a task, because a connection whose client reads slowly does not poll this future, and must not keep the lock.
+        tokio::spawn(self.walk_aside(freshness, walk)).await.map_err(stopped)?
+    }
+
+    async fn walk_aside(
+        self: Arc<Self>,
+        freshness: Freshness,
+        walk: Operation,
+    ) -> Result<(Reply, u64), Failure> {
+        // One at a time, because a view keeps replaced values in memory.
+        let turn = self.walker.clone().lock_owned().await;
+        let view = |store: &Store| (store.view(), store.valid_until(&Operation::Size));
+        let view = self.backend.look_unexpired(freshness, view).await?;
+        let read = spawn_blocking(move || {
+            let _turn = turn;
+            match view.work(&walk) {
+                ..=READ_STEPS_MAX => Ok((view.read(&walk), view.op())),
+                steps => Err(Failure::Refused(
+                    format!(
+                        "ERR matching the keys needs about {steps} steps, and the limit is {READ_STEPS_MAX}: use a shorter pattern, or SCAN"
+                    )
+                    .into(),
+                )),
+            }
+        });
+        read.await.map_err(stopped)?
+    }
+
+    /// Executes a transaction unless it would stall the replicas.
+    pub(super) async fn execute_estimated(&self, transaction: Operation) -> Result<Reply, Failure> {
+        // One at a time: a replica may apply everything that is in flight in one go.
+        let _turn = self.estimated.lock().await;
+        let transaction = Arc::new(transaction);
+        let shared = transaction.clone();
+        let steps = self.backend.look(Freshness::Linearizable, move |store| store.work(&shared)).await?;
+        if steps > TRANSACTION_STEPS_MAX {
+            return Err(Failure::Refused(transaction_too_slow(steps)));
+        }
+        Ok(self.backend.submit(Arc::unwrap_or_clone(transaction)).await?.await?)
+    }
+}
