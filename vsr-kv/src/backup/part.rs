@@ -16,7 +16,11 @@ impl Part {
     pub(super) fn create(to: &Path) -> io::Result<(Self, fs::File)> {
         let mut path = to.as_os_str().to_owned();
         path.push(format!(".{:08x}.part", RandomState::new().hash_one(to) as u32));
-        let file = fs::File::create_new(&path)?;
+        let mut options = fs::File::options();
+        // A backup holds all data, so only its owner may read it.
+        #[cfg(unix)]
+        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+        let file = options.write(true).create_new(true).open(&path)?;
         Ok((Self(path.into()), file))
     }
 

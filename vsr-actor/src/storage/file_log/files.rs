@@ -64,11 +64,15 @@ pub(super) fn is_lack(error: &io::Error) -> bool {
 pub(super) struct Directory(pub(super) PathBuf);
 
 impl Directory {
-    /// Creates the directory and its missing parents, and fsyncs each new name.
+    /// Creates the directory, for its owner only, and its missing parents, and fsyncs each new name.
     pub(super) fn create_durably(&self) -> io::Result<()> {
         let is_missing = |path: &&Path| !path.as_os_str().is_empty() && !path.exists();
         let missing: Vec<_> = self.0.ancestors().take_while(is_missing).collect();
-        fs::create_dir_all(&self.0)?;
+        fs::create_dir_all(self.0.parent().unwrap_or(&self.0))?;
+        let mut builder = fs::DirBuilder::new();
+        #[cfg(unix)]
+        std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+        builder.recursive(true).create(&self.0)?;
         for parent in missing.into_iter().filter_map(Path::parent) {
             match Self(Path::new(".").join(parent)).sync_names() {
                 // A parent may be writable without being readable. Then it cannot be opened for an fsync.
@@ -77,6 +81,19 @@ impl Directory {
             }
         }
         Ok(())
+    }
+
+    /// Takes access to the log's files from users outside their owner and group. Earlier releases created them with the umask.
+    #[cfg(unix)]
+    pub(super) fn hide_from_others(&self) {
+        use std::os::unix::fs::PermissionsExt as _;
+        for path in self.list().into_iter().flatten().map(|name| self.0.join(name)) {
+            let mode = fs::metadata(&path).map_or(0, |it| it.permissions().mode());
+            if mode & 0o007 != 0 {
+                // Some file systems have no modes, which must not keep the replica from starting.
+                let _ = fs::set_permissions(path, fs::Permissions::from_mode(mode & !0o007));
+            }
+        }
     }
 
     /// Removes the files of the log, durably.
@@ -103,8 +120,7 @@ impl Files for Directory {
     }
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn DataFile>> {
-        let mut options = fs::OpenOptions::new();
-        data_file(options.read(true).write(true).create(true).truncate(true).open(self.0.join(name))?)
+        data_file(owner_only().create(true).truncate(true).open(self.0.join(name))?)
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -182,13 +198,19 @@ pub(super) fn data_file(file: fs::File) -> io::Result<Arc<dyn DataFile>> {
     Ok(Arc::new(OpenFile::new(file)?))
 }
 
+/// Returns options to read and write a file that, if it is created, only its owner can open.
+pub(super) fn owner_only() -> fs::OpenOptions {
+    let mut options = fs::OpenOptions::new();
+    options.read(true).write(true);
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    options
+}
+
 /// Creates a file in `directory` that other users cannot open, and that disappears when it is closed.
 pub(super) fn unnamed_file(directory: &Path) -> io::Result<fs::File> {
     let path = directory.join(format!("stage-{:016x}", entropy()));
-    let mut options = fs::OpenOptions::new();
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let file = options.read(true).write(true).create_new(true).open(&path)?;
+    let file = owner_only().create_new(true).open(&path)?;
     fs::remove_file(path)?;
     Ok(file)
 }

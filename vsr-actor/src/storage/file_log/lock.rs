@@ -1,9 +1,9 @@
 //! One user at a time: a lock on a file of the directory. It goes with the process, whatever ends it.
 
-use super::files::failed_at;
+use super::files::{failed_at, owner_only};
 use crate::StorageError;
 use std::{
-    fs::{File, OpenOptions, TryLockError},
+    fs::{File, TryLockError},
     io,
     path::Path,
     thread,
@@ -23,8 +23,7 @@ pub(super) struct Lock(#[expect(dead_code, reason = "closing the file unlocks it
 /// Takes the lock for writing. May block.
 pub(super) fn take(directory: &Path) -> Result<Lock, StorageError> {
     let path = directory.join(NAME);
-    let mut options = OpenOptions::new();
-    let file = options.read(true).write(true).create(true).truncate(false).open(&path);
+    let file = owner_only().create(true).truncate(false).open(&path);
     let file = file.map_err(|error| failed_at(&path.display(), "open", error))?;
     wait(file, File::try_lock, directory, "stop that one, or give this replica a directory of its own")
 }

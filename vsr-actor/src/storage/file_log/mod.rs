@@ -268,6 +268,8 @@ fn open(
     Directory(directory.clone()).create_durably().map_err(|error| failed("make the directory", error))?;
     let lock = lock::take(&directory)?;
     replacement::recover(&directory)?;
+    #[cfg(unix)]
+    Directory(directory.clone()).hide_from_others();
     let files: Arc<dyn Files> = Arc::new(Directory(directory.clone()));
     let opened = opening::open(files.clone(), options)?;
     for note in opened.notes {
