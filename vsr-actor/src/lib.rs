@@ -31,6 +31,9 @@ pub mod linearizability;
 mod members;
 pub mod observe;
 mod panics;
+#[cfg(feature = "tls")]
+#[doc(hidden)]
+pub mod pki;
 mod random;
 mod replica;
 mod replies;

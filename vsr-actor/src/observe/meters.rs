@@ -166,6 +166,14 @@ impl<K: Copy + PartialEq + Label> By<K, Gauge> {
         keys.iter().for_each(|key| self.take(*key, 1.0));
     }
 
+    /// Sets all keys but these to NaN, because a series cannot be removed from a recorder.
+    pub(super) fn forget_others(&self, keys: &[K]) {
+        self.handles
+            .iter()
+            .filter(|(key, _)| !keys.contains(key))
+            .for_each(|(_, handle)| handle.take(f64::NAN));
+    }
+
     /// The same for each key that was seen.
     pub(super) fn take_all(&self, value: f64) {
         self.handles.iter().for_each(|(_, handle)| handle.take(value));
@@ -307,8 +315,12 @@ meters! {
     voters: Gauge;
     /// 1 for the status the replica is in, 0 for those it was in.
     status: Gauge by "status": &'static str;
-    /// The view-number.
+    /// The view-number, with the epoch in its upper 32 bits. Rounded from epoch 2097152 on: use `vsr_epoch` and `vsr_view_in_epoch`.
     view: Gauge;
+    /// The epoch of the view: 4 in `e4v7`.
+    epoch: Gauge;
+    /// The number of the view within its epoch: 7 in `e4v7`.
+    view_in_epoch: Gauge;
     /// 1 at the primary of a started view until it ends or is given up, 0 elsewhere.
     is_primary: Gauge;
     /// The op-number: the end of the log.
@@ -528,7 +540,7 @@ meters! {
     /// Operations with a trace that were executed here.
     traced_commits_total: Counter;
 
-    /// 1 while a peer is heard, by this replica or by its primary, 0 before and after.
+    /// 1 while a peer is heard, by this replica or by its primary, 0 before and after. NaN once the peer is no longer a member.
     peer_up: Gauge by "peer": ReplicaId;
     /// Times a peer was not heard any more.
     peers_lost_total: Counter;

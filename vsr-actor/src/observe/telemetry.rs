@@ -168,6 +168,8 @@ impl Telemetry {
     fn meter(&self, status: &Status) {
         let meters = &self.meters;
         meters.view.take(status.view.0 as f64);
+        meters.epoch.take(status.view.epoch().0 as f64);
+        meters.view_in_epoch.take(status.view.in_epoch());
         meters.ready.take(f64::from(u8::from(status.unready.is_none() && !self.stalled)));
         meters.is_primary.take(f64::from(u8::from(status.is_primary)));
         meters.op_number.take(status.op.0 as f64);
@@ -180,7 +182,7 @@ impl Telemetry {
     }
 
     /// The members or the fault tolerance may have changed.
-    pub(crate) fn members(&mut self, members: &Members) {
+    pub(crate) fn members(&mut self, core: &Replica, members: &Members) {
         if self.off {
             return;
         }
@@ -188,6 +190,17 @@ impl Telemetry {
         self.meters.voters.take(members.now.members.len() as f64);
         self.meters.tolerated_failures.take(tolerance.map_or(f64::NAN, |it| it.failures as f64));
         self.meters.link_missing.keep_only(tolerance.map_or(&[], |it| &it.missing_links));
+        let mut peers: Vec<_> = members.now.everybody().map(|it| it.id).collect();
+        // Until the group has formed, the peers are those that the replica was started with.
+        if peers.is_empty() {
+            return;
+        }
+        peers.retain(|peer| *peer != self.status.replica);
+        self.meters.peer_up.forget_others(&peers);
+        self.meters.peer_acknowledged_number.forget_others(&peers);
+        for peer in peers {
+            self.meters.peer_up.take(peer, f64::from(u8::from(core.is_up(peer))));
+        }
     }
 
     /// The replica ended, and why.

@@ -60,7 +60,7 @@ table! {
         /// The files of this side's certificate have changed: all connections are made again with the new ones.
         CertificatesRenewed INFO "vsr.transport.certificates_renewed"
             { certificate: String } [transport_certificates_renewed_total(1)];
-        /// They have changed, and cannot be used: the former ones stay. A person has to do something before those expire.
+        /// The certificate files have changed, but are unreadable or would be rejected by peers. The current certificate stays in use.
         CertificatesUnusable WARN "vsr.transport.certificates_unusable"
             { reason: String } [transport_certificates_unusable_total(1)];
     }
@@ -70,6 +70,8 @@ meters! {
     /// The metrics of one transport.
     TransportMeters in TRANSPORT_METRICS;
 
+    /// Always 1. Its label `cluster` tells alert rules to which cluster a process belongs.
+    transport_info: Gauge;
     /// 1 while there is a connection to a peer, 0 while there is none.
     transport_connected: Gauge by "peer": ReplicaId;
     /// Connections to a peer, whoever dialled.
@@ -88,6 +90,10 @@ meters! {
     transport_certificates_renewed_total: Counter;
     /// Times that the files of certificates had changed, and could not be used.
     transport_certificates_unusable_total: Counter;
+    /// 1 while the certificate files have changed and are refused, else 0.
+    transport_certificate_renewal_failing: Gauge;
+    /// Seconds until the certificate in use (`leaf`) expires, or the first of its CAs (`ca`). Negative afterwards.
+    transport_certificate_seconds_until_expiry: Gauge by "certificate": &'static str;
     /// Messages written.
     transport_messages_sent_total: Counter by "peer": ReplicaId;
     /// Bytes of messages written, their frames included.
@@ -133,6 +139,7 @@ impl TransportTelemetry {
         let meters = TransportMeters::register(
             &[("cluster", cluster.0.to_string()), ("replica", id.0.to_string())].into(),
         );
+        meters.transport_info.take(1.0);
         Self { this: This { cluster, id }, meters: Mutex::new(meters), observers: Mutex::default() }
     }
 
@@ -147,6 +154,16 @@ impl TransportTelemetry {
             bytes_in: meters.transport_bytes_received_total.handle(peer),
             dropped: meters.transport_messages_dropped_total.handle(peer),
             forged: meters.transport_messages_forged_total.handle(peer),
+        }
+    }
+
+    /// Updates the gauges of the certificates.
+    #[cfg_attr(not(any(feature = "tls", test)), expect(dead_code, reason = "only TLS has certificates"))]
+    pub(crate) fn certificates(&self, seconds_left: Vec<(&'static str, f64)>, is_renewal_failing: bool) {
+        let mut meters = self.meters.lock().unwrap_or_else(PoisonError::into_inner);
+        meters.transport_certificate_renewal_failing.take(f64::from(u8::from(is_renewal_failing)));
+        for (certificate, seconds) in seconds_left {
+            meters.transport_certificate_seconds_until_expiry.take(certificate, seconds);
         }
     }
 

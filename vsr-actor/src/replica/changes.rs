@@ -62,7 +62,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         if let Some(newest) = self.core.newer_membership().or(has_changed.then_some(&members.now)) {
             called("members", || self.transport.members(newest))?;
         }
-        self.telemetry.members(&members);
+        self.telemetry.members(&self.core, &members);
         publisher.members(members);
         Ok(())
     }

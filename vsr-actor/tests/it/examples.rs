@@ -71,7 +71,8 @@ fn modules() -> Vec<Module> {
         let first = within.components().next().expect("a file has a name");
         Path::new(first.as_os_str()).with_extension("").into_os_string()
     };
-    names.extend(all.iter().map(|path| name(path)));
+    // `pki` is hidden: it is public only so that vsr-kv can share it.
+    names.extend(all.iter().map(|path| name(path)).filter(|name| name != "pki"));
     let module = |wanted: &std::ffi::OsString| {
         let files = all.iter().filter(|path| name(path) == *wanted);
         let files: Vec<_> = files.map(|path| fs::read_to_string(path).expect("it was listed")).collect();

@@ -1,5 +1,7 @@
 //! Who may be a peer: members prove that they have one secret, or certificates of one authority, and everybody else is refused on both sides.
 
+mod renewal;
+
 use crate::common::{Journal, add};
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, CertificateRevocationListParams, DnType, IsCa, Issuer,
@@ -102,6 +104,16 @@ async fn members_have_one_secret_and_whoever_has_none_or_another_is_refused() {
     Pair::new([Some(secret(b'a')), None]).await.are_strangers(["proves nothing"; 2]).await;
 }
 
+#[tokio::test]
+async fn a_byte_order_mark_and_crlf_do_not_change_the_secret() {
+    let text = "0cc175b9c0f1b6a831c399e269772661\n92eb5ffee6ae2fec3ad71c777531578f\n";
+    let saved_on_windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    Pair::new([text, &saved_on_windows].map(|it| PeerSecurity::shared_secret(it).ok()))
+        .await
+        .work_together()
+        .await;
+}
+
 /// One replica after the other is restarted, twice.
 #[tokio::test]
 async fn a_group_gets_its_secret_while_it_serves() {
@@ -143,13 +155,17 @@ impl Drop for Authority {
 
 impl Authority {
     fn new(name: &str) -> Self {
+        Self::with_subject(name, name)
+    }
+
+    fn with_subject(name: &str, subject: &str) -> Self {
         let directory = std::env::temp_dir().join(format!("vsr-security-{name}-{}", std::process::id()));
         fs::create_dir_all(&directory).expect("there is room");
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages =
             vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign, KeyUsagePurpose::DigitalSignature];
-        params.distinguished_name.push(DnType::CommonName, name);
+        params.distinguished_name.push(DnType::CommonName, subject);
         let key = KeyPair::generate().expect("there is entropy");
         let own = params.self_signed(&key).expect("valid");
         fs::write(directory.join("ca.pem"), own.pem()).expect("there is room");
@@ -237,7 +253,7 @@ async fn certificates_are_renewed_and_revoked_without_a_restart() {
 
     // Files are written one after the other: what does not fit together is not used.
     fs::write(&first.key, "half a k").expect("there is room");
-    pair.says(0, "first.key: nothing of what is needed is in it").await;
+    pair.says(0, "first.key: it contains no usable private key").await;
     ours.sign("first", "cluster-0", serial(3));
     pair.says(0, "renewed").await;
     pair.work_together().await;

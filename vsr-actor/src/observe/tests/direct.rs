@@ -147,7 +147,7 @@ fn tell_all(telemetry: &mut Telemetry, core: &Replica) {
     telemetry.handing_over(core, ViewNumber(1));
     let mut tolerance = FaultTolerance::default();
     tolerance.missing_links.push((ReplicaId(1), ReplicaId(2)));
-    telemetry.members(&Members { fault_tolerance: Some(tolerance), ..Members::default() });
+    telemetry.members(core, &Members { fault_tolerance: Some(tolerance), ..Members::default() });
     telemetry.piece_unreadable(core, ReplicaId(0), &BlobError::new("the disk is gone"));
 }
 
@@ -308,4 +308,19 @@ async fn a_recorder_is_told_together_what_nobody_hears_one_by_one() {
     assert_eq!(capture.seconds("vsr_request_duration_seconds"), [2.0, 2.0, 1.0]);
     assert_eq!(capture.total("vsr_operations_started_total"), 3, "with the one that failed");
     assert_eq!(capture.seconds("vsr_operation_duration_seconds"), [0.5, 0.5], "each took as long");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_view_is_exact_in_a_high_epoch() {
+    let _alone = alone().await;
+    let capture = Capture::default();
+    let recorder = capture.clone();
+    let _recorder = metrics::set_default_local_recorder(&recorder);
+    let clock = Clock::new();
+    let mut status = replica(clock).await.status();
+    let mut telemetry = Telemetry::new(Config::default().group, status, clock, Listeners::default());
+    status.view = ViewNumber(900_000_001 << 32 | 7);
+    telemetry.status(&status);
+    let shown = ["vsr_epoch", "vsr_view_in_epoch"].map(|name| capture.gauge(name, &[]));
+    assert_eq!(shown, [Some(900_000_001.0), Some(7.0)]);
 }

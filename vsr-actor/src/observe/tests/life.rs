@@ -340,3 +340,27 @@ async fn a_primary_that_lost_its_quorum_is_none_in_the_metrics() {
     assert_eq!(all(), (Some(0.0), Some(0.0), Some(0.0)));
     assert_eq!(shown("vsr_up", &[]), Some(1.0), "it waits for the others");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_removed_replica_is_not_reported_as_down() {
+    let _alone = alone().await;
+    let capture = Capture::default();
+    let recorder = capture.clone();
+    let _recorder = metrics::set_default_local_recorder(&recorder);
+    let cluster = Cluster::in_process(3, Adder::default).await.expect("the configuration is valid");
+    add(&cluster.client(), 1).await;
+    let (primary, backups) = settled(&cluster).await;
+    let (kept, dead) = (backups[0], backups[1]);
+    let peer_up = |replica: vsr_core::ReplicaId, peer: vsr_core::ReplicaId| {
+        capture.gauge("vsr_peer_up", &[("replica", &*replica.0.to_string()), ("peer", &*peer.0.to_string())])
+    };
+    cluster.crash(dead).await.expect("it runs");
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert_eq!(peer_up(primary, dead), Some(0.0));
+    cluster.remove(dead).await.expect("two voters are left");
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    for (replica, other) in [(primary, kept), (kept, primary)] {
+        assert!(peer_up(replica, dead).is_some_and(f64::is_nan), "{:?}", peer_up(replica, dead));
+        assert_eq!(peer_up(replica, other), Some(1.0));
+    }
+}

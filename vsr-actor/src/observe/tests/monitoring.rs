@@ -20,6 +20,10 @@ fn faults(text: &str) -> Vec<String> {
     for (at, _) in text.match_indices("vsr_") {
         let name = &text[at..];
         let name = &name[..name.find(|c| !is_name(c)).unwrap_or(name.len())];
+        // vsr-kv has its own test for these.
+        if name.starts_with("vsr_kv_") {
+            continue;
+        }
         let grows = ["rate(", "increase("].iter().any(|function| text[..at].ends_with(function));
         let is_so = match (name.strip_suffix("_bucket"), metric(name)) {
             (Some(histogram), _) => {
@@ -49,12 +53,13 @@ fn dashboard_and_alarms_ask_for_what_there_is() {
     }
 }
 
-/// A label in a query or a text must be one that the metrics have.
+/// A label in a query or a text must be one that the metrics have, or one that Prometheus gives every target.
 #[test]
 fn labels_are_those_of_the_tables() {
     let known: Vec<_> = METRICS.iter().chain(TRANSPORT_METRICS).filter_map(|metric| metric.label).collect();
-    let is_known =
-        |label: &str| ["group", "replica", "cluster", "le"].contains(&label) || known.contains(&label);
+    let is_known = |label: &str| {
+        ["job", "instance", "group", "replica", "cluster", "le"].contains(&label) || known.contains(&label)
+    };
     let [dashboard, alarms] = texts();
     let of_alarms = alarms.split("$labels.").skip(1).map(|rest| rest.split(' ').next().expect("a word"));
     let of_queries = [&dashboard, &alarms].into_iter().flat_map(|text| text.split(" by (").skip(1));

@@ -65,6 +65,7 @@ async fn every_event_reaches_tracing_metrics_and_observers_with_all_its_fields()
         }
     }
     assert_eq!(*observed.lock().expect("no panic"), TRANSPORT_EVENTS.iter().map(|row| row.name).collect());
+    telemetry.certificates(vec![("leaf", 60.0)], true);
     let all = [counters.messages_out, counters.bytes_out, counters.messages_in, counters.bytes_in];
     all.iter().chain([&counters.dropped, &counters.forged]).for_each(|counter| counter.take(1));
     let names: BTreeSet<_> = TRANSPORT_METRICS.iter().map(|metric| metric.name.to_owned()).collect();

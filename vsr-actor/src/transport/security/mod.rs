@@ -1,15 +1,20 @@
 //! How replicas prove to each other who they are, and keep to themselves what they say: TLS 1.3 with a key on both sides.
 
+mod certified;
 mod keys;
 mod reasons;
 mod verifiers;
 
 pub(crate) use reasons::explain;
 
-use crate::PeerRefusal;
+use crate::{
+    PeerRefusal,
+    pki::{FileError, Version},
+};
+use certified::Certified;
 use keys::Keys;
 use std::{
-    fmt, fs, io,
+    fmt, io,
     path::{Path, PathBuf},
     pin::Pin,
     sync::Arc,
@@ -19,7 +24,10 @@ use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     sync::watch,
 };
-use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream, rustls::pki_types::ServerName};
+use tokio_rustls::{
+    TlsAcceptor, TlsConnector, TlsStream,
+    rustls::pki_types::{CertificateDer, ServerName},
+};
 use vsr_core::{ClusterId, ReplicaId};
 
 /// What a peer must prove before it is listened to. Clones are the same.
@@ -80,7 +88,7 @@ pub struct CertificateFiles {
     pub key: PathBuf,
     /// The authorities of the cluster. One may also sign for others: a member's certificate has the name of the cluster.
     pub authorities: PathBuf,
-    /// Lists of certificates that are revoked, if there are any.
+    /// Certificate revocation lists (CRLs). Every CRL in this file and in `authorities` is enforced.
     pub revoked: Option<PathBuf>,
 }
 
@@ -110,8 +118,8 @@ pub enum SecurityError {
 const SECRET_BYTES_MIN: usize = 32;
 
 impl PeerSecurity {
-    /// One secret for all members: whoever has it is one of them, and can speak for each. White space at its ends does not count, so that a
-    /// file may end with a line break.
+    /// One secret for all members: whoever has it is one of them, and can speak for each. White space at its ends is ignored. Members
+    /// also accept each other if their copies differ only by a byte order mark or by CRLF line endings.
     ///
     /// # Errors
     /// It is too short.
@@ -129,7 +137,9 @@ impl PeerSecurity {
     /// # Errors
     /// A file cannot be read, or they do not belong together.
     pub fn certificates(files: CertificateFiles) -> Result<Self, SecurityError> {
-        Ok(Self::new(Keys::of_files(&files)?, Some(Arc::new(files))))
+        let version = files.version();
+        let certified = Certified::read(&files).map_err(unusable)?;
+        Ok(Self::new(Keys::of_certificates(certified, version), Some(Arc::new(files))))
     }
 
     fn new(keys: Keys, files: Option<Arc<CertificateFiles>>) -> Self {
@@ -156,8 +166,11 @@ impl PeerSecurity {
         self.is_optional
     }
 
-    /// Reads the files of certificates again, if they have changed. True: they had, and connections that begin from now on prove something
-    /// with the new ones. [`Tcp`](crate::Tcp) does this by itself, and ends the former connections. It blocks as files do.
+    /// Reads the certificate files again if they have changed, and returns whether new connections use other certificates or CRLs from now on.
+    /// [`Tcp`](crate::Tcp) calls this periodically, and closes the earlier connections. It blocks on file I/O.
+    ///
+    /// A new certificate is first verified as a peer would verify it: its chain, dates and revocation, its use as both client and server, and
+    /// the cluster's name. New CRLs take effect even if the certificate fails; then this returns `true` once, and the error on later calls.
     ///
     /// ```
     /// use vsr_actor::{PeerSecurity, SecurityError};
@@ -171,15 +184,37 @@ impl PeerSecurity {
     /// ```
     ///
     /// # Errors
-    /// They cannot be used: the former ones stay.
+    /// The files cannot be used, or peers would reject the certificate. The current certificate stays in use.
     pub fn renew(&self) -> Result<bool, SecurityError> {
-        let Some(files) = &self.files else { return Ok(false) };
-        if self.keys.borrow().is_of(files) {
-            return Ok(false);
+        match self.reload(None) {
+            Reload { changed: false, refused: Some(error) } => Err(error),
+            Reload { changed, .. } => Ok(changed),
         }
-        let keys = Keys::of_files(files)?;
-        self.keys.send_replace(Arc::new(keys));
-        Ok(true)
+    }
+
+    /// Like [`renew`](Self::renew). If the replica is given, a new certificate must be valid for it.
+    pub(crate) fn reload(&self, replica: Option<(ClusterId, ReplicaId)>) -> Reload {
+        let keys = self.keys.borrow().clone();
+        let (Some(files), Some(current)) = (&self.files, &keys.certified) else { return Reload::default() };
+        let version = files.version();
+        if version == keys.version {
+            return Reload::default();
+        }
+        let (next, version, refused) = match current.renewed(files, replica) {
+            Ok(renewed) => (Some(renewed), version, None),
+            // The old version is kept so that the files are tried again: a certificate may only become valid later.
+            Err(error) => (current.with_new_crls(files), keys.version.clone(), Some(unusable(error))),
+        };
+        let changed = next.is_some();
+        if let Some(next) = next {
+            self.keys.send_replace(Arc::new(Keys::of_certificates(next, version)));
+        }
+        Reload { changed, refused }
+    }
+
+    /// Returns the seconds until the certificate in use expires, and until the first of its CAs does, with their metric labels.
+    pub(crate) fn seconds_left(&self) -> Vec<(&'static str, f64)> {
+        self.keys.borrow().certified.iter().flat_map(|it| it.identity.seconds_left(Some(&it.trust))).collect()
     }
 
     /// The file of the certificate, if there is one to be renewed.
@@ -208,6 +243,19 @@ impl PeerSecurity {
         let name = ServerName::try_from("vsr").expect("a name");
         Ok(Secured { stream: TlsConnector::from(config).connect(name, stream).await?.into(), keys, is_named })
     }
+}
+
+/// The outcome of reading the certificate files again.
+#[derive(Default)]
+pub(crate) struct Reload {
+    /// New connections use other certificates or CRLs.
+    pub(crate) changed: bool,
+    /// Why the current certificate stays in use.
+    pub(crate) refused: Option<SecurityError>,
+}
+
+fn unusable(FileError { path, reason }: FileError) -> SecurityError {
+    SecurityError::File { path, reason }
 }
 
 impl PartialEq for PeerSecurity {
@@ -251,10 +299,7 @@ impl<S> Secured<S> {
         if !self.is_named {
             return PeerProof { names: None };
         }
-        let certificate = self.stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        let parsed = certificate.and_then(|it| webpki::EndEntityCert::try_from(it).ok());
-        let names = parsed.map(|it| it.valid_dns_names().map(str::to_owned).collect());
-        PeerProof { names: Some(names.unwrap_or_default()) }
+        PeerProof::of(self.stream.get_ref().1.peer_certificates().and_then(<[_]>::first))
     }
 
     /// Returns when others have taken the place of the certificates with which this stream began.
@@ -277,6 +322,12 @@ pub struct PeerProof {
 }
 
 impl PeerProof {
+    fn of(certificate: Option<&CertificateDer<'_>>) -> Self {
+        let parsed = certificate.and_then(|it| webpki::EndEntityCert::try_from(it).ok());
+        let names = parsed.map(|it| it.valid_dns_names().map(str::to_owned).collect());
+        Self { names: Some(names.unwrap_or_default()) }
+    }
+
     /// Whether it may say that it is this replica.
     ///
     /// # Errors
@@ -320,16 +371,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Secured<S> {
 }
 
 impl CertificateFiles {
-    fn all(&self) -> impl Iterator<Item = &Path> {
-        let must_be = [&self.certificate, &self.key, &self.authorities];
-        must_be.into_iter().chain(&self.revoked).map(PathBuf::as_path)
-    }
-
-    /// What tells one version of the files from another.
-    fn version(&self) -> keys::Version {
-        self.all()
-            .map(|path| fs::metadata(path).ok().and_then(|it| Some((it.modified().ok()?, it.len()))))
-            .collect()
+    fn version(&self) -> Version {
+        Version::of([&self.certificate, &self.key, &self.authorities].into_iter().chain(&self.revoked))
     }
 }
 

@@ -1,6 +1,9 @@
-//! Why there is no trust, for whoever has to do something about it.
+//! Explains a failed TLS handshake to the operator.
 
-use crate::{HandshakeError, PeerRefusal, Side};
+use crate::{
+    HandshakeError, PeerRefusal, Side,
+    pki::{explain_alert, explain_rejection},
+};
 use std::io;
 use tokio_rustls::rustls::{AlertDescription, CertificateError, Error, PeerIncompatible};
 
@@ -23,28 +26,15 @@ pub(crate) fn explain(error: &io::Error) -> Option<HandshakeError> {
 fn of_this_side(error: &CertificateError) -> String {
     match error {
         CertificateError::ApplicationVerificationFailure => "the other side has another secret".into(),
-        CertificateError::UnknownIssuer => {
-            "no authority that this side knows has signed the certificate of the other side".into()
-        }
-        CertificateError::Revoked => "the certificate of the other side was revoked".into(),
-        _ => format!("the certificate of the other side: {error}"),
+        _ => format!("the certificate of the other side {}", explain_rejection(error)),
     }
 }
 
 fn of_other_side(alert: AlertDescription) -> String {
-    let told = match alert {
-        AlertDescription::AccessDenied => "the other side has another secret",
-        AlertDescription::UnknownCA => {
-            "no authority that the other side knows has signed the certificate of this side"
-        }
-        AlertDescription::CertificateExpired => {
-            "the other side finds that the certificate of this side has expired, or is not valid yet"
-        }
-        AlertDescription::CertificateRevoked => {
-            "the other side knows that the certificate of this side was revoked"
-        }
-        AlertDescription::CertificateRequired => "the other side asks for a certificate",
-        _ => return format!("the other side says {alert:?}"),
-    };
-    told.to_owned()
+    match (alert, explain_alert(alert)) {
+        (_, Some(why)) => format!("the certificate of this side {why}"),
+        (AlertDescription::AccessDenied, _) => "the other side has another secret".into(),
+        (AlertDescription::CertificateRequired, _) => "the other side asks for a certificate".into(),
+        _ => format!("the other side ended the TLS handshake with the alert {alert:?}: its log says why"),
+    }
 }

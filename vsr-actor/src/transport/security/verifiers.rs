@@ -1,27 +1,24 @@
-//! Whom TLS lets through.
+//! Verifies that a peer has the shared secret.
 
 use std::sync::Arc;
 use tokio_rustls::rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme,
-    client::{
-        WebPkiServerVerifier,
-        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
-    },
+    client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
     crypto::{CryptoProvider, verify_tls13_signature_with_raw_key},
     pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime},
     server::danger::{ClientCertVerified, ClientCertVerifier},
 };
 
-/// The other side must have the own key.
+/// The other side must have one of the keys that are derived from the secret.
 #[derive(Debug)]
 pub(super) struct SameKey {
-    pub(super) public: SubjectPublicKeyInfoDer<'static>,
+    pub(super) accepted: Vec<CertificateDer<'static>>,
     pub(super) provider: Arc<CryptoProvider>,
 }
 
 impl SameKey {
     fn check(&self, public: &CertificateDer<'_>) -> Result<(), Error> {
-        if public.as_ref() == self.public.as_ref() {
+        if self.accepted.iter().any(|it| it.as_ref() == public.as_ref()) {
             Ok(())
         } else {
             Err(CertificateError::ApplicationVerificationFailure.into())
@@ -125,50 +122,5 @@ impl ClientCertVerifier for SameKey {
 
     fn requires_raw_public_keys(&self) -> bool {
         true
-    }
-}
-
-/// All that is asked of a certificate but its name: who is called shows only when it has answered.
-#[derive(Debug)]
-pub(super) struct AnyName(pub(super) Arc<WebPkiServerVerifier>);
-
-impl ServerCertVerifier for AnyName {
-    fn verify_server_cert(
-        &self,
-        certificate: &CertificateDer<'_>,
-        between: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        ocsp: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        // The name comes last: whatever else is wrong is told instead.
-        match self.0.verify_server_cert(certificate, between, name, ocsp, now) {
-            Err(Error::InvalidCertificate(
-                CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-            )) => Ok(ServerCertVerified::assertion()),
-            other => other,
-        }
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        only_tls13()
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls13_signature(message, certificate, signature)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.supported_verify_schemes()
     }
 }

@@ -1,37 +1,32 @@
-//! Certificates expire, and others take their place while the transport runs.
+//! Reloads the certificate files while the transport runs, and reports when the certificates expire.
 
 use super::shared::Shared;
 use crate::{PeerSecurity, observe::TransportEvent};
 use std::{path::Path, sync::Arc};
 use tokio::{task::spawn_blocking, time::sleep};
 
-/// Looks at the files again and again, until the transport is shut down.
+/// Checks the files periodically, until the transport shuts down.
 pub(super) async fn keep(security: PeerSecurity, shared: Arc<Shared>) {
-    let mut told = None;
+    let replica = (shared.config.cluster, shared.config.id);
+    let mut reported = None;
     loop {
+        shared.telemetry.certificates(security.seconds_left(), reported.is_some());
         sleep(shared.config.renewal_interval).await;
-        let renewed = {
-            let security = security.clone();
-            spawn_blocking(move || security.renew()).await
-        };
-        // Whoever ends the runtime ends this.
-        let Ok(renewed) = renewed else { return };
-        match renewed {
-            Ok(false) => {}
-            Ok(true) => {
-                told = None;
+        let reloading = security.clone();
+        // This fails only when the runtime shuts down.
+        let Ok(reload) = spawn_blocking(move || reloading.reload(Some(replica))).await else { return };
+        let reason = reload.refused.map(|error| error.to_string());
+        match &reason {
+            None if reload.changed => {
                 let certificate = security.certificate().map(Path::display).map(|it| it.to_string());
                 let certificate = certificate.unwrap_or_default();
                 shared.telemetry.tell(&TransportEvent::CertificatesRenewed { certificate });
             }
-            // They are half written perhaps.
-            Err(error) => {
-                let reason = error.to_string();
-                if told.as_ref() != Some(&reason) {
-                    shared.telemetry.tell(&TransportEvent::CertificatesUnusable { reason: reason.clone() });
-                    told = Some(reason);
-                }
+            Some(new) if reason != reported => {
+                shared.telemetry.tell(&TransportEvent::CertificatesUnusable { reason: new.clone() });
             }
+            _ => {}
         }
+        reported = reason;
     }
 }
