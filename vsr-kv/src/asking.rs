@@ -1,6 +1,9 @@
 //! Asks the admin port of a replica.
 
-use crate::{sockets, tls};
+use crate::{
+    sockets,
+    tls::{self, ClientTls, TlsError},
+};
 use http_body_util::{BodyExt, Empty};
 use hyper::{
     Request, StatusCode, Uri,
@@ -9,7 +12,7 @@ use hyper::{
     header::{AUTHORIZATION, HOST, HeaderValue},
 };
 use hyper_util::rt::TokioIo;
-use std::{io, path::Path};
+use std::io;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
@@ -23,8 +26,13 @@ pub(crate) enum Unanswered {
     Unreachable(io::Error),
     /// The connection has ended too early.
     Broken(hyper::Error),
-    /// The replica says why.
+    /// The replica refuses the request, or TLS cannot be established.
     Refused(String),
+}
+
+/// Reports a TLS failure as a refusal, because the address is right and a retry does not help.
+fn unless_tls<E: std::error::Error + 'static>(error: E, otherwise: fn(E) -> Unanswered) -> Unanswered {
+    tls::explain(&error).map_or_else(|| otherwise(error), Unanswered::Refused)
 }
 
 /// An answer that comes part by part, for as long as this value lives.
@@ -35,19 +43,26 @@ pub(crate) struct Answer {
     _connection: JoinSet<Result<(), hyper::Error>>,
 }
 
-/// What a replica answers at its admin port. One that speaks TLS has a certificate that one of `authorities` has signed.
+/// Sends a GET request to the admin port of a replica.
 pub(crate) async fn get(
     address: &str,
-    authorities: Option<&Path>,
+    tls: &ClientTls,
     secret: Option<&str>,
     path: &'static str,
 ) -> Result<Answer, Unanswered> {
+    let connector =
+        tls.connector().map_err(|error| Unanswered::Refused(TlsError::from(error).to_string()))?;
     let stream = TcpStream::connect(address).await.map_err(Unanswered::Unreachable)?;
     // A firewall may drop a connection silently while the replica prepares a long answer.
     sockets::keep_alive(&stream).map_err(Unanswered::Unreachable)?;
-    let stream: Box<dyn Stream> = match authorities {
+    let stream: Box<dyn Stream> = match connector {
         None => Box::new(stream),
-        Some(path) => Box::new(tls::connect(stream, address, path).await.map_err(Unanswered::Unreachable)?),
+        Some(connector) => Box::new(
+            connector
+                .connect(stream, address)
+                .await
+                .map_err(|error| unless_tls(error, Unanswered::Unreachable))?,
+        ),
     };
     let (mut sender, connection) = handshake(TokioIo::new(stream)).await.map_err(Unanswered::Broken)?;
     let mut connections = JoinSet::new();
@@ -62,7 +77,15 @@ pub(crate) async fn get(
         let bearer = bearer.map_err(|_| refused("the password or token has a line break"))?;
         request.headers_mut().insert(AUTHORIZATION, bearer);
     }
-    let answer = sender.send_request(request).await.map_err(Unanswered::Broken)?;
+    let answer = match sender.send_request(request).await {
+        Ok(answer) => answer,
+        Err(error) => {
+            // If the connection failed before it took the request, only its task knows the cause.
+            drop(sender);
+            let cause = connections.join_next().await.and_then(|ended| ended.ok()?.err());
+            return Err(unless_tls(cause.unwrap_or(error), Unanswered::Broken));
+        }
+    };
     let status = answer.status();
     let body = answer.into_body();
     if status != StatusCode::OK {

@@ -3,7 +3,10 @@
 mod download;
 mod part;
 
-use crate::store::{Moment, Operation, Reply, Store};
+use crate::{
+    store::{Moment, Operation, Reply, Store},
+    tls::ClientTls,
+};
 use download::Download;
 use part::Part;
 use std::{
@@ -111,6 +114,16 @@ pub async fn fetch_from(
     password: Option<&str>,
     to: &Path,
 ) -> Result<String, BackupError> {
+    fetch_with(address, &ClientTls::trusting(authorities), password, to).await
+}
+
+/// Like [`fetch_from`], and may present a client certificate.
+pub(crate) async fn fetch_with(
+    address: &str,
+    tls: &ClientTls,
+    password: Option<&str>,
+    to: &Path,
+) -> Result<String, BackupError> {
     let failed = |source| BackupError::File { path: to.into(), source };
     if is_stream(to) {
         let output: Pin<Box<dyn AsyncWrite + Send>> = if to == Path::new(STANDARD_STREAM) {
@@ -123,7 +136,7 @@ pub async fn fetch_from(
         } else {
             Box::pin(File::options().write(true).open(to).await.map_err(failed)?)
         };
-        let bytes = stream(Download::start(address, authorities, password).await?, output, to).await?;
+        let bytes = stream(Download::start(address, tls, password).await?, output, to).await?;
         return Ok(format!("{bytes} bytes were sent; check the stored copy with `vsr-kv verify`"));
     }
     if to.symlink_metadata().is_ok() {
@@ -131,7 +144,7 @@ pub async fn fetch_from(
     }
     // Created first, so that a wrong path fails before the replica copies its state.
     let (part, file) = Part::create(to).map_err(failed)?;
-    save(Download::start(address, authorities, password).await?, file.into(), to).await?;
+    save(Download::start(address, tls, password).await?, file.into(), to).await?;
     let whole = part.path().to_owned();
     let found =
         spawn_blocking(move || Backup::verify(whole)).await.map_err(|error| failed(error.into()))??;

@@ -9,6 +9,7 @@ use crate::maelstrom;
 use crate::offline::{self, ForceFlags, OfflineError, Restore};
 use crate::serve::{Flags, Options, Serve, ServeError};
 use crate::server::Settings;
+use crate::tls::ClientTls;
 use crate::told::{say, told};
 use crate::top;
 use clap::{Parser, Subcommand};
@@ -64,18 +65,16 @@ enum Command {
         /// The admin port of a replica, any of the group: on this machine, unless it has TLS and a token.
         #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8400")]
         admin: String,
-        /// The admin port speaks TLS: who must have signed its certificate.
-        #[arg(long, value_name = "FILE")]
-        cacert: Option<PathBuf>,
+        #[command(flatten)]
+        tls: ClientTls,
     },
     /// Shows a running group in the terminal: what each replica does, throughput, and the last events.
     Top {
         /// The admin port of a replica, any of the group. The primary knows most of the others.
         #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8400")]
         admin: String,
-        /// The admin port speaks TLS: who must have signed its certificate.
-        #[arg(long, value_name = "FILE")]
-        cacert: Option<PathBuf>,
+        #[command(flatten)]
+        tls: ClientTls,
         /// Shows it once, as it is now, and ends.
         #[arg(long)]
         once: bool,
@@ -154,11 +153,11 @@ pub fn run() -> ExitCode {
             say(&found);
             true
         }),
-        Command::Backup { to, admin, cacert } => on_all_processors(fetch_backup(to, admin, cacert)),
-        Command::Top { admin, cacert, once } => on_all_processors(async move {
+        Command::Backup { to, admin, tls } => on_all_processors(fetch_backup(to, admin, tls)),
+        Command::Top { admin, tls, once } => on_all_processors(async move {
             let mut stop = StopSignal::new()?;
             tokio::select! {
-                ended = top::run(&admin, cacert.as_deref(), once) => ended?,
+                ended = top::run(&admin, &tls, once) => ended?,
                 stopped = stop.received() => stopped?,
             }
             Ok(true)
@@ -240,12 +239,12 @@ fn complete<T>(runtime: Runtime, work: impl Future<Output = T>) -> T {
     result
 }
 
-async fn fetch_backup(to: PathBuf, admin: String, cacert: Option<PathBuf>) -> Result<bool, Box<dyn Error>> {
+async fn fetch_backup(to: PathBuf, admin: String, tls: ClientTls) -> Result<bool, Box<dyn Error>> {
     let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
     let secret = ["VSR_ADMIN_TOKEN", "REDISCLI_AUTH"].into_iter().find_map(variable);
     let mut stop = StopSignal::new()?;
     let summary = tokio::select! {
-        fetched = backup::fetch_from(&admin, cacert.as_deref(), secret.as_deref(), &to) => fetched?,
+        fetched = backup::fetch_with(&admin, &tls, secret.as_deref(), &to) => fetched?,
         // Dropping the future removes the partial file.
         _ = stop.received() => return Err("interrupted by a signal: there is no backup".into()),
     };
@@ -307,6 +306,8 @@ fn explain(error: &ServeError) -> u8 {
 
 async fn serve_until_told(options: Options) -> Result<(), ServeError> {
     let mut stop = StopSignal::new()?;
+    #[cfg(unix)]
+    let _hangups = signal::ignore_hangups()?;
     let serve = tokio::select! {
         started = Serve::start(options, Some(prometheus::record()?)) => started?,
         told = stop.received() => return Ok(told?),

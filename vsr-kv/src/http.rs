@@ -3,7 +3,7 @@
 use crate::tls::Tls;
 use http_body_util::{BodyExt, Full, combinators::UnsyncBoxBody};
 use hyper::{
-    HeaderMap, Request, Response, StatusCode,
+    HeaderMap, Request, Response, StatusCode, Version,
     body::{Body, Bytes, Incoming},
     header::{CACHE_CONTROL, CONTENT_TYPE, HOST, HeaderName, HeaderValue, ORIGIN},
     http::uri::Authority,
@@ -69,6 +69,8 @@ impl fmt::Debug for Site {
 #[derive(Clone, Debug)]
 pub(crate) struct Asker {
     pub(crate) address: IpAddr,
+    /// It has connected from the address to which it connected, as a program on this machine does.
+    pub(crate) is_at_own_address: bool,
     pub(crate) patience: Patience,
 }
 
@@ -142,7 +144,8 @@ pub(crate) async fn serve(
 
 async fn connection(stream: TcpStream, tls: Option<Tls>, site: Site, patience: Patience) {
     let Ok(address) = stream.peer_addr().map(|peer| peer.ip().to_canonical()) else { return };
-    let asker = Asker { address, patience };
+    let is_at_own_address = stream.local_addr().is_ok_and(|own| own.ip().to_canonical() == address);
+    let asker = Asker { address, is_at_own_address, patience };
     match tls {
         None => answer_all(stream, site, asker).await,
         Some(tls) => match tls.accept(stream, NEEDS_TLS).await {
@@ -196,6 +199,16 @@ pub(crate) fn is_called_by_address(headers: &HeaderMap) -> bool {
         |host: &str| host == "localhost" || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
     let host = value(headers, HOST).and_then(|host| host.parse::<Authority>().ok());
     host.is_some_and(|host| is_address(host.host()))
+}
+
+/// Returns whether a request shows signs of a proxy. A proxy on this machine makes every request look local.
+pub(crate) fn looks_proxied<B>(request: &Request<B>) -> bool {
+    const NAMES: [&str; 6] =
+        ["forwarded", "via", "x-real-ip", "x-client-ip", "true-client-ip", "cf-connecting-ip"];
+    const PREFIXES: [&str; 3] = ["x-forwarded-", "x-original-", "x-envoy-"];
+    let is_of_proxy = |name: &str| NAMES.contains(&name) || PREFIXES.iter().any(|it| name.starts_with(it));
+    // With nothing but `proxy_pass`, nginx adds no header, but uses HTTP/1.0.
+    request.version() < Version::HTTP_11 || request.headers().keys().any(|name| is_of_proxy(name.as_str()))
 }
 
 /// Whether a request comes from a page of this port, or from no page at all.

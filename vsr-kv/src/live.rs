@@ -114,7 +114,13 @@ impl Live {
             return response(StatusCode::OK, EVENTS, Empty::new().map_err(|never| match never {}));
         }
         match self.0.places.clone().try_acquire_owned() {
-            Ok(place) => response(StatusCode::OK, EVENTS, Feed::new(self.clone(), asker.patience, place)),
+            Ok(place) => {
+                let mut events =
+                    response(StatusCode::OK, EVENTS, Feed::new(self.clone(), asker.patience, place));
+                // Otherwise nginx holds the events back until its buffer is full.
+                events.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
+                events
+            }
             Err(_) => told(
                 StatusCode::SERVICE_UNAVAILABLE,
                 TEXT,

@@ -90,7 +90,7 @@ impl Serve {
         let admin_port = Admin::new(&options, state.clone(), live.clone(), metrics);
         background.spawn(admin::serve(admin, admin_port));
         if let Some(tls) = options.access.tls.clone() {
-            background.spawn(tls.keep_renewed());
+            background.spawn(tls.keep_renewed(options.id));
         }
         background.spawn(tell_refusals(tcp.clone()));
         let meter = Meter::default();

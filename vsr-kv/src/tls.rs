@@ -1,8 +1,18 @@
-//! TLS for clients, people and probes: this side has a certificate, and asks for one if it is told whose.
+//! TLS for the client port and the admin port.
 
+mod client;
+mod renewal;
+#[cfg(test)]
+mod tests;
+
+#[cfg(test)]
+use client::Connector;
+pub(crate) use client::{ClientTls, explain};
+
+use metrics::{counter, describe_counter, describe_gauge, gauge};
 use std::{
-    fmt, fs, io,
-    path::{Path, PathBuf},
+    fmt, io,
+    path::PathBuf,
     sync::{Arc, PoisonError, RwLock},
     time::{Duration, SystemTime},
 };
@@ -13,17 +23,15 @@ use tokio::{
     time::{sleep, timeout},
 };
 use tokio_rustls::{
-    TlsAcceptor, TlsConnector, client,
-    rustls::{
-        ClientConfig, RootCertStore, ServerConfig,
-        crypto::{CryptoProvider, ring as provider},
-        pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject},
-        server::WebPkiClientVerifier,
-        version::TLS13,
-    },
+    TlsAcceptor,
+    rustls::{ServerConfig, version::TLS13},
     server,
 };
 use tracing::{info, warn};
+use vsr_actor::{
+    ReplicaId,
+    pki::{self, FileError, Identity, Trust, Version},
+};
 
 /// How long a client may take to begin.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -31,9 +39,13 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 /// What every connection with TLS begins with.
 const HANDSHAKE: u8 = 0x16;
-/// How much of what somebody said without TLS is read, and for how long, so that he can read the answer.
-const PLAIN_BYTES_MAX: u64 = 64 << 10;
-const PLAIN_TIMEOUT: Duration = Duration::from_secs(1);
+/// How much is read from a refused client, and for how long, so that it receives the reason.
+const LINGER_BYTES_MAX: u64 = 64 << 10;
+const LINGER: Duration = Duration::from_secs(1);
+
+const EXPIRY: &str = "vsr_kv_certificate_seconds_until_expiry";
+const FAILING: &str = "vsr_kv_certificate_renewal_failing";
+const RENEWED: &str = "vsr_kv_certificates_renewed_total";
 
 /// Where the certificate of a server is. All are PEM.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,7 +54,7 @@ pub struct TlsFiles {
     pub certificate: PathBuf,
     /// Its key.
     pub key: PathBuf,
-    /// Authorities: clients must have a certificate that one of them has signed. Nothing: they need none.
+    /// The CAs that sign client certificates, and their CRLs. With `None`, clients need no certificate.
     pub authorities: Option<PathBuf>,
 }
 
@@ -56,20 +68,27 @@ pub struct TlsError {
     pub reason: String,
 }
 
+impl From<FileError> for TlsError {
+    fn from(FileError { path, reason }: FileError) -> Self {
+        Self { path, reason }
+    }
+}
+
 /// The side that is called. Clones are the same.
 #[derive(Clone)]
 pub struct Tls {
     files: Arc<TlsFiles>,
-    present: Arc<RwLock<Present>>,
+    present: Arc<RwLock<Arc<Present>>>,
 }
 
+/// What new connections use.
 struct Present {
     config: Arc<ServerConfig>,
+    identity: Identity,
+    trust: Option<Trust>,
+    /// The version of the files that was last accepted in full.
     version: Version,
 }
-
-/// When each file was changed, and how long it is.
-type Version = Vec<Option<(SystemTime, u64)>>;
 
 impl Tls {
     /// Reads the files.
@@ -77,7 +96,7 @@ impl Tls {
     /// # Errors
     /// One cannot be read, or they do not belong together.
     pub fn new(files: TlsFiles) -> Result<Self, TlsError> {
-        let present = Arc::new(RwLock::new(Present::read(&files)?));
+        let present = Arc::new(RwLock::new(Arc::new(Present::read(&files)?)));
         Ok(Self { files: Arc::new(files), present })
     }
 
@@ -86,38 +105,67 @@ impl Tls {
         self.files.authorities.is_some()
     }
 
-    /// Uses the files as they are now. True: they have changed.
+    fn present(&self) -> Arc<Present> {
+        self.present.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn install(&self, present: Present) {
+        *self.present.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(present);
+    }
+
+    /// Uses the files if they have changed and clients would accept the certificate. Returns whether they have changed.
     fn renew(&self) -> Result<bool, TlsError> {
-        if self.present.read().unwrap_or_else(PoisonError::into_inner).version == version(&self.files) {
+        let current = self.present();
+        if current.version == version(&self.files) {
             return Ok(false);
         }
-        let present = Present::read(&self.files)?;
-        *self.present.write().unwrap_or_else(PoisonError::into_inner) = present;
+        match current.renewed(&self.files) {
+            Ok(renewed) => self.install(renewed),
+            Err(error) => {
+                if let Some(present) = current.with_new_crls(&self.files) {
+                    self.install(present);
+                }
+                return Err(error.into());
+            }
+        }
         Ok(true)
     }
 
-    /// Looks at the files again and again, until it is dropped.
-    pub(crate) async fn keep_renewed(self) {
-        let mut told = String::new();
+    /// Checks the files periodically and updates the metrics, until it is dropped.
+    pub(crate) async fn keep_renewed(self, replica: ReplicaId) {
+        describe_gauge!(
+            EXPIRY,
+            "Seconds until the certificate for clients expires, or the first of its CAs."
+        );
+        describe_gauge!(FAILING, "1 while the certificate files for clients have changed and are refused.");
+        describe_counter!(RENEWED, "Times that the certificate files for clients were reloaded.");
+        let replica = ("replica", replica.0.to_string());
+        let labels = [replica.clone()];
+        let (failing, renewed) = (gauge!(FAILING, &labels), counter!(RENEWED, &labels));
+        let mut reported = None;
         loop {
+            let present = self.present();
+            for (certificate, seconds) in present.identity.seconds_left(present.trust.as_ref()) {
+                gauge!(EXPIRY, &[replica.clone(), ("certificate", certificate.into())]).set(seconds);
+            }
+            failing.set(u8::from(reported.is_some()));
             sleep(RENEWAL_INTERVAL).await;
             let this = self.clone();
-            match spawn_blocking(move || this.renew()).await {
-                Ok(Ok(false)) => {}
-                Ok(Ok(true)) => {
-                    told.clear();
+            // This fails only when the runtime shuts down.
+            let Ok(outcome) = spawn_blocking(move || this.renew()).await else { return };
+            match &outcome {
+                Ok(true) => {
+                    renewed.increment(1);
                     info!(certificate = %self.files.certificate.display(), "new connections get the new certificate");
                 }
-                // They are half written perhaps.
-                Ok(Err(error)) => {
-                    let error = error.to_string();
-                    if told != error {
-                        warn!("the certificate for clients has changed, and the former one stays: {error}");
-                        told = error;
-                    }
+                Err(error) if reported.as_ref() != Some(error) => {
+                    warn!(
+                        "the new TLS files for clients are unusable, so the current certificate stays in use: {error}"
+                    );
                 }
-                Err(_) => return,
+                _ => {}
             }
+            reported = outcome.err();
         }
     }
 
@@ -130,14 +178,21 @@ impl Tls {
         stream: TcpStream,
         answer: &[u8],
     ) -> io::Result<server::TlsStream<TcpStream>> {
-        let config = self.present.read().unwrap_or_else(PoisonError::into_inner).config.clone();
+        let config = self.present().config.clone();
         let accepted = timeout(HANDSHAKE_TIMEOUT, async {
             let mut first = [0];
             if stream.peek(&mut first).await? == 1 && first[0] != HANDSHAKE {
                 refuse(stream, answer).await?;
                 return Err(io::Error::new(io::ErrorKind::InvalidData, "it speaks without TLS"));
             }
-            TlsAcceptor::from(config).accept(stream).await
+            match TlsAcceptor::from(config).accept(stream).into_fallible().await {
+                Ok(stream) => Ok(stream),
+                Err((error, stream)) => {
+                    // The handshake's error is the one to report.
+                    let _ = refuse(stream, b"").await;
+                    Err(error)
+                }
+            }
         });
         accepted.await.map_err(io::Error::from).flatten()
     }
@@ -147,8 +202,8 @@ async fn refuse(mut stream: TcpStream, answer: &[u8]) -> io::Result<()> {
     stream.write_all(answer).await?;
     stream.shutdown().await?;
     // Closing it with something unread would take the answer away.
-    let mut unread = stream.take(PLAIN_BYTES_MAX);
-    let _ = timeout(PLAIN_TIMEOUT, tokio::io::copy(&mut unread, &mut tokio::io::sink())).await;
+    let mut unread = stream.take(LINGER_BYTES_MAX);
+    let _ = timeout(LINGER, tokio::io::copy(&mut unread, &mut tokio::io::sink())).await;
     Ok(())
 }
 
@@ -159,88 +214,52 @@ impl fmt::Debug for Tls {
 }
 
 impl Present {
-    fn read(files: &TlsFiles) -> Result<Self, TlsError> {
-        // Looked at first: what changes meanwhile is read again.
+    fn read(files: &TlsFiles) -> Result<Self, FileError> {
         let version = version(files);
-        let chain: Vec<CertificateDer<'static>> = read(&files.certificate)?;
-        let key = read::<PrivateKeyDer<'static>>(&files.key)?.remove(0);
-        let builder = ServerConfig::builder_with_provider(provider())
+        let identity = Identity::read(&files.certificate, &files.key)?;
+        let trust =
+            files.authorities.as_ref().map(|path| Trust::read(path, None, identity.chain())).transpose()?;
+        Self::new(files, identity, trust, version)
+    }
+
+    fn new(
+        files: &TlsFiles,
+        identity: Identity,
+        trust: Option<Trust>,
+        version: Version,
+    ) -> Result<Self, FileError> {
+        let builder = ServerConfig::builder_with_provider(pki::provider())
             .with_protocol_versions(&[&TLS13])
             .expect("the provider has TLS 1.3");
-        let builder = match &files.authorities {
+        let builder = match trust.as_ref().zip(files.authorities.as_ref()) {
             None => builder.with_no_client_auth(),
-            Some(path) => {
-                let verifier = WebPkiClientVerifier::builder_with_provider(roots(path)?.into(), provider());
-                builder.with_client_cert_verifier(verifier.build().map_err(|error| unusable(path, &error))?)
-            }
+            Some((trust, path)) => builder.with_client_cert_verifier(Arc::new(trust.verifier(path)?)),
         };
-        let config = builder.with_single_cert(chain, key);
-        let of_another = |error| format!("it is not the key of the certificate: {error}");
-        let config = config.map_err(|error| unusable(&files.key, &of_another(error)))?;
-        Ok(Self { config: Arc::new(config), version })
+        let mut config = builder.with_cert_resolver(identity.resolver());
+        // A resumed session skips verification, so it would outlive the certificates of both sides.
+        config.send_tls13_tickets = 0;
+        Ok(Self { config: Arc::new(config), identity, trust, version })
+    }
+
+    /// Reads the files again, unless clients would reject the certificate in them.
+    fn renewed(&self, files: &TlsFiles) -> Result<Self, FileError> {
+        let new = Self::read(files)?;
+        let authorities = new.trust.as_ref().map_or(&[][..], Trust::authorities);
+        match renewal::objection(self.identity.chain(), new.identity.chain(), authorities, SystemTime::now())
+        {
+            None => Ok(new),
+            Some(why) => Err(FileError::new(&files.certificate, format!("the certificate {why}"))),
+        }
+    }
+
+    /// Returns the same with the new CRLs of the CA file, if there are any. A bad certificate must not delay a revocation.
+    fn with_new_crls(&self, files: &TlsFiles) -> Option<Self> {
+        let newer = Trust::read(files.authorities.as_ref()?, None, self.identity.chain()).ok()?;
+        let trust = self.trust.as_ref()?.with_crls_of(&newer)?;
+        Self::new(files, self.identity.clone(), Some(trust), self.version.clone()).ok()
     }
 }
 
-/// Calls a server whose certificate one of these authorities has signed, for the host that was called.
-///
-/// # Errors
-/// The file cannot be used, or the server is another one.
-pub(crate) async fn connect(
-    stream: TcpStream,
-    host: &str,
-    authorities: &Path,
-) -> io::Result<client::TlsStream<TcpStream>> {
-    let other = |error: &dyn fmt::Display| io::Error::other(error.to_string());
-    let roots = roots(authorities).map_err(|error| other(&error))?;
-    let config = ClientConfig::builder_with_provider(provider())
-        .with_protocol_versions(&[&TLS13])
-        .expect("the provider has TLS 1.3")
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    let host = host.rsplit_once(':').map_or(host, |(host, _)| host).trim_matches(['[', ']']);
-    let name = ServerName::try_from(host.to_owned()).map_err(|error| other(&error))?;
-    TlsConnector::from(Arc::new(config)).connect(name, stream).await
-}
-
-#[expect(
-    deprecated,
-    reason = "the other provider has an exchange of keys that quantum computers do not break, and takes a minute to compile"
-)]
-fn provider() -> Arc<CryptoProvider> {
-    Arc::new(provider::default_provider())
-}
-
-fn version(files: &TlsFiles) -> Version {
-    let TlsFiles { certificate, key, authorities } = files;
-    let look = |path: &PathBuf| {
-        let file = fs::metadata(path).ok()?;
-        Some((file.modified().ok()?, file.len()))
-    };
-    [certificate, key].into_iter().chain(authorities).map(look).collect()
-}
-
-fn roots(path: &Path) -> Result<RootCertStore, TlsError> {
-    let mut roots = RootCertStore::empty();
-    for authority in read::<CertificateDer<'static>>(path)? {
-        roots.add(authority).map_err(|error| unusable(path, &error))?;
-    }
-    Ok(roots)
-}
-
-fn unusable(path: &Path, reason: &dyn fmt::Display) -> TlsError {
-    TlsError { path: path.into(), reason: reason.to_string() }
-}
-
-/// All of a kind that is in a PEM file.
-fn read<T: PemObject>(path: &Path) -> Result<Vec<T>, TlsError> {
-    let bytes = fs::read(path).map_err(|error| unusable(path, &format!("it cannot be read: {error}")))?;
-    let found: Result<Vec<T>, _> = T::pem_slice_iter(&bytes).collect();
-    match found {
-        Ok(found) if !found.is_empty() => Ok(found),
-        Ok(_) => Err(unusable(
-            path,
-            &"nothing of what is needed is in it: it must be PEM, which has lines like `-----BEGIN CERTIFICATE-----`",
-        )),
-        Err(error) => Err(unusable(path, &format!("it is no PEM file: {error}"))),
-    }
+fn version(TlsFiles { certificate, key, authorities }: &TlsFiles) -> Version {
+    Version::of([certificate, key].into_iter().chain(authorities))
 }

@@ -3,10 +3,11 @@
 use crate::{
     asking::{self, Unanswered},
     live::{EventLine, News, ReplicaInfo, Second},
+    tls::ClientTls,
 };
 use console::{Style, Term, measure_text_width, truncate_str};
 use http_body_util::BodyExt;
-use std::{fmt::Write, io, path::Path, time::Duration};
+use std::{fmt::Write, io, time::Duration};
 use tokio::time::{sleep, timeout};
 
 /// Until somebody tries again whose connection has ended.
@@ -32,14 +33,14 @@ pub(crate) enum TopError {
 }
 
 /// Shows the group until it is dropped, or `once`.
-pub(crate) async fn run(address: &str, authorities: Option<&Path>, once: bool) -> Result<(), TopError> {
+pub(crate) async fn run(address: &str, tls: &ClientTls, once: bool) -> Result<(), TopError> {
     // As it is copied from a browser.
     let address = address.trim_start_matches("http://").trim_start_matches("https://").trim_end_matches('/');
     let terminal = Term::stdout();
     let mut picture = Picture::default();
     let mut is_first = true;
     loop {
-        let asked = timeout(SILENCE_MAX, asking::get(address, authorities, None, "/live")).await;
+        let asked = timeout(SILENCE_MAX, asking::get(address, tls, None, "/live")).await;
         let ended =
             match asked.unwrap_or_else(|_| Err(Unanswered::Unreachable(io::ErrorKind::TimedOut.into()))) {
                 Ok(mut answer) => {

@@ -1,11 +1,14 @@
 //! Receives a backup from an admin port, and gives up when the replica is silent.
 
 use super::BackupError;
-use crate::asking::{self, Answer, Unanswered};
+use crate::{
+    asking::{self, Answer, Unanswered},
+    tls::ClientTls,
+};
 use http_body_util::BodyExt;
 use hyper::body::{Body as _, Bytes};
 use indicatif::{ProgressBar, ProgressStyle};
-use std::{path::Path, time::Duration};
+use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 /// How long the replica may be silent.
@@ -25,12 +28,12 @@ impl Download {
     /// Requests a backup, and waits until the replica begins to send it.
     pub(super) async fn start(
         address: &str,
-        authorities: Option<&Path>,
+        tls: &ClientTls,
         secret: Option<&str>,
     ) -> Result<Self, BackupError> {
         let asked = tokio::select! {
-            asked = asking::get(address, authorities, secret, "/backup") => asked,
-            () = silence(address, authorities) => return Err(timed_out(address)),
+            asked = asking::get(address, tls, secret, "/backup") => asked,
+            () = silence(address, tls) => return Err(timed_out(address)),
         };
         let address = address.to_owned();
         let answer = match asked {
@@ -66,13 +69,11 @@ fn timed_out(address: &str) -> BackupError {
 ///
 /// The replica copies its state before it sends a byte, which may take any time, so the request itself has no timeout. A replica that
 /// still answers closes the connection when the copy makes no progress.
-async fn silence(address: &str, authorities: Option<&Path>) {
+async fn silence(address: &str, tls: &ClientTls) {
     let answered = || async {
         loop {
             sleep(CHECK_INTERVAL).await;
-            if let Ok(_) | Err(Unanswered::Refused(_)) =
-                asking::get(address, authorities, None, "/healthz").await
-            {
+            if let Ok(_) | Err(Unanswered::Refused(_)) = asking::get(address, tls, None, "/healthz").await {
                 return;
             }
         }
@@ -109,7 +110,7 @@ mod tests {
             stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\n").expect("it is open");
             stream
         });
-        let mut download = Download::start(&address, None, None).await.expect("it begins");
+        let mut download = Download::start(&address, &ClientTls::default(), None).await.expect("it begins");
         let _open = replica.join().expect("no panic");
         tokio::time::pause();
         assert!(matches!(download.next().await, Err(BackupError::TimedOut { .. })));

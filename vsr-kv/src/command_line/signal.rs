@@ -1,4 +1,4 @@
-//! Orders to end.
+//! The signals that the program handles.
 
 /// Ctrl-C, or the order of a supervisor to end. Listens from the beginning: a signal between two waits is not lost.
 #[cfg(unix)]
@@ -21,6 +21,21 @@ impl StopSignal {
         }
         Ok(())
     }
+}
+
+/// Keeps SIGHUP from killing the process, and logs it until the returned value is dropped. Log rotation, certificate hooks and closed
+/// terminals send it to all replicas at about the same time.
+#[cfg(unix)]
+pub(crate) fn ignore_hangups() -> std::io::Result<tokio::task::JoinSet<()>> {
+    use tokio::signal::unix::{SignalKind, signal};
+    let mut hangups = signal(SignalKind::hangup())?;
+    let mut task = tokio::task::JoinSet::new();
+    task.spawn(async move {
+        while hangups.recv().await.is_some() {
+            tracing::info!("SIGHUP is ignored: certificates are reloaded automatically, and other settings need a restart");
+        }
+    });
+    Ok(task)
 }
 
 #[cfg(not(unix))]

@@ -2,7 +2,7 @@
 
 use super::console;
 use crate::{
-    http::{Answer, Asker, PROMETHEUS, Site, TEXT, is_from_here, told},
+    http::{Answer, Asker, PROMETHEUS, Site, TEXT, is_from_here, looks_proxied, told},
     live::{self, Live},
     store::Store,
 };
@@ -57,8 +57,12 @@ impl Page {
     async fn act(&self, request: Request<Incoming>, asker: Asker) -> Response<Answer> {
         // A browser may have made the connection long before it had something to ask.
         asker.patience.renew();
-        if !is_from_here(request.headers()) {
-            return told(StatusCode::FORBIDDEN, TEXT, "only the page of this port may do that\n");
+        if !is_from_here(request.headers()) || looks_proxied(&request) {
+            return told(
+                StatusCode::FORBIDDEN,
+                TEXT,
+                "only the page of this port may do that, and not through a proxy\n",
+            );
         }
         let is_order = request.uri().path() == "/do";
         let body = Limited::new(request.into_body(), COMMAND_BYTES_MAX).collect().await;

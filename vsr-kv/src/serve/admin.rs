@@ -2,13 +2,15 @@
 
 use super::{Options, state::State};
 use crate::{
-    http::{self, Answer, Asker, PROMETHEUS, Site, TEXT, is_called_by_address, response, told},
+    http::{
+        self, Answer, Asker, PROMETHEUS, Site, TEXT, is_called_by_address, looks_proxied, response, told,
+    },
     live::{self, Live},
     server::{Guesses, Password},
     tls::Tls,
 };
 use hyper::{
-    HeaderMap, Method, Request, Response, StatusCode,
+    Method, Request, Response, StatusCode,
     body::Incoming,
     header::{ALLOW, AUTHORIZATION, HeaderValue},
 };
@@ -81,7 +83,7 @@ impl Admin {
             },
             // Nobody needs a copy of the state for its head.
             "/backup" if *request.method() == Method::HEAD => told(StatusCode::OK, BINARY, ""),
-            "/backup" => self.backup(request.headers(), asker).await,
+            "/backup" => self.backup(request, asker).await,
             _ => told(
                 StatusCode::NOT_FOUND,
                 TEXT,
@@ -103,30 +105,41 @@ impl Admin {
             ),
         };
         let Some(guess) = guess else { return Err(told(StatusCode::UNAUTHORIZED, TEXT, text)) };
-        let Ok(turn) = self.guesses.turn(from) else {
-            let text = "too many wrong ones came from this address: try again later\n";
+        let is_right = real.is(guess);
+        let Ok(turn) = self.guesses.attempt(from, b"", guess, is_right) else {
+            let text = "too many wrong passwords or tokens came from this address: try again later\n";
             return Err(told(StatusCode::TOO_MANY_REQUESTS, TEXT, text));
         };
         sleep_until(turn).await;
-        if real.is(guess) {
-            self.guesses.right(from);
-            return Ok(());
+        if is_right { Ok(()) } else { Err(told(StatusCode::UNAUTHORIZED, TEXT, text)) }
+    }
+
+    /// Returns why a request for data is refused because of where it comes from.
+    fn check_origin(&self, request: &Request<Incoming>, asker: &Asker) -> Result<(), &'static str> {
+        let is_local = match (&self.tls, &self.key) {
+            (Some(_), Some(Key::Token(_))) => return Ok(()),
+            // The certificate rules out DNS rebinding, and forces clients to use the name in it.
+            (Some(_), _) => asker.address.is_loopback() || asker.is_at_own_address,
+            (None, _) => asker.address.is_loopback() && is_called_by_address(request.headers()),
+        };
+        if looks_proxied(request) {
+            return Err(
+                "this request seems to come through a proxy (HTTP/1.0, or a header such as X-Forwarded-For)",
+            );
         }
-        self.guesses.wrong(from);
-        Err(told(StatusCode::UNAUTHORIZED, TEXT, text))
+        if is_local { Ok(()) } else { Err("a backup is given to programs on this machine only") }
     }
 
     /// All else here shows no data, so this port may be open to more people than that of the clients.
-    async fn backup(&self, headers: &HeaderMap, asker: Asker) -> Response<Answer> {
-        let is_here = asker.address.is_loopback() && is_called_by_address(headers);
-        // A page knows no token, and nobody has read it on its way.
-        let may_be_elsewhere = matches!(self.key, Some(Key::Token(_))) && self.tls.is_some();
-        if !is_here && !may_be_elsewhere {
-            let text = "a backup is given to programs on this machine only: run `vsr-kv backup` here, or start the replica with TLS and \
-                        --admin-token-file\n";
+    async fn backup(&self, request: &Request<Incoming>, asker: Asker) -> Response<Answer> {
+        if let Err(why) = self.check_origin(request, &asker) {
+            let text = format!(
+                "{why}: run `vsr-kv backup` on the replica's machine, or start the replica with TLS and --admin-token-file\n"
+            );
             return told(StatusCode::FORBIDDEN, TEXT, text);
         }
-        let guess = headers.get(AUTHORIZATION).and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
+        let guess =
+            request.headers().get(AUTHORIZATION).and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
         if let Err(refusal) = self.check(guess, asker.address).await {
             return refusal;
         }

@@ -1,5 +1,7 @@
 //! What `serve` is told: flags, or a file with the same names. A flag wins over the file.
 
+mod redact;
+
 use super::{ByteCount, Peer, StoredWhen, check_address, cluster_of, secrets};
 use crate::{dev, server, tls::TlsError};
 use serde::Deserialize;
@@ -72,7 +74,7 @@ pub struct Flags {
     /// The key of that certificate.
     #[arg(long, value_name = "FILE")]
     pub tls_key_file: Option<PathBuf>,
-    /// Clients, people and probes need a certificate, too: who must have signed it.
+    /// Requires a client certificate on the client and admin ports, signed by a CA in this file. CRLs in the file are enforced.
     #[arg(long, value_name = "FILE")]
     pub tls_ca_cert_file: Option<PathBuf>,
     /// The token that is needed at the admin port for whatever shows data, instead of the password of the clients. With it and TLS other
@@ -91,7 +93,7 @@ pub struct Flags {
     /// Who must have signed the certificates of the others.
     #[arg(long, value_name = "FILE")]
     pub peer_ca_cert_file: Option<PathBuf>,
-    /// Which of them are revoked.
+    /// Certificate revocation lists (CRLs) for peer certificates.
     #[arg(long, value_name = "FILE")]
     pub peer_crl_file: Option<PathBuf>,
     /// Replicas that have neither secret nor certificate yet are still talked to: for the first of the two rounds of restarts in which a group
@@ -190,6 +192,15 @@ pub enum OptionsError {
         /// Why.
         error: io::Error,
     },
+    /// A password that is not in a file cannot be used.
+    #[error("{name} cannot be used as the password: {reason}")]
+    #[non_exhaustive]
+    Password {
+        /// The flag or the environment variable.
+        name: &'static str,
+        /// The cause, and the next step.
+        reason: &'static str,
+    },
     /// What the other replicas must prove makes no sense.
     #[error(transparent)]
     Peers(#[from] SecurityError),
@@ -281,16 +292,13 @@ impl Flags {
     }
 
     fn parse_file(text: &str) -> Result<(Self, MoreKeys), toml::de::Error> {
-        let mut table = DeTable::parse(text)?;
+        let mut table = DeTable::parse(text).map_err(|error| redact::redact(error, text))?;
         let mut take = |key| table.get_mut().remove(key).map(ValueDeserializer::from);
         let no_new_group = take("no-new-group").map_or(Ok(false), bool::deserialize);
         let maxmemory = take("maxmemory").map(ByteCount::deserialize).transpose();
         let both = Self::deserialize(Deserializer::from(table))
             .and_then(|flags| Ok((flags, MoreKeys { no_new_group: no_new_group?, maxmemory: maxmemory? })));
-        both.map_err(|mut error| {
-            error.set_input(Some(text));
-            error
-        })
+        both.map_err(|error| redact::redact(error, text))
     }
 
     fn over(self, file: Self) -> Self {
@@ -340,12 +348,12 @@ impl Flags {
 
     fn options(self) -> Result<Options, OptionsError> {
         let missing = |name| OptionsError::Missing { name };
-        let (peer_security, access) = (secrets::of_peers(&self)?, secrets::of_clients(&self)?);
         let requirepass = secrets::requirepass(&self)?;
         let admin_token = self.admin_token_file.as_deref().map(secrets::password).transpose()?;
-        if requirepass.is_none() && !access.readers.is_empty() {
+        if requirepass.is_none() && !self.reader.is_empty() {
             return Err(OptionsError::ReadersOnly);
         }
+        let (peer_security, access) = (secrets::of_peers(&self)?, secrets::of_clients(&self)?);
         let id = self.id.ok_or(missing("id"))?;
         let mut peers = self.peer;
         for text in &self.join {

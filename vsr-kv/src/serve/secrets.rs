@@ -6,6 +6,7 @@ use crate::{
     tls::{Tls, TlsFiles},
 };
 use std::{
+    env::{self, VarError},
     fs, io,
     path::{Path, PathBuf},
 };
@@ -69,21 +70,45 @@ pub(super) fn requirepass(flags: &Flags) -> Result<Option<Password>, OptionsErro
     if let Some(path) = &flags.requirepass_file {
         return password(path).map(Some);
     }
-    let given = || std::env::var(PASSWORD).ok().filter(|it| !it.is_empty()).map(Password::from);
-    Ok(flags.requirepass.clone().or_else(given))
+    if let Some(password) = &flags.requirepass {
+        let empty = OptionsError::Password { name: "--requirepass", reason: EMPTY };
+        return if password.is(b"") { Err(empty) } else { Ok(Some(password.clone())) };
+    }
+    let password = match env::var(PASSWORD) {
+        Err(VarError::NotPresent) => return Ok(None),
+        Err(VarError::NotUnicode(_)) => Err(NOT_UTF8),
+        Ok(text) => parse_password(text.as_bytes()),
+    };
+    password.map(Some).map_err(|reason| OptionsError::Password { name: PASSWORD, reason })
 }
 
-/// A file may end with a line break, which is no part of the password.
+/// Reads a password or a token from a file.
 pub(super) fn password(path: &Path) -> Result<Password, OptionsError> {
-    let text = String::from_utf8(read(path)?);
-    let wrong = |what: &str| OptionsError::Secret {
+    parse_password(&read(path)?).map_err(|reason| OptionsError::Secret {
         path: path.into(),
-        error: io::Error::new(io::ErrorKind::InvalidData, what),
-    };
-    let text = text.map_err(|_| wrong("it is no text"))?;
-    match text.trim_end_matches(['\r', '\n']) {
-        "" => Err(wrong("it is empty")),
-        password => Ok(Password::from(password.to_owned())),
+        error: io::Error::new(io::ErrorKind::InvalidData, reason),
+    })
+}
+
+const EMPTY: &str = "it is empty: set a password, or remove the setting";
+const NOT_UTF8: &str = "it is not UTF-8 text: save it as UTF-8";
+
+/// Drops what editors add: a byte order mark and final line breaks. Other invisible characters may or may not be meant, so they are refused.
+fn parse_password(bytes: &[u8]) -> Result<Password, &'static str> {
+    let text = str::from_utf8(bytes).ok().filter(|it| !it.contains('\0')).ok_or(NOT_UTF8)?;
+    let text = text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
+    let is_invisible =
+        |it: char| it.is_control() || matches!(it, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}');
+    if text.is_empty() {
+        Err(EMPTY)
+    } else if text.contains(['\r', '\n']) {
+        Err("it has more than one line: keep only the password")
+    } else if text.trim() != text {
+        Err("it starts or ends with white space: remove that")
+    } else if text.contains(is_invisible) {
+        Err("it contains an invisible character: type the password again")
+    } else {
+        Ok(Password::from(text.to_owned()))
     }
 }
 
@@ -101,4 +126,29 @@ pub(crate) fn check(data: &Path, security: Option<&PeerSecurity>) -> Result<(), 
 pub(super) fn mark(data: &Path) -> io::Result<()> {
     let path = data.join(MARK);
     if path.exists() { Ok(()) } else { fs::write(path, MARK_TEXT) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_password_is_read_as_it_was_typed_or_is_refused() {
+        for saved in ["a b", "a b\n", "a b\r\n", "a b\n\n", "\u{feff}a b\r\n"] {
+            assert!(parse_password(saved.as_bytes()).is_ok_and(|it| it.is(b"a b")), "{saved:?}");
+        }
+        for (saved, reason) in [
+            (&b""[..], "empty"),
+            (b"\xef\xbb\xbf\r\n", "empty"),
+            (b"ab \n", "white space"),
+            (b"\tab", "white space"),
+            (b"ab\xc2\xa0", "white space"),
+            (b"ab\n# a comment\n", "more than one line"),
+            (b"ab\xe2\x80\x8b", "invisible"),
+            (b"\xff\xfea\0b\0", "UTF-8"),
+            (b"a\0b\0", "UTF-8"),
+        ] {
+            assert!(parse_password(saved).is_err_and(|it| it.contains(reason)), "{saved:?}");
+        }
+    }
 }

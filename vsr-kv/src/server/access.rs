@@ -60,7 +60,10 @@ pub struct ReaderFile {
 
 /// What is wrong with a text that should name a reader.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is not like `grafana=/etc/vsr/grafana.password`: a name, and the file with its password")]
+// The text is not shown, because it may be `name:password`.
+#[error(
+    "a reader is given like `grafana=/etc/vsr/grafana.password`: a name other than `default`, and the file with its password"
+)]
 pub struct ReaderError {
     /// The text.
     pub text: String,

@@ -19,7 +19,6 @@ mod transactions;
 use super::{
     Backend, Control, Freshness, Local, Order, Shared, Source, access,
     composed::{Action, Executed, Job},
-    guesses::Crowded,
     local,
     pace::{self, ARGUMENT_BYTES},
     places::Place,
@@ -271,12 +270,20 @@ impl<B: Backend> Connection<B> {
         Ok(())
     }
 
-    /// Passwords that come from where wrong ones came from have to wait.
-    async fn wait_for_turn(&mut self, write: &mut Writing<'_>) -> io::Result<Result<(), Crowded>> {
-        match self.shared.guesses.turn(self.session.client.peer.ip()) {
-            Ok(turn) => self.meanwhile(pin!(sleep_until(turn)), write).await.map(Ok),
-            Err(crowded) => Ok(Err(crowded)),
+    /// Runs a command that may bring a password, and holds its reply back as long as the password throttle says.
+    async fn authenticate(
+        &mut self,
+        which: Local,
+        request: &[Bytes],
+        write: &mut Writing<'_>,
+    ) -> io::Result<()> {
+        let mut reply = BytesMut::new();
+        local::answer(which, request, &mut self.session, &self.shared, &mut reply);
+        if let Some(turn) = self.session.verdict_at.take().filter(|turn| *turn > Instant::now()) {
+            self.meanwhile(pin!(sleep_until(turn)), write).await?;
         }
+        self.answer(|_, _, out| out.extend_from_slice(&reply));
+        Ok(())
     }
 
     fn look_up(&self, request: &[Bytes]) -> Result<&'static Command, ErrorText> {
@@ -378,11 +385,6 @@ impl<B: Backend> Connection<B> {
             self.settle(write, Queue::is_empty).await?;
             self.session.read_op = self.pending.read_op().unwrap_or(self.session.read_op);
         }
-        let brings_password = which == Local::Auth || which == Local::Hello && request.len() > 2;
-        if brings_password && self.wait_for_turn(write).await?.is_err() {
-            self.refuse("ERR too many wrong passwords came from this address: try again later");
-            return Ok(());
-        }
         if which == Local::Members {
             let shared = self.shared.clone();
             self.session.members = self.meanwhile(pin!(shared.backend.members()), write).await?;
@@ -391,7 +393,11 @@ impl<B: Backend> Connection<B> {
             self.count_commands();
             self.count_keys(write).await?;
         }
-        self.answer(|session, shared, out| local::answer(which, request, session, shared, out));
+        if matches!(which, Local::Auth | Local::Hello) {
+            self.authenticate(which, request, write).await?;
+        } else {
+            self.answer(|session, shared, out| local::answer(which, request, session, shared, out));
+        }
         if matches!(which, Local::Auth | Local::Hello | Local::Reset) {
             self.apply_limits();
         }

@@ -1,100 +1,122 @@
-//! Whoever gives wrong passwords waits longer and longer before the next one is looked at.
+//! Limits how fast one address can try passwords.
+//!
+//! Each attempt gets a time at which it is answered, and a wrong password pushes back the next one. The schedule is per address, so more
+//! connections do not help. A correct password must follow the same schedule, or a fast answer would give it away; but it delays no other.
+//!
+//! Repeating a wrong password is not a guess. Repeats have a schedule of their own, so that a client with an outdated password does not hold
+//! up the other clients on its machine.
 
 use std::{
-    collections::HashMap,
+    collections::{HashMap, VecDeque},
+    hash::{BuildHasher as _, RandomState},
     net::{IpAddr, Ipv6Addr},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, PoisonError},
     time::Duration,
 };
 use tokio::time::Instant;
 
-/// After the first wrong password; doubled with each that follows.
+/// The pause after the first wrong password. It doubles with each further one.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
-/// After the last wrong one.
+/// The pause is reset after this long without a wrong password.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(60);
-/// Whoever would have to wait longer is sent away: others may be behind the same address.
+/// An attempt that would wait longer is refused.
 const WAIT_MAX: Duration = Duration::from_secs(10);
-/// Beyond that all others count as one.
+/// Further addresses share one schedule.
 const ADDRESSES_MAX: usize = 4096;
+/// How many different wrong passwords are recognised per address.
+const REMEMBERED_MAX: usize = 16;
 
-/// Wrong passwords, by the address that they came from: more connections are of no use.
+/// The recent wrong passwords of each address.
 #[derive(Debug, Default)]
-pub(crate) struct Guesses(Mutex<HashMap<IpAddr, Wrong>>);
+pub(crate) struct Guesses {
+    addresses: Mutex<HashMap<IpAddr, Address>>,
+    /// Keyed, so that a client cannot construct a collision.
+    hasher: RandomState,
+}
 
 #[derive(Debug)]
-struct Wrong {
+struct Address {
+    guesses: Schedule,
+    repeats: Schedule,
+    /// Hashes of wrong credentials, the most recently used last.
+    wrong: VecDeque<u64>,
+}
+
+#[derive(Debug)]
+struct Schedule {
     pause: Duration,
-    /// When the next password is looked at.
+    /// The earliest time for the next answer.
     next: Instant,
-    /// When the last wrong one came.
+    /// When the last wrong password is answered.
     last: Instant,
 }
 
-/// Too many wait already.
+/// The attempt would have to wait too long. The client must not learn whether its password was correct.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Crowded;
 
 impl Guesses {
-    fn all(&self) -> MutexGuard<'_, HashMap<IpAddr, Wrong>> {
-        // Each change is whole.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Records an attempt, and returns when the client may learn its outcome.
+    pub(crate) fn attempt(
+        &self,
+        from: IpAddr,
+        user: &[u8],
+        password: &[u8],
+        is_right: bool,
+    ) -> Result<Instant, Crowded> {
+        let (hash, now) = (self.hasher.hash_one((user, password)), Instant::now());
+        // No change can be left half done.
+        let mut addresses = self.addresses.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut from = network(from);
+        if addresses.len() >= ADDRESSES_MAX && !addresses.contains_key(&from) {
+            addresses.retain(|_, it| !it.guesses.is_idle(now) || !it.repeats.is_idle(now));
+            if addresses.len() >= ADDRESSES_MAX {
+                from = Ipv6Addr::from_bits(u128::MAX).into();
+            }
+        }
+        if is_right {
+            return addresses.get(&from).map_or(Ok(now), |it| it.guesses.turn(now));
+        }
+        let address = addresses.entry(from).or_insert_with(|| Address {
+            guesses: Schedule::new(now),
+            repeats: Schedule::new(now),
+            wrong: VecDeque::new(),
+        });
+        let is_repeat = address.wrong.contains(&hash);
+        let turn = if is_repeat { address.repeats.fail(now) } else { Ok(address.guesses.fail(now)?) };
+        address.wrong.retain(|it| *it != hash);
+        if address.wrong.len() == REMEMBERED_MAX {
+            address.wrong.pop_front();
+        }
+        address.wrong.push_back(hash);
+        turn
+    }
+}
+
+impl Schedule {
+    fn new(now: Instant) -> Self {
+        Self { pause: Duration::ZERO, next: now, last: now }
     }
 
-    /// When a password from this address is looked at.
-    ///
-    /// # Errors
-    /// It would take too long.
-    pub(crate) fn turn(&self, from: IpAddr) -> Result<Instant, Crowded> {
-        let (mut all, now) = (self.all(), Instant::now());
-        let from = place(&all, from);
-        let Some(wrong) = all.get_mut(&from) else { return Ok(now) };
-        if now >= wrong.last + FORGOTTEN_AFTER {
-            all.remove(&from);
-            return Ok(now);
-        }
-        let turn = wrong.next.max(now);
-        if turn - now > WAIT_MAX {
-            return Err(Crowded);
-        }
-        wrong.next = turn + wrong.pause;
+    fn is_idle(&self, now: Instant) -> bool {
+        now >= self.last + FORGOTTEN_AFTER
+    }
+
+    fn turn(&self, now: Instant) -> Result<Instant, Crowded> {
+        if self.next > now + WAIT_MAX { Err(Crowded) } else { Ok(self.next.max(now)) }
+    }
+
+    /// Takes the next turn for a wrong password.
+    fn fail(&mut self, now: Instant) -> Result<Instant, Crowded> {
+        let turn = self.turn(now)?;
+        self.pause = if self.is_idle(now) { PAUSE_MIN } else { (self.pause * 2).clamp(PAUSE_MIN, PAUSE_MAX) };
+        (self.last, self.next) = (turn, turn + self.pause);
         Ok(turn)
     }
-
-    /// A password was right: the next one need not wait for it.
-    pub(crate) fn right(&self, from: IpAddr) {
-        let mut all = self.all();
-        let from = place(&all, from);
-        if let Some(wrong) = all.get_mut(&from) {
-            wrong.next = (wrong.next - wrong.pause).max(wrong.last + wrong.pause);
-        }
-    }
-
-    /// A password was wrong.
-    pub(crate) fn wrong(&self, from: IpAddr) {
-        let (mut all, now) = (self.all(), Instant::now());
-        if all.len() >= ADDRESSES_MAX {
-            all.retain(|_, wrong| now < wrong.last + FORGOTTEN_AFTER);
-        }
-        let from = place(&all, from);
-        let wrong = all.entry(from).or_insert(Wrong { pause: Duration::ZERO, next: now, last: now });
-        if now >= wrong.last + FORGOTTEN_AFTER {
-            wrong.pause = Duration::ZERO;
-        }
-        wrong.last = now;
-        wrong.pause = (wrong.pause * 2).clamp(PAUSE_MIN, PAUSE_MAX);
-        wrong.next = wrong.next.max(now + wrong.pause);
-    }
 }
 
-/// Under which address it is found.
-fn place(all: &HashMap<IpAddr, Wrong>, from: IpAddr) -> IpAddr {
-    let from = network(from);
-    let has_place = all.contains_key(&from) || all.len() < ADDRESSES_MAX;
-    if has_place { from } else { Ipv6Addr::UNSPECIFIED.into() }
-}
-
-/// Who has one address of version 6 has 2^64.
+/// An IPv6 host usually controls a whole /64.
 fn network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
@@ -108,61 +130,60 @@ mod tests {
     use tokio::time::advance;
 
     const HERE: IpAddr = IpAddr::V6(Ipv6Addr::LOCALHOST);
+    const RIGHT: usize = usize::MAX;
+    const AT_ONCE: Result<Duration, Crowded> = Ok(Duration::ZERO);
+
+    fn wait(guesses: &Guesses, from: IpAddr, password: usize) -> Result<Duration, Crowded> {
+        let turn = guesses.attempt(from, b"default", &password.to_le_bytes(), password == RIGHT)?;
+        Ok(turn - Instant::now())
+    }
 
     #[tokio::test(start_paused = true)]
-    async fn each_wrong_password_takes_longer_and_a_right_one_nothing() {
+    async fn each_wrong_password_doubles_the_pause_and_correct_ones_add_none() {
         let guesses = Guesses::default();
-        let wait = |from| guesses.turn(from).map(|turn| turn - Instant::now());
-        assert_eq!(wait(HERE), Ok(Duration::ZERO));
-        for pause in [50, 100, 200, 400] {
-            guesses.wrong(HERE);
+        for (password, pause) in [50, 100, 200, 400, 800, 1600, 3200, 5000, 5000].into_iter().enumerate() {
+            assert_eq!(wait(&guesses, HERE, password), AT_ONCE);
             let pause = Duration::from_millis(pause);
-            assert_eq!(wait(HERE), Ok(pause));
-            advance(2 * pause).await;
+            (0..100).for_each(|_| assert_eq!(wait(&guesses, HERE, RIGHT), Ok(pause)));
+            assert_eq!(wait(&guesses, [192, 0, 2, 1].into(), RIGHT), AT_ONCE, "other addresses do not wait");
+            advance(pause).await;
         }
-        assert_eq!(wait([192, 0, 2, 1].into()), Ok(Duration::ZERO), "others do not wait");
-        advance(2 * FORGOTTEN_AFTER).await;
-        guesses.wrong(HERE);
-        assert_eq!(wait(HERE), Ok(PAUSE_MIN));
+        for _ in 0..FORGOTTEN_AFTER.as_secs() {
+            assert_eq!(wait(&guesses, HERE, RIGHT), AT_ONCE);
+            advance(Duration::from_secs(1)).await;
+        }
+        assert_eq!(wait(&guesses, HERE, 100), AT_ONCE);
+        assert_eq!(wait(&guesses, HERE, RIGHT), Ok(PAUSE_MIN));
     }
 
     #[tokio::test(start_paused = true)]
     async fn many_connections_guess_no_faster_than_one() {
         let guesses = Guesses::default();
-        for _ in 0..20 {
-            guesses.wrong(HERE);
-        }
-        let turns: Vec<_> = (0..10).map(|_| guesses.turn(HERE)).collect();
-        let in_time: Vec<_> = turns.iter().flatten().collect();
-        assert!(in_time.windows(2).all(|pair| *pair[1] - *pair[0] == PAUSE_MAX));
-        assert_eq!((in_time.len(), turns.last()), (2, Some(&Err(Crowded))));
-        let neighbour = IpAddr::V6(Ipv6Addr::from_bits(77));
-        assert_eq!(guesses.turn(neighbour), Err(Crowded), "he has all addresses of his network");
+        let waits = (0..500).filter_map(|password| wait(&guesses, HERE, password).ok());
+        assert_eq!(
+            waits.map(|it| it.as_millis()).collect::<Vec<_>>(),
+            [0, 50, 150, 350, 750, 1550, 3150, 6350]
+        );
+        assert_eq!(wait(&guesses, HERE, RIGHT), Err(Crowded), "another answer would reveal the password");
+        assert_eq!(wait(&guesses, Ipv6Addr::from_bits(77).into(), 500), Err(Crowded), "the same /64");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn right_passwords_wait_for_wrong_ones_only() {
+    async fn outdated_passwords_do_not_delay_the_correct_one() {
         let guesses = Guesses::default();
-        (0..20).for_each(|_| guesses.wrong(HERE));
-        for _ in 0..100 {
-            let turn = guesses.turn(HERE).expect("nobody else asks");
-            assert!(turn <= Instant::now() + PAUSE_MAX);
-            guesses.right(HERE);
-        }
-        // They do not keep the wrong ones in mind.
-        for _ in 0..=FORGOTTEN_AFTER.as_secs() {
+        for _ in 0..200 {
+            let answered = (0..50).filter(|attempt| wait(&guesses, HERE, attempt % 3).is_ok()).count();
+            assert!(answered <= 3 + 8, "repeats are throttled too: {answered}");
             advance(Duration::from_secs(1)).await;
-            assert!(guesses.turn(HERE).is_ok());
-            guesses.right(HERE);
+            assert_eq!(wait(&guesses, HERE, RIGHT), AT_ONCE);
         }
-        assert_eq!(guesses.turn(HERE), Ok(Instant::now()));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn whoever_has_very_many_addresses_waits_as_well() {
+    async fn addresses_beyond_the_limit_share_a_schedule() {
         let guesses = Guesses::default();
         let address = |number: usize| IpAddr::from((number as u32 + (10 << 24)).to_be_bytes());
-        (0..=ADDRESSES_MAX).for_each(|number| guesses.wrong(address(number)));
-        assert!(guesses.turn(address(2 * ADDRESSES_MAX)).expect("few ask") > Instant::now());
+        (0..=ADDRESSES_MAX).for_each(|number| assert_eq!(wait(&guesses, address(number), 0), AT_ONCE));
+        assert_eq!(wait(&guesses, address(2 * ADDRESSES_MAX), 1), Ok(PAUSE_MIN));
     }
 }

@@ -152,11 +152,13 @@ fn admit<B: Backend>(
 ) -> Result<(), ErrorText> {
     let knows = shared.settings.requirepass.as_ref().is_none_or(|known| known.is(password));
     let reader = shared.access.reader(user, password);
-    if reader.is_none() && (user != b"default" || !knows) {
-        shared.guesses.wrong(session.client.peer.ip());
+    let is_right = reader.is_some() || user == b"default" && knows;
+    let turn = shared.guesses.attempt(session.client.peer.ip(), user, password, is_right);
+    session.verdict_at =
+        Some(turn.map_err(|_| "ERR too many wrong passwords came from this address: try again later")?);
+    if !is_right {
         return Err("WRONGPASS invalid username-password pair or user is disabled.".into());
     }
-    shared.guesses.right(session.client.peer.ip());
     (session.admitted, session.reader) = (true, reader);
     Ok(())
 }

@@ -18,6 +18,8 @@ pub(super) struct Session {
     pub(super) admitted: bool,
     /// Who it is, if that is somebody who may only read.
     pub(super) reader: Option<Arc<str>>,
+    /// When the client may learn the outcome of the password that it has just given.
+    pub(super) verdict_at: Option<tokio::time::Instant>,
     /// What its reads are.
     pub(super) freshness: Freshness,
     /// The op that its last read beside the log reflected.
@@ -67,6 +69,7 @@ impl Session {
             client,
             admitted,
             reader: None,
+            verdict_at: None,
             freshness: Freshness::Linearizable,
             read_op: 0,
             keys: None,

@@ -1,5 +1,6 @@
 //! `vsr-kv serve`: three processes on three directories.
 
+mod access;
 mod backups;
 mod fault_tolerance;
 mod force_guard;

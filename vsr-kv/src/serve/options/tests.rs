@@ -182,3 +182,26 @@ fn the_file_gives_maxmemory_as_a_number_or_with_a_unit() {
         assert!(limit(text).is_err_and(|error| error.contains("100mb")), "{:?}", limit(text));
     }
 }
+
+#[test]
+fn an_error_in_the_file_names_the_line_and_never_shows_a_password() {
+    for line in [
+        "requirepass = hunter2",
+        "requirepass = \"hunter2",
+        "requirepass = 424242",
+        "requirepass = [\"hunter2\"]",
+        "requirepass: hunter2",
+        "require-pass = \"hunter2\"",
+        "reader = \"grafana=hunter2\"",
+        "reader = [\"grafana:hunter2\"]",
+    ] {
+        let error = Flags::parse_file(&format!("id = 0\n{line}")).expect_err(line);
+        let shown = format!("{error} {error:?}");
+        assert!(
+            shown.contains("line 2") && !shown.contains("hunter2") && !shown.contains("424242"),
+            "{shown}"
+        );
+    }
+    let error = Flags::parse_file("id = \"zero\"").expect_err("not a number").to_string();
+    assert_eq!(error.trim_end(), "line 1, column 6: expected u32 in `id`");
+}

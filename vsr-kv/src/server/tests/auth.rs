@@ -3,7 +3,7 @@
 use super::*;
 use crate::{
     server::{Access, Reader},
-    tls::{Tls, TlsFiles},
+    tls::{ClientTls, Tls, TlsFiles},
 };
 use fake::start_for;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -79,10 +79,10 @@ async fn a_port_with_tls_serves_nobody_without() {
     plain.expect("-ERR this port speaks TLS: connect with `redis-cli --tls`, or to rediss://\r\n").await;
     plain.expect_end().await;
 
+    let connector = ClientTls::trusting(Some(&certificate)).connector().expect("valid").expect("with TLS");
     let stream = TcpStream::connect(server.address()).await.expect("it listens");
-    let mut client = crate::tls::connect(stream, &server.address().to_string(), &certificate)
-        .await
-        .expect("it has that certificate");
+    let mut client =
+        connector.connect(stream, &server.address().to_string()).await.expect("it has that certificate");
     // More than the sockets hold: what TLS keeps is written, too.
     let value = "v".repeat(1 << 20);
     let said = format!(
@@ -130,6 +130,23 @@ async fn strangers_are_told_nothing_and_change_nothing() {
     let mut other = server.connect().await;
     other.exchange("AUTH secret", "+OK").await;
     other.exchange("EXISTS k", ":0").await;
+}
+
+#[tokio::test]
+async fn clients_with_an_outdated_password_do_not_lock_out_the_others() {
+    let server = guarded().await;
+    let mut outdated = Vec::new();
+    for _ in 0..30 {
+        let mut peer = server.connect().await;
+        // The reply to the first command arrives once the second has its place in the throttle.
+        peer.send("PING\r\nAUTH old\r\n").await;
+        peer.expect(&format!("{NOAUTH}\r\n")).await;
+        outdated.push(peer);
+    }
+    outdated.last_mut().expect("there are some").expect("-ERR too many wrong passwords").await;
+    for _ in 0..20 {
+        server.connect().await.exchange("AUTH secret", "+OK").await;
+    }
 }
 
 #[tokio::test]
