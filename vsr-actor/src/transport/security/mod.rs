@@ -118,7 +118,7 @@ pub enum SecurityError {
 const SECRET_BYTES_MIN: usize = 32;
 
 impl PeerSecurity {
-    /// One secret for all members: whoever has it is one of them, and can speak for each. White space at its ends is ignored. Members
+    /// Uses one secret for all members. Anyone who has it can act as any member. White space at its ends is ignored. Members
     /// also accept each other if their copies differ only by a byte order mark or by CRLF line endings.
     ///
     /// # Errors

@@ -1,0 +1,258 @@
+# Tests of alerts.yml: `promtool test rules alerts.test.yml`. Each check lists all alerts that fire at that time.
+rule_files: [alerts.yml]
+evaluation_interval: 1m
+tests:
+  - name: a healthy cluster does not mask one without a primary in the same job
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="kv", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_up{job="kv", instance="b", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_transport_info{job="kv", instance="a", cluster="1", replica="0"}', values: 1x20 }
+      - { series: 'vsr_transport_info{job="kv", instance="b", cluster="2", replica="0"}', values: 1x20 }
+      - { series: 'vsr_is_primary{job="kv", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_is_primary{job="kv", instance="b", group="0", replica="0"}', values: 1x4 0x15 }
+    promql_expr_test:
+      - expr: &firing group by (alertname, job, cluster, instance, certificate) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 7m
+        exp_samples:
+          - { labels: '{alertname="VsrNoPrimary", job="kv", cluster="2"}', value: 1 }
+
+  - name: jobs keep clusters apart without the TCP transport
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="kv", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_up{job="other", instance="b", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_is_primary{job="kv", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_is_primary{job="other", instance="b", group="0", replica="0"}', values: 0x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="VsrNoPrimary", job="other"}', value: 1 }
+
+  - name: a primary of an older release counts for its cluster
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="kv", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_up{job="kv", instance="b", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_transport_info{job="kv", instance="a", cluster="1", replica="0"}', values: 1x20 }
+      - { series: 'vsr_transport_connected{job="kv", instance="b", cluster="1", replica="0", peer="1"}', values: 1x20 }
+      - { series: 'vsr_transport_connected{job="kv", instance="b", cluster="1", replica="0", peer="2"}', values: 0x20 }
+      - { series: 'vsr_is_primary{job="kv", instance="a", group="0", replica="0"}', values: 0x20 }
+      - { series: 'vsr_is_primary{job="kv", instance="b", group="0", replica="0"}', values: 1x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: []
+
+  - name: all replicas of one cluster go down beside a healthy one
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="kv", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_transport_info{job="kv", instance="a", cluster="1", replica="0"}', values: 1x20 }
+      - { series: 'vsr_up{job="kv", instance="b", group="0", replica="0"}', values: 1x4 stale }
+      - { series: 'vsr_transport_info{job="kv", instance="b", cluster="2", replica="0"}', values: 1x4 stale }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 4m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 7m
+        exp_samples:
+          - { labels: '{alertname="VsrAllReplicasDown", job="kv", cluster="2"}', value: 1 }
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="VsrAllReplicasDown", job="kv", cluster="2"}', value: 1 }
+
+  - name: no replica was ever scraped
+    interval: 1m
+    input_series:
+      - { series: 'up{job="vsr-kv", instance="a"}', values: 0x20 }
+      - { series: 'up{job="node", instance="a"}', values: 0x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="VsrAllReplicasDown", job="vsr-kv"}', value: 1 }
+          - { labels: '{alertname="VsrNoMetrics"}', value: 1 }
+
+  - name: only groups of three or more voters are expected to tolerate a failure
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="kv", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_up{job="kv", instance="b", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_transport_info{job="kv", instance="a", cluster="1", replica="0"}', values: 1x20 }
+      - { series: 'vsr_transport_info{job="kv", instance="b", cluster="2", replica="0"}', values: 1x20 }
+      - { series: 'vsr_voters{job="kv", instance="a", group="0", replica="0"}', values: 2x20 }
+      - { series: 'vsr_tolerated_failures{job="kv", instance="a", group="0", replica="0"}', values: 0x20 }
+      - { series: 'vsr_voters{job="kv", instance="b", group="0", replica="0"}', values: 3x20 }
+      - { series: 'vsr_tolerated_failures{job="kv", instance="b", group="0", replica="0"}', values: 1x4 0x15 }
+      - { series: 'vsr_link_missing{job="kv", instance="b", group="0", replica="0", link="R1-R2"}', values: 0x4 1x15 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="VsrNoFaultTolerance", job="kv", cluster="2"}', value: 1 }
+          - { labels: '{alertname="VsrLinkMissing", job="kv", cluster="2"}', value: 1 }
+
+  - name: a replica is not ready because its disk is full
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="kv", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_ready{job="kv", instance="a", group="0", replica="0"}', values: 1x4 0x15 }
+      - { series: 'vsr_storage_stalled{job="kv", instance="a", group="0", replica="0"}', values: 0x4 1x15 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 4m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="VsrReplicaNotReady", job="kv", instance="a"}', value: 1 }
+          - { labels: '{alertname="VsrStorageWaitsForRoom", job="kv", instance="a"}', value: 1 }
+
+  - name: a dead peer is reported until it is removed, and not by a replica that has ended
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="kv", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_peer_up{job="kv", instance="a", group="0", replica="0", peer="2"}', values: 1x4 0x4 NaN NaN NaN }
+      - { series: 'vsr_up{job="kv", instance="b", group="0", replica="0"}', values: 0x20 }
+      - { series: 'vsr_peer_up{job="kv", instance="b", group="0", replica="0", peer="2"}', values: 0x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 4m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="VsrReplicaGone", job="kv", instance="a"}', value: 1 }
+      - expr: *firing
+        eval_time: 11m
+        exp_samples: []
+
+  - name: a backup lags in one of two clusters
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="kv", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_up{job="kv", instance="b", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_transport_info{job="kv", instance="a", cluster="1", replica="0"}', values: 1x20 }
+      - { series: 'vsr_transport_info{job="kv", instance="b", cluster="2", replica="0"}', values: 1x20 }
+      - { series: 'vsr_op_number{job="kv", instance="a", group="0", replica="0"}', values: 90000x20 }
+      - { series: 'vsr_peer_acknowledged_number{job="kv", instance="a", group="0", replica="0", peer="1"}', values: 90000x20 }
+      - { series: 'vsr_op_number{job="kv", instance="b", group="0", replica="0"}', values: 20000x20 }
+      - { series: 'vsr_peer_acknowledged_number{job="kv", instance="b", group="0", replica="0", peer="1"}', values: 5x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 4m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="VsrBackupBehind", job="kv", instance="b"}', value: 1 }
+
+  - name: view changes are counted per cluster
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="kv", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_up{job="kv", instance="b", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_transport_info{job="kv", instance="a", cluster="1", replica="0"}', values: 1x20 }
+      - { series: 'vsr_transport_info{job="kv", instance="b", cluster="2", replica="0"}', values: 1x20 }
+      - { series: 'vsr_view_changes_total{job="kv", instance="a", group="0", replica="0"}', values: 0+1x20 }
+      - { series: 'vsr_view_changes_total{job="kv", instance="b", group="0", replica="0"}', values: 0+1x10 15+5x10 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="VsrUnsteady", job="kv", cluster="2"}', value: 1 }
+
+  - name: states differ and logs are lost
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="kv", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_digests_differ_total{job="kv", instance="a", group="0", replica="0"}', values: 0x4 1x15 }
+      - { series: 'vsr_memory_losses_proven_total{job="kv", instance="a", group="0", replica="0"}', values: 0x4 1x15 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 4m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="VsrStatesDiffer", job="kv", instance="a"}', value: 1 }
+          - { labels: '{alertname="VsrLogsLost", job="kv", instance="a"}', value: 1 }
+
+  - name: replicas refuse each other
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="kv", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_transport_refusals_total{job="kv", instance="a", cluster="1", replica="0", reason="untrusted"}', values: 0+10x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 4m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="VsrReplicasRefuseEachOther", job="kv", instance="a", cluster="1"}', value: 1 }
+
+  - name: a refused renewal is reported while it lasts, but half-written files are not
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="kv", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_transport_certificate_renewal_failing{job="kv", instance="a", cluster="1", replica="0"}', values: 0 1 0 0 1x10 0x5 }
+      - { series: 'vsr_kv_certificate_renewal_failing{job="kv", instance="a", replica="0"}', values: 0 1 0 0 1x10 0x5 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 14m
+        exp_samples:
+          - { labels: '{alertname="VsrCertificateUnusable", job="kv", instance="a", cluster="1"}', value: 1 }
+          - { labels: '{alertname="VsrClientPortCertificateUnusable", job="kv", instance="a"}', value: 1 }
+      - expr: *firing
+        eval_time: 16m
+        exp_samples: []
+
+  - name: certificates approach their expiry, expire, and are renewed
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="kv", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_transport_certificate_seconds_until_expiry{job="kv", instance="a", cluster="1", replica="0", certificate="leaf"}', values: 1300000 1200000 80000 -60 9000000 }
+      - { series: 'vsr_kv_certificate_seconds_until_expiry{job="kv", instance="a", replica="0", certificate="ca"}', values: 1300000 1200000 80000 -60 9000000 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 0m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 1m
+        exp_samples:
+          - { labels: '{alertname="VsrCertificateExpiresSoon", job="kv", instance="a", cluster="1", certificate="leaf"}', value: 1 }
+          - { labels: '{alertname="VsrClientPortCertificateExpiresSoon", job="kv", instance="a", certificate="ca"}', value: 1 }
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{alertname="VsrCertificateExpiresSoon", job="kv", instance="a", cluster="1", certificate="leaf"}', value: 1 }
+          - { labels: '{alertname="VsrClientPortCertificateExpiresSoon", job="kv", instance="a", certificate="ca"}', value: 1 }
+          - { labels: '{alertname="VsrCertificateExpiring", job="kv", instance="a", cluster="1", certificate="leaf"}', value: 1 }
+          - { labels: '{alertname="VsrClientPortCertificateExpiring", job="kv", instance="a", certificate="ca"}', value: 1 }
+      - expr: *firing
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{alertname="VsrCertificateExpiresSoon", job="kv", instance="a", cluster="1", certificate="leaf"}', value: 1 }
+          - { labels: '{alertname="VsrClientPortCertificateExpiresSoon", job="kv", instance="a", certificate="ca"}', value: 1 }
+          - { labels: '{alertname="VsrCertificateExpiring", job="kv", instance="a", cluster="1", certificate="leaf"}', value: 1 }
+          - { labels: '{alertname="VsrClientPortCertificateExpiring", job="kv", instance="a", certificate="ca"}', value: 1 }
+      - expr: *firing
+        eval_time: 4m
+        exp_samples: []
