@@ -277,6 +277,10 @@ impl<B: Backend> Connection<B> {
         request: &[Bytes],
         write: &mut Writing<'_>,
     ) -> io::Result<()> {
+        // Pipelined wrong passwords would otherwise keep the connection open, one pause after the other.
+        if let Some(deadline) = self.auth_deadline().filter(|deadline| *deadline <= Instant::now()) {
+            return Err(guards::auth_timeout(Some(deadline)).await);
+        }
         let mut reply = BytesMut::new();
         local::answer(which, request, &mut self.session, &self.shared, &mut reply);
         if let Some(turn) = self.session.verdict_at.take().filter(|turn| *turn > Instant::now()) {
