@@ -61,11 +61,13 @@ impl Identity {
     /// A file is malformed or unsupported, or the key belongs to another certificate.
     pub fn read(certificate: &Path, key: &Path) -> Result<Self, FileError> {
         let chain_file = pem::File::read(certificate)?;
-        let chain = chain_file.certificates()?;
         let key_file = pem::File::read(key)?;
+        // The key comes first: the headers of an encrypted one would make the other sections of its file look damaged.
+        let private_key = key_file.private_key()?;
+        let chain = chain_file.certificates()?;
         chain_file.refuse_crls()?;
         key_file.refuse_crls()?;
-        let signer = provider().key_provider.load_private_key(key_file.private_key()?).map_err(|_| {
+        let signer = provider().key_provider.load_private_key(private_key).map_err(|_| {
             let reason = "the private key is damaged or of an unsupported type: use ECDSA P-256 or P-384, Ed25519, or RSA with 2048 \
                           to 4096 bits";
             FileError::new(key, reason)

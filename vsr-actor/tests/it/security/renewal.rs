@@ -133,6 +133,11 @@ fn an_unusable_file_is_named_with_the_true_cause() {
     let key_with = |label: &str| format!("-----BEGIN {label}-----\nAAAA\n-----END {label}-----\n");
     for (path, content, reason) in [
         (key, key_with("ENCRYPTED PRIVATE KEY"), "protected by a passphrase"),
+        (
+            key,
+            key_with("EC PRIVATE KEY").replace("AAAA", "Proc-Type: 4,ENCRYPTED\n\nAAAA"),
+            "protected by a passphrase",
+        ),
         (key, key_with("PRIVATE KEY"), "unsupported type"),
         (key, text(certificate), "no usable private key, only CERTIFICATE"),
         (key, text(&ours.sign("other", "cluster-0", |_| ()).key), "not the key of the certificate"),
