@@ -150,6 +150,21 @@ async fn clients_with_an_outdated_password_do_not_lock_out_the_others() {
 }
 
 #[tokio::test]
+async fn pipelined_guesses_end_at_the_auth_timeout() {
+    let settings = Settings { requirepass: Some(Password::from("secret".to_owned())), ..Settings::default() };
+    let server = fake::start_within(&Fake::default(), settings, Access::default(), Bounds::default()).await;
+    let mut stream = TcpStream::connect(server.address()).await.expect("it listens");
+    let guesses: String = (0..50).map(|guess| format!("AUTH {guess}\r\n")).collect();
+    stream.write_all(guesses.as_bytes()).await.expect("it is open");
+    stream.read_u8().await.expect("the first reply");
+    tokio::time::pause();
+    let mut replies = String::new();
+    stream.read_to_string(&mut replies).await.expect("an orderly end");
+    // Eight guesses take 6.35 s, and each further one 5 s, so the 14th would come after 30 s.
+    assert!(replies.lines().count() <= 13, "{replies}");
+}
+
+#[tokio::test]
 async fn whoever_knows_the_password_is_served_until_reset() {
     let server = guarded().await;
     for admits in ["AUTH secret", "AUTH default secret"] {
