@@ -124,7 +124,7 @@ struct ServeFlags {
     /// lost its disk from serving an empty store.
     #[arg(long)]
     no_new_group: bool,
-    /// Refuses writes that grow the store once it is larger than this, such as 100mb or 4gb; 0 means no limit. Default: about half of the
+    /// Refuses writes that grow the store once it is larger than this, such as 100mb or 4gb; 0 means no limit. Default: up to half of the
     /// memory available to the process.
     #[arg(long, value_name = "SIZE")]
     maxmemory: Option<crate::serve::ByteCount>,

@@ -60,7 +60,7 @@ pub fn config() -> Config {
     config.replicated.window = 8192;
     config.replicated.session_reply_bytes_max = 4 << 20;
     // A short command may copy or hash a value of 1 MiB, and heartbeats are sent only between turns.
-    config.limits.turn_ops_max = 512;
+    config.limits.turn_ops_max = 256;
     config
 }
 

@@ -95,6 +95,7 @@ pub struct Front<G> {
     replica: ReplicaId,
     deadline: Duration,
     large: Arc<Semaphore>,
+    sharing: Arc<work::Sharing>,
     ahead: Arc<Ahead>,
 }
 
@@ -140,7 +141,7 @@ impl<G: Group> Front<G> {
     pub fn new(group: G, replica: ReplicaId, client: &Client<Store>, deadline: Duration) -> Self {
         let client = client.with_deadline(deadline);
         let large = Arc::new(Semaphore::new(LARGE_BYTES_MAX));
-        Self { group, client, replica, deadline, large, ahead: Arc::default() }
+        Self { group, client, replica, deadline, large, sharing: Arc::default(), ahead: Arc::default() }
     }
 
     /// Room for a large operation.
@@ -183,7 +184,8 @@ impl<G: Group> Backend for Front<G> {
     type Ticket = FrontTicket;
 
     async fn submit(&self, operation: Operation) -> Result<Self::Ticket, RequestError> {
-        let size = work::weight(&operation);
+        let copies = self.sharing.is_copied_by(&operation);
+        let size = work::weight(&operation) + if copies { work::COPY_BYTES } else { 0 };
         if size <= LARGE_BYTES {
             return Ok(FrontTicket(Waiting::Small(self.client.submit(operation).await?)));
         }

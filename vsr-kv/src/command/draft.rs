@@ -184,6 +184,8 @@ impl<'a> Draft<'a> {
             if !self.keys.contains_key(key) {
                 match self.base.get(key) {
                     Some(seen) => self.admit(key, seen)?,
+                    // More than the limit would only be collected to be refused.
+                    None if missing.len() > KEYS_MAX => break,
                     None => missing.push(key.clone()),
                 }
             }

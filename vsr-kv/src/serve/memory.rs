@@ -9,8 +9,8 @@ use tokio::time::interval;
 use tracing::{info, warn};
 use vsr_actor::ReplicaId;
 
-/// Set aside for the program, the tail of the log and the queues between replicas.
-const RESERVED_BYTES: u64 = 256 << 20;
+/// Set aside for the log, which is also kept in memory, and for buffers.
+const RESERVED_BYTES: u64 = 512 << 20;
 const METRIC_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A number of bytes in Redis's notation.
@@ -79,7 +79,7 @@ pub(super) fn bounds(maxmemory: Option<u64>, meter: &Meter) -> Bounds {
 
 /// The store may exist twice: a snapshot keeps replaced values, and a state transfer builds a new store beside the old one.
 fn default_maxmemory(available: u64) -> u64 {
-    (available.saturating_sub(RESERVED_BYTES) / 2).max(available / 4)
+    (available.saturating_sub(RESERVED_BYTES) / 2).max(available / 5)
 }
 
 /// Returns the smallest of the machine's memory, the limits of the process and those of its cgroups. `None` except on Linux.
@@ -160,6 +160,6 @@ mod tests {
             files.push((name, text));
             assert_eq!(with(&files), Some(bytes), "{name}");
         }
-        assert_eq!([256 << 20, 2 << 30].map(default_maxmemory), [64 << 20, 896 << 20]);
+        assert_eq!([500 << 20, 2 << 30].map(default_maxmemory), [100 << 20, 768 << 20]);
     }
 }

@@ -78,6 +78,8 @@ pub(super) struct Connection<B: Backend> {
     request_bytes: usize,
     /// Work that was not reported to the port's [`pace`] yet.
     work: usize,
+    /// The first pending reply was counted as work.
+    is_reply_counted: bool,
 }
 
 impl<B: Backend> Connection<B> {
@@ -89,12 +91,14 @@ impl<B: Backend> Connection<B> {
             input: BytesMut::new(),
             input_ended: false,
             pending: Queue::new(),
-            out: Output::new(peer, shared.settings.pending_bytes_max, shared.kept_bytes.clone()),
+            out: Output::new(peer, shared.settings.pending_bytes_max, shared.kept_bytes.clone())
+                .within(shared.places.bytes_max),
             commands: 0,
             place,
             unauthenticated_since: None,
             request_bytes: 0,
             work: 0,
+            is_reply_counted: false,
             shared,
         };
         connection.apply_limits();
@@ -461,11 +465,18 @@ impl<B: Backend> Connection<B> {
         });
     }
 
+    /// Writes a reply. A large one is first counted as work and put back, so that the replica can run before it is copied: many
+    /// connections may receive theirs at the same moment.
     fn write(&mut self, answer: Answer) {
-        let out = self.out.end();
-        let before = out.len();
-        answer.write(out, |error| self.shared.told(error));
-        self.work += out.len() - before;
+        let bytes = answer.value_bytes();
+        if !std::mem::take(&mut self.is_reply_counted) {
+            self.work += bytes;
+            if bytes >= pace::REPORTED_BYTES_MIN {
+                self.is_reply_counted = true;
+                return self.pending.put_back(answer);
+            }
+        }
+        answer.write(self.out.end(), |error| self.shared.told(error));
     }
 
     /// Takes replies until so few are pending.

@@ -14,7 +14,7 @@ const STEP_BYTES: usize = 32 << 10;
 #[derive(Debug)]
 pub(super) struct Places {
     connections_max: usize,
-    bytes_max: usize,
+    pub(super) bytes_max: usize,
     table: Mutex<Table>,
 }
 

@@ -3,7 +3,10 @@
 use super::{Backend, Freshness, Shared};
 use crate::command::ErrorText;
 use crate::store::{Operation, Reply, Store};
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
 use tokio::task::{JoinError, spawn_blocking};
 use vsr_actor::{Outcome, RequestError};
 
@@ -18,15 +21,34 @@ pub(crate) const TRANSACTION_STEPS_MAX: u64 = 1 << 25;
 pub(super) const WALK_BYTES: usize = 64 << 10;
 /// The same for a command that makes the store hash a value again.
 const EDIT_BYTES: usize = 4 << 10;
+/// The same for an operation that copies a value: see [`Sharing`].
+pub(crate) const COPY_BYTES: usize = 64 << 10;
+/// The same for each argument of a command, beyond the first few.
+const WORD_BYTES: usize = 16;
+const FREE_WORDS: usize = 32;
 /// A transaction with at most this many such commands needs no estimate.
 const UNCHECKED_EDITS_MAX: usize = 256;
 
 /// Returns the length that an operation counts as among those in flight. This keeps a batch of transactions from adding up to a stall.
 pub(crate) fn weight(operation: &Operation) -> usize {
-    let Operation::Transaction { commands, .. } = operation else { return operation.size() };
+    let Operation::Transaction { commands, .. } = operation else {
+        return operation.size() + extra_for_keys(operation);
+    };
+    let keys: usize = commands.iter().map(extra_for_keys).sum();
     let walks = commands.iter().filter(|command| command.is_walk()).count();
     // One edit costs no more than it does outside a transaction.
-    operation.size() + walks * WALK_BYTES + edits(commands).saturating_sub(1) * EDIT_BYTES
+    operation.size() + keys + walks * WALK_BYTES + edits(commands).saturating_sub(1) * EDIT_BYTES
+}
+
+/// A short key takes much longer to find than to copy.
+fn extra_for_keys(command: &Operation) -> usize {
+    match command {
+        Operation::SetMany { pairs: words }
+        | Operation::Delete { keys: words }
+        | Operation::Exists { keys: words }
+        | Operation::GetMany { keys: words } => words.len().saturating_sub(FREE_WORDS) * WORD_BYTES,
+        _ => 0,
+    }
 }
 
 fn edits(commands: &[Operation]) -> usize {
@@ -46,6 +68,31 @@ pub(crate) fn transaction_too_slow(steps: u64) -> ErrorText {
          fewer large values at once; nothing was executed"
     )
     .into()
+}
+
+/// Tracks whether a value was requested through the log since the last `APPEND`. The reply shares the value's memory, so the next `APPEND`
+/// may have to copy it.
+#[derive(Debug, Default)]
+pub(crate) struct Sharing(AtomicBool);
+
+impl Sharing {
+    /// Notes the next operation for the log, and returns whether it may copy a value.
+    pub(crate) fn is_copied_by(&self, operation: &Operation) -> bool {
+        match operation {
+            Operation::Append { .. } => self.0.swap(false, Ordering::Relaxed),
+            Operation::Get { .. }
+            | Operation::GetMany { .. }
+            | Operation::GetExpire { .. }
+            | Operation::Set { get: true, .. } => {
+                self.0.store(true, Ordering::Relaxed);
+                false
+            }
+            Operation::Transaction { commands, .. } => {
+                commands.iter().filter(|command| self.is_copied_by(command)).count() > 0
+            }
+            _ => false,
+        }
+    }
 }
 
 /// Why a command has no reply from the store.

@@ -6,6 +6,7 @@ mod fault_tolerance;
 mod force_guard;
 mod former_directories;
 mod lost_majority;
+mod maxmemory;
 mod members;
 mod offline;
 mod process;

@@ -41,6 +41,7 @@ pub(super) struct Output {
     cap: Option<usize>,
     /// Bytes of the full pieces of all connections.
     together: Arc<AtomicUsize>,
+    together_max: usize,
     full: VecDeque<BytesMut>,
     full_bytes: usize,
     /// Where the next reply goes.
@@ -54,7 +55,25 @@ pub(super) struct Output {
 impl Output {
     pub(super) fn new(peer: SocketAddr, own_max: usize, together: Arc<AtomicUsize>) -> Self {
         let (full, open) = (VecDeque::new(), BytesMut::new());
-        Self { peer, own_max, cap: None, together, full, full_bytes: 0, open, unflushed: false, stuck: None }
+        let together_max = own_max.saturating_mul(TOGETHER_FACTOR);
+        Self {
+            peer,
+            own_max,
+            cap: None,
+            together,
+            together_max,
+            full,
+            full_bytes: 0,
+            open,
+            unflushed: false,
+            stuck: None,
+        }
+    }
+
+    /// Stays below the port's limit on memory, so that slow readers are made to wait before they would be closed.
+    pub(super) fn within(mut self, port_bytes_max: usize) -> Self {
+        self.together_max = self.together_max.min(port_bytes_max / 3 * 2);
+        self
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -77,7 +96,7 @@ impl Output {
         }
         len < self.own_max
             || (len < self.own_max.saturating_mul(CONNECTION_FACTOR)
-                && self.together.load(Ordering::Relaxed) < self.own_max.saturating_mul(TOGETHER_FACTOR))
+                && self.together.load(Ordering::Relaxed) < self.together_max)
     }
 
     /// Where the next reply is written.
@@ -155,6 +174,15 @@ mod tests {
 
     fn output(own_max: usize, together: &Arc<AtomicUsize>) -> Output {
         Output::new(SocketAddr::from(([127, 0, 0, 1], 1)), own_max, together.clone())
+    }
+
+    #[test]
+    fn a_slow_reader_waits_before_it_reaches_the_limit_of_the_port() {
+        let mut out = output(PIECE_BYTES, &Arc::default()).within(12 * PIECE_BYTES);
+        while out.has_room() {
+            out.end().resize(PIECE_BYTES, 0);
+        }
+        assert_eq!(out.len(), 9 * PIECE_BYTES);
     }
 
     #[test]

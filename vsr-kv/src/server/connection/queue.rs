@@ -2,7 +2,7 @@
 
 use super::form::Form;
 use super::reads::{Look, Reads};
-use crate::server::work::{self, Failure};
+use crate::server::work::{self, COPY_BYTES, Failure, Sharing};
 use crate::store::{Operation, Reply};
 use bytes::{Bytes, BytesMut};
 use std::{
@@ -21,6 +21,8 @@ enum Pending<T> {
     Read { form: Form, size: Size },
     /// Answered already, but behind others.
     Done(Bytes),
+    /// Taken, and put back.
+    Arrived(Answer),
 }
 
 #[derive(Clone, Copy)]
@@ -36,6 +38,7 @@ impl<T> Pending<T> {
         match self {
             Self::Ticket { size, .. } | Self::Read { size, .. } => *size,
             Self::Done(bytes) => Size { held: bytes.len(), expected: 0 },
+            Self::Arrived(_) => Size { held: 0, expected: 0 },
         }
     }
 }
@@ -61,12 +64,10 @@ pub(super) struct Queue<T> {
     expected_bytes: usize,
     /// Bytes received since the last read was queued. Its keys are slices of the input buffer, and may keep all of them in memory.
     input_bytes: usize,
-    /// A value was requested through the log since the last `APPEND`.
-    shares_value: bool,
+    sharing: Sharing,
+    /// At most this many operations in flight copy a value. Each leaves a reply with memory of its own.
+    copies: usize,
 }
-
-/// An `APPEND` copies a value that a pending reply refers to, and then counts as this long.
-const COPY_BYTES: usize = 64 << 10;
 
 /// What a reply is taken for before there was a larger one.
 const REPLY_BYTES: usize = 4 << 10;
@@ -82,7 +83,8 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> Queue<T> {
             reply_bytes: REPLY_BYTES,
             expected_bytes: 0,
             input_bytes: 0,
-            shares_value: false,
+            sharing: Sharing::default(),
+            copies: 0,
         }
     }
 
@@ -101,7 +103,7 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> Queue<T> {
 
     /// Returns the bytes of requests and replies that are in memory now.
     pub(super) fn held_bytes(&self) -> usize {
-        self.bytes - self.expected_bytes
+        self.bytes - self.expected_bytes + self.copies * self.reply_bytes
     }
 
     pub(super) fn note_input(&mut self, bytes: usize) {
@@ -110,22 +112,9 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> Queue<T> {
 
     /// Returns the size that the next operation for the log counts as.
     pub(super) fn weigh(&mut self, operation: &Operation) -> usize {
-        let commands = match operation {
-            Operation::Transaction { commands, .. } => commands.as_slice(),
-            command => std::slice::from_ref(command),
-        };
-        let mut copies = false;
-        for command in commands {
-            match command {
-                Operation::Append { .. } => copies |= std::mem::take(&mut self.shares_value),
-                Operation::Get { .. }
-                | Operation::GetMany { .. }
-                | Operation::GetExpire { .. }
-                | Operation::Set { get: true, .. } => self.shares_value = true,
-                _ => {}
-            }
-        }
+        let copies = self.sharing.is_copied_by(operation);
         self.input_bytes = 0;
+        self.copies += usize::from(copies);
         work::weight(operation) + if copies { COPY_BYTES } else { 0 }
     }
 
@@ -177,6 +166,11 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> Queue<T> {
         self.push(Pending::Done(bytes));
     }
 
+    /// Makes an answer the first one again.
+    pub(super) fn put_back(&mut self, answer: Answer) {
+        self.pending.push_front(Pending::Arrived(answer));
+    }
+
     fn push(&mut self, pending: Pending<T>) {
         let Size { held, expected } = pending.size();
         self.bytes += held + expected;
@@ -190,10 +184,12 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> Queue<T> {
             let Some(first) = self.pending.front_mut() else { return Poll::Pending };
             let size = first.size();
             let answer = match first {
+                Pending::Arrived(answer) => std::mem::replace(answer, Answer::Done(Bytes::new())),
                 Pending::Done(bytes) => Answer::Done(std::mem::take(bytes)),
                 Pending::Ticket { ticket, form, writes, .. } => {
                     let reply = ready!(Pin::new(ticket).poll(context));
                     self.tickets -= 1;
+                    self.copies = self.copies.min(self.tickets);
                     self.writes -= usize::from(*writes);
                     Answer::Store(reply.map_err(Failure::from), std::mem::take(form))
                 }
@@ -215,6 +211,14 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> Queue<T> {
 }
 
 impl Answer {
+    pub(super) fn value_bytes(&self) -> usize {
+        match self {
+            Self::Store(Ok(reply), _) => reply.size(),
+            // A local reply was counted when it was produced.
+            Self::Store(Err(_), _) | Self::Done(_) => 0,
+        }
+    }
+
     /// `told`: what the client is told if there is no reply.
     pub(super) fn write(self, out: &mut BytesMut, told: impl FnOnce(&RequestError) -> String) {
         match self {
@@ -254,6 +258,24 @@ mod tests {
         queue.push_ticket(ready(Ok(reply)), Form::new(Protocol::Resp2, false), 10, true);
         queue.next().await;
         assert_eq!(room(&mut queue, bytes_max).await, bytes_max.div_ceil(reply_bytes + 10));
+    }
+
+    #[tokio::test]
+    async fn values_that_append_copies_count_as_held() {
+        let (mut queue, value) = (Queue::<Instant>::new(), Bytes::from(vec![0; 1 << 20]));
+        let pair =
+            [Operation::Get { key: "k".into() }, Operation::Append { key: "k".into(), value: "".into() }];
+        for operation in pair.iter().cycle().take(20) {
+            let size = queue.weigh(operation);
+            queue.push_ticket(ready(Ok(Reply::Bulk(value.clone()))), Form::default(), size, true);
+        }
+        assert!(queue.bytes() > 10 * COPY_BYTES);
+        queue.next().await;
+        assert!(queue.held_bytes() > 10 << 20);
+        while !queue.is_empty() {
+            queue.next().await;
+        }
+        assert_eq!(queue.held_bytes(), 0);
     }
 
     #[tokio::test]

@@ -1,7 +1,7 @@
 //! Limits on the memory and time that clients can take.
 
 use super::*;
-use fake::{request, start_within};
+use fake::{Peer, request, start_within};
 use std::sync::atomic::Ordering;
 
 fn with_password() -> Settings {
@@ -135,4 +135,22 @@ async fn a_composed_transaction_cannot_hash_a_large_value_without_end() {
     let (set, edits) = (request(&["SET", "k", &"v".repeat(1 << 20)]), "PEXPIRE k 9999\r\n".repeat(600));
     let replies = peer.replies(&format!("{set}MULTI\r\nGETRANGE k 0 0\r\n{edits}EXEC\r\nTTL k\r\n")).await;
     assert!(replies.ends_with("nothing was executed\r\n:-1\r\n"));
+}
+
+#[tokio::test]
+async fn large_replies_to_many_connections_are_not_copied_in_one_go() {
+    let fake = Fake::default();
+    let server = start(&fake).await;
+    let mut peers = Vec::new();
+    for _ in 0..8 {
+        peers.push(server.connect().await);
+        peers.last_mut().expect("just added").replies(&request(&["SET", "k", &"v".repeat(300_000)])).await;
+    }
+    for peer in &mut peers {
+        peer.send("GET k\r\n").await;
+    }
+    while !peers.iter().any(Peer::has_input) {
+        tokio::task::yield_now().await;
+    }
+    assert!(!peers.iter().all(Peer::has_input));
 }

@@ -299,6 +299,11 @@ impl Peer {
         String::from_utf8(replies).expect("text")
     }
 
+    pub(super) fn has_input(&self) -> bool {
+        let mut byte = [std::mem::MaybeUninit::uninit()];
+        socket2::SockRef::from(&self.stream).peek(&mut byte).is_ok()
+    }
+
     /// Discards replies until the server closes or resets the connection.
     pub(super) async fn wait_until_closed(&mut self) {
         while self.stream.read(&mut [0; 4096]).await.is_ok_and(|count| count > 0) {}
