@@ -48,7 +48,7 @@ use std::{
 use stream::Stream;
 use tokio::{
     net::{TcpListener, TcpStream},
-    sync::{Mutex, watch},
+    sync::{Mutex, Semaphore, watch},
     task::JoinSet,
     time::timeout,
 };
@@ -102,6 +102,7 @@ struct Shared<B> {
     auth_timeout: Option<Duration>,
     memory: Option<Memory>,
     pace: Pace,
+    large_reads: Semaphore,
     /// Held by the read that runs on a separate thread.
     walker: Arc<Mutex<()>>,
     /// Held by the expensive transaction that is in flight.
@@ -189,6 +190,7 @@ pub(crate) async fn serve_within<B: Backend>(
         auth_timeout: bounds.auth_timeout,
         memory: bounds.maxmemory.map(Memory::new),
         pace: Pace::default(),
+        large_reads: Semaphore::new(work::LARGE_READS_BYTES_MAX),
         walker: Arc::default(),
         estimated: Mutex::default(),
         settings,

@@ -37,6 +37,7 @@ use form::Form;
 pub(super) use form::write as write_reply;
 use output::Output;
 use queue::{Answer, Queue};
+pub(super) use reads::Look;
 use std::{
     future::poll_fn,
     io,
@@ -450,19 +451,7 @@ impl<B: Backend> Connection<B> {
     /// Begins the next look at the state, if there is something to read and nothing before it is under way.
     fn start_reads(&mut self) {
         let (shared, freshness) = (&self.shared, self.session.freshness);
-        self.pending.start_reads(|mut operations| {
-            if let Some(walk) = operations.pop_if(|operation| operation.is_walk()) {
-                let shared = shared.clone();
-                return Box::pin(async move {
-                    shared.walk(freshness, walk).await.map(|(reply, op)| (vec![reply], op))
-                });
-            }
-            let look = shared.backend.look_unexpired(freshness, move |store: &Store| {
-                let replies = operations.iter().map(|operation| store.read(operation)).collect();
-                ((replies, store.op()), operations.iter().filter_map(|it| store.valid_until(it)).min())
-            });
-            Box::pin(async move { Ok(look.await?) })
-        });
+        self.pending.start_reads(|operations| shared.read(freshness, operations));
     }
 
     /// Writes a reply. A large one is first counted as work and put back, so that the replica can run before it is copied: many

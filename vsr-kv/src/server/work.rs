@@ -1,13 +1,17 @@
 //! Keeps short commands that cause much work from stalling replicas. Work is counted in the steps of [`Store::work`].
 
-use super::{Backend, Freshness, Shared};
+use super::{Backend, Freshness, Shared, connection::Look};
 use crate::command::ErrorText;
 use crate::store::{Operation, Reply, Store};
 use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering},
 };
-use tokio::task::{JoinError, spawn_blocking};
+use std::time::Duration;
+use tokio::{
+    task::{JoinError, spawn_blocking},
+    time::timeout,
+};
 use vsr_actor::{Outcome, RequestError};
 
 /// A read with more steps runs on a separate thread.
@@ -16,6 +20,13 @@ const INLINE_STEPS_MAX: u64 = 1 << 20;
 const READ_STEPS_MAX: u64 = 1 << 30;
 /// The limit for a transaction, during which no replica sends or answers heartbeats.
 pub(crate) const TRANSACTION_STEPS_MAX: u64 = 1 << 25;
+
+/// Reads of one connection that weigh more together count against [`LARGE_READS_BYTES_MAX`].
+const SMALL_READS_BYTES_MAX: usize = 4 << 10;
+/// The weight of large reads that a port has in flight.
+pub(super) const LARGE_READS_BYTES_MAX: usize = 1 << 20;
+/// How long an expensive command waits for those before it.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A command that goes through many keys counts as a request of this length.
 pub(super) const WALK_BYTES: usize = 64 << 10;
@@ -108,18 +119,42 @@ impl From<RequestError> for Failure {
     }
 }
 
+async fn in_time<T>(turn: impl Future<Output = T>) -> Result<T, RequestError> {
+    timeout(QUEUE_TIMEOUT, turn).await.map_err(|_| RequestError::Overloaded { waited: QUEUE_TIMEOUT })
+}
+
 /// A task ends early only together with the runtime.
 fn stopped(_: JoinError) -> RequestError {
     RequestError::Stopped { outcome: Outcome::NotExecuted }
 }
 
 impl<B: Backend> Shared<B> {
+    /// Starts reads that share one look at the store. A walk must be alone among them.
+    pub(super) fn read(self: &Arc<Self>, freshness: Freshness, mut reads: Vec<Operation>) -> Look {
+        if let Some(walk) = reads.pop_if(|read| read.is_walk()) {
+            let walk = self.clone().walk(freshness, walk);
+            return Box::pin(async move { walk.await.map(|(reply, op)| (vec![reply], op)) });
+        }
+        let bytes: usize = reads.iter().map(weight).sum();
+        let look = self.backend.look_unexpired(freshness, move |store: &Store| {
+            let replies = reads.iter().map(|read| store.read(read)).collect();
+            ((replies, store.op()), reads.iter().filter_map(|read| store.valid_until(read)).min())
+        });
+        if bytes <= SMALL_READS_BYTES_MAX {
+            return Box::pin(async move { Ok(look.await?) });
+        }
+        // The replica answers all reads that one quorum has confirmed in one go. A task, for the same reason as in `walk`.
+        let shared = self.clone();
+        let task = tokio::spawn(async move {
+            let _room =
+                in_time(shared.large_reads.acquire_many(bytes.min(LARGE_READS_BYTES_MAX) as u32)).await?;
+            look.await
+        });
+        Box::pin(async move { Ok(task.await.map_err(stopped)??) })
+    }
+
     /// Executes `KEYS`, `SCAN` or `RANDOMKEY`. Also returns the op that the reply reflects.
-    pub(super) async fn walk(
-        self: Arc<Self>,
-        freshness: Freshness,
-        walk: Operation,
-    ) -> Result<(Reply, u64), Failure> {
+    async fn walk(self: Arc<Self>, freshness: Freshness, walk: Operation) -> Result<(Reply, u64), Failure> {
         let cheap = walk.clone();
         let inline = self.backend.look_unexpired(freshness, move |store| {
             let reply = (store.work(&cheap) <= INLINE_STEPS_MAX).then(|| (store.read(&cheap), store.op()));
@@ -138,7 +173,7 @@ impl<B: Backend> Shared<B> {
         walk: Operation,
     ) -> Result<(Reply, u64), Failure> {
         // One at a time, because a view keeps replaced values in memory.
-        let turn = self.walker.clone().lock_owned().await;
+        let turn = in_time(self.walker.clone().lock_owned()).await?;
         let view = |store: &Store| (store.view(), store.valid_until(&Operation::Size));
         let view = self.backend.look_unexpired(freshness, view).await?;
         let read = spawn_blocking(move || {
@@ -159,7 +194,7 @@ impl<B: Backend> Shared<B> {
     /// Executes a transaction unless it would stall the replicas.
     pub(super) async fn execute_estimated(&self, transaction: Operation) -> Result<Reply, Failure> {
         // One at a time: a replica may apply everything that is in flight in one go.
-        let _turn = self.estimated.lock().await;
+        let _turn = in_time(self.estimated.lock()).await?;
         let transaction = Arc::new(transaction);
         let shared = transaction.clone();
         let steps = self.backend.look(Freshness::Linearizable, move |store| store.work(&shared)).await?;

@@ -10,7 +10,7 @@ use std::{
 };
 
 /// Becomes the replies, in the order of the operations, and the op that the state reflected.
-pub(super) type Look = Pin<Box<dyn Future<Output = Result<(Vec<Reply>, u64), Failure>> + Send>>;
+pub(in crate::server) type Look = Pin<Box<dyn Future<Output = Result<(Vec<Reply>, u64), Failure>> + Send>>;
 
 /// A look keeps the replica from everything else: it ends with the read that has so many bytes of keys behind it.
 const LOOK_BYTES_MAX: usize = 64 << 10;
