@@ -42,11 +42,11 @@ async fn reset_restores_the_limits_before_auth() {
 #[tokio::test]
 async fn a_full_port_closes_the_oldest_connection_without_auth() {
     let server = start_with(&Fake::default(), Settings { connections_max: 2, ..with_password() }).await;
-    let (mut known, mut stranger) = (server.connect().await, server.connect().await);
+    let (mut known, mut silent) = (server.connect().await, server.connect().await);
     known.exchange("AUTH secret", "+OK").await;
     let mut newcomer = server.connect().await;
     newcomer.exchange("AUTH secret", "+OK").await;
-    stranger.wait_until_closed().await;
+    silent.wait_until_closed().await;
     server.connect().await.expect("-ERR max number of clients reached").await;
     assert!(known.answers_ping().await);
 }
