@@ -21,7 +21,13 @@ use alloc::{
     string::{String, ToString},
     vec::Vec,
 };
-use bincode::{config, enc::write::Writer, error::EncodeError};
+use bincode::{
+    Decode, config,
+    de::Decoder,
+    enc::write::Writer,
+    error::{DecodeError as BincodeError, EncodeError},
+    serde::Compat,
+};
 use bytes::{Buf, Bytes};
 use serde::{Serialize, de::DeserializeOwned};
 
@@ -73,7 +79,7 @@ pub enum DecodeError {
     Malformed(String),
 }
 
-/// Bounds what a hostile length can make the decoder allocate.
+/// The largest encoded value, without its payloads.
 const META_BYTES_MAX: usize = 512 << 20;
 
 fn format() -> impl config::Config {
@@ -108,11 +114,34 @@ impl Writer for Behind<'_> {
 
 /// The value that [`encode_value`] wrote, and nothing behind it.
 pub(crate) fn decode_value<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
-    let (value, read) = bincode::serde::decode_from_slice(bytes, format())
-        .map_err(|error| DecodeError::Malformed(error.to_string()))?;
+    let (Bounded(value), read) =
+        bincode::decode_from_slice_with_context(bytes, format(), bytes.len()).map_err(malformed)?;
     match bytes.len() - read {
         0 => Ok(value),
         extra => Err(DecodeError::Long { extra }),
+    }
+}
+
+#[cold]
+fn malformed(error: BincodeError) -> DecodeError {
+    DecodeError::Malformed(match error {
+        BincodeError::LimitExceeded => "a field is longer than the rest of the input".to_string(),
+        other => other.to_string(),
+    })
+}
+
+/// Decodes a value with the length of the input, which is the context, as the limit.
+///
+/// Bincode allocates a string at its announced length before it reads it, and only the limit stops that. The limit is a constant, so the part of it
+/// that exceeds the input is used up first.
+struct Bounded<T>(T);
+
+impl<T: DeserializeOwned> Decode<usize> for Bounded<T> {
+    #[inline]
+    fn decode<D: Decoder<Context = usize>>(decoder: &mut D) -> Result<Self, BincodeError> {
+        let excess = META_BYTES_MAX.saturating_sub(*decoder.context());
+        decoder.claim_bytes_read(excess)?;
+        Compat::decode(decoder).map(|Compat(value)| Self(value))
     }
 }
 
@@ -139,6 +168,9 @@ impl Entry {
         let mut entry: Self = decode_value(&heads)?;
         if entry.run().is_empty() {
             return Err(DecodeError::Malformed("an entry without operations".to_string()));
+        }
+        if entry.first().0.checked_add(entry.len() as u64).is_none() {
+            return Err(DecodeError::Malformed("the op-numbers of an entry exceed 64 bits".to_string()));
         }
         entry.attach(take(bytes, entry.trailing_len() as u64)?);
         Ok(entry)

@@ -164,7 +164,7 @@ impl<'de> Visitor<'de> for Fields {
             it.epoch.0 &= !HAS_HISTORY;
             it.limits.history = Some(next(&mut from)?);
         }
-        Ok(it)
+        checked(it)
     }
 
     /// Formats that name their fields.
@@ -194,8 +194,16 @@ impl<'de> Visitor<'de> for Fields {
             Named::deserialize(MapAccessDeserializer::new(map))?;
         let epoch = EpochNumber(epoch.0 & !HAS_HISTORY);
         limits.history = history;
-        Ok(Membership { epoch, members, limits, learners, since, since_hash, places, version })
+        checked(Membership { epoch, members, limits, learners, since, since_hash, places, version })
     }
+}
+
+/// Refuses a history in the first epoch. The encoding of that epoch has no room for one, so it would be lost when the membership is stored.
+fn checked<E: serde::de::Error>(membership: Membership) -> Result<Membership, E> {
+    if membership.epoch == EpochNumber(0) && membership.history().is_some() {
+        return Err(E::custom("a membership of the first epoch cannot have a history"));
+    }
+    Ok(membership)
 }
 
 /// The record every replica keeps beside its log: who it is, and which views it promised.
