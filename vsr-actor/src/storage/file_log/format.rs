@@ -1,5 +1,6 @@
 //! The bytes: sectors, headers, checksums. docs/storage.md has the tables; a change of any of it is a new [`VERSION`].
 
+use crate::StorageError;
 use bytes::{Buf, BufMut};
 use std::iter;
 use vsr_core::{ClusterId, EpochNumber, GroupId, Incarnation, OpNumber, Record, ReplicaId, checksum};
@@ -20,6 +21,21 @@ pub(super) const SECTOR: usize = 512;
 pub(super) const SECTOR_DATA: usize = SECTOR - STAMP;
 
 const STAMP: usize = 4;
+
+/// The highest number of a frame or a segment that is read. Both count up from 1, so no log gets this far, and counting on cannot overflow.
+const COUNTER_MAX: u64 = u64::MAX / 2;
+
+/// Refuses the number of a frame or a segment that no replica can have written.
+pub(super) fn check_counter(path: &str, of: &str, number: u64) -> Result<(), StorageError> {
+    if number <= COUNTER_MAX {
+        return Ok(());
+    }
+    let what = format!(
+        "{path} gives {of} the number {number}, above the limit of {COUNTER_MAX}, so no replica wrote it: restore the directory, or replace the \
+         replica"
+    );
+    Err(StorageError::new(what).for_a_person())
+}
 
 /// A header that is a sector: magic, version, its fields, and the checksum of all that at its end.
 pub(super) struct Plate;

@@ -4,7 +4,7 @@ use super::{
     Durability,
     engine::{Ahead, Engine, Journal, Options, Sum, Tail},
     files::{Files, failed, is_lack},
-    format::{Identity, SECTOR, SnapshotName},
+    format::{Identity, SECTOR, SnapshotName, check_counter},
     marker,
     record_file::{Found, Newest, RecordFile, Slot},
     scan::{self, Log, Scan, Scanned},
@@ -55,6 +55,9 @@ pub(super) fn open(files: Arc<dyn Files>, options: Options) -> Result<Opened, St
     let unfinished = |name: &&String| segment::is_spare(name) || stage::is_stage(name);
     for name in names.iter().filter(unfinished).filter(|name| **name != ERASING) {
         tolerant(files.remove(name)).map_err(|error| failed(&*files, "remove", name, error))?;
+    }
+    for number in names.iter().filter_map(|name| segment::number(name)) {
+        check_counter(&files.path(&segment::name(number)), "a segment", number)?;
     }
     let reading = read(&files, &names, &options)?;
     let from = reading.slot().map_or(1, |slot| slot.log_from.max(1));
@@ -263,7 +266,8 @@ fn find_ground(
     }
     let mut found = snapshots.get(named, identity)?;
     if let Err(what) = &found {
-        let older = snapshots.kept().iter().rev().find(|kept| kept.op < named.op).copied();
+        // In a frame's header, op 0 means that there is no snapshot.
+        let older = snapshots.kept().iter().rev().find(|kept| (1..named.op.0).contains(&kept.op.0)).copied();
         let Some(older) = older else { return Ok(Err(what.clone())) };
         notes.push(format!("{what}: the snapshot before it is used, and the log from there on"));
         if snapshots.kept().contains(&named) {

@@ -3,7 +3,7 @@
 
 use super::{
     files::{DataFile, Files, failed},
-    format::{BadPlate, Identity, Plate, VERSION},
+    format::{BadPlate, Identity, Plate, VERSION, check_counter},
     segment::tolerant,
 };
 use crate::StorageError;
@@ -102,6 +102,10 @@ impl RecordFile {
                 );
                 return Err(StorageError::new(what).for_a_person());
             }
+        }
+        for slot in copies.iter().flatten() {
+            check_counter(&path, "a frame", slot.sequence)?;
+            check_counter(&path, "a segment", slot.log_from)?;
         }
         let agree = copies[0].is_ok() && copies[0] == copies[1];
         let newest = copies.into_iter().enumerate().filter_map(|(copy, slot)| {

@@ -8,7 +8,9 @@
 use super::{
     batch::{Contents, take_all},
     files::{DataFile, Files, failed},
-    format::{BadPlate, FrameHeader, Identity, SECTOR, SegmentHeader, VERSION, is_stamped, is_zero},
+    format::{
+        BadPlate, FrameHeader, Identity, SECTOR, SegmentHeader, VERSION, check_counter, is_stamped, is_zero,
+    },
     segment::{self, Segment},
 };
 use crate::StorageError;
@@ -164,6 +166,7 @@ impl Log {
         let Some((header, sum)) = FrameHeader::decode(&bytes[offset..]) else {
             return Err(damaged("header"));
         };
+        check_counter(at, "a frame", header.sequence)?;
         let follows = is_first || (header.sequence, header.previous) == (self.sequence + 1, self.chain);
         if !follows || self.torn.is_some() {
             let what = format!("the frame at byte {offset} of {at} does not follow the one before it");
