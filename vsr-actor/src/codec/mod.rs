@@ -15,6 +15,7 @@ mod known;
 mod layout;
 mod named;
 mod reading;
+mod state_decoder;
 mod unfit;
 mod writing;
 
@@ -183,8 +184,8 @@ impl From<UnreadableState> for io::Error {
 }
 
 /// Takes over a state.
-pub(crate) fn restore<T: DeserializeOwned>(mut from: &mut dyn io::Read) -> io::Result<T> {
-    bincode::serde::decode_from_std_read(&mut from, config::standard()).map_err(|error| {
+pub(crate) fn restore<T: DeserializeOwned>(from: &mut dyn io::Read) -> io::Result<T> {
+    state_decoder::read(from).map_err(|error| {
         let why = format!("these bytes are no {}: {}", type_name::<T>(), cannot_read(&error));
         io::Error::new(io::ErrorKind::InvalidData, why)
     })

@@ -110,8 +110,13 @@ fn part(from: &mut impl Read) -> io::Result<Bytes> {
     if length > PART_BYTES_MAX {
         return Err(invalid(format!("a key or value of {length} bytes in the snapshot")));
     }
-    let mut bytes = vec![0; length];
-    from.read_exact(&mut bytes)?;
+    // The length may be wrong, so memory beyond the size of one value grows with the bytes that are really there.
+    let mut bytes = Vec::with_capacity(length.min(VALUE_BYTES_MAX));
+    while bytes.len() < length {
+        let start = bytes.len();
+        bytes.resize(length.min(start + VALUE_BYTES_MAX), 0);
+        from.read_exact(&mut bytes[start..])?;
+    }
     Ok(bytes.into())
 }
 
