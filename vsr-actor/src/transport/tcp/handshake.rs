@@ -20,6 +20,9 @@ pub(super) const VERSION: u16 = 1;
 /// No packet is longer than this after its first eight bytes: all that a stranger can make this side allocate.
 const PACKET_BYTES_MAX: usize = 256;
 
+/// The longest text in a refusal. It leaves room in a packet for the other fields.
+const TEXT_BYTES_MAX: usize = PACKET_BYTES_MAX - 32;
+
 /// In [`Hello::dial`] of the side that was dialled: it can read [`Packet::ReadyAt`]. Older releases send 0 there, and ignore what they receive.
 pub(super) const WANTS_ADDRESS: u64 = 1;
 
@@ -359,9 +362,21 @@ async fn accept(
 ) -> Result<(), HandshakeError> {
     let Err(refusal) = checked else { return Ok(()) };
     // Whether it hears of it or not, it is refused.
-    let _ = write(stream, &Packet::Refused(refusal.clone())).await;
+    let _ = write(stream, &Packet::Refused(shortened(refusal.clone()))).await;
     let _ = stream.shutdown().await;
     Err(HandshakeError::Refused { by: Side::Here, refusal })
+}
+
+/// Cuts the text of a refusal, because the other side does not read a packet above the limit.
+fn shortened(mut refusal: PeerRefusal) -> PeerRefusal {
+    if let PeerRefusal::Certificate { names: text, .. } | PeerRefusal::Untrusted { reason: text } =
+        &mut refusal
+        && text.len() > TEXT_BYTES_MAX
+    {
+        let end = (0..=TEXT_BYTES_MAX).rfind(|end| text.is_char_boundary(*end)).unwrap_or(0);
+        text.replace_range(end.., "...");
+    }
+    refusal
 }
 
 fn format() -> impl config::Config {

@@ -5,6 +5,7 @@ mod frame;
 mod handshake;
 mod keeper;
 mod queue;
+mod streams;
 
 use super::{TcpConfig, book::StaticAddresses, shared::Shared};
 use bytes::Bytes;
