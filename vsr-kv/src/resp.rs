@@ -2,6 +2,8 @@
 
 mod inline;
 mod parser;
+#[cfg(test)]
+mod properties;
 mod writer;
 
 pub(crate) use parser::Request;

@@ -350,10 +350,11 @@ impl Parser {
     }
 
     fn inline(&mut self, buffer: &mut BytesMut) -> Result<Option<Vec<Bytes>>, ProtocolError> {
-        let searched = buffer.len().min(self.limits.inline_bytes_max);
+        // The limit may have been lowered since the beginning of this line was searched.
+        let searched = buffer.len().min(self.limits.inline_bytes_max).max(self.read);
         let Some(end) = buffer[self.read..searched].iter().position(|byte| *byte == b'\n') else {
             self.read = searched;
-            return if searched == self.limits.inline_bytes_max {
+            return if searched >= self.limits.inline_bytes_max {
                 Err(ProtocolError::InlineTooBig)
             } else {
                 Ok(None)

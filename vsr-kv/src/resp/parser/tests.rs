@@ -1,4 +1,5 @@
 use super::*;
+use crate::resp::properties;
 
 fn parser() -> Parser {
     Parser::new(Limits {
@@ -78,6 +79,14 @@ fn an_announced_length_reserves_no_memory() {
     assert!(parser.arguments.capacity() < 100);
 }
 
+#[test]
+fn a_limit_that_is_lowered_in_the_middle_of_a_line_applies_to_it() {
+    let (mut parser, mut buffer) = (parser(), BytesMut::from(&[b'x'; 30][..]));
+    assert_eq!(parser.next(&mut buffer), Ok(None));
+    parser.set_limits(Limits { inline_bytes_max: 20, ..parser.limits });
+    assert_eq!(parser.next(&mut buffer), Err(ProtocolError::InlineTooBig));
+}
+
 /// Numbers that look random and are the same in every run.
 struct Draw(u64);
 
@@ -138,6 +147,7 @@ fn any_bytes_in_any_pieces_give_the_same_requests() {
     let (mut requests, mut errors) = (0, 0);
     for _ in 0..20_000 {
         let stream = draw.stream();
+        properties::check(&properties::input(&stream));
         let at_once = whole(&stream);
         requests += at_once.0.len();
         errors += usize::from(at_once.1.is_some());
