@@ -1,7 +1,7 @@
 //! Chapter 4: timers, spawned work, and replicated time.
 use crate::bank::{Bank, Operation, deposit, transfer};
-use std::{collections::BTreeMap, error::Error, io, time::Duration};
-use vsr_actor::{Frozen, prelude::*};
+use std::{collections::BTreeMap, error::Error, time::Duration};
+use vsr_actor::prelude::*;
 
 #[derive(Default, Serialize, Deserialize)]
 pub struct Plan {
@@ -57,15 +57,7 @@ impl StateMachine for Clerk {
 }
 
 impl Snapshot for Clerk {
-    fn snapshot(&self) -> Frozen {
-        self.plan.snapshot()
-    }
-
-    fn restore(&mut self, from: &mut dyn io::Read) -> io::Result<()> {
-        self.plan.restore(from)?;
-        self.answer_who_waits();
-        Ok(())
-    }
+    delegate_snapshot!(plan, after_restore = Self::answer_who_waits);
 }
 
 #[derive(Clone)]

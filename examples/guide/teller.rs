@@ -1,7 +1,7 @@
 //! Chapter 3: an actor around the bank, with callbacks.
 use crate::bank::{Bank, Operation, Receipt, deposit};
-use std::{error::Error, io};
-use vsr_actor::{CallError, Frozen, prelude::*};
+use std::error::Error;
+use vsr_actor::{CallError, prelude::*};
 
 #[derive(Default)]
 pub struct Teller {
@@ -18,15 +18,7 @@ struct Waiting {
 }
 
 impl Snapshot for Teller {
-    fn snapshot(&self) -> Frozen {
-        self.bank.snapshot()
-    }
-
-    fn restore(&mut self, from: &mut dyn io::Read) -> io::Result<()> {
-        self.bank.restore(from)?;
-        self.answer_who_waits();
-        Ok(())
-    }
+    delegate_snapshot!(bank, after_restore = Self::answer_who_waits);
 }
 
 impl StateMachine for Teller {

@@ -1,10 +1,8 @@
 //! Chapter 7: a transport and replies of one's own.
 use crate::bank::{Bank, Operation, Receipt, deposit, transfer};
-use std::{error::Error, io};
+use std::error::Error;
 use tokio::sync::mpsc;
-use vsr_actor::{
-    Frozen, Message, ReplicaBuilder, ReplicaId, Replies, ReplyTo, RequestError, Transport, prelude::*,
-};
+use vsr_actor::{Message, ReplicaBuilder, ReplicaId, Replies, ReplyTo, RequestError, Transport, prelude::*};
 
 type Letters = mpsc::Sender<Vec<u8>>;
 
@@ -48,13 +46,7 @@ impl StateMachine for Branch {
 }
 
 impl Snapshot for Branch {
-    fn snapshot(&self) -> Frozen {
-        self.bank.snapshot()
-    }
-
-    fn restore(&mut self, from: &mut dyn io::Read) -> io::Result<()> {
-        self.bank.restore(from)
-    }
+    delegate_snapshot!(bank);
 }
 
 pub async fn run() -> Result<(), Box<dyn Error>> {

@@ -3,7 +3,10 @@
 use crate::{
     Handle, ReplicaError, RequestError, StateMachine, StorageError,
     control::{Control, Copy},
-    replica::{background::Job, remains::check_version, state_machine::restore, state_reader::StateReader},
+    replica::{
+        background::Job, remains::check_version, state_machine::restore, state_reader::StateReader,
+        types::TypeCheck,
+    },
     storage::{read_whole, write_alone},
 };
 use std::{
@@ -81,7 +84,7 @@ impl Backup {
     /// # Errors
     /// The file is no backup, is damaged, or was written by a later version.
     pub fn verify(file: impl AsRef<Path>) -> Result<Self, StorageError> {
-        read_whole(file.as_ref()).map(|(cluster, snapshot)| Self::of(cluster, &snapshot))
+        read_whole(file.as_ref()).map(|(cluster, snapshot, _)| Self::of(cluster, &snapshot))
     }
 
     /// The same, and the state itself: `machine` takes it over, as at the start of a replica.
@@ -89,9 +92,12 @@ impl Backup {
     /// # Errors
     /// Those of [`verify`](Self::verify); and the state is not one of this type.
     pub fn load<M: StateMachine>(file: impl AsRef<Path>, mut machine: M) -> Result<(Self, M), ReplicaError> {
-        let (cluster, snapshot) = read_whole(file.as_ref())?;
+        let (cluster, snapshot, description) = read_whole(file.as_ref())?;
         check_version::<M>(snapshot.membership().as_ref())?;
-        restore(&mut machine, StateReader::new(snapshot.state()))?;
+        let types = TypeCheck::new::<M>();
+        types.find_state_type(&machine);
+        types.check_stored(description, Some(snapshot.state()), &[], None)?;
+        restore(&mut machine, &types, StateReader::new(snapshot.state()))?;
         Ok((Self::of(cluster, &snapshot), machine))
     }
 }
@@ -115,7 +121,7 @@ impl<M: StateMachine> Handle<M> {
             return Err(BackupError::Exists { path });
         }
         self.client().read_linearizable(|_| ()).await.map_err(BackupError::NotCurrent)?;
-        let Copy { record, part, frozen } = loop {
+        let Copy { record, part, frozen, types } = loop {
             match self.ask(Control::Copy).await? {
                 Some(copy) => break copy,
                 // It is between two epochs, or takes over a snapshot.
@@ -125,7 +131,8 @@ impl<M: StateMachine> Handle<M> {
         let cluster = record.cluster;
         let wanted = Arc::new(());
         let is_wanted = Arc::downgrade(&wanted);
-        let mut job = Job::start(move || write_alone(&path, &record, part, frozen, progress, is_wanted));
+        let mut job =
+            Job::start(move || write_alone(&path, &record, part, frozen, &types, progress, is_wanted));
         job.done().await;
         match job.take().flatten() {
             Some(written) => Ok(Backup::of(cluster, &written?)),

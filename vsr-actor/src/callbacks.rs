@@ -1,9 +1,13 @@
 //! What a user implements.
 
-use crate::{codec, random::mix};
+use crate::{
+    Snapshot,
+    codec::{self, StoredType},
+    random::mix,
+};
 use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};
-use std::{fmt, io, ops::Range};
+use std::ops::Range;
 use vsr_core::{Entry, OpNumber, Origin, RequestNumber, SessionId, ViewNumber};
 
 /// All that a commit may depend on beside the state and the operation: equal on every replica.
@@ -102,9 +106,12 @@ pub trait StateMachine: Snapshot + Sized {
     /// A replica whose program does not know the version in force does not start.
     const VERSION: u32 = 0;
 
-    /// From this version on operations, replies and the state are written with the names of their fields and variants. Then a type may get a field with
-    /// `#[serde(default)]`, or a variant, or change the order of them, and what was written before is read all the same. It takes about twice the bytes and
-    /// two to three times as long. What was written before that version is read as it was. Types with forms of their own are not touched.
+    /// The version from which operations, replies and the state are encoded with the names of their fields and variants. Use `Some(0)` for
+    /// any state machine that is stored on disk.
+    ///
+    /// With names, a type may gain a variant or a `#[serde(default)]` field, lose a field, or change their order. Without names, a replica
+    /// refuses data that was written with other types. Named encoding takes about twice the bytes and two to three times as long. Data from
+    /// before this version stays readable. Types with a custom encoding are not affected.
     const NAMED_SINCE: Option<u32> = None;
 
     /// How many operations [`prefetch`](Self::prefetch) is shown at a time; 16 to 32 suit today's processors. Below 2 it is never called.
@@ -209,6 +216,8 @@ pub trait StateMachine: Snapshot + Sized {
 /// Operations and replies as bytes. Free for types with serde's traits, whose values come back from a form without names: the
 /// attributes `tag`, `untagged`, `flatten`, `skip` on a variant, `skip_serializing`, `skip_serializing_if` and
 /// `skip_deserializing` break that. Such a type needs a form of its own, as below. [`Raw`] carries bytes as they are.
+///
+/// An operation or a state may be nested 1000 levels deep. Each struct, variant with data, tuple, list and map is a level.
 ///
 /// ```
 /// use vsr_actor::{Payload, PayloadError, Raw};
@@ -333,11 +342,16 @@ pub trait Payload: Sized + Send + 'static {
         Self::decode_part(body, part)
     }
 
-    /// What lies where in the bytes without names, a line for each place: a later program must have everything there.
     #[doc(hidden)]
-    fn layout(name: &str) -> String {
-        let _ = name;
+    #[deprecated(note = "it is no longer called")]
+    fn layout(_name: &str) -> String {
         String::new()
+    }
+
+    /// Returns the serde type behind the unnamed encoding, for the check for changed types.
+    #[doc(hidden)]
+    fn operation_type() -> Option<StoredType> {
+        None
     }
 
     /// Why operations could not be read back, as far as that can be known before there is one.
@@ -388,8 +402,8 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Payload for T {
         codec::decode_named(&body[part])
     }
 
-    fn layout(name: &str) -> String {
-        codec::layout::<T>(name)
+    fn operation_type() -> Option<StoredType> {
+        Some(StoredType::operation::<T>())
     }
 
     fn unfit<const HAS_NAMES: bool>() -> Option<String> {
@@ -408,168 +422,5 @@ impl Payload for Raw {
 
     fn decode(from: Bytes) -> Result<Self, PayloadError> {
         Ok(Self(from))
-    }
-}
-
-/// A consistent view of the state, taken between two operations. It is written out on a thread of its own while the state changes.
-pub struct Frozen(Box<WriteState>);
-
-type WriteState = dyn FnOnce(&mut dyn io::Write) -> io::Result<()> + Send;
-
-impl Frozen {
-    /// A view that is written by calling `write` once.
-    pub fn new(write: impl FnOnce(&mut dyn io::Write) -> io::Result<()> + Send + 'static) -> Self {
-        Self(Box::new(write))
-    }
-
-    /// Writes the state.
-    ///
-    /// # Errors
-    /// Those of `to`, and those of the user's code.
-    pub fn write(self, to: &mut dyn io::Write) -> io::Result<()> {
-        (self.0)(to)
-    }
-}
-
-impl fmt::Debug for Frozen {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Frozen")
-    }
-}
-
-/// The state as bytes. Free for a type that is `Serialize + DeserializeOwned`, with the exceptions of [`Payload`]: one that could not be
-/// restored gets no snapshot, and the log is kept. A type with a format of its own implements this and must not derive both serde traits.
-///
-/// The free one encodes the whole state in [`snapshot`](Self::snapshot), on the replica's task, which does nothing else meanwhile: no
-/// heartbeat, no commit. A state that takes a good part of a heartbeat interval to encode should implement this trait itself and freeze
-/// what it shares: keep its parts in `Arc`s, clone those in `snapshot`, write them out in the [`Frozen`], and change them with
-/// `Arc::make_mut`, which copies a part only while a snapshot holds it.
-///
-/// It also reads the first snapshot back, and each in which a type takes a form that was not seen before, an enum a variant for example: on a
-/// thread of its own, where the state is in memory a second time meanwhile.
-///
-/// A state may be larger than memory where the storage keeps it elsewhere ([`LogStorage::stage`](crate::LogStorage::stage)): what a
-/// [`Frozen`] writes goes there as it comes, and `restore` reads it from there a part at a time. So write and read in parts, too. A write that
-/// fails for lack of room is not the [`Frozen`]'s fault: pass the error on, and the snapshot is taken again later.
-///
-/// ```
-/// use std::{io, sync::Arc};
-/// use vsr_actor::{Frozen, Snapshot};
-///
-/// struct Book { text: Arc<String> }
-///
-/// impl Snapshot for Book {
-///     fn snapshot(&self) -> Frozen {
-///         let text = self.text.clone();
-///         Frozen::new(move |to| to.write_all(text.as_bytes()))
-///     }
-///     fn restore(&mut self, from: &mut dyn io::Read) -> io::Result<()> {
-///         self.text = Arc::new(io::read_to_string(from)?);
-///         Ok(())
-///     }
-///     fn digest(&self) -> Option<u128> {
-///         Some(self.text.bytes().fold(0, |digest, byte| digest.wrapping_mul(0x1_0000_01b3) ^ u128::from(byte)))
-///     }
-/// }
-///
-/// let mut book = Book { text: Arc::new("once".into()) };
-/// let frozen = book.snapshot();
-/// Arc::make_mut(&mut book.text).push_str(" upon a time"); // the snapshot keeps what it froze
-/// let mut bytes = Vec::new();
-/// frozen.write(&mut bytes)?;
-/// book.restore(&mut bytes.as_slice())?;
-/// assert_eq!(*book.text, "once");
-/// # Ok::<(), io::Error>(())
-/// ```
-pub trait Snapshot: Send + 'static {
-    /// A view of the state as it is now. Called on the replica's task: it should cost next to nothing.
-    fn snapshot(&self) -> Frozen;
-
-    /// Takes over a state that [`snapshot`](Self::snapshot) wrote, in place: what is not state (handles, caches) may stay. The replica does
-    /// nothing else meanwhile; a state of more than 64 KiB is restored on a thread of tokio's that may block, so that whoever shares the
-    /// runtime goes on.
-    ///
-    /// # Errors
-    /// When the bytes are not such a state; the replica then stops.
-    fn restore(&mut self, from: &mut dyn io::Read) -> io::Result<()>;
-
-    /// [`snapshot`](Self::snapshot) for a state machine that wants [names](StateMachine::NAMED_SINCE). A form of one's own is the same there.
-    ///
-    /// ```
-    /// # use vsr_actor::{doc_example::Counter, prelude::*};
-    /// let (mut bytes, mut other) = (Vec::new(), Counter::default());
-    /// Counter { total: 7 }.snapshot_named().write(&mut bytes)?;
-    /// other.restore_named(&mut bytes.as_slice())?;
-    /// assert_eq!(other.total, 7);
-    /// # Ok::<(), std::io::Error>(())
-    /// ```
-    fn snapshot_named(&self) -> Frozen {
-        self.snapshot()
-    }
-
-    /// [`restore`](Self::restore) for what [`snapshot_named`](Self::snapshot_named) wrote, or, before the state machine wanted names,
-    /// [`snapshot`](Self::snapshot).
-    ///
-    /// # Errors
-    /// As [`restore`](Self::restore).
-    fn restore_named(&mut self, from: &mut dyn io::Read) -> io::Result<()> {
-        self.restore(from)
-    }
-
-    /// As [`Payload::layout`].
-    #[doc(hidden)]
-    fn layout(name: &str) -> String
-    where
-        Self: Sized,
-    {
-        let _ = name;
-        String::new()
-    }
-
-    /// As [`Payload::unfit`].
-    #[doc(hidden)]
-    fn unfit_state<const HAS_NAMES: bool>() -> Option<String>
-    where
-        Self: Sized,
-    {
-        None
-    }
-
-    /// A digest of the state: equal states must give equal digests. Replicas compare it every
-    /// [`digest_interval_ops`](crate::ReplicatedLimits::digest_interval_ops), as they compare their replies: one that differs from a
-    /// quorum stops with [`ReplicaError::Fenced`](crate::ReplicaError::Fenced), which names the first differing range of operations. Called on
-    /// the replica's task. `None`: replicas are compared by their replies alone.
-    fn digest(&self) -> Option<u128> {
-        None
-    }
-}
-
-impl<T: Serialize + DeserializeOwned + Send + 'static> Snapshot for T {
-    fn snapshot(&self) -> Frozen {
-        let state = codec::WrittenState::of(self);
-        Frozen::new(move |to| to.write_all(&state?.into_bytes::<T>()?))
-    }
-
-    fn restore(&mut self, from: &mut dyn io::Read) -> io::Result<()> {
-        *self = codec::restore(from)?;
-        Ok(())
-    }
-
-    fn snapshot_named(&self) -> Frozen {
-        let state = codec::WrittenState::named(self);
-        Frozen::new(move |to| to.write_all(&state?.into_named_bytes::<T>()?))
-    }
-
-    fn restore_named(&mut self, from: &mut dyn io::Read) -> io::Result<()> {
-        *self = codec::restore_named(from)?;
-        Ok(())
-    }
-
-    fn layout(name: &str) -> String {
-        codec::layout::<T>(name)
-    }
-
-    fn unfit_state<const HAS_NAMES: bool>() -> Option<String> {
-        codec::unfit_state::<T, HAS_NAMES>()
     }
 }

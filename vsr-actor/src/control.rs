@@ -32,6 +32,7 @@ pub(crate) struct Copy {
     pub(crate) record: Record,
     pub(crate) part: ProtocolPart,
     pub(crate) frozen: Frozen,
+    pub(crate) types: crate::replica::types::TypeCheck,
 }
 
 /// What an operator tells a replica's task.

@@ -22,13 +22,14 @@
 //!
 //! The constant conditions keep the compiler from code that a state machine does not need.
 
-use crate::{Frozen, Payload, PayloadError, StateMachine};
+pub use crate::codec::StoredType;
+use crate::{Frozen, Payload, PayloadError, Snapshot, StateMachine};
 use bytes::Bytes;
 use std::{io, ops::Range};
 
 /// Whether values are written with names in a group in which `version` is in force.
 #[inline]
-fn has_names<M: StateMachine>(version: u32) -> bool {
+pub(crate) fn has_names<M: StateMachine>(version: u32) -> bool {
     M::NAMED_SINCE.is_some_and(|since| version >= since)
 }
 
@@ -95,4 +96,14 @@ pub fn freeze<M: StateMachine>(machine: &M, version: u32) -> Frozen {
 /// When the bytes are not such a state.
 pub fn restore<M: StateMachine>(machine: &mut M, from: &mut dyn io::Read) -> io::Result<()> {
     if const { M::NAMED_SINCE.is_some() } { machine.restore_named(from) } else { machine.restore(from) }
+}
+
+/// Returns the serde type of a field, for `delegate_snapshot!`.
+pub fn state_type_of<A, S: Snapshot>(_field: fn(&A) -> &S) -> Option<StoredType> {
+    S::state_type()
+}
+
+/// Returns why a field could not be restored, for `delegate_snapshot!`.
+pub fn unfit_state_of<const HAS_NAMES: bool, A, S: Snapshot>(_field: fn(&A) -> &S) -> Option<String> {
+    S::unfit_state::<HAS_NAMES>()
 }

@@ -38,6 +38,7 @@ mod random;
 mod replica;
 mod replies;
 mod server;
+mod snapshot;
 mod status;
 mod storage;
 mod supervisor;
@@ -50,7 +51,7 @@ pub use backup::{Backup, BackupError};
 #[expect(deprecated, reason = "programs that use the former name go on working")]
 pub use builder::Builder;
 pub use builder::ReplicaBuilder;
-pub use callbacks::{Commit, Frozen, Payload, PayloadError, Raw, Snapshot, StateMachine};
+pub use callbacks::{Commit, Payload, PayloadError, Raw, StateMachine};
 pub use client::read_job::{Stale, Token};
 pub use client::{Client, PrimaryChanges, PrimaryHint, RequestId, Ticket};
 pub use cluster::{Cluster, ClusterBuilder};
@@ -66,6 +67,7 @@ pub use server::{
     AlreadyRunning, CallError, Context, HandleCall, HandleCast, HandleInfo, Next, PeerState, ReplyToken,
     ServerRef, Stop, Timer, VsrServer,
 };
+pub use snapshot::{Frozen, Snapshot};
 pub use status::{Health, NotReady, Status, StatusStream, WatchStatus};
 pub use storage::{
     Appended, Durability, FileLog, Inspection, LogStorage, MemoryStage, MemoryStorage, Persisted, Stage,
@@ -95,7 +97,7 @@ pub use vsr_core::{
 pub mod prelude {
     pub use crate::{
         Client, Cluster, Commit, Context, HandleCall, HandleCast, HandleInfo, Next, Record, ReplyToken,
-        Snapshot, StateMachine, Stop, VsrServer,
+        Snapshot, StateMachine, Stop, VsrServer, delegate_snapshot,
     };
     pub use serde::{Deserialize, Serialize};
     pub use tokio;

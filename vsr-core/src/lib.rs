@@ -173,7 +173,10 @@ pub use message::{
 pub use mutation::{Mutation, Mutations, RuleSwitch};
 #[cfg(feature = "inject")]
 pub use replica::Timer;
-pub use replica::{FaultTolerance, HandOverError, Remains, RemainsError, Replica, Status, Unready};
+pub use replica::{
+    DescriptionMessage, FaultTolerance, HandOverError, Remains, RemainsError, Replica, ReplyDigest, Status,
+    Unready,
+};
 pub use run::{Origin, Request, Run, checksum};
 pub use session::{Lookup, Sessions};
 pub use snapshot::{Held, Piece, ProtocolPart, Snapshot, SnapshotHeader, StagePart};

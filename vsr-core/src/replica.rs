@@ -5,6 +5,7 @@ mod bootstrap;
 mod change_guards;
 mod changes;
 mod commits;
+mod description;
 mod digests;
 mod durability;
 mod epochs;
@@ -67,7 +68,9 @@ use crate::{
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
 use bootstrap::Bootstrapping;
 use commits::Commits;
+pub use description::DescriptionMessage;
 use digests::Digests;
+pub use digests::ReplyDigest;
 use durability::{Durability, Formation};
 use epochs::Roles;
 pub use hand_over::HandOverError;

@@ -3,7 +3,7 @@
 //! bincode reads that, too, but takes some thirty instructions for each byte of an array or a `Vec<u8>`, and every replica reads every operation. With 64 such
 //! bytes an operation of three replicas takes 5 000 instructions less this way. What is read, what is refused, and why, is the same.
 
-use super::DECODED_BYTES_MAX;
+use super::{DECODED_BYTES_MAX, nesting};
 use bincode::{
     error::{AllowedEnumVariants, DecodeError},
     serde::DecodeError as SerdeError,
@@ -22,7 +22,7 @@ use serde::{
 /// As bincode's.
 #[inline]
 pub(super) fn read<T: DeserializeOwned>(from: &[u8]) -> Result<(T, usize), DecodeError> {
-    let mut reader = Reader { rest: from, withheld: 0, length: from.len(), missing: 0 };
+    let mut reader = Reader { rest: from, withheld: 0, length: from.len(), missing: 0, depth: 0 };
     reader.withhold(DECODED_BYTES_MAX);
     let value = T::deserialize(&mut reader)?;
     Ok((value, reader.consumed()))
@@ -38,9 +38,27 @@ struct Reader<'de> {
     length: usize,
     /// Bytes of values that ended too early. With what is consumed they fit into a `usize`: beyond the limit nothing is consumed any more.
     missing: usize,
+    /// How many values enclose the one that is read.
+    depth: u32,
 }
 
 impl<'de> Reader<'de> {
+    /// Reads the parts of a value. The limit keeps crafted bytes from overflowing the stack.
+    #[inline]
+    fn nested<T>(
+        &mut self,
+        read: impl FnOnce(&mut Self) -> Result<T, DecodeError>,
+    ) -> Result<T, DecodeError> {
+        self.depth += 1;
+        let value = match self.depth {
+            ..=nesting::SHALLOW => read(self),
+            depth if depth <= nesting::READ_MAX => nesting::deep(|| read(self)),
+            _ => Err(DecodeError::OtherString(nesting::too_deep(nesting::READ_MAX))),
+        };
+        self.depth -= 1;
+        value
+    }
+
     #[inline]
     fn consumed(&self) -> usize {
         self.length - self.withheld - self.rest.len()
@@ -192,7 +210,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         match self.bytes()? {
             [0] => visitor.visit_none(),
-            [1] => visitor.visit_some(self),
+            [1] => self.nested(|reader| visitor.visit_some(reader)),
             [other] => Err(DecodeError::UnexpectedVariant {
                 type_name: "Option<T>",
                 allowed: &AllowedEnumVariants::Range { min: 0, max: 1 },
@@ -221,18 +239,18 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         _: &'static str,
         visitor: V,
     ) -> Result<V::Value, DecodeError> {
-        visitor.visit_newtype_struct(self)
+        self.nested(|reader| visitor.visit_newtype_struct(reader))
     }
 
     #[inline]
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         let left = self.length()?;
-        visitor.visit_seq(Parts { reader: self, left })
+        self.nested(|reader| visitor.visit_seq(Parts { reader, left }))
     }
 
     #[inline]
     fn deserialize_tuple<V: Visitor<'de>>(self, left: usize, visitor: V) -> Result<V::Value, DecodeError> {
-        visitor.visit_seq(Parts { reader: self, left })
+        self.nested(|reader| visitor.visit_seq(Parts { reader, left }))
     }
 
     #[inline]
@@ -242,13 +260,13 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         left: usize,
         visitor: V,
     ) -> Result<V::Value, DecodeError> {
-        visitor.visit_seq(Parts { reader: self, left })
+        self.nested(|reader| visitor.visit_seq(Parts { reader, left }))
     }
 
     #[inline]
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         let left = self.length()?;
-        visitor.visit_map(Parts { reader: self, left })
+        self.nested(|reader| visitor.visit_map(Parts { reader, left }))
     }
 
     #[inline]
@@ -258,7 +276,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, DecodeError> {
-        visitor.visit_seq(Parts { reader: self, left: fields.len() })
+        self.nested(|reader| visitor.visit_seq(Parts { reader, left: fields.len() }))
     }
 
     #[inline]
@@ -310,12 +328,12 @@ impl<'de> VariantAccess<'de> for &mut Reader<'de> {
 
     #[inline]
     fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value, DecodeError> {
-        seed.deserialize(self)
+        self.nested(|reader| seed.deserialize(reader))
     }
 
     #[inline]
     fn tuple_variant<V: Visitor<'de>>(self, left: usize, visitor: V) -> Result<V::Value, DecodeError> {
-        visitor.visit_seq(Parts { reader: self, left })
+        self.nested(|reader| visitor.visit_seq(Parts { reader, left }))
     }
 
     #[inline]
@@ -324,7 +342,7 @@ impl<'de> VariantAccess<'de> for &mut Reader<'de> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, DecodeError> {
-        visitor.visit_seq(Parts { reader: self, left: fields.len() })
+        self.nested(|reader| visitor.visit_seq(Parts { reader, left: fields.len() }))
     }
 }
 

@@ -14,8 +14,10 @@ mod examine;
 mod known;
 mod layout;
 mod named;
+mod nesting;
 mod reading;
 mod state_decoder;
+mod stored_type;
 mod unfit;
 mod writing;
 
@@ -28,16 +30,18 @@ use bincode::{
 };
 use examine::examine;
 use known::Known;
-pub(crate) use layout::{difference, layout};
+pub(crate) use layout::Layout;
 pub(crate) use named::{MARK_BYTES, decode_named, encode_named, is_named, restore_named};
+use nesting::{on_large_stack, with_remedy};
 use reading::{Noted, Notes};
 use serde::{
     Serialize,
     de::{DeserializeOwned, DeserializeSeed},
 };
 use std::{any::type_name, error::Error, fmt, io, marker::PhantomData};
+pub use stored_type::StoredType;
 pub(crate) use unfit::{unfit_operation, unfit_state};
-use writing::{Scout, Watched};
+use writing::{Readable, Scout, Watched};
 
 /// A binary form. Logs and snapshots are full of them: none may ever change.
 trait Form {
@@ -98,7 +102,7 @@ impl Form for State {
 #[inline]
 pub(crate) fn encode(value: &impl Serialize, into: &mut Vec<u8>) {
     let before = into.len();
-    if Operation::write(value, into).is_err() {
+    if Operation::write(&Watched::new(value, &Readable), into).is_err() {
         into.truncate(before);
     }
 }
@@ -168,9 +172,10 @@ impl WrittenState {
 impl fmt::Display for UnreadableState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { state, why, remedy } = self;
+        let why = with_remedy(why, remedy);
         write!(
             f,
-            "no snapshot is taken of {state}, for it could not be restored, and the log is kept: {why}. {remedy}"
+            "no snapshot is taken of {state}, because it could not be restored, so the log is kept: {why}"
         )
     }
 }
@@ -185,7 +190,7 @@ impl From<UnreadableState> for io::Error {
 
 /// Takes over a state.
 pub(crate) fn restore<T: DeserializeOwned>(from: &mut dyn io::Read) -> io::Result<T> {
-    state_decoder::read(from).map_err(|error| {
+    on_large_stack(|| state_decoder::read(from)).map_err(|error| {
         let why = format!("these bytes are no {}: {}", type_name::<T>(), cannot_read(&error));
         io::Error::new(io::ErrorKind::InvalidData, why)
     })
@@ -243,7 +248,7 @@ fn wrong<T>(why: String) -> PayloadError {
 }
 
 fn unreadable<T>(why: String) -> PayloadError {
-    wrong::<T>(format!("{why}. {REMEDY}"))
+    wrong::<T>(with_remedy(&why, REMEDY))
 }
 
 /// What every attribute that does harm has in common, for those who look for theirs.

@@ -3,7 +3,9 @@
 //!
 //! Each value begins with a mark. What has none was written before its state machine wanted names, by bincode.
 
-use super::{Form, UnreadableState, WrittenState, decode, examine, reading, restore, writing, wrong};
+use super::{
+    Form, UnreadableState, WrittenState, decode, examine, nesting, reading, restore, writing, wrong,
+};
 use crate::PayloadError;
 use serde::{
     Serialize,
@@ -43,22 +45,19 @@ impl Form for Named {
     }
 
     fn read<T: DeserializeOwned>(from: &[u8], notes: &reading::Notes) -> Result<T, String> {
-        read(reading::Noted::new(PhantomData::<T>, notes), from)
+        let mut decoder = rmp_serde::Deserializer::new(Cursor::new(from));
+        decoder.set_max_depth(nesting::READ_MAX as usize);
+        let seed = reading::Noted::new(PhantomData::<T>, notes);
+        let value = seed.deserialize(&mut decoder).map_err(|error| error.to_string())?;
+        match from.len() as u64 - decoder.position() {
+            0 => Ok(value),
+            more => Err(format!("{more} bytes follow it")),
+        }
     }
 }
 
 fn write_named(value: &impl Serialize, into: &mut impl Write) -> Result<(), String> {
     rmp_serde::encode::write_named(into, value).map_err(|error| error.to_string())
-}
-
-/// Reads a value, and nothing behind it.
-fn read<S: for<'de> DeserializeSeed<'de, Value = T>, T>(seed: S, from: &[u8]) -> Result<T, String> {
-    let mut decoder = rmp_serde::Deserializer::new(Cursor::new(from));
-    let value = seed.deserialize(&mut decoder).map_err(|error| error.to_string())?;
-    match from.len() as u64 - decoder.position() {
-        0 => Ok(value),
-        more => Err(format!("{more} bytes follow it")),
-    }
 }
 
 /// Shows the watcher how much is written, and how it ends.
@@ -145,14 +144,14 @@ pub(crate) fn encode_named<T: Serialize + DeserializeOwned>(
     let written = write(value, into).and_then(|doubts| settle::<T>(doubts, &into[before..]));
     written.map_err(|why| {
         into.truncate(before);
-        wrong::<T>(format!("{why}. {REMEDY}"))
+        wrong::<T>(nesting::with_remedy(&why, REMEDY))
     })
 }
 
 /// Reads an operation or a reply, in whichever form it was written.
 pub(crate) fn decode_named<T: DeserializeOwned>(from: &[u8]) -> Result<T, PayloadError> {
     let Some(named) = from.strip_prefix(&MARK) else { return decode(from) };
-    read(PhantomData::<T>, named).or_else(|why| decode(from).map_err(|_| wrong::<T>(why)))
+    Named::read(named, &reading::Notes::off()).or_else(|why| decode(from).map_err(|_| wrong::<T>(why)))
 }
 
 impl WrittenState {
@@ -182,7 +181,11 @@ pub(crate) fn restore_named<T: DeserializeOwned>(from: &mut dyn Read) -> io::Res
     if first != MARK {
         return restore(&mut first.as_slice().chain(from));
     }
-    rmp_serde::from_read(io::BufReader::new(from)).map_err(|error| {
+    let mut decoder = rmp_serde::Deserializer::new(io::BufReader::new(from));
+    decoder.set_max_depth(nesting::READ_MAX as usize);
+    let notes = reading::Notes::off();
+    let seed = reading::Noted::new(PhantomData::<T>, &notes);
+    nesting::on_large_stack(|| seed.deserialize(&mut decoder)).map_err(|error| {
         let why = format!("these bytes are no {}: {error}", type_name::<T>());
         io::Error::new(io::ErrorKind::InvalidData, why)
     })

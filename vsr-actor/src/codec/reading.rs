@@ -1,40 +1,21 @@
-//! A deserializer in front of another one: it sees how a type reads itself.
+//! Wraps a deserializer to observe how a type reads itself, and to limit the nesting.
 
-use serde::de::{DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor};
+use super::{
+    known::number_of,
+    layout::{Kind, Layout, Slot},
+    nesting,
+};
+use serde::de::{
+    DeserializeSeed, Deserializer, EnumAccess, Error, IntoDeserializer, MapAccess, SeqAccess, VariantAccess,
+    Visitor,
+};
 use std::{
     cell::{Cell, RefCell},
     collections::BTreeSet,
     fmt,
 };
 
-/// What is written or read at once.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
-    Bool,
-    I8,
-    I16,
-    I32,
-    I64,
-    I128,
-    U8,
-    U16,
-    U32,
-    U64,
-    U128,
-    F32,
-    F64,
-    Char,
-    /// Text and bytes have the same form.
-    Text,
-    /// Whether something is there.
-    Option,
-    /// How long a list or a map is.
-    Length,
-    /// Which variant of an enum it is.
-    Variant,
-}
-
-const KINDS: usize = Kind::Variant as usize + 1;
+const KINDS: usize = Kind::Enum as usize + 1;
 
 /// Names as a type knows them, in their order.
 type Names = &'static [&'static str];
@@ -42,21 +23,39 @@ type Names = &'static [&'static str];
 /// How a type was read: what it asked for, by the names of structs and enums.
 #[derive(Default)]
 pub(super) struct Notes {
-    leaves: Cell<[u64; KINDS]>,
+    leaves: [Cell<u64>; KINDS],
     fields: RefCell<BTreeSet<(&'static str, Names)>>,
     variants: RefCell<BTreeSet<(&'static str, Names)>>,
+    /// Whether the leaves and names above are left empty.
+    is_off: bool,
+    layout: Option<RefCell<Layout>>,
 }
 
 impl Notes {
+    /// Returns notes that stay empty.
+    #[inline]
+    pub(super) fn off() -> Self {
+        Self { is_off: true, ..Self::default() }
+    }
+
+    /// Calls `read`, and adds what it reads to `layout`.
+    pub(super) fn recording<T>(layout: &mut Layout, read: impl FnOnce(&Self) -> T) -> T {
+        let notes = Self { layout: Some(RefCell::new(std::mem::take(layout))), ..Self::off() };
+        let read = read(&notes);
+        *layout = notes.layout.map(RefCell::into_inner).unwrap_or_default();
+        read
+    }
+
+    #[inline]
     pub(super) fn leaf(&self, kind: Kind) {
-        let mut leaves = self.leaves.get();
-        leaves[kind as usize] += 1;
-        self.leaves.set(leaves);
+        if !self.is_off {
+            self.leaves[kind as usize].update(|count| count + 1);
+        }
     }
 
     /// How many there were of each kind: their order is that of maps, which may be any.
     pub(super) fn leaves(&self) -> [u64; KINDS] {
-        self.leaves.get()
+        self.leaves.each_ref().map(Cell::get)
     }
 
     /// How many of the fields that a struct writes it reads in their place. Aliases may be among those that it knows.
@@ -89,21 +88,84 @@ impl Notes {
     }
 }
 
-/// Something of serde's that reads, and takes notes.
+/// A deserializer, visitor, seed or accessor that takes notes.
 pub(super) struct Noted<'n, X> {
     inner: X,
     /// The enum whose variant is read.
     of: &'static str,
+    /// The position in the layout of the value that is read next. `None` where no layout is recorded.
+    slot: Option<Slot>,
+    /// Whether the parts have a position each, as fields do, or share one, as the elements of a list do.
+    has_fields: bool,
+    /// How many values enclose the one that is read next.
+    depth: u32,
     notes: &'n Notes,
 }
 
 impl<'n, X> Noted<'n, X> {
     pub(super) fn new(inner: X, notes: &'n Notes) -> Self {
-        Self { inner, of: "", notes }
+        Self {
+            inner,
+            of: "",
+            slot: notes.layout.as_ref().map(|_| Slot::ROOT),
+            has_fields: false,
+            depth: 0,
+            notes,
+        }
     }
 
     fn with<Y>(&self, inner: Y) -> Noted<'n, Y> {
-        Noted { inner, of: self.of, notes: self.notes }
+        Noted {
+            inner,
+            of: self.of,
+            slot: self.slot,
+            has_fields: self.has_fields,
+            depth: self.depth,
+            notes: self.notes,
+        }
+    }
+
+    /// Calls `read` with the inner seed or visitor, and with `deserializer` one level deeper.
+    fn descend<D, T, E: Error>(
+        self,
+        deserializer: D,
+        read: impl FnOnce(X, Noted<'n, D>) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let deserializer = Noted { depth: self.depth + 1, ..self.with(deserializer) };
+        match self.depth {
+            ..=nesting::SHALLOW => read(self.inner, deserializer),
+            depth if depth <= nesting::READ_MAX => nesting::deep(|| read(self.inner, deserializer)),
+            _ => Err(E::custom(nesting::too_deep(nesting::READ_MAX))),
+        }
+    }
+
+    fn in_layout<T>(&self, change: impl FnOnce(&mut Layout, Slot) -> T) -> Option<T> {
+        Some(change(&mut self.notes.layout.as_ref()?.borrow_mut(), self.slot?))
+    }
+
+    /// Records the value that `visitor` reads, and returns the visitor, positioned at the first part of that value.
+    fn enter<V>(&self, kind: Kind, len: usize, names: Names, visitor: V) -> Noted<'n, V> {
+        let node = self.in_layout(|layout, slot| layout.record(slot, (number_of::<V>(), kind, len), names));
+        let slot = node.flatten().map(|node| Slot { node, index: 0 });
+        Noted { slot, has_fields: kind == Kind::Fields, ..self.with(visitor) }
+    }
+
+    fn enter_struct<V>(&self, name: &'static str, fields: Names, visitor: V) -> Noted<'n, V> {
+        if !self.notes.is_off {
+            self.notes.fields.borrow_mut().insert((name, fields));
+        }
+        self.enter(Kind::Fields, fields.len(), fields, visitor)
+    }
+
+    /// Wraps the seed for the part at `index`.
+    fn part<S>(&self, index: Option<usize>, seed: S) -> Noted<'n, S> {
+        let slot = self.slot.map(|slot| Slot { index: index.unwrap_or(slot.index), ..slot });
+        let part = Noted { slot, ..self.with(seed) };
+        if size_of::<S>() > 0 {
+            // A seed with state selects the type at run time.
+            part.in_layout(Layout::record_dynamic);
+        }
+        part
     }
 }
 
@@ -111,8 +173,7 @@ impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Noted<'_, S> {
     type Value = S::Value;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<S::Value, D::Error> {
-        let deserializer = self.with(deserializer);
-        self.inner.deserialize(deserializer)
+        self.descend(deserializer, S::deserialize)
     }
 }
 
@@ -120,15 +181,16 @@ macro_rules! leaves {
     ($($method:ident $kind:ident),* $(,)?) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
             self.notes.leaf(Kind::$kind);
+            self.enter(Kind::$kind, 0, &[], ());
             self.inner.$method(visitor)
         }
     )*};
 }
 
-macro_rules! handed_on {
-    ($($method:ident),* $(,)?) => {$(
-        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-            self.inner.$method(visitor)
+macro_rules! visits {
+    ($($method:ident $type:ty),* $(,)?) => {$(
+        fn $method<E: Error>(self, value: $type) -> Result<V::Value, E> {
+            self.inner.$method(value)
         }
     )*};
 }
@@ -144,11 +206,28 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Noted<'_, D> {
         deserialize_str Text, deserialize_string Text, deserialize_bytes Text, deserialize_byte_buf Text,
     }
 
-    handed_on!(deserialize_any, deserialize_unit, deserialize_identifier, deserialize_ignored_any);
+    fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        self.inner.deserialize_identifier(visitor)
+    }
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        let visitor = self.with(visitor);
+        self.inner.deserialize_any(visitor)
+    }
+
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        let visitor = self.with(visitor);
+        self.inner.deserialize_ignored_any(visitor)
+    }
+
+    fn deserialize_unit<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        self.enter(Kind::Fields, 0, &[], ());
+        self.inner.deserialize_unit(visitor)
+    }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
         self.notes.leaf(Kind::Option);
-        let visitor = self.with(visitor);
+        let visitor = self.enter(Kind::Option, 1, &[], visitor);
         self.inner.deserialize_option(visitor)
     }
 
@@ -157,6 +236,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Noted<'_, D> {
         name: &'static str,
         visitor: V,
     ) -> Result<V::Value, D::Error> {
+        self.enter(Kind::Fields, 0, &[], ());
         self.inner.deserialize_unit_struct(name, visitor)
     }
 
@@ -170,13 +250,13 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Noted<'_, D> {
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-        self.notes.leaf(Kind::Length);
-        let visitor = self.with(visitor);
+        self.notes.leaf(Kind::List);
+        let visitor = self.enter(Kind::List, 1, &[], visitor);
         self.inner.deserialize_seq(visitor)
     }
 
     fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, D::Error> {
-        let visitor = self.with(visitor);
+        let visitor = self.enter(Kind::Fields, len, &[], visitor);
         self.inner.deserialize_tuple(len, visitor)
     }
 
@@ -186,13 +266,15 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Noted<'_, D> {
         len: usize,
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        let visitor = self.with(visitor);
+        let visitor = self.enter(Kind::Fields, len, &[], visitor);
         self.inner.deserialize_tuple_struct(name, len, visitor)
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-        self.notes.leaf(Kind::Length);
-        let visitor = self.with(visitor);
+        self.notes.leaf(Kind::List);
+        // The entries are pairs.
+        let Noted { inner: visitor, slot, .. } = self.enter(Kind::List, 1, &[], visitor);
+        let visitor = Noted { slot, ..self.with(()) }.enter(Kind::Fields, 2, &[], visitor);
         self.inner.deserialize_map(visitor)
     }
 
@@ -202,8 +284,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Noted<'_, D> {
         fields: Names,
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        self.notes.fields.borrow_mut().insert((name, fields));
-        let visitor = self.with(visitor);
+        let visitor = self.enter_struct(name, fields, visitor);
         self.inner.deserialize_struct(name, fields, visitor)
     }
 
@@ -213,9 +294,11 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Noted<'_, D> {
         variants: Names,
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        self.notes.leaf(Kind::Variant);
-        self.notes.variants.borrow_mut().insert((name, variants));
-        let visitor = Noted { inner: visitor, of: name, notes: self.notes };
+        self.notes.leaf(Kind::Enum);
+        if !self.notes.is_off {
+            self.notes.variants.borrow_mut().insert((name, variants));
+        }
+        let visitor = Noted { of: name, ..self.enter(Kind::Enum, variants.len(), variants, visitor) };
         self.inner.deserialize_enum(name, variants, visitor)
     }
 
@@ -224,7 +307,6 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Noted<'_, D> {
     }
 }
 
-/// What bincode calls for values that are made of others.
 impl<'de, V: Visitor<'de>> Visitor<'de> for Noted<'_, V> {
     type Value = V::Value;
 
@@ -232,23 +314,37 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Noted<'_, V> {
         self.inner.expecting(formatter)
     }
 
-    fn visit_none<E: serde::de::Error>(self) -> Result<V::Value, E> {
+    visits! {
+        visit_bool bool, visit_char char, visit_f32 f32, visit_f64 f64,
+        visit_i8 i8, visit_i16 i16, visit_i32 i32, visit_i64 i64, visit_i128 i128,
+        visit_u8 u8, visit_u16 u16, visit_u32 u32, visit_u64 u64, visit_u128 u128,
+        visit_str &str, visit_borrowed_str &'de str, visit_string String,
+        visit_bytes &[u8], visit_borrowed_bytes &'de [u8], visit_byte_buf Vec<u8>,
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<V::Value, E> {
+        self.inner.visit_unit()
+    }
+
+    fn visit_none<E: Error>(self) -> Result<V::Value, E> {
         self.inner.visit_none()
     }
 
     fn visit_some<D: Deserializer<'de>>(self, deserializer: D) -> Result<V::Value, D::Error> {
-        let deserializer = self.with(deserializer);
-        self.inner.visit_some(deserializer)
+        self.descend(deserializer, V::visit_some)
     }
 
     fn visit_newtype_struct<D: Deserializer<'de>>(self, deserializer: D) -> Result<V::Value, D::Error> {
-        let deserializer = self.with(deserializer);
-        self.inner.visit_newtype_struct(deserializer)
+        self.descend(deserializer, V::visit_newtype_struct)
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, parts: A) -> Result<V::Value, A::Error> {
-        let parts = self.with(parts);
-        self.inner.visit_seq(parts)
+        let (parts, end) = (self.with(parts), self.with(()));
+        let value = self.inner.visit_seq(parts)?;
+        if end.has_fields {
+            end.in_layout(|layout, slot| layout.record_end(slot.node));
+        }
+        Ok(value)
     }
 
     fn visit_map<A: MapAccess<'de>>(self, parts: A) -> Result<V::Value, A::Error> {
@@ -266,7 +362,10 @@ impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Noted<'_, A> {
     type Error = A::Error;
 
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
-        let seed = self.with(seed);
+        let seed = self.part(None, seed);
+        if let Some(slot) = &mut self.slot {
+            slot.index += usize::from(self.has_fields);
+        }
         self.inner.next_element_seed(seed)
     }
 
@@ -279,12 +378,12 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for Noted<'_, A> {
     type Error = A::Error;
 
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
-        let seed = self.with(seed);
+        let seed = self.part(Some(0), seed);
         self.inner.next_key_seed(seed)
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
-        let seed = self.with(seed);
+        let seed = self.part(Some(1), seed);
         self.inner.next_value_seed(seed)
     }
 
@@ -298,9 +397,14 @@ impl<'de, 'n, A: EnumAccess<'de>> EnumAccess<'de> for Noted<'n, A> {
     type Variant = Noted<'n, A::Variant>;
 
     fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self::Variant), A::Error> {
-        let Self { inner, of, notes } = self;
-        let (which, variant) = inner.variant_seed(seed)?;
-        Ok((which, Noted { inner: variant, of, notes }))
+        let outer = self.with(());
+        let Some(slot) = self.slot else {
+            return self.inner.variant_seed(seed).map(|(which, variant)| (which, outer.with(variant)));
+        };
+        // Only the unnamed encoding has a layout, and it identifies a variant by its number.
+        let (index, variant) = self.inner.variant::<u32>()?;
+        let which = seed.deserialize(IntoDeserializer::<A::Error>::into_deserializer(index))?;
+        Ok((which, Noted { slot: Some(Slot { index: index as usize, ..slot }), ..outer.with(variant) }))
     }
 }
 
@@ -308,22 +412,22 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for Noted<'_, A> {
     type Error = A::Error;
 
     fn unit_variant(self) -> Result<(), A::Error> {
+        self.enter(Kind::Fields, 0, &[], ());
         self.inner.unit_variant()
     }
 
     fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, A::Error> {
-        let seed = self.with(seed);
+        let seed = self.part(None, seed);
         self.inner.newtype_variant_seed(seed)
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, A::Error> {
-        let visitor = self.with(visitor);
+        let visitor = self.enter(Kind::Fields, len, &[], visitor);
         self.inner.tuple_variant(len, visitor)
     }
 
     fn struct_variant<V: Visitor<'de>>(self, fields: Names, visitor: V) -> Result<V::Value, A::Error> {
-        self.notes.fields.borrow_mut().insert((self.of, fields));
-        let visitor = self.with(visitor);
+        let visitor = self.enter_struct(self.of, fields, visitor);
         self.inner.struct_variant(fields, visitor)
     }
 }

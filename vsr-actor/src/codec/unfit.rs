@@ -1,9 +1,9 @@
-//! Types that their form cannot carry, found before anything is stored. serde has no description of types, so values are [made up](super::layout) and go through
+//! Types that their form cannot carry, found before anything is stored. serde has no description of types, so values are [made up](super::layout::probe) and go through
 //! their form and back. A type that accepts few of them may still hide something: each real value that takes a new form is looked at, too.
 //!
 //! Whether there are names is a constant, which keeps the compiler from the code of the other form.
 
-use super::{REMEDY, WrittenState, encode_checked, encode_named, layout::explore};
+use super::{REMEDY, WrittenState, encode_checked, encode_named, layout::probe::probe};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     any::{TypeId, type_name},
@@ -54,13 +54,15 @@ fn unfit<T: DeserializeOwned + 'static, const HAS_NAMES: bool>(
         return known;
     }
     let mut why = None;
-    let explored = explore::<T>(what, |value| {
+    let explored = probe::<T>(|value| {
         if why.is_none() {
             why = check(&value).err();
         }
     });
-    if let Some(place) = explored.place_that_asks().filter(|_| why.is_none() && !HAS_NAMES) {
-        why = Some(format!("`{place}` can only be read where names are written, too, as in JSON. {REMEDY}"));
+    if let Some(place) = explored.needs_names.filter(|_| why.is_none() && !HAS_NAMES) {
+        why = Some(format!(
+            "`{what}{place}` can only be read where names are written, too, as in JSON. {REMEDY}"
+        ));
     }
     let why = why.map(|why| format!("{}: {why}", type_name::<T>()));
     found(|found| found.insert(asked, why.clone()));

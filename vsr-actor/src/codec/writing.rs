@@ -3,11 +3,13 @@
 use super::{
     Doubts,
     known::{Known, number_of},
-    reading::{Kind, Notes},
+    layout::Kind,
+    nesting,
+    reading::Notes,
 };
 use serde::ser::{
-    Serialize, SerializeMap, SerializeSeq, SerializeStruct, SerializeStructVariant, SerializeTuple,
-    SerializeTupleStruct, SerializeTupleVariant, Serializer,
+    Error as _, Serialize, SerializeMap, SerializeSeq, SerializeStruct, SerializeStructVariant,
+    SerializeTuple, SerializeTupleStruct, SerializeTupleVariant, Serializer,
 };
 use std::{
     cell::{Cell, RefCell},
@@ -18,6 +20,9 @@ use std::{
 pub(super) trait Watch {
     /// The fields of one struct that were written.
     type Fields: Default;
+
+    /// A value that is nested more deeply is not written.
+    const NESTING_MAX: u32 = nesting::WRITTEN_MAX;
 
     /// A value of the type with the number `of` takes one of several forms.
     #[inline]
@@ -49,6 +54,16 @@ pub(super) trait Watch {
     /// It was written; `begun` is what [`some_begins`](Self::some_begins) gave.
     #[inline]
     fn some_ends(&self, _begun: usize) {}
+}
+
+/// Only limits the nesting, to what the decoder accepts. For replies, which cannot be refused any more.
+pub(super) struct Readable;
+
+impl Watch for Readable {
+    type Fields = ();
+    const NESTING_MAX: u32 = nesting::READ_MAX / 2 - 1;
+
+    fn skipped(&self, _: fn() -> u64, _: &'static str) {}
 }
 
 /// Looks out for forms that were not seen to be read back. Runs with every operation.
@@ -143,6 +158,8 @@ impl<'n> Comparison<'n> {
 
 impl Watch for Comparison<'_> {
     type Fields = Vec<&'static str>;
+    // It also examines stored replies.
+    const NESTING_MAX: u32 = nesting::READ_MAX / 2 - 1;
 
     fn leaf(&self, kind: Kind) {
         self.written.leaf(kind);
@@ -216,26 +233,39 @@ pub(super) struct Watched<'w, X, W: Watch> {
     /// Its name, if it is a struct or an enum.
     name: &'static str,
     fields: W::Fields,
+    /// Twice the number of levels around this value, plus one directly inside a `Some` or a newtype. So these count only in a row.
+    depth: u32,
     watch: &'w W,
 }
 
 impl<'w, X, W: Watch> Watched<'w, X, W> {
     #[inline]
     pub(super) fn new(inner: X, watch: &'w W) -> Self {
-        Self { inner, of: || 0, name: "", fields: W::Fields::default(), watch }
+        Self { inner, of: || 0, name: "", fields: W::Fields::default(), depth: 0, watch }
     }
 
     #[inline]
     fn part<'a, T: ?Sized>(&self, value: &'a T) -> Watched<'w, &'a T, W> {
-        Watched::new(value, self.watch)
+        Watched { depth: (self.depth | 1) + 1, ..Watched::new(value, self.watch) }
+    }
+
+    /// Like [`part`](Self::part), for the content of a `Some` or a newtype.
+    #[inline]
+    fn content<'a, T: ?Sized>(&self, value: &'a T) -> Watched<'w, &'a T, W> {
+        Watched { depth: self.depth + 1, ..Watched::new(value, self.watch) }
     }
 }
 
 impl<T: Serialize + ?Sized, W: Watch> Serialize for Watched<'_, &T, W> {
     #[inline]
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let serializer = Watched { of: number_of::<T>, ..Watched::new(serializer, self.watch) };
-        self.inner.serialize(serializer)
+        let serializer =
+            Watched { of: number_of::<T>, depth: self.depth, ..Watched::new(serializer, self.watch) };
+        match self.depth / 2 {
+            ..=nesting::SHALLOW => self.inner.serialize(serializer),
+            levels if levels <= W::NESTING_MAX => nesting::deep(|| self.inner.serialize(serializer)),
+            _ => Err(S::Error::custom(nesting::too_deep(W::NESTING_MAX))),
+        }
     }
 }
 
@@ -285,7 +315,7 @@ impl<'w, S: Serializer, W: Watch> Serializer for Watched<'w, S, W> {
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<S::Ok, S::Error> {
         self.watch.leaf(Kind::Option);
         self.watch.form(self.of, SOME);
-        let value = self.part(value);
+        let value = self.content(value);
         let begun = self.watch.some_begins();
         let written = self.inner.serialize_some(&value)?;
         self.watch.some_ends(begun);
@@ -308,7 +338,7 @@ impl<'w, S: Serializer, W: Watch> Serializer for Watched<'w, S, W> {
         name: &'static str,
         value: &T,
     ) -> Result<S::Ok, S::Error> {
-        let value = self.part(value);
+        let value = self.content(value);
         self.inner.serialize_newtype_struct(name, &value)
     }
 
@@ -339,12 +369,12 @@ impl<'w, S: Serializer, W: Watch> Serializer for Watched<'w, S, W> {
     #[inline]
     fn serialize_seq(self, len: Option<usize>) -> Result<Self::SerializeSeq, S::Error> {
         self.list(len);
-        Ok(Watched::new(self.inner.serialize_seq(len)?, self.watch))
+        Ok(Watched { depth: self.depth, ..Watched::new(self.inner.serialize_seq(len)?, self.watch) })
     }
 
     #[inline]
     fn serialize_tuple(self, len: usize) -> Result<Self::SerializeTuple, S::Error> {
-        Ok(Watched::new(self.inner.serialize_tuple(len)?, self.watch))
+        Ok(Watched { depth: self.depth, ..Watched::new(self.inner.serialize_tuple(len)?, self.watch) })
     }
 
     #[inline]
@@ -353,7 +383,10 @@ impl<'w, S: Serializer, W: Watch> Serializer for Watched<'w, S, W> {
         name: &'static str,
         len: usize,
     ) -> Result<Self::SerializeTupleStruct, S::Error> {
-        Ok(Watched::new(self.inner.serialize_tuple_struct(name, len)?, self.watch))
+        Ok(Watched {
+            depth: self.depth,
+            ..Watched::new(self.inner.serialize_tuple_struct(name, len)?, self.watch)
+        })
     }
 
     #[inline]
@@ -365,19 +398,22 @@ impl<'w, S: Serializer, W: Watch> Serializer for Watched<'w, S, W> {
         len: usize,
     ) -> Result<Self::SerializeTupleVariant, S::Error> {
         self.variant(name, index, variant);
-        Ok(Watched::new(self.inner.serialize_tuple_variant(name, index, variant, len)?, self.watch))
+        Ok(Watched {
+            depth: self.depth,
+            ..Watched::new(self.inner.serialize_tuple_variant(name, index, variant, len)?, self.watch)
+        })
     }
 
     #[inline]
     fn serialize_map(self, len: Option<usize>) -> Result<Self::SerializeMap, S::Error> {
         self.list(len);
-        Ok(Watched::new(self.inner.serialize_map(len)?, self.watch))
+        Ok(Watched { depth: self.depth, ..Watched::new(self.inner.serialize_map(len)?, self.watch) })
     }
 
     #[inline]
     fn serialize_struct(self, name: &'static str, len: usize) -> Result<Self::SerializeStruct, S::Error> {
         let inner = self.inner.serialize_struct(name, len)?;
-        Ok(Watched { of: self.of, name, ..Watched::new(inner, self.watch) })
+        Ok(Watched { of: self.of, name, depth: self.depth, ..Watched::new(inner, self.watch) })
     }
 
     #[inline]
@@ -390,7 +426,7 @@ impl<'w, S: Serializer, W: Watch> Serializer for Watched<'w, S, W> {
     ) -> Result<Self::SerializeStructVariant, S::Error> {
         self.variant(name, index, variant);
         let inner = self.inner.serialize_struct_variant(name, index, variant, len)?;
-        Ok(Watched { of: self.of, name, ..Watched::new(inner, self.watch) })
+        Ok(Watched { of: self.of, name, depth: self.depth, ..Watched::new(inner, self.watch) })
     }
 
     #[inline]
@@ -402,14 +438,14 @@ impl<'w, S: Serializer, W: Watch> Serializer for Watched<'w, S, W> {
 impl<S, W: Watch> Watched<'_, S, W> {
     #[inline]
     fn variant(&self, name: &'static str, index: u32, variant: &'static str) {
-        self.watch.leaf(Kind::Variant);
+        self.watch.leaf(Kind::Enum);
         self.watch.variant(name, index, variant);
         self.watch.form(self.of, VARIANTS + u64::from(index));
     }
 
     #[inline]
     fn list(&self, len: Option<usize>) {
-        self.watch.leaf(Kind::Length);
+        self.watch.leaf(Kind::List);
         if len != Some(0) {
             self.watch.form(self.of, FILLED);
         }

@@ -50,3 +50,8 @@ pub(crate) use telemetry::Telemetry;
 pub(crate) use transport::{PeerCounters, TransportTelemetry};
 pub use transport::{TRANSPORT_EVENTS, TRANSPORT_METRICS, TransportEvent};
 pub use value::{Role, SpanId, TraceId, Value};
+
+/// Logs a warning of an offline operation, such as a restore, which has no observers.
+pub(crate) fn warn_offline(warning: &str) {
+    tracing::warn!(target: "vsr::storage", "{warning}");
+}

@@ -138,7 +138,13 @@ impl<M: StateMachine> ReplicaTask<M> {
                 self.background.staging.add(*part, fresh)?;
             }
             Effect::Unstage => self.background.staging.give_up(),
-            Effect::TakeDigest { op } => self.core.digested(op, self.machine.digest()?),
+            Effect::TakeDigest { op } => {
+                let state = self.machine.digest()?;
+                match &mut self.machine.reply_digest {
+                    Some(replies) => self.core.digested_with_replies(op, state, replies.finish()),
+                    None => self.core.digested(op, state),
+                }
+            }
             Effect::InstallSnapshot(snapshot) => {
                 self.send_all_replies()?;
                 self.background.replaced.watch(&snapshot);
@@ -277,7 +283,10 @@ impl<M: StateMachine> ReplicaTask<M> {
     }
 
     #[inline]
-    pub(crate) fn send(&mut self, to: ReplicaId, message: Message) -> Result<(), ReplicaError> {
+    pub(crate) fn send(&mut self, to: ReplicaId, mut message: Message) -> Result<(), ReplicaError> {
+        if matches!(message.body, Body::GetState { .. }) {
+            message = self.ask_for_types_first(to, message);
+        }
         let Self { host, machine, transport, .. } = self;
         called("send_vsr", || match host {
             None => transport.send_vsr(to, message),

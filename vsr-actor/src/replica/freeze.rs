@@ -13,7 +13,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         let frozen = self.timed("snapshot", type_name::<M>(), |task| task.machine.freeze())?;
         self.telemetry.snapshot_begun(&self.core, op);
         let stage = called("stage", || self.writes.storage.stage())?;
-        self.background.snapshots.write(part, frozen, stage);
+        self.background.snapshots.write(part, frozen, stage, self.machine.types().clone());
         Ok(())
     }
 
@@ -36,7 +36,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         };
         self.machine.version = membership.version;
         let frozen = self.timed("snapshot", type_name::<M>(), |task| task.machine.freeze())?;
-        Ok(Some(Copy { record, part, frozen }))
+        Ok(Some(Copy { record, part, frozen, types: self.machine.types().clone() }))
     }
 
     /// What the background has got done since the last turn.

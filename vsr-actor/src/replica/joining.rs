@@ -1,7 +1,8 @@
 //! A replica that has not joined its group: all that it is made of, and the wait for its name and its members.
 
 use crate::{
-    Config, Dump, Health, LogStorage, Persisted, ReplicaError, Replies, StateMachine, Transport,
+    Config, Dump, Health, LogStorage, Persisted, ReplicaError, Replies, StateMachine, StorageError,
+    Transport,
     client::SessionReady,
     client::Wakers,
     client::endpoints::{EndpointGuard, Endpoints},
@@ -10,14 +11,14 @@ use crate::{
     control::{Control, Done, Pause},
     observe::{Listeners, Telemetry},
     panics::called,
-    replica::background::Background,
+    replica::background::{Background, Job},
     replica::dump::depths,
     replica::inbox::Inbox,
     replica::pending_requests::PendingRequests,
     replica::state_machine::Machine,
     replica::stopwatch::Stopwatch,
     replica::task::{Mailbox, ReplicaTask, Run, run},
-    replica::types,
+    replica::types::{self, Description, exchange::Exchange},
     replica::writes::Writes,
     server::Host,
     status::Publisher,
@@ -28,7 +29,7 @@ use std::{
     time::Duration,
 };
 use tokio::{sync::mpsc, time::sleep_until};
-use vsr_core::{Effect, Replica, ReplicaId, ReplicatedLimits, Status, Time};
+use vsr_core::{Effect, Replica, ReplicaId, ReplicatedLimits, Restored, Status, Time};
 
 pub(crate) struct JoiningReplica<M: StateMachine> {
     pub(crate) config: Config,
@@ -90,9 +91,7 @@ impl<M: StateMachine> JoiningReplica<M> {
         if let Some(membership) = restored.record.as_ref().and_then(|record| record.membership.as_ref()) {
             self.keep_limits(membership.limits, &persisted);
         }
-        if let Some(file) = self.storage.types_file() {
-            types::check::<M>(file, &restored).await?.into_iter().for_each(|note| persisted.note(note));
-        }
+        self.check_types(&restored, &persisted).await?;
         if let Some(reason) = types::unfit::<M>() {
             // A group that has lived with it may never come to the values that do harm, and must be able to replace its replicas.
             if restored.record.is_none() && !self.joins {
@@ -108,6 +107,32 @@ impl<M: StateMachine> JoiningReplica<M> {
         let mut core = Replica::start(self.clock.now(), config, restored, &mut effects)?;
         core.set_writes_at_once(self.storage.writes_at_once());
         Ok(Opened { core, persisted, effects })
+    }
+
+    /// Refuses stored data that was written with other types, and stores the description of the present ones.
+    async fn check_types(&mut self, restored: &Restored, persisted: &Persisted) -> Result<(), StorageError> {
+        let types = self.machine.types().clone();
+        types.warn_through(persisted.clone());
+        let (snapshot, entries) = (restored.snapshot.clone(), restored.entries.clone());
+        if snapshot.is_some() {
+            types.find_state_type(self.machine.state());
+        }
+        let has_data = snapshot.is_some() || !entries.is_empty();
+        let is_new = restored.record.is_none() || self.joins && !has_data;
+        let version =
+            restored.record.as_ref().and_then(|record| record.membership.as_ref()).map(|it| it.version);
+        let Some(file) = self.storage.types_file() else {
+            // This storage keeps no description to compare its data with.
+            return types.check_stored(Description::default(), None, &[], version);
+        };
+        // The log may be long and the disk slow.
+        let mut job = Job::start(move || {
+            let stored = if is_new { Description::default() } else { Description::read(&file)? };
+            types.check_stored(stored, snapshot.as_ref().map(|it| it.state()), &entries, version)?;
+            types.keep_in(file)
+        });
+        job.done().await;
+        job.take().flatten().ok_or_else(|| StorageError::new("the runtime was shut down"))?
     }
 
     /// A group keeps the limits that it was formed with.
@@ -131,6 +156,7 @@ impl<M: StateMachine> JoiningReplica<M> {
             machine,
             host,
             background: Background::default(),
+            exchange: Exchange::default(),
             transport,
             replies,
             inbox: Inbox::new(mailbox, &persisted, clock),

@@ -12,6 +12,7 @@ pub(crate) mod inline;
 pub(crate) mod joining;
 mod pending_requests;
 pub(crate) mod remains;
+mod reply_digest;
 mod requests;
 mod restore;
 mod shutdown;

@@ -6,10 +6,13 @@ use crate::{
     replica::background::{Job, write_state},
     replica::state_machine::{Machine, restore},
     replica::state_reader::StateReader,
+    replica::types::Description,
 };
 use std::{future::pending, time::Duration};
 use tokio::time::sleep;
-use vsr_core::{ClusterId, Config, Membership, Record, Remains, RemainsError, ReplicaId, StartError};
+use vsr_core::{
+    ClusterId, Config, Entry, Membership, Record, Remains, RemainsError, ReplicaId, Restored, StartError,
+};
 
 impl From<RemainsError> for ReplicaError {
     fn from(error: RemainsError) -> Self {
@@ -17,6 +20,25 @@ impl From<RemainsError> for ReplicaError {
             RemainsError::Broken(error) => Self::Start(error),
             other => Self::Storage(StorageError::new(other.to_string()).for_a_person()),
         }
+    }
+}
+
+/// The data that a new group starts from.
+pub(crate) struct Source {
+    pub(crate) remains: Remains,
+    /// The log in `remains`, for the type check.
+    entries: Vec<Entry>,
+    description: Description,
+}
+
+impl Source {
+    pub(crate) fn new(restored: Restored, description: Description) -> Result<Self, RemainsError> {
+        Ok(Self { entries: restored.entries.clone(), remains: Remains::new(restored)?, description })
+    }
+
+    /// The source of a seeded group.
+    pub(crate) fn empty(config: &Config) -> Self {
+        Self { remains: Remains::empty(config), entries: Vec::new(), description: Description::default() }
     }
 }
 
@@ -28,7 +50,7 @@ pub(crate) fn check_version<M: StateMachine>(membership: Option<&Membership>) ->
 
 /// Begins a group of one in an empty storage. Returns when that is durable.
 pub(crate) async fn found<M: StateMachine>(
-    mut remains: Remains,
+    Source { mut remains, entries, description }: Source,
     machine: M,
     cluster: ClusterId,
     replica: ReplicaId,
@@ -42,11 +64,17 @@ pub(crate) async fn found<M: StateMachine>(
     let mut config = Config::new(replica, Vec::new());
     (config.cluster, config.group) = (cluster, remains.record().group);
     config.identity_seed = Some(entropy());
-    let stage = storage.stage();
+    let (stage, types_file) = (storage.stage(), storage.types_file());
     let mut job = Job::start(move || {
         let mut machine = Machine::new(machine);
-        if let Some(snapshot) = remains.snapshot() {
-            restore(machine.state_mut(), StateReader::new(snapshot.state()))?;
+        let (types, state) = (machine.types().clone(), remains.snapshot().map(|it| it.state()));
+        if state.is_some() {
+            types.find_state_type(machine.state());
+        }
+        let version = remains.record().membership.as_ref().map(|it| it.version);
+        types.check_stored(description, state, &entries, version)?;
+        if let Some(state) = state {
+            restore(machine.state_mut(), &types, StateReader::new(state))?;
         }
         machine.version = remains.version();
         while let Some((entry, mut range)) = remains.next_run() {
@@ -57,6 +85,8 @@ pub(crate) async fn found<M: StateMachine>(
             }
         }
         let state = write_state(machine.freeze()?, stage)?;
+        types.check_state(&state, false)?;
+        types_file.map(|file| types.keep_in(file)).transpose()?;
         Ok::<_, ReplicaError>(remains.found(&config, 0, state))
     });
     job.done().await;

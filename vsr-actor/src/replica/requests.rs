@@ -215,15 +215,18 @@ impl<M: StateMachine> ReplicaTask<M> {
                 // A client whose session has ended concludes from a missing reply that its request was not executed (P7).
                 self.send_all_replies()?;
                 let Some(session_ref) = self.pending.session_ref(session) else { return Ok(()) };
+                let stored = match &answer {
+                    Answer::Reply(bytes) => decode::<M>(bytes.clone())?,
+                    _ => Err(RequestError::ReplyGone),
+                };
                 let failed = match &answer {
-                    Answer::Reply(_) => None,
+                    Answer::Reply(_) => stored.is_err().then_some("unreadable_reply"),
                     Answer::Refused(refusal) => Some(refusal.name()),
                     answer => Some(answer.name()),
                 };
                 self.telemetry.request_answered(&self.core, (session, request, since), failed);
                 let reply = match answer {
-                    Answer::Reply(bytes) => decode::<M>(bytes)?,
-                    Answer::ReplyGone => Err(RequestError::ReplyGone),
+                    Answer::Reply(_) | Answer::ReplyGone => stored,
                     Answer::Conflict => Err(RequestError::Conflict),
                     Answer::Refused(Refusal::TooLarge) => {
                         let bytes_max = self.config.limits.operation_bytes_max;

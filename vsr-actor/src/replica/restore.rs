@@ -15,13 +15,14 @@ impl<M: StateMachine> ReplicaTask<M> {
     /// Takes over a state. One that is large becomes due for [`restore`](Self::restore): what follows has to wait for it.
     pub(crate) fn install(&mut self, snapshot: Arc<Snapshot>) -> Result<(), ReplicaError> {
         self.machine.version = self.core.version_at(snapshot.op().next());
+        self.machine.reply_digest.iter_mut().for_each(|digest| digest.skip_interval());
         if snapshot.state().len() > SMALL_BYTES {
             // Lent from here on: whoever looked at the old state now would take it for the new one.
             self.restoring = Some((self.machine.lend(), snapshot));
             return Ok(());
         }
-        let state = StateReader::new(snapshot.state());
-        self.timed("restore", type_name::<M>(), |task| restore(task.machine.state_mut(), state))?;
+        let (state, types) = (StateReader::new(snapshot.state()), self.machine.types().clone());
+        self.timed("restore", type_name::<M>(), |task| restore(task.machine.state_mut(), &types, state))?;
         self.installed()
     }
 
@@ -32,9 +33,11 @@ impl<M: StateMachine> ReplicaTask<M> {
     ) -> Result<(), ReplicaError> {
         let wanted = Arc::new(());
         let is_wanted = Arc::downgrade(&wanted);
+        let types = self.machine.types().clone();
         let mut job = Job::start(move || {
             let began = Instant::now();
-            let restored = restore(&mut machine, StateReader::new(snapshot.state()).while_wanted(is_wanted));
+            let restored =
+                restore(&mut machine, &types, StateReader::new(snapshot.state()).while_wanted(is_wanted));
             (machine, restored, began.elapsed())
         });
         job.done().await;

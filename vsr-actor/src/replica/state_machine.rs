@@ -4,11 +4,15 @@ use crate::{
     Commit, Frozen, PayloadError, ReplicaError, StateMachine, StorageError, forms,
     hint::seldom,
     panics::{called, caught},
-    replica::state_reader::StateReader,
+    replica::{
+        reply_digest::Replies,
+        state_reader::StateReader,
+        types::{Description, TypeCheck},
+    },
 };
 use bytes::Bytes;
 use std::{collections::VecDeque, ops::Range};
-use vsr_core::{Entry, Origin, Run};
+use vsr_core::{Entry, OpNumber, Origin, ReplicaId, Run};
 
 pub(crate) struct Machine<M: StateMachine> {
     /// Nothing while it is [lent](Self::lend).
@@ -20,6 +24,13 @@ pub(crate) struct Machine<M: StateMachine> {
     next_tick: Option<u64>,
     /// The version that is in force for what is applied next.
     pub(crate) version: u32,
+    types: TypeCheck,
+    /// The last operation that has passed the type check. `None` once operations need no check any more.
+    checked_through: Option<OpNumber>,
+    /// Whether applied operations have added to the description of the types.
+    pub(crate) types_have_grown: bool,
+    /// Only with named encoding.
+    pub(crate) reply_digest: Option<Replies>,
 }
 
 /// Operations are applied in a row until so many bytes of replies are in memory, and no more: a reply may be much larger than what asks
@@ -57,7 +68,39 @@ impl<R> Applied<R> {
 impl<M: StateMachine> Machine<M> {
     pub(crate) fn new(machine: M) -> Self {
         let applied = Applied { replies: Vec::new(), bytes: Vec::new(), ends: Vec::new() };
-        Self { machine: Some(machine), applied, ahead: VecDeque::new(), next_tick: None, version: 0 }
+        Self {
+            machine: Some(machine),
+            applied,
+            ahead: VecDeque::new(),
+            next_tick: None,
+            version: 0,
+            types: TypeCheck::new::<M>(),
+            checked_through: Some(OpNumber(0)),
+            types_have_grown: false,
+            reply_digest: M::NAMED_SINCE.map(|_| Replies::new::<M>()),
+        }
+    }
+
+    pub(crate) fn types(&self) -> &TypeCheck {
+        &self.types
+    }
+
+    /// Compares the types with those of another replica.
+    pub(crate) fn check_peer(&mut self, peer: ReplicaId, theirs: Description) -> Result<(), StorageError> {
+        self.types.check_peer(peer, theirs)?;
+        self.checked_through = Some(OpNumber(0));
+        Ok(())
+    }
+
+    #[cold]
+    fn check_operations(&mut self, entry: &Entry, range: Range<usize>) -> Result<(), StorageError> {
+        let last = entry.op(range.end - 1);
+        // A range with large replies is applied in several calls.
+        if self.checked_through < Some(last) {
+            self.types_have_grown |= self.types.check_operations(entry, range)?;
+            self.checked_through = self.types.watches_operations().then_some(last);
+        }
+        Ok(())
     }
 
     /// Gives the state machine away, to somebody who gives it back before anything else here is called.
@@ -75,8 +118,11 @@ impl<M: StateMachine> Machine<M> {
     /// # Errors
     /// [`ReplicaError::Poisoned`]. The state may be half-changed: it must not be used any more.
     pub(crate) fn apply(&mut self, entry: &Entry, range: Range<usize>) -> Result<(), ReplicaError> {
+        self.applied.clear();
+        if self.checked_through.is_some() {
+            self.check_operations(entry, range.clone())?;
+        }
         let Self { machine: Some(machine), applied, ahead, version, .. } = self else { panic!("{LENT}") };
-        applied.clear();
         let Range { start, end } = range;
         let done = caught(|| {
             for index in range {
@@ -92,6 +138,11 @@ impl<M: StateMachine> Machine<M> {
             }
             Ok(())
         });
+        if const { M::NAMED_SINCE.is_some() }
+            && let Some(digest) = &mut self.reply_digest
+        {
+            digest.add(&self.applied.bytes, &self.applied.ends);
+        }
         done.and_then(|done| done).map_err(|reason| {
             let op = entry.op(start + self.applied.replies.len());
             ReplicaError::Poisoned { op, reason }
@@ -122,7 +173,17 @@ impl<M: StateMachine> Machine<M> {
     }
 
     pub(crate) fn freeze(&self) -> Result<Frozen, ReplicaError> {
-        called("snapshot", || forms::freeze(self.state(), self.version))
+        let frozen = called("snapshot", || forms::freeze(self.state(), self.version))?;
+        if let Some(written) = frozen.stored_type {
+            self.types.set_state_type(written);
+            if forms::has_names::<M>(self.version) {
+                self.types.warn(format!(
+                    "{} sets `NAMED_SINCE`, but writes its snapshots without names, so its state type cannot change. Implement `Snapshot` with `delegate_snapshot!`",
+                    std::any::type_name::<M>()
+                ));
+            }
+        }
+        Ok(frozen)
     }
 
     pub(crate) fn digest(&self) -> Result<Option<u128>, ReplicaError> {
@@ -133,8 +194,11 @@ impl<M: StateMachine> Machine<M> {
 /// The state machine takes over a state that was written out.
 pub(crate) fn restore(
     machine: &mut impl StateMachine,
+    types: &TypeCheck,
     mut reader: StateReader<'_>,
 ) -> Result<(), ReplicaError> {
+    types.find_state_type(machine);
+    types.check_state(reader.state, true)?;
     let restored = called("restore", || forms::restore(machine, &mut reader))?;
     if let Some(reason) = reader.failed {
         let what = format!("cannot read the state of a snapshot: {reason}");

@@ -11,7 +11,7 @@ use vsr_core::State;
 const PART_BYTES: usize = 64 << 10;
 
 pub(crate) struct StateReader<'a> {
-    state: &'a State,
+    pub(crate) state: &'a State,
     /// Where the next part begins.
     offset: u64,
     part: Bytes,

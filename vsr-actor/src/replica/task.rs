@@ -18,6 +18,7 @@ use crate::{
     replica::shutdown::Shutdown,
     replica::state_machine::Machine,
     replica::stopwatch::Stopwatch,
+    replica::types::exchange::Exchange,
     replica::writes::Writes,
     server::Host,
     status::{Health, Publisher},
@@ -56,6 +57,7 @@ pub(crate) struct ReplicaTask<M: StateMachine> {
     /// The callbacks of an actor; a plain state machine has none.
     pub(crate) host: Option<Host<M>>,
     pub(crate) background: Background,
+    pub(crate) exchange: Exchange,
     pub(crate) transport: Box<dyn Transport>,
     /// The user's own way to answer, if there is one.
     pub(crate) replies: Option<Box<dyn Replies<M::Reply>>>,
@@ -147,7 +149,7 @@ impl<M: StateMachine> ReplicaTask<M> {
                 go_on = self.carry_on()?;
             }
             if !go_on || !self.is_within_a_call() {
-                self.show(publisher);
+                self.show(publisher)?;
             }
             if self.members_seen != Some(self.core.members_version()) {
                 self.show_members(publisher)?;
@@ -251,7 +253,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         if self.background.is_busy() {
             self.hear_background(now)?;
         }
-        let messages = self.take_messages(now);
+        let messages = self.take_messages(now)?;
         if self.core.deadline() <= now.monotonic {
             unlikely();
             self.core.step(now, Input::Timer, &mut self.effects);
@@ -372,15 +374,21 @@ impl<M: StateMachine> ReplicaTask<M> {
     }
 
     /// Tells clients and whoever watches this replica what has changed about it.
-    fn show(&mut self, publisher: &Publisher) {
+    fn show(&mut self, publisher: &Publisher) -> Result<(), ReplicaError> {
         let status = self.core.status();
         if publisher.publish(&status, self.writes.stalled.as_ref()) {
             self.telemetry.status(&status);
         }
         if status.status == StatusName::Normal {
             self.endpoint.announce(status.view, status.primary);
+            if status.is_primary
+                && (self.exchange.announced != Some(status.view) || self.machine.types_have_grown)
+            {
+                self.announce_types(status.view)?;
+            }
         }
         self.endpoint.announce_version(status.version);
+        Ok(())
     }
 
     /// Runs the actor's callbacks that are due: behind everything else, when the state is that of the op that the protocol calls applied.
@@ -437,17 +445,22 @@ impl<M: StateMachine> ReplicaTask<M> {
     }
 
     /// Hands what peers say to the protocol. How many messages there were.
-    fn take_messages(&mut self, now: Now) -> usize {
+    fn take_messages(&mut self, now: Now) -> Result<usize, ReplicaError> {
         if self.inbox.peers.is_empty() {
-            return 0;
+            return Ok(0);
         }
+        let mut may_describe = false;
         for message in &self.inbox.peers {
             self.telemetry.message(&self.core, message);
+            may_describe |= matches!(message.body, Body::GetState { .. } | Body::NewState(_));
         }
         let count = self.inbox.peers.len();
+        if may_describe {
+            self.take_type_messages()?;
+        }
         let messages = self.inbox.peers.drain(..).map(Input::Message);
         self.core.step_all(now, messages, &mut self.effects);
-        count
+        Ok(count)
     }
 
     /// Hands reads to the protocol, behind the requests of the turn. How many there were.

@@ -60,8 +60,7 @@ use vsr_core::{ReplicaId, Status};
 /// #[derive(Default)]
 /// struct Watcher { counter: Counter, alarm: Option<Timer> }
 /// # impl Snapshot for Watcher {
-/// #     fn snapshot(&self) -> vsr_actor::Frozen { self.counter.snapshot() }
-/// #     fn restore(&mut self, from: &mut dyn std::io::Read) -> std::io::Result<()> { self.counter.restore(from) }
+/// #     delegate_snapshot!(counter);
 /// # }
 /// # impl StateMachine for Watcher {
 /// #     type Operation = i64;

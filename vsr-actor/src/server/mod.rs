@@ -37,12 +37,11 @@ use vsr_core::{Message, ReplicaId};
 /// Only [`handle_commit`](StateMachine::handle_commit) may change what replicas must agree on. A callback that changes it too makes its
 /// replica differ from the others, which they notice and it stops. What lives beside the replicated state (tokens of callers, sockets,
 /// caches) is each replica's own. It survives a snapshot that arrives from another replica if [`restore`](crate::Snapshot::restore)
-/// leaves it alone: keep the replicated part in a field of its own and implement [`Snapshot`](crate::Snapshot) by handing both methods
-/// on to it, as below. It does not survive a crash: a new start begins with what the factory makes, and [`init`](Self::init).
+/// leaves it alone: keep the replicated part in a field of its own and implement [`Snapshot`](crate::Snapshot) with
+/// [`delegate_snapshot!`](crate::delegate_snapshot), as below. It does not survive a crash: a new start begins with what the factory makes, and [`init`](Self::init).
 ///
 /// ```
-/// use std::io;
-/// use vsr_actor::{Frozen, prelude::*};
+/// use vsr_actor::prelude::*;
 ///
 /// #[derive(Default, Serialize, Deserialize)]
 /// struct Balance { cents: i64 }
@@ -55,8 +54,7 @@ use vsr_core::{Message, ReplicaId};
 /// }
 ///
 /// impl Snapshot for Account {
-///     fn snapshot(&self) -> Frozen { self.balance.snapshot() }
-///     fn restore(&mut self, from: &mut dyn io::Read) -> io::Result<()> { self.balance.restore(from) }
+///     delegate_snapshot!(balance);
 /// }
 ///
 /// impl StateMachine for Account {

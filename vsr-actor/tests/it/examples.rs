@@ -12,7 +12,12 @@ use std::{
 const EXCEPTIONS: &[(&str, &str)] = &[
     ("Commit::of", "entries come from the protocol: it is for those who drive it without this crate"),
     ("Commit::in_version", "the same"),
-    ("Payload::layout", "hidden: only types with serde's traits have one"),
+    ("Payload::operation_type", "hidden: only types with serde's traits have one"),
+    ("Snapshot::state_type", "the same"),
+    ("StoredType", "the same"),
+    ("::state_type_of", "hidden: only `delegate_snapshot!` calls it"),
+    ("::unfit_state_of", "the same"),
+    ("Payload::layout", "hidden and deprecated"),
     ("Snapshot::layout", "the same"),
     ("Payload::unfit", "the same"),
     ("Snapshot::unfit_state", "the same"),

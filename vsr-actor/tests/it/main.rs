@@ -3,6 +3,7 @@
 mod backups;
 mod batches;
 mod busy_client;
+mod changed_types;
 mod changes;
 mod client;
 mod common;
@@ -23,6 +24,7 @@ mod large_replies;
 mod large_states;
 mod lone_client;
 mod members;
+mod nesting;
 mod outcomes;
 mod panics;
 mod prefetch;

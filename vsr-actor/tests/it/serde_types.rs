@@ -11,7 +11,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 use vsr_actor::{
-    Cluster, Config, Outcome, Payload, ReplicaBuilder, ReplicaId, RequestError,
+    Cluster, Config, Outcome, Payload, ReplicaBuilder, ReplicaId, RequestError, Verdict,
     observe::{Event, Record},
     prelude::*,
 };
@@ -410,7 +410,7 @@ fn code_that_panics_on_values_that_are_made_up_says_nothing_of_real_ones() {
     }
 
     assert_eq!(Touchy::unfit::<false>(), None);
-    assert_eq!(<Touchy as Payload>::layout("Touchy"), "Touchy u32\n");
+    assert!(Touchy::operation_type().is_some());
     assert_eq!(sent(&Touchy(2)), Ok(()));
 }
 
@@ -505,4 +505,48 @@ async fn a_state_that_could_not_be_restored_takes_no_place_of_the_log() {
     }
     assert_eq!(client.request(41).await, Ok(41), "the log had everything");
     cluster.shutdown().await.expect("nobody failed");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stored_reply_that_cannot_be_decoded_is_reported_as_a_failure() {
+    #[derive(Debug, Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum Receipt {
+        Paid(u32),
+    }
+    #[derive(Default, Serialize, Deserialize)]
+    struct Till;
+    impl StateMachine for Till {
+        type Operation = u32;
+        type Reply = Receipt;
+
+        fn handle_commit(&mut self, _commit: &Commit, cents: u32) -> Receipt {
+            Receipt::Paid(cents)
+        }
+    }
+    let (failed, mut failures) = tokio::sync::mpsc::unbounded_channel();
+    let mut config = Config::default();
+    (config.limits.snapshot_interval_ops, config.limits.log_keep_ops) = (10, 0);
+    let cluster =
+        Cluster::builder(3, Till::default).config(config).seed(1).observer(move |record: &Record<'_>| {
+            if let Event::RequestFailed { reason, .. } = record.event {
+                let _ = failed.send(*reason);
+            }
+        });
+    let cluster = cluster.start().await.expect("it starts");
+    let backup = ReplicaId(1);
+    let client = cluster.handle(backup).expect("it runs").client();
+    client.request(1).await.expect("a fresh reply is not decoded");
+    // The client's replica forwards the request, and gets its reply only in the session table of a snapshot.
+    let deaf = cluster.rule(move |_, to, _| if to == backup { Verdict::Drop } else { Verdict::Deliver });
+    let ticket = client.submit(2).await.expect("there is room");
+    let primary = cluster.handle(ReplicaId(0)).expect("it runs");
+    while primary.status().protocol.snapshot.0 < 40 {
+        primary.client().request(3).await.expect("a majority runs");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    drop(deaf);
+    let reply = ticket.await;
+    assert!(matches!(reply, Err(RequestError::Reply(_))), "{reply:?}");
+    assert!(std::iter::from_fn(|| failures.try_recv().ok()).any(|reason| reason == "unreadable_reply"));
 }

@@ -19,6 +19,26 @@ const KEPT_MAX: usize = 32;
 /// How often the newest digest is told: messages get lost.
 const TELLINGS: u8 = 3;
 
+/// Set in the op of a digest that has a [`ReplyDigest`], so that earlier releases never compare it with their rolling digest.
+const OF_INTERVAL: u64 = 1 << 63;
+
+/// A host's own digest of the replies since the previous [`TakeDigest`](crate::Effect::TakeDigest).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReplyDigest(u64);
+
+impl ReplyDigest {
+    /// Creates a digest that is only compared with those of the same `schema`, which identifies the encoding of the replies.
+    #[must_use]
+    pub fn new(schema: u32, digest: u32) -> Self {
+        Self(u64::from(schema) << 32 | u64::from(digest))
+    }
+}
+
+/// Returns the operation that a digest was taken at.
+fn taken_at(digest: &Digest) -> OpNumber {
+    OpNumber(digest.op.0 & !OF_INTERVAL)
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct Digests {
     /// Over the replies of all operations so far.
@@ -97,18 +117,19 @@ impl Digests {
         !self.due.is_empty()
     }
 
-    fn keep(&mut self, op: OpNumber, state: Option<u128>) {
+    fn keep(&mut self, op: OpNumber, digest: Option<Digest>) {
         assert_eq!(self.due.pop_front(), Some(op), "digests are handed in once, in the order of the effects");
+        let Some(digest) = digest else { return };
         if self.own.len() == KEPT_MAX {
             self.own.pop_front();
         }
-        self.own.push_back(Digest { op, replies: self.rolling, state });
+        self.own.push_back(digest);
         self.tellings_left = TELLINGS;
     }
 
     /// Who agrees with whom at an op of this replica: how many say something else together, at most, and who differs.
     fn others_at(&self, own: &Digest, voters: usize) -> (usize, Vec<usize>) {
-        let said: Vec<_> = self.peers.iter().map(|peer| peer.at(own.op)).collect();
+        let said: Vec<_> = self.peers.iter().map(|peer| peer.at(own)).collect();
         let differ = |found: &Option<&Digest>| found.is_some_and(|found| found != own);
         let together =
             |found: &Option<&Digest>| said.iter().take(voters).filter(|other| *other == found).count();
@@ -118,9 +139,12 @@ impl Digests {
 }
 
 impl Peer {
-    fn at(&self, op: OpNumber) -> Option<&Digest> {
-        let index = self.told.binary_search_by_key(&op, |digest| digest.op).ok()?;
-        Some(&self.told[index])
+    /// Returns this peer's digest that can be compared with `own`.
+    fn at(&self, own: &Digest) -> Option<&Digest> {
+        let index = self.told.binary_search_by_key(&own.op, |digest| digest.op).ok()?;
+        let has_same_schema =
+            |told: &&Digest| own.op.0 & OF_INTERVAL == 0 || told.replies >> 32 == own.replies >> 32;
+        Some(&self.told[index]).filter(has_same_schema)
     }
 }
 
@@ -131,7 +155,17 @@ impl Replica {
     /// # Panics
     /// When `op` is not the one whose digest is due.
     pub fn digested(&mut self, op: OpNumber, state: Option<u128>) {
-        self.digests.keep(op, state);
+        self.digests.keep(op, Some(Digest { op, replies: self.digests.rolling, state }));
+    }
+
+    /// Replaces [`digested`](Self::digested) for a host whose replicas may encode equal replies differently. `replies` is `None` if the
+    /// host has not applied the whole interval, because it restored a snapshot. A host calls only one of the two methods.
+    ///
+    /// # Panics
+    /// When `op` is not the one whose digest is due.
+    pub fn digested_with_replies(&mut self, op: OpNumber, state: Option<u128>, replies: Option<ReplyDigest>) {
+        let digest = |ReplyDigest(replies)| Digest { op: OpNumber(op.0 | OF_INTERVAL), replies, state };
+        self.digests.keep(op, replies.map(digest));
     }
 
     /// Tells the others, while there is something they may not have heard.
@@ -164,26 +198,25 @@ impl Replica {
         let needed = if self.mutated(Mutation::StopForOneDigest) { 1 } else { self.quorum() };
         let Digests { own, peers, .. } = &mut self.digests;
         for peer in peers.iter_mut() {
-            let newest = own.iter().rev().find(|digest| peer.at(digest.op).is_some());
-            let agreed = own.iter().rev().find(|digest| peer.at(digest.op) == Some(*digest));
+            let newest = own.iter().rev().find(|digest| peer.at(digest).is_some());
+            let agreed = own.iter().rev().find(|digest| peer.at(digest) == Some(*digest));
             if let Some(digest) = agreed {
-                peer.agreed = peer.agreed.max(digest.op);
+                peer.agreed = peer.agreed.max(taken_at(digest));
                 peer.alarmed &= agreed != newest;
             }
         }
         let mut first = vec![None; peers.len()];
         let mut outvoted = None;
         let Digests { own, peers, .. } = &self.digests;
-        let in_doubt = |digest: &&Digest| {
-            peers.iter().any(|peer| peer.at(digest.op).is_some_and(|said| said != *digest))
-        };
+        let in_doubt =
+            |digest: &&Digest| peers.iter().any(|peer| peer.at(digest).is_some_and(|said| said != *digest));
         for digest in own.iter().filter(in_doubt) {
             let (together, differ) = self.digests.others_at(digest, self.roles.voters);
             for peer in differ {
-                first[peer].get_or_insert(digest.op);
+                first[peer].get_or_insert(taken_at(digest));
             }
             if together >= needed && outvoted.is_none() {
-                outvoted = Some(digest.op);
+                outvoted = Some(taken_at(digest));
             }
         }
         if let Some(until) = outvoted {

@@ -38,6 +38,9 @@ pub(super) const FETCHING: Nonce = Nonce(u64::MAX - 2);
 /// "Hand over to me." Earlier programs take it for a question, and answer that (rule R12).
 pub(super) const WANTS_TO_LEAD: Nonce = Nonce(u64::MAX - 1);
 
+/// Marks the messages of [`description`](super::description). It is the lowest of the reserved nonces at the top.
+pub(super) const DESCRIPTION: Nonce = Nonce(u64::MAX - 3);
+
 /// Those below this mean something.
 pub(super) const RESERVED_NONCES: u64 = 3;
 

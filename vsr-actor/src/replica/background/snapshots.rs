@@ -2,7 +2,10 @@
 //! nowhere whole, unless the stage keeps it so.
 
 use super::job::Job;
-use crate::{Frozen, ReplicaError, Stage, StorageError, codec::UnreadableState, panics::called};
+use crate::{
+    ErrorChain, Frozen, ReplicaError, Stage, StorageError, codec::UnreadableState, panics::called,
+    replica::types::TypeCheck,
+};
 use std::{
     future::pending,
     io::{self, Write},
@@ -31,12 +34,23 @@ type Written<T = Arc<Snapshot>> = Result<Result<T, BlobError>, ReplicaError>;
 
 impl Snapshots {
     /// Writes `frozen` out. If the one before is not done, the protocol does not want it any more.
-    pub(crate) fn write(&mut self, part: ProtocolPart, frozen: Frozen, stage: Box<dyn Stage>) {
+    pub(crate) fn write(
+        &mut self,
+        part: ProtocolPart,
+        frozen: Frozen,
+        stage: Box<dyn Stage>,
+        types: TypeCheck,
+    ) {
         let wanted = Arc::new(());
         let is_wanted = Arc::downgrade(&wanted);
         let op = part.op();
         let job = Job::start(move || {
             let state = write_out(frozen, Watched { stage, failed: None, is_wanted })?;
+            // The description must be durable before the snapshot replaces the log.
+            let described = |state| types.check_state(&state, false).map(|()| state);
+            let state = state.and_then(|state| {
+                described(state).map_err(|error| BlobError::new(ErrorChain(&error).to_string()))
+            });
             Ok(state.map(|state| Arc::new(part.with(state))))
         });
         self.writing = Some(Writing { op, job, _wanted: wanted });

@@ -8,7 +8,12 @@ use super::{
     stage::{FileBlob, FileStage},
 };
 use crate::{
-    Config, Frozen, ReplicaError, Stage, StateMachine, StorageError, replica::background::write_state,
+    Config, Frozen, ReplicaError, Stage, StateMachine, StorageError,
+    replica::{
+        background::write_state,
+        remains::Source,
+        types::{Description, TypeCheck},
+    },
 };
 use std::{
     any::Any,
@@ -18,7 +23,7 @@ use std::{
     thread::sleep,
     time::{Duration, Instant},
 };
-use vsr_core::{ClusterId, ProtocolPart, Record, Remains, ReplicaId, Snapshot, State};
+use vsr_core::{ClusterId, ProtocolPart, Record, ReplicaId, Snapshot, State};
 
 /// Writes a state that was frozen, with all that a snapshot has. Durable when it returns. Given up, without a file, when nobody holds `is_wanted` any
 /// more.
@@ -27,6 +32,7 @@ pub(crate) fn write_alone(
     owner: &Record,
     part: ProtocolPart,
     frozen: Frozen,
+    types: &TypeCheck,
     progress: impl FnMut(u64) + Send + 'static,
     is_wanted: Weak<()>,
 ) -> Result<Snapshot, ReplicaError> {
@@ -43,6 +49,7 @@ pub(crate) fn write_alone(
         }
         other => other,
     })?;
+    let description = types.describe_backup(&state)?;
     let snapshot = part.with(state);
     let blob: &dyn Any = &**snapshot.state().blob();
     let blob = blob.downcast_ref::<FileBlob>().expect("it was staged here");
@@ -50,13 +57,13 @@ pub(crate) fn write_alone(
     if to.symlink_metadata().is_ok() {
         return Err(failed(io::ErrorKind::AlreadyExists.into()).into());
     }
-    complete(blob, &snapshot, &Identity::of(owner), name).map_err(failed)?;
+    complete(blob, &snapshot, &Identity::of(owner), &description, name).map_err(failed)?;
     Ok(snapshot)
 }
 
 /// Reads a file like that, and checks all of it. Whose it is, and what is in it.
-pub(crate) fn read_whole(path: &Path) -> Result<(ClusterId, Snapshot), StorageError> {
-    read_alone(path, &std::env::temp_dir()).map(|(owner, snapshot)| (owner.cluster, snapshot))
+pub(crate) fn read_whole(path: &Path) -> Result<(ClusterId, Snapshot, Description), StorageError> {
+    read_alone(path, &std::env::temp_dir()).map(|(owner, snapshot, types)| (owner.cluster, snapshot, types))
 }
 
 /// Tells how much was written, and leaves time to others.
@@ -144,6 +151,6 @@ impl FileLog {
     ) -> Result<Record, ReplicaError> {
         let mut core = config.core(replica, Vec::new(), 0);
         core.version = M::VERSION;
-        self.create_group(|_| Ok((Remains::empty(&core), config.cluster)), replica, machine).await
+        self.create_group(|_| Ok((Source::empty(&core), config.cluster)), replica, machine).await
     }
 }

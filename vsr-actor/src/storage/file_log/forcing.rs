@@ -3,12 +3,20 @@
 use super::{
     FileLog, Inspection,
     files::{Directory, failed_at},
-    lock, opening,
+    lock,
+    names::TYPES,
+    opening,
     replacement::{self, Replacement},
 };
-use crate::{ReplicaError, StateMachine, StorageError, replica::remains::found};
+use crate::{
+    ReplicaError, StateMachine, StorageError,
+    replica::{
+        remains::{Source, found},
+        types::Description,
+    },
+};
 use std::{fs, path::Path, sync::Arc};
-use vsr_core::{ClusterId, Record, Remains, ReplicaId};
+use vsr_core::{ClusterId, Record, ReplicaId};
 
 impl FileLog {
     /// Makes the replica of this directory a group of one, after the majority of its group is lost. The replica must be stopped, and
@@ -51,10 +59,10 @@ impl FileLog {
                 return Ok(record);
             }
         }
-        let remains = remains_of(self.look()?)?;
-        let (cluster, replica) = (remains.record().cluster, remains.record().replica);
+        let source = self.source(self.look()?)?;
+        let (cluster, replica) = (source.remains.record().cluster, source.remains.record().replica);
         let replacement = Replacement::begin(&self.directory, lock)?;
-        match found(remains, machine, cluster, replica, replacement.log()).await {
+        match found(source, machine, cluster, replica, replacement.log()).await {
             Ok(record) => Ok(replacement.commit().map(|()| record)?),
             Err(error) => {
                 replacement.abandon();
@@ -114,21 +122,22 @@ impl FileLog {
         let is_directory =
             fs::metadata(from).map_err(|error| failed_at(&from.display(), "read", error))?.is_dir();
         let read = |scratch: &Path| {
-            let copy = if is_directory {
-                Self::new(from).inspect()?
+            let source = if is_directory {
+                let copy = Self::new(from);
+                copy.source(copy.inspect()?)?
             } else {
-                Some(Self::inspect_snapshot(from, scratch)?)
+                let (copy, description) = Self::inspect_snapshot(from, scratch)?;
+                Source::new(copy.into_restored(), description)?
             };
-            let remains = remains_of(copy)?;
-            let cluster = cluster(remains.record().cluster);
-            if remains.record().cluster == cluster {
+            let cluster = cluster(source.remains.record().cluster);
+            if source.remains.record().cluster == cluster {
                 let what = format!(
                     "{} is of {cluster}: a copy must be of another cluster, for its original may be alive",
                     from.display()
                 );
                 return Err(StorageError::new(what).for_a_person().into());
             }
-            Ok((remains, cluster))
+            Ok((source, cluster))
         };
         self.create_group(read, replica, machine).await
     }
@@ -149,7 +158,7 @@ impl FileLog {
     /// Creates a group in a directory that holds no replica. `read` gets a directory for temporary files.
     pub(super) async fn create_group<M: StateMachine>(
         &self,
-        read: impl FnOnce(&Path) -> Result<(Remains, ClusterId), ReplicaError>,
+        read: impl FnOnce(&Path) -> Result<(Source, ClusterId), ReplicaError>,
         replica: ReplicaId,
         machine: M,
     ) -> Result<Record, ReplicaError> {
@@ -157,7 +166,7 @@ impl FileLog {
         // The mark comes first, because reading a large backup takes long enough to be interrupted.
         let replacement = self.begin_in_empty_directory()?;
         let log = replacement.log();
-        let (remains, cluster) = match read(log.directory()) {
+        let (source, cluster) = match read(log.directory()) {
             Ok(source) => source,
             Err(error) => {
                 if !was_interrupted {
@@ -166,7 +175,7 @@ impl FileLog {
                 return Err(error);
             }
         };
-        let record = found(remains, machine, cluster, replica, log).await?;
+        let record = found(source, machine, cluster, replica, log).await?;
         replacement.commit()?;
         Ok(record)
     }
@@ -196,8 +205,10 @@ impl FileLog {
         directory.remove_all().map_err(|error| failed_at(&shown, "remove files from", error))?;
         Ok(replacement)
     }
-}
 
-fn remains_of(found: Option<Inspection>) -> Result<Remains, ReplicaError> {
-    Ok(Remains::new(found.map(Inspection::into_restored).unwrap_or_default())?)
+    /// Returns what this directory holds, with the description of its types.
+    fn source(&self, found: Option<Inspection>) -> Result<Source, ReplicaError> {
+        let description = Description::read(&replacement::current_path(&self.directory, TYPES))?;
+        Ok(Source::new(found.map(Inspection::into_restored).unwrap_or_default(), description)?)
+    }
 }

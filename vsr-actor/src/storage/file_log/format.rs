@@ -8,6 +8,9 @@ use vsr_core::{ClusterId, EpochNumber, GroupId, Incarnation, OpNumber, Record, R
 /// The newest version that is read.
 pub(super) const VERSION: u32 = 4;
 
+/// The version of a backup that ends with a description of its types. No file in a directory has it.
+pub(super) const DESCRIBED_BACKUP_VERSION: u32 = 5;
+
 /// The version for a group whose members have never changed.
 pub(super) const FIRST_EPOCH_VERSION: u32 = 2;
 
@@ -70,13 +73,18 @@ impl Plate {
 
     /// The fields, with the zeros behind them.
     pub(super) fn decode(magic: [u8; 8], block: &[u8]) -> Result<&[u8], BadPlate> {
+        Self::decode_up_to(VERSION, magic, block)
+    }
+
+    /// Like [`decode`](Self::decode), for a kind of file whose newest version is `newest`.
+    pub(super) fn decode_up_to(newest: u32, magic: [u8; 8], block: &[u8]) -> Result<&[u8], BadPlate> {
         let (fields, mut sum) = block.split_at_checked(block.len() - 8).ok_or(BadPlate::Damaged)?;
         if sum.get_u64_le() != checksum(fields) || fields[..8] != magic {
             return Err(BadPlate::Damaged);
         }
         let mut rest = &fields[8..];
         match rest.get_u32_le() {
-            FIRST_EPOCH_VERSION..=VERSION => Ok(rest),
+            known if (FIRST_EPOCH_VERSION..=newest).contains(&known) => Ok(rest),
             other => Err(BadPlate::Version(other)),
         }
     }

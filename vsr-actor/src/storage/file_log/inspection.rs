@@ -10,7 +10,7 @@ use super::{
     replacement, scan,
     snapshots::{Snapshots, read_alone},
 };
-use crate::StorageError;
+use crate::{StorageError, replica::types::Description};
 use std::{path::Path, sync::Arc};
 use vsr_core::{Entry, EpochNumber, LogState, Membership, OpNumber, Record, Restored, Snapshot, ViewNumber};
 
@@ -80,8 +80,11 @@ impl FileLog {
     }
 
     /// What a snapshot holds that lies somewhere by itself.
-    pub(super) fn inspect_snapshot(path: &Path, scratch: &Path) -> Result<Inspection, StorageError> {
-        let (owner, snapshot) = read_alone(path, scratch)?;
+    pub(super) fn inspect_snapshot(
+        path: &Path,
+        scratch: &Path,
+    ) -> Result<(Inspection, Description), StorageError> {
+        let (owner, snapshot, description) = read_alone(path, scratch)?;
         let op = snapshot.op();
         let membership = snapshot.membership();
         let view = ViewNumber::first_of(membership.as_ref().map_or(EpochNumber(0), |it| it.epoch));
@@ -102,7 +105,7 @@ impl FileLog {
             commit: op,
             ..Restored::default()
         };
-        Ok(Inspection { record, op, commit: op, snapshot: op, damage: None, restored })
+        Ok((Inspection { record, op, commit: op, snapshot: op, damage: None, restored }, description))
     }
 
     /// The same, for whoever has the lock.

@@ -108,6 +108,12 @@ pub(super) fn current_files(directory: &Path) -> ReadOnly {
     }
 }
 
+/// Returns the path of one of the [`current_files`].
+pub(super) fn current_path(directory: &Path, name: &str) -> PathBuf {
+    let arriving = Some(directory.join(ARRIVING).join(name)).filter(|it| it.exists());
+    whole(directory).map(|whole| whole.join(name)).or(arriving).unwrap_or_else(|| directory.join(name))
+}
+
 /// Returns whether a new group is committed, and [`finish`] still has files to move.
 pub(super) fn is_pending(directory: &Path) -> bool {
     whole(directory).is_some() || directory.join(ARRIVING).exists()

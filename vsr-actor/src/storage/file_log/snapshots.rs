@@ -2,11 +2,12 @@
 
 use super::{
     files::{DataFile, Files, ReadOnly, data_file, failed, failed_at, unnamed_file},
-    format::{BadPlate, Identity, Plate, SECTOR, SnapshotName, VERSION},
+    format::{BadPlate, DESCRIBED_BACKUP_VERSION, Identity, Plate, SECTOR, SnapshotName, VERSION},
+    names::TYPES,
     segment::tolerant,
     stage::{FileBlob, FileStage, STATE_AT},
 };
-use crate::StorageError;
+use crate::{StorageError, replica::types::Description};
 use bytes::{Buf, BufMut, Bytes};
 use std::{
     any::Any,
@@ -92,7 +93,7 @@ impl Snapshots {
                 staged.downcast_ref::<FileBlob>().expect("it was staged here")
             }
         };
-        complete(blob, snapshot, identity, &name(kept))?;
+        complete(blob, snapshot, identity, &[], &name(kept))?;
         self.open.push((kept, Arc::downgrade(&blob.file)));
         self.kept.retain(|other| other.op != kept.op);
         self.kept.push(kept);
@@ -134,7 +135,7 @@ impl Snapshots {
         };
         let (file, sector) = read().map_err(|error| failed(&**files, "read", &name, error))?;
         self.open.push((wanted, Arc::downgrade(&file)));
-        let header = match Header::decode(&sector) {
+        let header = match Header::decode(&sector, VERSION) {
             Ok(header) => header,
             Err(BadPlate::Version(found)) => {
                 let what = format!(
@@ -191,10 +192,20 @@ impl Snapshots {
     }
 }
 
-/// Makes a staged state a snapshot: the header goes in front of it, the protocol's part behind it, and the file gets its name. Durable when it returns.
-pub(super) fn complete(blob: &FileBlob, snapshot: &Snapshot, owner: &Identity, name: &str) -> io::Result<()> {
-    let header = Header::of(snapshot, *owner);
+/// Makes a staged state a durable snapshot with the given name. The header goes in front of the state; the protocol's part and a backup's
+/// description of its `types` go behind it.
+pub(super) fn complete(
+    blob: &FileBlob,
+    snapshot: &Snapshot,
+    owner: &Identity,
+    types: &[u8],
+    name: &str,
+) -> io::Result<()> {
+    let header = Header { types_bytes: types.len() as u64, ..Header::of(snapshot, *owner) };
     blob.file.write_at(STATE_AT + header.snapshot.state_bytes, snapshot.protocol())?;
+    if !types.is_empty() {
+        blob.file.write_at(header.types_at(), types)?;
+    }
     blob.file.write_at(0, &header.encode())?;
     blob.file.sync()?;
     blob.files.rename(&blob.name, name)?;
@@ -206,7 +217,10 @@ pub(super) fn complete(blob: &FileBlob, snapshot: &Snapshot, owner: &Identity, n
 ///
 /// # Errors
 /// The file is not a snapshot, is truncated or damaged, or is of a later version.
-pub(super) fn read_alone(path: &Path, scratch: &Path) -> Result<(Identity, Snapshot), StorageError> {
+pub(super) fn read_alone(
+    path: &Path,
+    scratch: &Path,
+) -> Result<(Identity, Snapshot, Description), StorageError> {
     let failed = |error| failed_at(&path.display(), "read", error);
     let refused = |what: &str| StorageError::new(format!("{} {what}", path.display())).for_a_person();
     let mut file = File::open(path).map_err(failed)?;
@@ -216,14 +230,13 @@ pub(super) fn read_alone(path: &Path, scratch: &Path) -> Result<(Identity, Snaps
         return Err(refused("is empty"));
     }
     sector.resize(SECTOR, 0);
-    let header = Header::decode(&sector).map_err(|bad| match bad {
+    let header = Header::decode(&sector, DESCRIBED_BACKUP_VERSION).map_err(|bad| match bad {
         BadPlate::Version(found) => refused(&format!(
-            "was written by version {found} of the format, this program knows versions up to {VERSION}"
+            "was written by version {found} of the format, this program knows versions up to {DESCRIBED_BACKUP_VERSION}"
         )),
         BadPlate::Damaged => refused("is no snapshot, or its beginning is damaged"),
     })?;
-    let SnapshotHeader { protocol_bytes, state_bytes, .. } = header.snapshot;
-    let expected = STATE_AT.saturating_add(state_bytes).saturating_add(protocol_bytes);
+    let expected = header.types_at().saturating_add(header.types_bytes);
     if !file.metadata().map_err(failed)?.is_file() {
         let copy = || {
             let mut copy = unnamed_file(scratch)?;
@@ -244,8 +257,16 @@ pub(super) fn read_alone(path: &Path, scratch: &Path) -> Result<(Identity, Snaps
     }
     let files: Arc<dyn Files> = Arc::new(ReadOnly::new(path.parent().unwrap_or(path).into(), None));
     let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    let mut types = vec![0; header.types_bytes as usize];
+    file.read_at(header.types_at(), &mut types).map_err(failed)?;
+    let description = if types.is_empty() && is_snapshot(&name) {
+        // The snapshot of a replica is described by the file beside it.
+        Description::read(&path.with_file_name(TYPES))?
+    } else {
+        Description::decode(&types).map_err(refused)?
+    };
     let snapshot = header.read(&files, file, name).map_err(failed)?;
-    Ok((header.identity, snapshot.ok_or_else(|| refused("is damaged"))?))
+    Ok((header.identity, snapshot.ok_or_else(|| refused("is damaged"))?, description))
 }
 
 /// What is in front of the state.
@@ -254,6 +275,8 @@ struct Header {
     snapshot: SnapshotHeader,
     state_digest: u128,
     protocol_sum: u64,
+    /// The length of the description of the types. Before version 5 these bytes of the header are zero.
+    types_bytes: u64,
 }
 
 impl Header {
@@ -263,11 +286,17 @@ impl Header {
             snapshot: *snapshot.header(),
             state_digest: snapshot.state().digest(),
             protocol_sum: checksum(snapshot.protocol()),
+            types_bytes: 0,
         }
     }
 
+    fn types_at(&self) -> u64 {
+        STATE_AT.saturating_add(self.snapshot.state_bytes).saturating_add(self.snapshot.protocol_bytes)
+    }
+
     fn encode(&self) -> Vec<u8> {
-        Plate::encode(MAGIC, SECTOR, self.identity.version(), |out| {
+        let version = if self.types_bytes > 0 { DESCRIBED_BACKUP_VERSION } else { self.identity.version() };
+        Plate::encode(MAGIC, SECTOR, version, |out| {
             self.identity.encode(out);
             out.put_u64_le(self.snapshot.op.0);
             out.put_u128_le(self.snapshot.hash.0);
@@ -277,11 +306,12 @@ impl Header {
             out.put_u128_le(self.snapshot.digest);
             out.put_u128_le(self.state_digest);
             out.put_u64_le(self.protocol_sum);
+            out.put_u64_le(self.types_bytes);
         })
     }
 
-    fn decode(sector: &[u8]) -> Result<Self, BadPlate> {
-        let mut fields = Plate::decode(MAGIC, sector)?;
+    fn decode(sector: &[u8], newest: u32) -> Result<Self, BadPlate> {
+        let mut fields = Plate::decode_up_to(newest, MAGIC, sector)?;
         let identity = Identity::decode(&mut fields);
         let snapshot = SnapshotHeader {
             op: OpNumber(fields.get_u64_le()),
@@ -291,7 +321,13 @@ impl Header {
             state_bytes: fields.get_u64_le(),
             digest: fields.get_u128_le(),
         };
-        Ok(Self { identity, snapshot, state_digest: fields.get_u128_le(), protocol_sum: fields.get_u64_le() })
+        Ok(Self {
+            identity,
+            snapshot,
+            state_digest: fields.get_u128_le(),
+            protocol_sum: fields.get_u64_le(),
+            types_bytes: fields.get_u64_le(),
+        })
     }
 
     /// The snapshot behind the header, if it is what the header says.
@@ -302,9 +338,7 @@ impl Header {
         name: String,
     ) -> io::Result<Option<Snapshot>> {
         let SnapshotHeader { protocol_bytes, state_bytes, .. } = self.snapshot;
-        if Some(file.len()?)
-            != state_bytes.checked_add(STATE_AT).and_then(|end| end.checked_add(protocol_bytes))
-        {
+        if file.len()? != self.types_at().saturating_add(self.types_bytes) {
             return Ok(None);
         }
         let mut protocol = vec![0; protocol_bytes as usize];

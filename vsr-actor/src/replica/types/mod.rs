@@ -1,0 +1,365 @@
+//! Stops a binary from reading unnamed data with types that have changed.
+//!
+//! Each replica keeps a [`Description`] of the layouts that its data was written with. It is compared with the binary's types at the start,
+//! and [travels](exchange) to replicas that fetch data, into backups, and into forced groups. Where a layout cannot be found without real
+//! values, operations and snapshots are examined before they are used, until the layout is complete.
+
+mod description;
+pub(crate) mod exchange;
+
+use crate::{
+    Payload, Persisted, StateMachine, StorageError,
+    codec::{Layout, MARK_BYTES, StoredType, is_named},
+    panics::caught,
+};
+use bytes::Bytes;
+pub(crate) use description::Description;
+use std::{
+    ops::Range,
+    path::PathBuf,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+use vsr_core::{Entry, Origin, ReplicaId, State};
+
+/// The type check of one replica. Clones share it, because snapshots are written and restored on other threads.
+#[derive(Clone)]
+pub(crate) struct TypeCheck(Arc<Mutex<Checked>>);
+
+struct Checked {
+    operation: Tracked,
+    state: Tracked,
+    named_since: Option<u32>,
+    /// Whether the state machine was asked for a snapshot to find the type of its state.
+    has_asked_for_state: bool,
+    /// The digest of the last state that passed, so that the start does not decode it twice.
+    checked_state: Option<u128>,
+    /// Whether no stored data was checked at the start. The description of the group then overrides that of this replica.
+    started_empty: bool,
+    /// The `types` file, and the encoded description that it holds.
+    file: Option<(PathBuf, Vec<u8>)>,
+    /// Where warnings go while a replica runs.
+    persisted: Option<Persisted>,
+    warnings: Vec<String>,
+}
+
+/// The operation type or the state type.
+struct Tracked {
+    name: &'static str,
+    /// The binary's type, and what is known of its layout. `None` for a custom encoding.
+    own: Option<(StoredType, Layout)>,
+    stored: Option<Layout>,
+    /// Why the binary must not read or write unnamed values. With named encoding, there may never be any.
+    conflict: Option<String>,
+}
+
+impl Tracked {
+    fn new(name: &'static str, own: Option<StoredType>) -> Self {
+        Self { name, own: own.map(|own| (own, own.layout())), stored: None, conflict: None }
+    }
+
+    /// Returns the type and its layout if values must be decoded to compare it, and whether a value that fails to decode shows a change.
+    fn needs_values(&self) -> Option<(StoredType, Layout, bool)> {
+        let (own, layout) = self.own.as_ref()?;
+        let compared =
+            self.stored.as_ref().map(|stored| layout.compare(stored, self.name)).transpose().ok()?;
+        let is_in_doubt = compared.is_some_and(|it| it.has_unmatched || it.undescribed.is_some());
+        (is_in_doubt || !layout.is_complete()).then(|| (*own, layout.clone(), is_in_doubt))
+    }
+
+    /// Compares the layouts, and stores the binary's if they agree. Returns a place that could not be compared.
+    fn reconcile(&mut self) -> Option<String> {
+        let (_, own) = self.own.as_ref().filter(|_| self.conflict.is_none())?;
+        let Some(stored) = &self.stored else {
+            self.stored = Some(own.clone());
+            return Some(self.name.to_owned());
+        };
+        let compared = own.compare(stored, self.name).map_err(|why| self.conflict = Some(why)).ok()?;
+        self.stored = Some(own.completed(stored, &compared));
+        compared.undescribed
+    }
+
+    /// Compares with the layout of another replica, and adds the places that only that one knows.
+    fn merge(&mut self, theirs: Layout, adopts: bool) {
+        let Some(stored) = &self.stored else {
+            self.stored = Some(theirs);
+            return;
+        };
+        match stored.compare(&theirs, self.name) {
+            Ok(compared) => self.stored = Some(stored.completed(&theirs, &compared)),
+            Err(why) => {
+                self.conflict.get_or_insert(why);
+                if adopts {
+                    self.stored = Some(theirs);
+                }
+            }
+        }
+    }
+}
+
+impl TypeCheck {
+    pub(crate) fn new<M: StateMachine>() -> Self {
+        Self(Arc::new(Mutex::new(Checked {
+            operation: Tracked::new("Operation", M::Operation::operation_type()),
+            state: Tracked::new("State", M::state_type()),
+            named_since: M::NAMED_SINCE,
+            has_asked_for_state: false,
+            checked_state: None,
+            started_empty: false,
+            file: None,
+            persisted: None,
+            warnings: Vec::new(),
+        })))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Checked> {
+        // User code runs under the lock only where its panics are caught.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sends warnings to the observers of a replica.
+    pub(crate) fn warn_through(&self, persisted: Persisted) {
+        self.lock().persisted = Some(persisted);
+    }
+
+    /// Checks the data that `stored` describes, before any of it is used. `version` is the group's, and `None` for a new replica.
+    ///
+    /// # Errors
+    /// The types have changed.
+    pub(crate) fn check_stored(
+        &self,
+        stored: Description,
+        state: Option<&State>,
+        entries: &[Entry],
+        version: Option<u32>,
+    ) -> Result<(), StorageError> {
+        let named_since = {
+            let checked = &mut *self.lock();
+            (checked.operation.stored, checked.state.stored) = (stored.operation, stored.state);
+            checked.named_since
+        };
+        let all = entries.iter().flat_map(|entry| operations(entry, 0..entry.len()));
+        let mut unnamed = all.filter(|bytes| named_since.is_none() || !is_named(bytes)).peekable();
+        let has_operations = unnamed.peek().is_some();
+        let undescribed = self.examine(|it| &mut it.operation, unnamed.map(Ok))?;
+        self.lock().warn_of(undescribed.filter(|_| has_operations));
+        if let Some(state) = state {
+            self.check_state(state, true)?;
+        }
+        let mut checked = self.lock();
+        checked.state.reconcile();
+        checked.started_empty = state.is_none() && entries.is_empty();
+        let writes_unnamed = named_since.is_none_or(|since| version.is_some_and(|version| version < since));
+        let operation = checked.operation.conflict.as_ref().filter(|_| has_operations || writes_unnamed);
+        operation
+            .or(checked.state.conflict.as_ref().filter(|_| writes_unnamed))
+            .map_or(Ok(()), |why| Err(changed(why)))
+    }
+
+    /// Keeps the description in `file` from now on.
+    pub(crate) fn keep_in(&self, file: PathBuf) -> Result<(), StorageError> {
+        let mut checked = self.lock();
+        let content = std::fs::read(&file).unwrap_or_default();
+        checked.file = Some((file, content));
+        checked.save()
+    }
+
+    /// Decodes `values` if the comparison needs them, and compares. Returns a place that could not be compared.
+    fn examine(
+        &self,
+        which: fn(&mut Checked) -> &mut Tracked,
+        values: impl Iterator<Item = Result<Bytes, StorageError>>,
+    ) -> Result<Option<String>, StorageError> {
+        let needed = which(&mut self.lock()).needs_values();
+        // The lock is not held while decoding, because a large state would block the replica's task.
+        if let Some((own, mut layout, is_in_doubt)) = needed {
+            let mut failure = None;
+            for value in values {
+                failure = failure.or(own.record(&value?, &mut layout).err().filter(|_| is_in_doubt));
+            }
+            let mut checked = self.lock();
+            let tracked = which(&mut checked);
+            tracked.own = Some((own, layout));
+            let moved = tracked.own.as_ref().zip(tracked.stored.as_ref());
+            let moved = moved.and_then(|((_, own), stored)| own.compare(stored, tracked.name).err());
+            let failure = failure.map(|why| format!("a stored `{}` cannot be decoded ({why})", tracked.name));
+            tracked.conflict = tracked.conflict.take().or(moved).or(failure);
+        }
+        Ok(which(&mut self.lock()).reconcile())
+    }
+
+    /// Returns whether operations must go through [`check_operations`](Self::check_operations).
+    pub(crate) fn watches_operations(&self) -> bool {
+        let Tracked { own, conflict, .. } = &self.lock().operation;
+        own.as_ref().is_some_and(|(_, layout)| conflict.is_some() || !layout.is_complete())
+    }
+
+    /// Checks operations before they are applied. Returns whether the description has grown.
+    pub(crate) fn check_operations(&self, entry: &Entry, range: Range<usize>) -> Result<bool, StorageError> {
+        let checked = &mut *self.lock();
+        let (may_be_named, mut has_grown) = (checked.named_since.is_some(), false);
+        for bytes in operations(entry, range).filter(|bytes| !may_be_named || !is_named(bytes)) {
+            let Some((own, layout)) = &mut checked.operation.own else { break };
+            let revision = layout.revision();
+            // An operation that cannot be decoded poisons the replica when it is applied.
+            drop(own.record(&bytes, layout));
+            if layout.revision() != revision {
+                checked.operation.reconcile();
+                has_grown = true;
+            }
+            if let Some(why) = &checked.operation.conflict {
+                return Err(changed(why));
+            }
+        }
+        if has_grown {
+            checked.save()?;
+        }
+        Ok(has_grown)
+    }
+
+    /// Finds the type of the state of an actor that forwards `snapshot` to a serde field by hand.
+    pub(crate) fn find_state_type(&self, machine: &impl StateMachine) {
+        let is_unknown = {
+            let checked = &mut *self.lock();
+            checked.state.own.is_none() && !std::mem::replace(&mut checked.has_asked_for_state, true)
+        };
+        if is_unknown && let Ok(Some(found)) = caught(|| machine.snapshot().stored_type) {
+            self.set_state_type(found);
+        }
+    }
+
+    /// Sets the type of the state, unless it is known.
+    pub(crate) fn set_state_type(&self, found: StoredType) {
+        self.lock().state.own.get_or_insert_with(|| (found, found.layout()));
+    }
+
+    /// Checks a state that is about to be restored (`is_foreign`), or one that this binary has just written.
+    pub(crate) fn check_state(&self, state: &State, is_foreign: bool) -> Result<(), StorageError> {
+        let read = |bytes_max| {
+            let failed = |error| StorageError::new(format!("cannot read the state of a snapshot: {error}"));
+            state.read(0, bytes_max).map_err(|error| failed(error).for_a_person())
+        };
+        let may_be_named = {
+            let checked = self.lock();
+            if checked.state.own.is_none() || checked.checked_state == Some(state.digest()) {
+                return Ok(());
+            }
+            checked.named_since.is_some()
+        };
+        if may_be_named && is_named(&read(MARK_BYTES)?) {
+            return Ok(());
+        }
+        let undescribed = self.examine(|it| &mut it.state, std::iter::once_with(|| read(usize::MAX)))?;
+        let mut checked = self.lock();
+        if let Some(why) = &checked.state.conflict {
+            return Err(changed(why));
+        }
+        checked.warn_of(undescribed.filter(|_| is_foreign));
+        checked.save()?;
+        checked.checked_state = Some(state.digest());
+        Ok(())
+    }
+
+    /// Compares with the description of the replica that data comes from.
+    ///
+    /// # Errors
+    /// That replica's data would be read as something else.
+    pub(crate) fn check_peer(&self, peer: ReplicaId, theirs: Description) -> Result<(), StorageError> {
+        let checked = &mut *self.lock();
+        for (tracked, theirs) in
+            [(&mut checked.operation, theirs.operation), (&mut checked.state, theirs.state)]
+        {
+            if let Some(theirs) = theirs {
+                tracked.merge(theirs, checked.started_empty);
+            }
+        }
+        checked.checked_state = None;
+        checked.save()?;
+        match checked.operation.conflict.as_ref().or(checked.state.conflict.as_ref()) {
+            Some(why) if checked.named_since.is_none() => {
+                Err(changed(&format!("compared with {peer}, {why}")))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(crate) fn description(&self) -> Description {
+        self.lock().description()
+    }
+
+    /// Checks a state that this binary has written, and returns the description to store in its backup. It is empty for a custom or named
+    /// encoding.
+    pub(crate) fn describe_backup(&self, state: &State) -> Result<Vec<u8>, StorageError> {
+        self.check_state(state, false)?;
+        let checked = self.lock();
+        let state = checked.state.stored.clone().filter(|_| checked.checked_state == Some(state.digest()));
+        Ok(state
+            .map(|state| Description { operation: None, state: Some(state) }.encode())
+            .unwrap_or_default())
+    }
+
+    /// Logs a warning, once.
+    pub(crate) fn warn(&self, warning: String) {
+        self.lock().warn(warning);
+    }
+}
+
+impl Checked {
+    fn description(&self) -> Description {
+        Description { operation: self.operation.stored.clone(), state: self.state.stored.clone() }
+    }
+
+    fn save(&mut self) -> Result<(), StorageError> {
+        let description = self.description();
+        let Some((file, content)) = self.file.as_mut().filter(|_| !description.is_empty()) else {
+            return Ok(());
+        };
+        let encoded = description.encode();
+        if *content != encoded {
+            description::write(file, &encoded)?;
+            *content = encoded;
+        }
+        Ok(())
+    }
+
+    fn warn_of(&mut self, undescribed: Option<String>) {
+        if let Some(place) = undescribed {
+            self.warn(format!(
+                "cannot check that `{place}` is unchanged, because its layout was not stored with the data. It is read with the types of this binary"
+            ));
+        }
+    }
+
+    fn warn(&mut self, warning: String) {
+        if !self.warnings.contains(&warning) {
+            match &self.persisted {
+                Some(persisted) => persisted.note(&warning),
+                None => crate::observe::warn_offline(&warning),
+            }
+            self.warnings.push(warning);
+        }
+    }
+}
+
+/// Returns the operations in a part of an entry that the state machine receives.
+fn operations(entry: &Entry, range: Range<usize>) -> impl Iterator<Item = Bytes> {
+    let requests = range.filter(|index| matches!(entry.origin(*index), Origin::Request { .. }));
+    requests.map(|index| entry.operation(index))
+}
+
+fn changed(why: &str) -> StorageError {
+    StorageError::new(format!(
+        "the types of the state machine have changed, and stored data would be read as something else: {why}. Run a binary with the \
+         previous types. Without names, every field and variant must keep its position and type; see `StateMachine::NAMED_SINCE` for types \
+         that change. If no such value was ever stored, stop all replicas and remove the file `types` from their directories"
+    ))
+    .for_a_person()
+}
+
+/// Returns why the operations or the state of `M` could not be decoded again. Replies reach their callers without being decoded.
+pub(crate) fn unfit<M: StateMachine>() -> Option<String> {
+    if const { M::NAMED_SINCE.is_some() } {
+        M::Operation::unfit::<true>().or_else(M::unfit_state::<true>)
+    } else {
+        M::Operation::unfit::<false>().or_else(M::unfit_state::<false>)
+    }
+}

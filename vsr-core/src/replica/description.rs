@@ -1,0 +1,78 @@
+//! Messages in which hosts exchange a description of their state machine's types. The protocol never reads them.
+//!
+//! They are a `GetState` and a `NewState` with a reserved nonce, so every transport carries them. A host that does not know them passes them
+//! to its replica, which ignores a description and answers a request with its log.
+
+use super::{
+    Replica,
+    rollback::{DESCRIPTION, RESERVED_NONCES},
+};
+use crate::{
+    id::{Hash, Nonce, OpNumber},
+    message::{Body, Message, NewState, Part},
+    snapshot::{Piece, SnapshotHeader},
+};
+use alloc::boxed::Box;
+use bytes::Bytes;
+
+/// A message that is meant for the host: see [`Message::as_description`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DescriptionMessage {
+    /// The sender asks for [`Replica::description_message`].
+    Request,
+    /// The sender's description.
+    Description(Bytes),
+    /// The sender has answered a request, but its host does not exchange descriptions.
+    Unsupported,
+}
+
+impl Message {
+    /// If this message asks for log entries or a snapshot, returns the nonce of that transfer and a request for the receiver's description.
+    /// Every replica that would answer this message also answers the request.
+    #[must_use]
+    pub fn description_request(&self) -> Option<(Nonce, Self)> {
+        let mut request = self.clone();
+        let Body::GetState { nonce, .. } = &mut request.body else { return None };
+        let transfer = core::mem::replace(nonce, DESCRIPTION);
+        (RESERVED_NONCES..DESCRIPTION.0).contains(&transfer.0).then_some((transfer, request))
+    }
+
+    /// Returns what this message says about descriptions, or `None` if it belongs to the protocol.
+    #[must_use]
+    #[inline]
+    pub fn as_description(&self) -> Option<DescriptionMessage> {
+        match &self.body {
+            Body::GetState { nonce: DESCRIPTION, .. } => Some(DescriptionMessage::Request),
+            Body::NewState(body) if body.nonce == DESCRIPTION => Some(match &body.part {
+                // A real snapshot always has a protocol part.
+                Part::Snapshot(piece) if piece.header.protocol_bytes == 0 => {
+                    DescriptionMessage::Description(Bytes::copy_from_slice(piece.bytes.here()))
+                }
+                _ => DescriptionMessage::Unsupported,
+            }),
+            _ => None,
+        }
+    }
+}
+
+impl Replica {
+    /// Returns a message that carries the host's `description` to another replica.
+    #[must_use]
+    pub fn description_message(&self, description: Bytes) -> Message {
+        let (op, view, state_bytes) = (OpNumber(0), self.durability.view(), description.len() as u64);
+        let header =
+            SnapshotHeader { op, hash: Hash(0), timestamp: 0, protocol_bytes: 0, state_bytes, digest: 0 };
+        let part = Part::Snapshot(Piece { header, offset: 0, bytes: description.into() });
+        let body = NewState { view, nonce: DESCRIPTION, normal: false, start_op: op, commit: op, part };
+        Message {
+            cluster: self.config.cluster,
+            group: self.config.group,
+            epoch: self.epoch(),
+            view,
+            from: self.config.replica,
+            incarnation: self.incarnation,
+            body: Body::NewState(Box::new(body)),
+        }
+    }
+}
