@@ -103,6 +103,16 @@ pub(crate) fn snapshot_file(input: &[u8]) -> (String, Vec<u8>) {
     (name, [&header(b"VSR snap", &fields, SECTOR), contents].concat())
 }
 
+/// Returns a backup of a small state that ends with a description of its types.
+pub(crate) fn described_backup(state: &[u8], description: &[u8]) -> Vec<u8> {
+    const VERSION: u8 = 5;
+    let (fields, _) = split_padded(&[VERSION], PROTOCOL_SUM.end);
+    let (_, file) = snapshot_file(&[&fields[..], &[state.len() as u8], state].concat());
+    let fields =
+        [&file[MAGIC_BYTES..][..PROTOCOL_SUM.end], &(description.len() as u64).to_le_bytes()].concat();
+    [&header(b"VSR snap", &fields, SECTOR), state, description].concat()
+}
+
 /// The inverse of [`snapshot_file`].
 pub(crate) fn snapshot_input(file: &[u8]) -> Vec<u8> {
     let mut fields = file[MAGIC_BYTES..][..PROTOCOL_SUM.end].to_vec();

@@ -10,5 +10,6 @@ pub mod payloads;
 pub mod snapshots;
 #[cfg(test)]
 mod tests;
+mod types;
 
 pub use input::with_bounded_memory;

@@ -1,10 +1,11 @@
-//! Snapshot and backup files with the session table in them, and the snapshots, operations and replies of `vsr-kv-store`.
+//! Snapshot and backup files with their session tables and descriptions of types, and the snapshots, operations and replies of `vsr-kv-store`.
 //!
 //! The first byte of an input selects the parser.
 
 use super::{
     files::{SECTOR, Scratch, fixtures, snapshot_file, snapshot_header, snapshot_input},
     input::{join, take_part},
+    types,
 };
 use bytes::Bytes;
 use std::{fmt::Debug, fs, io::Read, iter};
@@ -13,6 +14,7 @@ use vsr_core::{OpNumber, RequestNumber, SessionId};
 use vsr_kv_store::{Condition, Expiry, ExpiryCondition, Moment, Operation, Reply, Store, TimeUnit, When};
 
 const FILE: u8 = b'f';
+const TYPES: u8 = b't';
 /// A snapshot of the store. Further parts are operations that run on the restored store.
 const STORE: u8 = b's';
 const OPERATION: u8 = b'o';
@@ -25,6 +27,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let tagged = |tag, bytes: &[u8]| [&[tag], bytes].concat();
     let files = fixtures().into_iter().flatten().filter(|(name, _)| name.starts_with("snapshot-"));
     let mut seeds: Vec<_> = files.map(|(_, file)| tagged(FILE, &snapshot_input(&file))).collect();
+    seeds.extend(types::seeds().iter().map(|description| tagged(TYPES, description)));
     let mut store = Store::default();
     for (op, operation) in (1..).zip(operations()) {
         seeds.push(join(&[&tagged(STORE, &written(&store)), &encoded(&operation)]));
@@ -56,6 +59,7 @@ fn operations() -> Vec<Operation> {
 pub fn check(input: &[u8]) -> bool {
     match input {
         [FILE, rest @ ..] => check_file(rest),
+        [TYPES, rest @ ..] => types::check(rest),
         [STORE, rest @ ..] => check_store(rest),
         [OPERATION, rest @ ..] => check_payload::<Operation>(rest),
         [REPLY, rest @ ..] => check_payload::<Reply>(rest),

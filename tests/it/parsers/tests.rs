@@ -4,7 +4,7 @@ use super::{
     directory,
     files::Scratch,
     input::{join, take_part},
-    messages, payloads, snapshots, with_bounded_memory,
+    messages, payloads, snapshots, types, with_bounded_memory,
 };
 use std::{
     fs, iter,
@@ -137,6 +137,13 @@ fn strings_that_are_read_in_several_steps_are_restored_whole() {
     state.snapshot().write(&mut snapshot).expect("writing to memory cannot fail");
     restored.restore(&mut &snapshot[..]).expect("the snapshot is whole");
     assert!(restored == state);
+}
+
+#[test]
+fn repeated_names_in_a_description_of_format_1_allocate_little() {
+    let _turn = alone();
+    let description = format!("State struct{}\nState.a.4000 u8\n", " a".repeat(100));
+    assert!(!with_bounded_memory(types::check, description.as_bytes(), 1));
 }
 
 /// Returns a directory in which every part with this tag has the highest number at `offset`.

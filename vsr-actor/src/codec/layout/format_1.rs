@@ -16,10 +16,13 @@ impl Layout {
         let lines: BTreeMap<&str, &str> = text.lines().filter_map(|line| line.split_once(' ')).collect();
         let mut layout = Self::default();
         let mut pending = vec![(Slot::ROOT, root.to_owned())];
-        // Repeated names could describe more places than there are bytes.
-        while let Some((slot, path)) = pending.pop().filter(|_| layout.nodes.len() <= text.len()) {
+        // Repeated names and high positions could describe more places than there are bytes. Those beyond that stay unknown.
+        let mut places_left = text.len();
+        while let Some((slot, path)) = pending.pop() {
             let Some(node) = node_at(&lines, &path) else { continue };
             let (id, len) = (layout.nodes.len(), node.parts.len());
+            let Some(left) = places_left.checked_sub(len) else { break };
+            places_left = left;
             layout.nodes.push(node);
             layout.set(slot, Part::Node(id));
             let slots = (0..len).map(|index| Slot { node: id, index });
