@@ -157,7 +157,7 @@ end
 -- Parsing a number is slow for each byte, so the charge ends such a loop long before the time limit does.
 function base.tonumber(...)
   local value = ...
-  if type(value) == 'string' and #value >= 1024 then spend(#value / 16) end
+  if type(value) == 'string' and #value >= 1024 then spend(#value / 4) end
   return tonumber(...)
 end
 
