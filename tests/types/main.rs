@@ -106,7 +106,7 @@ async fn a_change_behind_each_validated_type_is_refused() {
 async fn a_directory_of_ba03735_opens_and_is_fully_described_afterwards() {
     let directory = copy_of("ledger-ba03735");
     // Format 1 is enough to refuse a change in front of the validated types.
-    let text = start(&directory, Last::<u64>(None)).await.err().expect("it is another type").to_string();
+    let text = start(&directory, Last::<u64>(None)).await.expect_err("it is another type").to_string();
     assert!(text.contains("was "), "{text}");
     assert_eq!(stored(&directory, Ledger::default(), |ledger| ledger.bookings.clone()).await, bookings());
     is_refused(start(&directory, Ledger::<Shifted>::default()).await);

@@ -24,20 +24,16 @@ mod writing;
 use crate::PayloadError;
 use bincode::{
     config::{self, Config},
-    de::read::SliceReader,
     error::{DecodeError, EncodeError},
-    serde::{DecodeError as SerdeError, EncodeError as SerdeEncodeError, OwnedSerdeDecoder},
+    serde::{DecodeError as SerdeError, EncodeError as SerdeEncodeError},
 };
 use examine::examine;
 use known::Known;
 pub(crate) use layout::Layout;
 pub(crate) use named::{MARK_BYTES, decode_named, encode_named, is_named, restore_named};
-use nesting::{on_large_stack, with_remedy};
+use nesting::with_remedy;
 use reading::{Noted, Notes};
-use serde::{
-    Serialize,
-    de::{DeserializeOwned, DeserializeSeed},
-};
+use serde::{Serialize, de::DeserializeOwned};
 use std::{any::type_name, error::Error, fmt, io, marker::PhantomData};
 pub use stored_type::StoredType;
 pub(crate) use unfit::{unfit_operation, unfit_state};
@@ -91,10 +87,8 @@ impl Form for State {
         encoder::write(value, into, config::standard()).map_err(|error| cannot_write(&error))
     }
 
-    fn read<T: DeserializeOwned>(from: &[u8], notes: &Notes) -> Result<T, String> {
-        let mut decoder = OwnedSerdeDecoder::from_reader(SliceReader::new(from), config::standard());
-        let read = Noted::new(PhantomData::<T>, notes).deserialize(decoder.as_deserializer());
-        read.map_err(|error| cannot_read(&error))
+    fn read<T: DeserializeOwned>(mut from: &[u8], notes: &Notes) -> Result<T, String> {
+        state_decoder::read(&mut from, notes).map_err(|error| cannot_read(&error))
     }
 }
 
@@ -190,7 +184,7 @@ impl From<UnreadableState> for io::Error {
 
 /// Takes over a state.
 pub(crate) fn restore<T: DeserializeOwned>(from: &mut dyn io::Read) -> io::Result<T> {
-    on_large_stack(|| state_decoder::read(from)).map_err(|error| {
+    state_decoder::read(from, &Notes::off()).map_err(|error| {
         let why = format!("these bytes are no {}: {}", type_name::<T>(), cannot_read(&error));
         io::Error::new(io::ErrorKind::InvalidData, why)
     })

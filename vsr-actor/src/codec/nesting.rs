@@ -20,7 +20,7 @@ pub(super) fn deep<T>(level: impl FnOnce() -> T) -> T {
     stacker::maybe_grow(256 << 10, 4 << 20, level)
 }
 
-/// Runs a decoder whose levels cannot be intercepted. Only the stack pages that it touches take memory.
+/// Runs a decoder with room for levels that cannot be intercepted, as inside an `untagged` enum. Only the stack pages that it touches take memory.
 pub(super) fn on_large_stack<T>(decode: impl FnOnce() -> T) -> T {
     stacker::grow(32 << 20, decode)
 }

@@ -3,6 +3,7 @@
 //! bincode's own decoder allocates a string at its announced length before it reads it. When a snapshot of another type is restored, any number
 //! can be taken for that length, and the failed allocation aborts the process. This decoder leaves numbers to bincode, and reads strings in steps.
 
+use super::reading::{Noted, Notes};
 use bincode::{Decode, config, error::DecodeError, serde::DecodeError as SerdeError};
 use serde::{
     Deserializer,
@@ -11,14 +12,14 @@ use serde::{
         Visitor,
     },
 };
-use std::io::Read;
+use std::{io::Read, marker::PhantomData};
 
 /// The most memory that is allocated for a string before any of it is read.
 const FIRST_STEP_BYTES: usize = 1 << 20;
 
 /// Reads one value, and no byte after it.
-pub(super) fn read<T: DeserializeOwned>(from: &mut dyn Read) -> Result<T, DecodeError> {
-    T::deserialize(&mut Reader(from))
+pub(super) fn read<T: DeserializeOwned>(from: &mut dyn Read, notes: &Notes) -> Result<T, DecodeError> {
+    Noted::new(PhantomData, notes).deserialize(&mut Reader(from))
 }
 
 struct Reader<'a>(&'a mut dyn Read);

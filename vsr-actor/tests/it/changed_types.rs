@@ -147,6 +147,14 @@ async fn a_change_that_only_real_values_show_is_refused() {
 }
 
 #[tokio::test]
+async fn a_number_that_has_become_a_string_is_not_taken_for_a_length_to_allocate() {
+    let snapshot = with_snapshot(Keeper::<_>(vec![(hidden().0, 1_u64 << 60)])).await;
+    let text =
+        alone(&snapshot.0, keeper::<(Iban, String)>()).start().await.expect_err("it differs").to_string();
+    assert!(text.contains("was u64 and is text"), "{text}");
+}
+
+#[tokio::test]
 async fn a_variant_may_be_removed_only_if_none_is_stored() {
     #[derive(Clone, Debug, Serialize, Deserialize)]
     enum Both {
