@@ -95,7 +95,6 @@ impl Backup {
         let (cluster, snapshot, description) = read_whole(file.as_ref())?;
         check_version::<M>(snapshot.membership().as_ref())?;
         let types = TypeCheck::new::<M>();
-        types.find_state_type(&machine);
         types.check_stored(description, Some(snapshot.state()), &[], None)?;
         restore(&mut machine, &types, StateReader::new(snapshot.state()))?;
         Ok((Self::of(cluster, &snapshot), machine))

@@ -217,7 +217,7 @@ pub trait StateMachine: Snapshot + Sized {
 /// attributes `tag`, `untagged`, `flatten`, `skip` on a variant, `skip_serializing`, `skip_serializing_if` and
 /// `skip_deserializing` break that. Such a type needs a form of its own, as below. [`Raw`] carries bytes as they are.
 ///
-/// An operation or a state may be nested 1000 levels deep. Each struct, variant with data, tuple, list and map is a level.
+/// An operation or a state may be nested 1000 levels deep with names, and 4000 without. Each struct, variant with data, tuple, list and map is a level.
 ///
 /// ```
 /// use vsr_actor::{Payload, PayloadError, Raw};
@@ -354,6 +354,12 @@ pub trait Payload: Sized + Send + 'static {
         None
     }
 
+    /// Returns a checksum of the named encoding of sample values, for the comparison of replies.
+    #[doc(hidden)]
+    fn named_schema() -> u64 {
+        0
+    }
+
     /// Why operations could not be read back, as far as that can be known before there is one.
     #[doc(hidden)]
     fn unfit<const HAS_NAMES: bool>() -> Option<String> {
@@ -404,6 +410,10 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Payload for T {
 
     fn operation_type() -> Option<StoredType> {
         Some(StoredType::operation::<T>())
+    }
+
+    fn named_schema() -> u64 {
+        codec::named_schema::<T>()
     }
 
     fn unfit<const HAS_NAMES: bool>() -> Option<String> {

@@ -15,8 +15,8 @@ pub(crate) struct Endpoint<R> {
     pub(crate) reads: Option<mpsc::Sender<ReadJob>>,
     /// The latest view that the replica saw start, and its primary.
     pub(crate) started: Option<(ViewNumber, ReplicaId)>,
-    /// The version of the state machine that it knows to be in force. It is never taken back.
-    pub(crate) version: u32,
+    /// The version of the state machine that it knows to be in force. It is never taken back. `None` before the replica has a group.
+    pub(crate) version: Option<u32>,
     /// Why the replica stopped, if it did so by itself and was not started again.
     pub(crate) failed: Option<Arc<str>>,
 }
@@ -27,7 +27,7 @@ pub(crate) type EndpointsView<R> = watch::Receiver<Vec<Endpoint<R>>>;
 
 /// That of a replica which does not run.
 pub(crate) fn closed<R>(id: ReplicaId) -> Endpoint<R> {
-    Endpoint { id, queue: None, reads: None, started: None, version: 0, failed: None }
+    Endpoint { id, queue: None, reads: None, started: None, version: None, failed: None }
 }
 
 pub(crate) fn endpoints<R>(ids: impl IntoIterator<Item = ReplicaId>) -> Endpoints<R> {
@@ -39,9 +39,9 @@ pub(crate) fn latest<R>(endpoints: &[Endpoint<R>]) -> Option<(ViewNumber, Replic
     endpoints.iter().filter(|endpoint| endpoint.queue.is_some()).filter_map(|endpoint| endpoint.started).max()
 }
 
-/// The version of the state machine that is in force.
-pub(crate) fn version<R>(endpoints: &[Endpoint<R>]) -> u32 {
-    endpoints.iter().map(|endpoint| endpoint.version).max().unwrap_or_default()
+/// The version of the state machine that is in force, if a replica knows it.
+pub(crate) fn version<R>(endpoints: &[Endpoint<R>]) -> Option<u32> {
+    endpoints.iter().filter_map(|endpoint| endpoint.version).max()
 }
 
 /// A replica that a client knows, and that has stopped by itself; and why.
@@ -56,7 +56,7 @@ pub(crate) struct EndpointGuard<R> {
     /// The endpoint's queue, to recognise it.
     own: mpsc::WeakSender<SessionReady<R>>,
     started: Option<(ViewNumber, ReplicaId)>,
-    version: u32,
+    version: Option<u32>,
 }
 
 impl<R> EndpointGuard<R> {
@@ -68,7 +68,7 @@ impl<R> EndpointGuard<R> {
         reads: mpsc::Sender<ReadJob>,
     ) -> Self {
         endpoints.send_modify(|endpoints| (endpoints[index].id, endpoints[index].failed) = (id, None));
-        let keeper = Self { endpoints, index, own: queue.downgrade(), started: None, version: 0 };
+        let keeper = Self { endpoints, index, own: queue.downgrade(), started: None, version: None };
         keeper.set(Some(queue), Some(reads));
         keeper
     }
@@ -87,8 +87,8 @@ impl<R> EndpointGuard<R> {
     }
 
     /// Tells clients which version of the state machine is in force.
-    pub(crate) fn announce_version(&mut self, version: u32) {
-        if self.version != version {
+    pub(crate) fn announce_version(&mut self, version: Option<u32>) {
+        if self.version < version {
             unlikely();
             self.version = version;
             self.endpoints.send_modify(|endpoints| endpoints[self.index].version = version);

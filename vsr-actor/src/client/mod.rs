@@ -206,7 +206,7 @@ impl<M: StateMachine> Client<M> {
                 }
             }
             let span = RequestSpan::new(self.trace.as_ref());
-            if M::VERSION > 0 && M::introduced_in(&operation) > self.in_force() {
+            if M::VERSION > 0 && self.usable_version(M::introduced_in(&operation)).is_err() {
                 // Behind a pointer: all other requests are smaller for it.
                 Box::pin(self.await_version(M::introduced_in(&operation))).await?;
             }
@@ -246,7 +246,7 @@ impl<M: StateMachine> Client<M> {
     /// [`NotInForce`](RequestError::NotInForce) and [`Stopped`](RequestError::Stopped). The operation was not executed.
     pub async fn submit(&self, operation: M::Operation) -> Result<Ticket<M::Reply>, RequestError> {
         let span = RequestSpan::new(self.trace.as_ref());
-        if M::VERSION > 0 && M::introduced_in(&operation) > self.in_force() {
+        if M::VERSION > 0 && self.usable_version(M::introduced_in(&operation)).is_err() {
             // Behind a pointer: all other requests are smaller for it.
             Box::pin(self.await_version(M::introduced_in(&operation))).await?;
         }
@@ -299,17 +299,26 @@ impl<M: StateMachine> Client<M> {
     /// Waits until a version is in force. It is not given the operation: a reference to that would have to be `Sync`.
     async fn await_version(&self, needed: u32) -> Result<(), RequestError> {
         let mut endpoints = self.way.endpoints.clone();
-        let in_force = endpoints.wait_for(|endpoints| needed <= version(endpoints));
+        let in_force = endpoints.wait_for(|endpoints| Self::usable(needed, version(endpoints)).is_ok());
         match timeout_at(queue::after(Instant::now(), self.deadline), in_force).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_closed)) => Err(RequestError::Stopped { outcome: Outcome::NotExecuted }),
-            Err(_elapsed) => Err(RequestError::NotInForce { needed, in_force: self.in_force() }),
+            Err(_elapsed) => self.usable_version(needed).map(drop),
         }
     }
 
-    /// The version of the state machine that is in force, as far as this client knows.
-    fn in_force(&self) -> u32 {
-        if M::VERSION > 0 { version(&self.way.endpoints.borrow()) } else { 0 }
+    /// Returns the version in force, if an operation that was introduced in `needed` can be encoded now.
+    #[inline]
+    fn usable_version(&self, needed: u32) -> Result<u32, RequestError> {
+        Self::usable(needed, if M::VERSION > 0 { version(&self.way.endpoints.borrow()) } else { Some(0) })
+    }
+
+    #[inline]
+    fn usable(needed: u32, known: Option<u32>) -> Result<u32, RequestError> {
+        // The group may have names and changed types already, so without its version nothing may be written unnamed.
+        let needed = if known.is_none() { needed.max(M::NAMED_SINCE.unwrap_or(0)) } else { needed };
+        let in_force = known.unwrap_or(0);
+        if needed > in_force { Err(RequestError::NotInForce { needed, in_force }) } else { Ok(in_force) }
     }
 
     /// Room for one request in the window, and since when it was waited for.
@@ -345,7 +354,10 @@ impl<M: StateMachine> Client<M> {
     /// [`enter_batch`](Self::enter_batch), unless there is something to wait for or to trace.
     #[inline(never)]
     fn try_enter_batch(&self, operation: &M::Operation, waker: Waker) -> Option<SlotReceiver<M::Reply>> {
-        if self.trace.is_some() || RequestSpan::is_wanted() || M::introduced_in(operation) > self.in_force() {
+        if self.trace.is_some()
+            || RequestSpan::is_wanted()
+            || self.usable_version(M::introduced_in(operation)).is_err()
+        {
             return None;
         }
         let since = if self.has_coarse_batches() { lately().into() } else { Instant::now() };
@@ -415,10 +427,7 @@ impl<M: StateMachine> Client<M> {
         span: Option<&RequestSpan>,
         into: &mut Vec<u8>,
     ) -> Result<(), RequestError> {
-        let (needed, in_force) = (M::introduced_in(operation), self.in_force());
-        if needed > in_force {
-            return Err(RequestError::NotInForce { needed, in_force });
-        }
+        let in_force = self.usable_version(M::introduced_in(operation))?;
         let mut write = || forms::write_operation::<M>(operation, in_force, into);
         let encoded = match span {
             None => write(),

@@ -22,10 +22,17 @@ use serde::{
 /// As bincode's.
 #[inline]
 pub(super) fn read<T: DeserializeOwned>(from: &[u8]) -> Result<(T, usize), DecodeError> {
-    let mut reader = Reader { rest: from, withheld: 0, length: from.len(), missing: 0, depth: 0 };
-    reader.withhold(DECODED_BYTES_MAX);
-    let value = T::deserialize(&mut reader)?;
-    Ok((value, reader.consumed()))
+    let read = |levels| {
+        let mut reader =
+            Reader { rest: from, withheld: 0, length: from.len(), missing: 0, levels, is_too_deep: false };
+        reader.withhold(DECODED_BYTES_MAX);
+        let value = T::deserialize(&mut reader);
+        (value.map(|value| (value, reader.consumed())), reader.is_too_deep)
+    };
+    match read(nesting::SHALLOW) {
+        (value, false) => value,
+        (_, true) => nesting::on_large_stack(|| read(nesting::READ_MAX).0),
+    }
 }
 
 /// bincode counts the bytes of each value before it looks whether they are there, and reads nothing more once there were too many. That matters to types that
@@ -38,8 +45,10 @@ struct Reader<'de> {
     length: usize,
     /// Bytes of values that ended too early. With what is consumed they fit into a `usize`: beyond the limit nothing is consumed any more.
     missing: usize,
-    /// How many values enclose the one that is read.
-    depth: u32,
+    /// How many more levels may be entered.
+    levels: u32,
+    /// A flag and not only an error, because a type may catch errors.
+    is_too_deep: bool,
 }
 
 impl<'de> Reader<'de> {
@@ -49,13 +58,13 @@ impl<'de> Reader<'de> {
         &mut self,
         read: impl FnOnce(&mut Self) -> Result<T, DecodeError>,
     ) -> Result<T, DecodeError> {
-        self.depth += 1;
-        let value = match self.depth {
-            ..=nesting::SHALLOW => read(self),
-            depth if depth <= nesting::READ_MAX => nesting::deep(|| read(self)),
-            _ => Err(DecodeError::OtherString(nesting::too_deep(nesting::READ_MAX))),
-        };
-        self.depth -= 1;
+        if self.levels == 0 {
+            self.is_too_deep = true;
+            return Err(DecodeError::OtherString(nesting::too_deep(nesting::READ_MAX)));
+        }
+        self.levels -= 1;
+        let value = read(self);
+        self.levels += 1;
         value
     }
 

@@ -1,7 +1,7 @@
 //! Rounds of reading and writing.
 
 use super::{
-    Form,
+    Form, nesting,
     reading::Notes,
     writing::{Agreement, Comparison, Unread, Watched},
 };
@@ -26,7 +26,7 @@ pub(super) fn examine<F: Form, T: Serialize + DeserializeOwned>(
     skipped: Option<&'static str>,
 ) -> Result<bool, String> {
     // Code of the user runs in here. On a replica its panic would be the replica's end.
-    let examined = caught(|| {
+    let examined = guarded(|| {
         let first = round::<F, T>(bytes);
         if let Some(field) = skipped {
             // Fine for one that takes no bytes: then it is left out again.
@@ -69,7 +69,7 @@ pub(super) fn by_name<F: Form, T: Serialize + DeserializeOwned>(bytes: &[u8]) ->
             None => Ok((value, written)),
         }
     };
-    let examined = caught(|| {
+    let examined = guarded(|| {
         let (value, first) = again(bytes)?;
         if are_alike(bytes, &first) {
             return Ok(true);
@@ -83,6 +83,11 @@ pub(super) fn by_name<F: Form, T: Serialize + DeserializeOwned>(bytes: &[u8]) ->
         if varies { Ok(false) } else { Err("what is written of it is read as something else".to_owned()) }
     });
     examined.unwrap_or_else(|panic| Err(format!("it panics when it is read: {panic}")))
+}
+
+/// Runs user code on a value of any depth, and catches its panics.
+fn guarded<T>(examine: impl FnOnce() -> T) -> Result<T, String> {
+    nesting::on_large_stack(|| caught(examine))
 }
 
 fn round<F: Form, T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<Round<T>, String> {

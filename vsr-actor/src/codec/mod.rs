@@ -30,8 +30,8 @@ use bincode::{
 use examine::examine;
 use known::Known;
 pub(crate) use layout::Layout;
-pub(crate) use named::{MARK_BYTES, decode_named, encode_named, is_named, restore_named};
-use nesting::with_remedy;
+pub(crate) use named::{MARK_BYTES, decode_named, encode_named, is_named, named_schema, restore_named};
+use nesting::{on_large_stack, with_remedy};
 use reading::{Noted, Notes};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{any::type_name, error::Error, fmt, io, marker::PhantomData};
@@ -96,7 +96,8 @@ impl Form for State {
 #[inline]
 pub(crate) fn encode(value: &impl Serialize, into: &mut Vec<u8>) {
     let before = into.len();
-    if Operation::write(&Watched::new(value, &Readable), into).is_err() {
+    let write = |levels, into: &mut _| Operation::write(&Watched::new(value, &Readable).within(levels), into);
+    if write_nested(nesting::UNNAMED_MAX, into, write).is_err() {
         into.truncate(before);
     }
 }
@@ -183,8 +184,9 @@ impl From<UnreadableState> for io::Error {
 }
 
 /// Takes over a state.
-pub(crate) fn restore<T: DeserializeOwned>(from: &mut dyn io::Read) -> io::Result<T> {
-    state_decoder::read(from, &Notes::off()).map_err(|error| {
+pub(crate) fn restore<T: DeserializeOwned + 'static>(from: &mut dyn io::Read) -> io::Result<T> {
+    let state = on_large_stack(|| state_decoder::read(from, &Notes::off()));
+    state.inspect(|_| StoredType::state::<T>().was_restored()).map_err(|error| {
         let why = format!("these bytes are no {}: {}", type_name::<T>(), cannot_read(&error));
         io::Error::new(io::ErrorKind::InvalidData, why)
     })
@@ -220,8 +222,28 @@ impl Doubts {
 fn write<F: Form, T: Serialize>(value: &T, into: &mut Vec<u8>) -> Result<Doubts, String> {
     let scout = Scout::new(F::NAME);
     scout.begin::<T>();
-    F::write(&Watched::new(value, &scout), into)?;
+    write_nested(nesting::UNNAMED_MAX, into, |levels, into| {
+        F::write(&Watched::new(value, &scout).within(levels), into)
+    })?;
     Ok(scout.doubts())
+}
+
+/// Calls `write` with the number of levels that the present stack allows. If the value is deeper, it is written again, with up to `limit`.
+#[inline]
+fn write_nested(
+    limit: u32,
+    into: &mut Vec<u8>,
+    write: impl Fn(u32, &mut Vec<u8>) -> Result<(), String>,
+) -> Result<(), String> {
+    let before = into.len();
+    match write(nesting::SHALLOW, into) {
+        Err(why) if nesting::is_too_deep(&why) => on_large_stack(|| {
+            into.truncate(before);
+            write(limit, into)
+                .map_err(|why| if nesting::is_too_deep(&why) { nesting::too_deep(limit) } else { why })
+        }),
+        written => written,
+    }
 }
 
 fn whole<T>(read: Result<(T, usize), DecodeError>, from: &[u8]) -> Result<T, String> {
@@ -268,8 +290,8 @@ fn cannot_read(error: &DecodeError) -> String {
             | SerdeError::IdentifierNotSupported
             | SerdeError::IgnoredAnyNotSupported,
         ) => "a part of it can only be read where names are written, too, as in JSON".into(),
-        DecodeError::Io { inner, .. } => inner.to_string(),
-        DecodeError::UnexpectedEnd { .. } => "the bytes end before it does".into(),
+        DecodeError::Io { inner, .. } if inner.kind() != io::ErrorKind::UnexpectedEof => inner.to_string(),
+        DecodeError::Io { .. } | DecodeError::UnexpectedEnd { .. } => "the bytes end before it does".into(),
         DecodeError::OtherString(why) => why.clone(),
         DecodeError::Other(why) => (*why).into(),
         error => format!("{error:?}"),

@@ -9,7 +9,7 @@ use super::{
 use crate::PayloadError;
 use serde::{
     Serialize,
-    de::{DeserializeOwned, DeserializeSeed},
+    de::{DeserializeOwned, DeserializeSeed, IgnoredAny},
 };
 use std::{
     any::type_name,
@@ -19,7 +19,7 @@ use std::{
 };
 
 /// Nothing of bincode begins like this that begins with a variant, a length, a text or, in a state, a number of more than a byte. Another operation may by
-/// chance, so one that cannot be read with names is read without.
+/// chance, so one that is not MessagePack is read without names.
 const MARK: [u8; MARK_BYTES] = [0xff, 0xc1, 0xc1, 0xff];
 
 pub(crate) const MARK_BYTES: usize = 4;
@@ -118,7 +118,12 @@ fn write<T: Serialize>(value: &T, into: &mut Vec<u8>) -> Result<super::Doubts, S
     let holds_nothing = Cell::new(false);
     let scout = NamedScout { scout: writing::Scout::new(Named::NAME), written: &written, holds_nothing };
     scout.scout.begin::<T>();
-    write_named(&writing::Watched::new(value, &scout), &mut Seen { into, written: &written })?;
+    super::write_nested(nesting::NAMED_MAX, into, |levels, into| {
+        write_named(
+            &writing::Watched::new(value, &scout).within(levels),
+            &mut Seen { into, written: &written },
+        )
+    })?;
     if scout.holds_nothing.get() {
         return Err(
             "an `Option` in it holds nothing, as `Some(None)` does, and would be read as `None`".into()
@@ -151,7 +156,23 @@ pub(crate) fn encode_named<T: Serialize + DeserializeOwned>(
 /// Reads an operation or a reply, in whichever form it was written.
 pub(crate) fn decode_named<T: DeserializeOwned>(from: &[u8]) -> Result<T, PayloadError> {
     let Some(named) = from.strip_prefix(&MARK) else { return decode(from) };
-    Named::read(named, &reading::Notes::off()).or_else(|why| decode(from).map_err(|_| wrong::<T>(why)))
+    let notes = reading::Notes::off();
+    notes.at_any_depth(|| Named::read(named, &notes)).or_else(|why| {
+        // An unnamed value may begin with the mark by chance, but is then hardly well-formed MessagePack as well.
+        let is_named = nesting::on_large_stack(|| Named::read::<IgnoredAny>(named, &notes).is_ok());
+        Some(from).filter(|_| !is_named).and_then(|from| decode(from).ok()).ok_or_else(|| wrong::<T>(why))
+    })
+}
+
+/// Returns a checksum of how generated values of a type are encoded with names. It shows attributes that only affect writing.
+pub(crate) fn named_schema<T: Serialize + DeserializeOwned>() -> u64 {
+    let (mut schema, mut bytes) = (0_u64, Vec::new());
+    super::layout::probe::samples::<T>(|value| {
+        bytes.clear();
+        drop(write_named(&value, &mut bytes));
+        schema = crate::random::mix(schema ^ vsr_core::checksum(&bytes));
+    });
+    schema
 }
 
 impl WrittenState {
@@ -175,7 +196,7 @@ impl WrittenState {
 }
 
 /// Takes over a state, in whichever form it was written.
-pub(crate) fn restore_named<T: DeserializeOwned>(from: &mut dyn Read) -> io::Result<T> {
+pub(crate) fn restore_named<T: DeserializeOwned + 'static>(from: &mut dyn Read) -> io::Result<T> {
     let mut first = Vec::new();
     from.take(MARK.len() as u64).read_to_end(&mut first)?;
     if first != MARK {

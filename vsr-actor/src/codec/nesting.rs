@@ -1,28 +1,33 @@
 //! Limits how deeply values are nested, and provides the stack for that depth.
 //!
-//! serde recurses once per level. A debug build needs up to 8 KiB for each, so the 2 MiB of a tokio worker end long before the limit.
+//! serde recurses once per level. A debug build needs up to 8 KiB for each, so the 2 MiB of a tokio worker end long before the limit. A value
+//! is therefore first processed with the limit [`SHALLOW`], and again on a large stack if it is deeper.
 
-/// The deepest nesting of an operation or a state. The MessagePack decoder of release `ba03735` reads 1023 levels.
-pub(super) const WRITTEN_MAX: u32 = 1000;
+/// The deepest nesting of a named value. The MessagePack decoder of release `ba03735` reads 1023 levels.
+pub(super) const NAMED_MAX: u32 = 1000;
 
-/// The deepest nesting that is decoded, where every `Some` and newtype counts too. Earlier releases stored unnamed values of any depth.
+/// The deepest nesting of an unnamed value.
+pub(super) const UNNAMED_MAX: u32 = 4000;
+
+/// The deepest nesting that is decoded, where every `Some` and newtype counts too.
 pub(super) const READ_MAX: u32 = 8192;
 
-/// Up to this depth the caller's stack is enough, so ordinary values pay for no check.
+/// The depth for which the caller's stack is enough.
 pub(super) const SHALLOW: u32 = 32;
 
 const TOO_DEEP: &str = "it is nested more than";
 
-/// Runs one level of a deep recursion, on a new stack segment if the present one is nearly full.
+/// Runs `work` on a stack that is large enough for the limits. Only the pages that it touches take memory.
 #[cold]
 #[inline(never)]
-pub(super) fn deep<T>(level: impl FnOnce() -> T) -> T {
-    stacker::maybe_grow(256 << 10, 4 << 20, level)
+pub(super) fn on_large_stack<T>(work: impl FnOnce() -> T) -> T {
+    stacker::grow(96 << 20, work)
 }
 
-/// Runs a decoder with room for levels that cannot be intercepted, as inside an `untagged` enum. Only the stack pages that it touches take memory.
-pub(super) fn on_large_stack<T>(decode: impl FnOnce() -> T) -> T {
-    stacker::grow(32 << 20, decode)
+/// Returns whether a reason says that a limit was exceeded.
+#[cold]
+pub(super) fn is_too_deep(why: &str) -> bool {
+    why.contains(TOO_DEEP)
 }
 
 #[cold]
@@ -34,5 +39,5 @@ pub(super) fn too_deep(limit: u32) -> String {
 
 /// Appends `remedy` to a reason, unless the reason has its own.
 pub(super) fn with_remedy(why: &str, remedy: &str) -> String {
-    if why.contains(TOO_DEEP) { why.to_owned() } else { format!("{why}. {remedy}") }
+    if is_too_deep(why) { why.to_owned() } else { format!("{why}. {remedy}") }
 }

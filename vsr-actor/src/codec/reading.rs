@@ -28,6 +28,9 @@ pub(super) struct Notes {
     variants: RefCell<BTreeSet<(&'static str, Names)>>,
     /// Whether the leaves and names above are left empty.
     is_off: bool,
+    /// Whether the stack only allows shallow values, and whether a deeper one was found.
+    has_small_stack: Cell<bool>,
+    is_too_deep: Cell<bool>,
     layout: Option<RefCell<Layout>>,
 }
 
@@ -36,6 +39,15 @@ impl Notes {
     #[inline]
     pub(super) fn off() -> Self {
         Self { is_off: true, ..Self::default() }
+    }
+
+    /// Calls `read` on the present stack, and again on a large one if the value is deep.
+    #[inline]
+    pub(super) fn at_any_depth<T>(&self, read: impl Fn() -> T) -> T {
+        self.has_small_stack.set(true);
+        let value = read();
+        self.has_small_stack.set(false);
+        if self.is_too_deep.get() { nesting::on_large_stack(read) } else { value }
     }
 
     /// Calls `read`, and adds what it reads to `layout`.
@@ -132,11 +144,13 @@ impl<'n, X> Noted<'n, X> {
         read: impl FnOnce(X, Noted<'n, D>) -> Result<T, E>,
     ) -> Result<T, E> {
         let deserializer = Noted { depth: self.depth + 1, ..self.with(deserializer) };
-        match self.depth {
-            ..=nesting::SHALLOW => read(self.inner, deserializer),
-            depth if depth <= nesting::READ_MAX => nesting::deep(|| read(self.inner, deserializer)),
-            _ => Err(E::custom(nesting::too_deep(nesting::READ_MAX))),
+        if self.depth > nesting::SHALLOW
+            && (self.notes.has_small_stack.get() || self.depth > nesting::READ_MAX)
+        {
+            self.notes.is_too_deep.set(true);
+            return Err(E::custom(nesting::too_deep(nesting::READ_MAX)));
         }
+        read(self.inner, deserializer)
     }
 
     fn in_layout<T>(&self, change: impl FnOnce(&mut Layout, Slot) -> T) -> Option<T> {
@@ -146,8 +160,16 @@ impl<'n, X> Noted<'n, X> {
     /// Records the value that `visitor` reads, and returns the visitor, positioned at the first part of that value.
     fn enter<V>(&self, kind: Kind, len: usize, names: Names, visitor: V) -> Noted<'n, V> {
         let node = self.in_layout(|layout, slot| layout.record(slot, (number_of::<V>(), kind, len), names));
+        if let Some(Some(node)) = node.filter(|_| kind == Kind::Fields && len > 1 && is_hand_written::<V>()) {
+            self.in_layout(|layout, _| layout.record_dynamic_rest(node));
+        }
         let slot = node.flatten().map(|node| Slot { node, index: 0 });
         Noted { slot, has_fields: kind == Kind::Fields, ..self.with(visitor) }
+    }
+
+    fn named(&self, name: &str) -> &Self {
+        self.in_layout(|layout, slot| layout.record_type_name(slot, name));
+        self
     }
 
     fn enter_struct<V>(&self, name: &'static str, fields: Names, visitor: V) -> Noted<'n, V> {
@@ -167,6 +189,13 @@ impl<'n, X> Noted<'n, X> {
         }
         part
     }
+}
+
+/// Returns whether a visitor is neither derived nor one of serde's own. It may then choose the type of a field by an earlier one, so one
+/// value says nothing about the next. If type names change their form, the result is a warning instead of a comparison.
+fn is_hand_written<V>() -> bool {
+    let name = std::any::type_name::<V>();
+    !name.starts_with("serde") && !name.contains("::__Visitor")
 }
 
 impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Noted<'_, S> {
@@ -245,7 +274,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Noted<'_, D> {
         name: &'static str,
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        let visitor = self.with(visitor);
+        let visitor = self.named(name).with(visitor);
         self.inner.deserialize_newtype_struct(name, visitor)
     }
 
@@ -266,7 +295,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Noted<'_, D> {
         len: usize,
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        let visitor = self.enter(Kind::Fields, len, &[], visitor);
+        let visitor = self.named(name).enter(Kind::Fields, len, &[], visitor);
         self.inner.deserialize_tuple_struct(name, len, visitor)
     }
 
@@ -284,7 +313,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Noted<'_, D> {
         fields: Names,
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        let visitor = self.enter_struct(name, fields, visitor);
+        let visitor = self.named(name).enter_struct(name, fields, visitor);
         self.inner.deserialize_struct(name, fields, visitor)
     }
 
@@ -298,7 +327,8 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Noted<'_, D> {
         if !self.notes.is_off {
             self.notes.variants.borrow_mut().insert((name, variants));
         }
-        let visitor = Noted { of: name, ..self.enter(Kind::Enum, variants.len(), variants, visitor) };
+        let visitor =
+            Noted { of: name, ..self.named(name).enter(Kind::Enum, variants.len(), variants, visitor) };
         self.inner.deserialize_enum(name, variants, visitor)
     }
 

@@ -5,6 +5,7 @@ use crate::panics::caught;
 use serde::de::DeserializeOwned;
 use std::{
     any::TypeId,
+    cell::RefCell,
     collections::BTreeMap,
     sync::{Mutex, PoisonError},
 };
@@ -21,7 +22,30 @@ pub struct StoredType {
 /// Probing runs once per type, because a process may start thousands of replicas.
 static PROBED: Mutex<BTreeMap<TypeId, Layout>> = Mutex::new(BTreeMap::new());
 
+thread_local! {
+    /// The state types that were restored inside [`StoredType::restored_in`].
+    static RESTORED: RefCell<Option<Vec<StoredType>>> = const { RefCell::new(None) };
+}
+
+impl PartialEq for StoredType {
+    fn eq(&self, other: &Self) -> bool {
+        self.id == other.id
+    }
+}
+
 impl StoredType {
+    /// Calls a `Snapshot::restore`, and returns the first serde types that it has read. Its signature has no other way to report them.
+    pub(crate) fn restored_in<T>(restore: impl FnOnce() -> T) -> (T, Vec<Self>) {
+        RESTORED.set(Some(Vec::new()));
+        (restore(), RESTORED.take().unwrap_or_default())
+    }
+
+    /// Reports to [`restored_in`](Self::restored_in) that a value of this type was read.
+    pub(super) fn was_restored(self) {
+        RESTORED
+            .with_borrow_mut(|all| all.iter_mut().filter(|all| all.len() < 2).for_each(|all| all.push(self)));
+    }
+
     pub(crate) fn operation<T: DeserializeOwned + 'static>() -> Self {
         Self::of::<Operation, T>()
     }
@@ -54,6 +78,6 @@ impl StoredType {
     /// # Errors
     /// The bytes are not a value of the type.
     pub(crate) fn record(self, bytes: &[u8], layout: &mut Layout) -> Result<(), String> {
-        Notes::recording(layout, |notes| caught(|| (self.read)(bytes, notes))?)
+        Notes::recording(layout, |notes| caught(|| notes.at_any_depth(|| (self.read)(bytes, notes)))?)
     }
 }

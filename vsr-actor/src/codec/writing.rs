@@ -21,9 +21,6 @@ pub(super) trait Watch {
     /// The fields of one struct that were written.
     type Fields: Default;
 
-    /// A value that is nested more deeply is not written.
-    const NESTING_MAX: u32 = nesting::WRITTEN_MAX;
-
     /// A value of the type with the number `of` takes one of several forms.
     #[inline]
     fn form(&self, _of: fn() -> u64, _form: u64) {}
@@ -56,12 +53,11 @@ pub(super) trait Watch {
     fn some_ends(&self, _begun: usize) {}
 }
 
-/// Only limits the nesting, to what the decoder accepts. For replies, which cannot be refused any more.
+/// Watches nothing, so only the nesting is limited. For replies, which cannot be refused any more.
 pub(super) struct Readable;
 
 impl Watch for Readable {
     type Fields = ();
-    const NESTING_MAX: u32 = nesting::READ_MAX / 2 - 1;
 
     fn skipped(&self, _: fn() -> u64, _: &'static str) {}
 }
@@ -158,8 +154,6 @@ impl<'n> Comparison<'n> {
 
 impl Watch for Comparison<'_> {
     type Fields = Vec<&'static str>;
-    // It also examines stored replies.
-    const NESTING_MAX: u32 = nesting::READ_MAX / 2 - 1;
 
     fn leaf(&self, kind: Kind) {
         self.written.leaf(kind);
@@ -244,6 +238,12 @@ impl<'w, X, W: Watch> Watched<'w, X, W> {
         Self { inner, of: || 0, name: "", fields: W::Fields::default(), depth: 0, watch }
     }
 
+    /// Allows only this many levels, by starting that far below the highest limit.
+    #[inline]
+    pub(super) fn within(self, levels: u32) -> Self {
+        Self { depth: 2 * (nesting::UNNAMED_MAX - levels), ..self }
+    }
+
     #[inline]
     fn part<'a, T: ?Sized>(&self, value: &'a T) -> Watched<'w, &'a T, W> {
         Watched { depth: (self.depth | 1) + 1, ..Watched::new(value, self.watch) }
@@ -259,13 +259,13 @@ impl<'w, X, W: Watch> Watched<'w, X, W> {
 impl<T: Serialize + ?Sized, W: Watch> Serialize for Watched<'_, &T, W> {
     #[inline]
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        // A value without room for a pointer cannot recurse. Leaving it out keeps loops over bytes simple.
+        if size_of_val(self.inner) >= size_of::<usize>() && self.depth / 2 > nesting::UNNAMED_MAX {
+            return Err(S::Error::custom(nesting::too_deep(nesting::UNNAMED_MAX)));
+        }
         let serializer =
             Watched { of: number_of::<T>, depth: self.depth, ..Watched::new(serializer, self.watch) };
-        match self.depth / 2 {
-            ..=nesting::SHALLOW => self.inner.serialize(serializer),
-            levels if levels <= W::NESTING_MAX => nesting::deep(|| self.inner.serialize(serializer)),
-            _ => Err(S::Error::custom(nesting::too_deep(W::NESTING_MAX))),
-        }
+        self.inner.serialize(serializer)
     }
 }
 

@@ -29,7 +29,7 @@ use std::{
     time::Duration,
 };
 use tokio::{sync::mpsc, time::sleep_until};
-use vsr_core::{Effect, Replica, ReplicaId, ReplicatedLimits, Restored, Status, Time};
+use vsr_core::{Effect, LogState, Replica, ReplicaId, ReplicatedLimits, Restored, Status, Time};
 
 pub(crate) struct JoiningReplica<M: StateMachine> {
     pub(crate) config: Config,
@@ -60,6 +60,7 @@ struct Opened {
     core: Replica,
     persisted: Persisted,
     effects: Vec<Effect>,
+    exchange: Exchange,
 }
 
 /// What ends the wait.
@@ -92,6 +93,8 @@ impl<M: StateMachine> JoiningReplica<M> {
             self.keep_limits(membership.limits, &persisted);
         }
         self.check_types(&restored, &persisted).await?;
+        let has_data = restored.snapshot.is_some() || !restored.entries.is_empty();
+        let exchange = Exchange::new(has_data || self.machine.types().description().is_empty());
         if let Some(reason) = types::unfit::<M>() {
             // A group that has lived with it may never come to the values that do harm, and must be able to replace its replicas.
             if restored.record.is_none() && !self.joins {
@@ -106,7 +109,7 @@ impl<M: StateMachine> JoiningReplica<M> {
         (config.joins, config.version) = (self.joins, M::VERSION);
         let mut core = Replica::start(self.clock.now(), config, restored, &mut effects)?;
         core.set_writes_at_once(self.storage.writes_at_once());
-        Ok(Opened { core, persisted, effects })
+        Ok(Opened { core, persisted, effects, exchange })
     }
 
     /// Refuses stored data that was written with other types, and stores the description of the present ones.
@@ -114,11 +117,7 @@ impl<M: StateMachine> JoiningReplica<M> {
         let types = self.machine.types().clone();
         types.warn_through(persisted.clone());
         let (snapshot, entries) = (restored.snapshot.clone(), restored.entries.clone());
-        if snapshot.is_some() {
-            types.find_state_type(self.machine.state());
-        }
-        let has_data = snapshot.is_some() || !entries.is_empty();
-        let is_new = restored.record.is_none() || self.joins && !has_data;
+        let is_new = snapshot.is_none() && entries.is_empty() && restored.log != LogState::Lost;
         let version =
             restored.record.as_ref().and_then(|record| record.membership.as_ref()).map(|it| it.version);
         let Some(file) = self.storage.types_file() else {
@@ -147,16 +146,20 @@ impl<M: StateMachine> JoiningReplica<M> {
     }
 
     fn into_task(self, id: ReplicaId, members: Vec<ReplicaId>, opened: Opened) -> ReplicaTask<M> {
-        let Opened { core, persisted, effects } = opened;
+        let Opened { core, persisted, effects, exchange } = opened;
         let Self { config, machine, host, transport, replies, storage, mailbox, .. } = self;
-        let Self { endpoints, index, clients, reads, clock, pause, listeners, .. } = self;
+        let Self { endpoints, index, clients, reads, clock, pause, listeners, joins, .. } = self;
         let telemetry = Telemetry::new(config.group, core.status(), clock, listeners);
+        // Clients choose the encoding by the version, so they must have it before the task first runs.
+        let mut endpoint = EndpointGuard::open(endpoints, index, id, clients, reads);
+        endpoint
+            .announce_version(Some(core.status().version).filter(|_| !joins || core.membership().is_some()));
         ReplicaTask {
             core,
             machine,
             host,
             background: Background::default(),
-            exchange: Exchange::default(),
+            exchange,
             transport,
             replies,
             inbox: Inbox::new(mailbox, &persisted, clock),
@@ -166,7 +169,7 @@ impl<M: StateMachine> JoiningReplica<M> {
             pending: PendingRequests::new(config.replicated.sessions_max),
             readers: Readers::default(),
             stale: Vec::new(),
-            endpoint: EndpointGuard::open(endpoints, index, id, clients, reads),
+            endpoint,
             telemetry,
             clock,
             stopwatch: Stopwatch::new(config.slow_callback.min(config.heartbeat_interval)),

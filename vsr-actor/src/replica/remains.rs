@@ -68,9 +68,6 @@ pub(crate) async fn found<M: StateMachine>(
     let mut job = Job::start(move || {
         let mut machine = Machine::new(machine);
         let (types, state) = (machine.types().clone(), remains.snapshot().map(|it| it.state()));
-        if state.is_some() {
-            types.find_state_type(machine.state());
-        }
         let version = remains.record().membership.as_ref().map(|it| it.version);
         types.check_stored(description, state, &entries, version)?;
         if let Some(state) = state {
@@ -84,8 +81,10 @@ pub(crate) async fn found<M: StateMachine>(
                 range.start += machine.applied().replies.len();
             }
         }
-        let state = write_state(machine.freeze()?, stage)?;
-        types.check_state(&state, false)?;
+        let frozen = machine.freeze()?;
+        let stored_type = frozen.stored_type;
+        let state = write_state(frozen, stage)?;
+        types.check_written(&state, stored_type)?;
         types_file.map(|file| types.keep_in(file)).transpose()?;
         Ok::<_, ReplicaError>(remains.found(&config, 0, state))
     });

@@ -17,7 +17,7 @@ impl Replies {
         let layout = M::Reply::operation_type().map(|reply| reply.layout());
         // A change in a part that has no layout cannot be seen, so the version stands in for it.
         let version = if layout.as_ref().is_some_and(|layout| !layout.is_exact()) { M::VERSION } else { 0 };
-        let encoded = rmp_serde::to_vec(&(layout, version)).unwrap_or_default();
+        let encoded = rmp_serde::to_vec(&(layout, M::Reply::named_schema(), version)).unwrap_or_default();
         Self { schema: checksum(&encoded) as u32, digest: Some(0) }
     }
 

@@ -1,7 +1,9 @@
 //! The user's state machine, and what happens when it fails (P15).
 
 use crate::{
-    Commit, Frozen, PayloadError, ReplicaError, StateMachine, StorageError, forms,
+    Commit, Frozen, PayloadError, ReplicaError, StateMachine, StorageError,
+    codec::StoredType,
+    forms,
     hint::seldom,
     panics::{called, caught},
     replica::{
@@ -86,8 +88,13 @@ impl<M: StateMachine> Machine<M> {
     }
 
     /// Compares the types with those of another replica.
-    pub(crate) fn check_peer(&mut self, peer: ReplicaId, theirs: Description) -> Result<(), StorageError> {
-        self.types.check_peer(peer, theirs)?;
+    pub(crate) fn check_peer(
+        &mut self,
+        peer: ReplicaId,
+        theirs: Description,
+        adopts: bool,
+    ) -> Result<(), StorageError> {
+        self.types.check_peer(peer, theirs, adopts)?;
         self.checked_through = Some(OpNumber(0));
         Ok(())
     }
@@ -174,14 +181,11 @@ impl<M: StateMachine> Machine<M> {
 
     pub(crate) fn freeze(&self) -> Result<Frozen, ReplicaError> {
         let frozen = called("snapshot", || forms::freeze(self.state(), self.version))?;
-        if let Some(written) = frozen.stored_type {
-            self.types.set_state_type(written);
-            if forms::has_names::<M>(self.version) {
-                self.types.warn(format!(
-                    "{} sets `NAMED_SINCE`, but writes its snapshots without names, so its state type cannot change. Implement `Snapshot` with `delegate_snapshot!`",
-                    std::any::type_name::<M>()
-                ));
-            }
+        if frozen.stored_type.is_some() && forms::has_names::<M>(self.version) {
+            self.types.warn(format!(
+                "{} sets `NAMED_SINCE`, but writes its snapshots without names, so its state type cannot change. Implement `Snapshot` with `delegate_snapshot!`",
+                std::any::type_name::<M>()
+            ));
         }
         Ok(frozen)
     }
@@ -197,14 +201,16 @@ pub(crate) fn restore(
     types: &TypeCheck,
     mut reader: StateReader<'_>,
 ) -> Result<(), ReplicaError> {
-    types.find_state_type(machine);
-    types.check_state(reader.state, true)?;
-    let restored = called("restore", || forms::restore(machine, &mut reader))?;
+    types.check_state(reader.state)?;
+    let (restored, read) =
+        StoredType::restored_in(|| called("restore", || forms::restore(machine, &mut reader)));
+    let restored = restored?;
     if let Some(reason) = reader.failed {
         let what = format!("cannot read the state of a snapshot: {reason}");
         return Err(StorageError::new(what).for_a_person().into());
     }
-    restored.map_err(|error| ReplicaError::Callback { callback: "restore", reason: error.to_string() })
+    restored.map_err(|error| ReplicaError::Callback { callback: "restore", reason: error.to_string() })?;
+    Ok(types.check_restored(reader.state, &read)?)
 }
 
 /// The first operation of `range`, unless it is left to be decoded in its turn.

@@ -387,7 +387,9 @@ impl<M: StateMachine> ReplicaTask<M> {
                 self.announce_types(status.view)?;
             }
         }
-        self.endpoint.announce_version(status.version);
+        if M::VERSION > 0 {
+            self.endpoint.announce_version(self.core.membership().map(|_| status.version));
+        }
         Ok(())
     }
 
@@ -449,7 +451,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         if self.inbox.peers.is_empty() {
             return Ok(0);
         }
-        let mut may_describe = false;
+        let mut may_describe = !self.exchange.is_verified;
         for message in &self.inbox.peers {
             self.telemetry.message(&self.core, message);
             may_describe |= matches!(message.body, Body::GetState { .. } | Body::NewState(_));

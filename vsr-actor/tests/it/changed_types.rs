@@ -155,6 +155,13 @@ async fn a_number_that_has_become_a_string_is_not_taken_for_a_length_to_allocate
 }
 
 #[tokio::test]
+async fn bytes_may_become_a_string_only_if_they_are_one() {
+    let (text, binary) = (with_log(printer(), vec![b'a']).await, with_log(printer(), vec![0xff_u8]).await);
+    opens(alone(&text.0, printer::<String>())).await.expect("it is UTF-8");
+    assert!(alone(&binary.0, printer::<String>()).start().await.is_err());
+}
+
+#[tokio::test]
 async fn a_variant_may_be_removed_only_if_none_is_stored() {
     #[derive(Clone, Debug, Serialize, Deserialize)]
     enum Both {
@@ -304,13 +311,38 @@ async fn a_refused_replica_joins_with_the_right_binary() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_founder_with_other_types_stops() {
-    let mut network = Network::default();
-    let first = network.start(IDS[0], ReplicaBuilder::new(IDS[0], IDS, printer())).await;
+async fn a_founder_with_other_types_stops_although_the_announcement_is_lost() {
+    let (mut network, directory, mut sent) = (Network::default(), Directory::new(), 0);
+    let loses_two = move |message: Message| {
+        sent += usize::from(message.as_description().is_some());
+        Some(message).filter(|message| message.as_description().is_none() || sent > 2)
+    };
+    let first = network.start_filtered(IDS[0], ReplicaBuilder::new(IDS[0], IDS, printer()), loses_two).await;
     let _second = network.start(IDS[1], ReplicaBuilder::new(IDS[1], IDS, printer::<Pay>())).await;
-    let third = network.start(IDS[2], ReplicaBuilder::new(IDS[2], IDS, printer::<Swapped>())).await;
-    is_refused(third.join().await);
+    let wrong = ReplicaBuilder::new(IDS[2], IDS, printer::<Swapped>()).data_dir(&directory.0);
+    let wrong = network.start(IDS[2], wrong).await;
     first.client().request(PAY).await.expect("the others are a majority");
+    is_refused(wrong.join().await);
+    assert_eq!(wrong.status().protocol.applied.0, 0);
+    let right = network
+        .start(IDS[2], ReplicaBuilder::new(IDS[2], IDS, printer::<Pay>()).data_dir(&directory.0))
+        .await;
+    assert_eq!(right.client().read_linearizable(|printer| printer.0.len()).await, Ok(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_right_after_the_start_is_written_with_names() {
+    const SWAPPED: Swapped = Swapped { from: 1, to: 2 };
+    let (mut network, directory) = (Network::default(), with_snapshot(Keeper::<Pay, true>(Vec::new())).await);
+    // The replica's task has not run when the first request is encoded.
+    let first = network.start(IDS[0], alone(&directory.0, Keeper::<Swapped, true>(Vec::new()))).await;
+    first.client().try_submit(SWAPPED).expect("the version is stored").await.expect("it is a group of one");
+
+    let second = network.start(IDS[1], joining(Keeper::<Pay, true>(Vec::new()))).await;
+    let (client, change) = (second.client(), first.members().now.change().learner(IDS[1], ""));
+    let (reply, added) = tokio::join!(client.request(PAY), first.change(change));
+    assert!(reply.is_ok() && added.is_ok(), "{reply:?} {added:?}");
+    assert_eq!(first.client().read_linearizable(|keeper| keeper.0.clone()).await, Ok(vec![SWAPPED; 2]));
 }
 
 #[tokio::test(start_paused = true)]
@@ -391,9 +423,39 @@ async fn a_delegated_snapshot_has_names() {
 #[tokio::test]
 async fn a_snapshot_that_was_forwarded_by_hand_opens_only_with_its_type() {
     let directory = with_snapshot(teller::<_, true>(PAY)).await;
-    is_refused(alone(&directory.0, teller::<_, true>(Swapped::default())).start().await);
+    // Its type shows only when the replica's task restores it.
+    let by_hand =
+        alone(&directory.0, teller::<_, true>(Swapped::default())).start().await.expect("it starts");
+    is_refused(by_hand.join().await);
     is_refused(restored::<Swapped>(&directory).await);
     assert_eq!(restored(&directory).await.expect("the type is the same"), (PAY, 1));
+}
+
+#[tokio::test]
+async fn a_hand_written_snapshot_may_migrate_between_types() {
+    /// Writes a format number in front of its state, and reads the format before its own too.
+    struct Versioned<T>(u8, T);
+    impl<T: Value + Default> Snapshot for Versioned<T> {
+        fn snapshot(&self) -> Frozen {
+            (self.0, self.1.clone()).snapshot()
+        }
+
+        fn restore(&mut self, from: &mut dyn io::Read) -> io::Result<()> {
+            let mut format = 0_u8;
+            format.restore(from)?;
+            if format == self.0 { self.1.restore(from) } else { Pay::default().restore(from) }
+        }
+    }
+    impl<T: Value + Default> StateMachine for Versioned<T> {
+        type Operation = ();
+        type Reply = ();
+
+        fn handle_commit(&mut self, _: &Commit, (): ()) {}
+    }
+    let directory = with_snapshot(Versioned(1, PAY)).await;
+    opens(alone(&directory.0, Versioned(2, String::new()))).await.expect("it migrates");
+    FileLog::new(&directory.0).force(Versioned(2, String::new())).await.expect("it writes its new format");
+    opens(alone(&directory.0, Versioned(2, String::new()))).await.expect("it reads its new format");
 }
 
 /// Replies with a running total, as an `R` with names.
@@ -459,15 +521,44 @@ async fn pay<R: Value + From<u32>>(replica: &Handle<Till<R>>) {
 
 #[tokio::test(start_paused = true)]
 async fn a_named_reply_may_change_during_a_rolling_upgrade() {
+    #[derive(Clone, Debug, Serialize, Deserialize)]
+    struct Full {
+        total: u32,
+        fee: u32,
+    }
+    #[derive(Clone, Debug, Serialize, Deserialize)]
+    struct Sparse {
+        total: u32,
+        #[serde(default, skip_serializing_if = "is_zero")]
+        fee: u32,
+    }
+    fn is_zero(fee: &u32) -> bool {
+        *fee == 0
+    }
+    impl From<u32> for Full {
+        fn from(total: u32) -> Self {
+            Self { total, fee: 0 }
+        }
+    }
+    impl From<u32> for Sparse {
+        fn from(total: u32) -> Self {
+            Self { total, fee: 0 }
+        }
+    }
+    upgrade::<Receipt, LaterReceipt>().await;
+    upgrade::<Full, Sparse>().await;
+}
+
+async fn upgrade<Then: Value + From<u32>, Now: Value + From<u32>>() {
     let (mut network, directory) = (Network::default(), Directory::new());
     let (mut old, mut new) = (Vec::new(), Vec::new());
     for id in IDS {
-        old.push(network.start(id, till::<Receipt>(id, &directory, 0)).await);
+        old.push(network.start(id, till::<Then>(id, &directory, 0)).await);
     }
     pay(&old[0]).await;
     for (id, replica) in IDS.into_iter().zip(old) {
         replica.shutdown().await.expect("the upgraded replicas have not stopped it");
-        new.push(network.start(id, till::<LaterReceipt>(id, &directory, 0)).await);
+        new.push(network.start(id, till::<Now>(id, &directory, 0)).await);
         pay(&new[0]).await;
     }
     for replica in new {

@@ -14,6 +14,7 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("Commit::in_version", "the same"),
     ("Payload::operation_type", "hidden: only types with serde's traits have one"),
     ("Snapshot::state_type", "the same"),
+    ("Payload::named_schema", "the same"),
     ("StoredType", "the same"),
     ("::state_type_of", "hidden: only `delegate_snapshot!` calls it"),
     ("::unfit_state_of", "the same"),

@@ -2,7 +2,9 @@
 
 use vsr_actor::{Config, Outcome, Payload, observe::Event, prelude::*};
 
-const LIMIT: usize = 1000;
+const fn limit(named: bool) -> usize {
+    if named { 1000 } else { 4000 }
+}
 
 /// Each link is one level. A variant with fields costs MessagePack and the stack the most.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -46,11 +48,11 @@ impl<const NAMED: bool> StateMachine for History<NAMED> {
 async fn operation_is_limited<const NAMED: bool>() {
     let cluster = Cluster::in_process(3, History::<NAMED>::default).await.expect("it starts");
     let client = cluster.client();
-    assert_eq!(client.request(chain(LIMIT)).await, Ok(1));
-    for levels in [LIMIT + 1, 3000] {
+    assert_eq!(client.request(chain(limit(NAMED))).await, Ok(1));
+    for levels in [limit(NAMED) + 1, 5000] {
         let error = client.request(chain(levels)).await.expect_err("it is too deep");
         assert_eq!(error.outcome(), Outcome::NotExecuted);
-        assert!(error.to_string().contains("more than 1000 levels"), "{error}");
+        assert!(error.to_string().contains(&format!("more than {} levels", limit(NAMED))), "{error}");
     }
     assert_eq!(client.request(Chain::End).await, Ok(2));
     cluster.shutdown().await.expect("no replica was poisoned");
@@ -64,7 +66,7 @@ async fn an_operation_past_the_limit_is_refused() {
 
 async fn state_is_limited<const NAMED: bool>() {
     let mut config = Config::default();
-    (config.limits.snapshot_interval_ops, config.limits.log_keep_ops) = (100, 0);
+    (config.limits.snapshot_interval_ops, config.limits.log_keep_ops) = (limit(NAMED) as u64 / 4, 0);
     let (failed, mut failures) = tokio::sync::mpsc::unbounded_channel();
     let observer = move |record: &Record<'_>| {
         if let Event::SnapshotFailed { reason, .. } = record.event {
@@ -74,15 +76,16 @@ async fn state_is_limited<const NAMED: bool>() {
     let builder = Cluster::builder(1, History::<NAMED>::default).config(config).observer(observer);
     let cluster = builder.start().await.expect("it starts");
     let client = cluster.client();
-    for count in 1..=1200 {
+    let last = limit(NAMED) * 13 / 10;
+    for count in 1..=last {
         assert_eq!(client.request(Chain::End).await, Ok(count));
     }
     let id = cluster.ids()[0];
     cluster.crash(id).await.expect("it runs");
     cluster.restart(id).await.expect("it starts");
-    assert_eq!(client.request(Chain::End).await, Ok(1201), "the log was kept");
+    assert_eq!(client.request(Chain::End).await, Ok(last + 1), "the log was kept");
     let reason = failures.recv().await.expect("the replica reports why");
-    assert!(reason.contains("more than 1000 levels"), "{reason}");
+    assert!(reason.contains(&format!("more than {} levels", limit(NAMED))), "{reason}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -115,4 +118,18 @@ fn crafted_named_bytes_do_not_overflow_the_stack() {
     let bytes = [bytes, b"\x81\xa1A".repeat(1_000_000), end].concat();
     let error = Negated::decode_named(&bytes.clone().into(), 0..bytes.len()).err().expect("it is too deep");
     assert!(error.why.contains("more than 8192 levels"), "{error}");
+}
+
+#[test]
+fn values_that_serde_buffers_may_reach_the_limit_too() {
+    #[derive(Serialize, Deserialize)]
+    #[serde(tag = "kind")]
+    enum Tagged {
+        End,
+        Link { rest: Box<Tagged> },
+    }
+    let deep = (1..limit(true)).fold(Tagged::End, |rest, _| Tagged::Link { rest: Box::new(rest) });
+    let mut bytes = Vec::new();
+    deep.encode_named(&mut bytes).expect("it is within the limit");
+    assert!(Tagged::decode_named(&bytes.clone().into(), 0..bytes.len()).is_ok());
 }

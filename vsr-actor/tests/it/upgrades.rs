@@ -277,6 +277,23 @@ fn what_was_written_without_names_is_read_by_who_wants_them() {
 }
 
 #[test]
+fn a_named_value_that_does_not_fit_is_never_read_without_names() {
+    #[derive(Serialize, Deserialize)]
+    struct Then {
+        id: u64,
+        sum: u64,
+    }
+    #[derive(Debug, Serialize, Deserialize)]
+    struct Now {
+        id: u64,
+        total: u64,
+    }
+    // With names it takes 16 bytes, as two unnamed numbers do.
+    let text = carried::<_, Now>(&Then { id: 1, sum: 300 }).expect_err("a field is missing");
+    assert!(text.contains("total"), "{text}");
+}
+
+#[test]
 fn names_carry_what_serde_s_users_write() {
     #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
     #[serde(tag = "kind")]

@@ -57,6 +57,13 @@ impl Message {
 }
 
 impl Replica {
+    /// Returns a request for the description of the sender of `message`, from a replica whose log is empty.
+    #[must_use]
+    pub fn first_description_request(&self, message: &Message) -> Message {
+        let (view, after, hash) = (message.view, OpNumber(0), Hash::default());
+        self.host_message(Body::GetState { view, after, hash, nonce: DESCRIPTION, held: None })
+    }
+
     /// Returns a message that carries the host's `description` to another replica.
     #[must_use]
     pub fn description_message(&self, description: Bytes) -> Message {
@@ -65,14 +72,18 @@ impl Replica {
             SnapshotHeader { op, hash: Hash(0), timestamp: 0, protocol_bytes: 0, state_bytes, digest: 0 };
         let part = Part::Snapshot(Piece { header, offset: 0, bytes: description.into() });
         let body = NewState { view, nonce: DESCRIPTION, normal: false, start_op: op, commit: op, part };
+        self.host_message(Body::NewState(Box::new(body)))
+    }
+
+    fn host_message(&self, body: Body) -> Message {
         Message {
             cluster: self.config.cluster,
             group: self.config.group,
             epoch: self.epoch(),
-            view,
+            view: self.durability.view(),
             from: self.config.replica,
             incarnation: self.incarnation,
-            body: Body::NewState(Box::new(body)),
+            body,
         }
     }
 }

@@ -53,7 +53,10 @@ impl Layout {
                 queue.push_back((slots(0).0, slot_now, path));
             } else if new.is_wrapper() && !old.is_wrapper() && old.kind != Kind::FirstFields {
                 queue.push_back((slot_then, slots(0).1, path));
-            } else if !(stored.is_bytes(old) && self.is_bytes(new)) {
+            } else if stored.is_bytes(old) && self.is_bytes(new) {
+                // Not all bytes are a string.
+                found.has_unmatched |= old.kind != new.kind;
+            } else {
                 let count = stored.check_parts(old, new, &path)?;
                 found.has_unmatched |= old.kind == Kind::Enum && old.len() > new.len();
                 if old.kind == Kind::FirstFields && new.len() > count {
@@ -100,7 +103,7 @@ impl Layout {
         let mut renamed = Vec::new();
         for (index, name) in old.names.iter().enumerate() {
             match new.names.iter().position(|other| other == name) {
-                Some(now) if now != index => {
+                Some(now) if new.names.get(index) != Some(name) => {
                     return Err(format!(
                         "`{name}` in `{path}` was number {} and is number {}",
                         index + 1,
@@ -121,6 +124,25 @@ impl Layout {
                     "`{other}` and `{name}` in `{path}` both have new names, so they may be swapped"
                 ));
             }
+        }
+        if old.aliases().zip(new.aliases()).is_some_and(|(then, now)| then != now) {
+            return Err(format!("the aliases of `{path}` have changed, which can hide a move"));
+        }
+        for (index, name) in &old.type_names {
+            let is_new_there =
+                |(at, other): &(&usize, &String)| *other == name && old.type_names.get(at) != Some(name);
+            if let Some((now, _)) = new.type_names.iter().find(is_new_there)
+                && new.type_names.get(index) != Some(name)
+            {
+                return Err(format!(
+                    "`{name}` in `{path}` was number {} and is number {}",
+                    index + 1,
+                    now + 1
+                ));
+            }
+        }
+        if old.kind == Kind::FirstFields && new.kind == Kind::Fields && old.len() > new.len() {
+            return Err(format!("`{path}` had at least {} fields and has {}", old.len(), new.len()));
         }
         if old.has_fields()
             && !is_prefix
@@ -161,6 +183,12 @@ fn below(path: &str, name: &str) -> String {
 impl Node {
     fn len(&self) -> usize {
         self.parts.iter().rposition(|part| *part != Part::Absent).map_or(0, |last| last + 1)
+    }
+
+    /// Returns how many of the names are aliases, if that is known.
+    fn aliases(&self) -> Option<usize> {
+        Some(self.names.len().checked_sub(self.len())?)
+            .filter(|_| !self.names.is_empty() && self.has_exact_len())
     }
 
     fn has_exact_len(&self) -> bool {

@@ -33,7 +33,7 @@ impl Layout {
 }
 
 fn node_at(lines: &BTreeMap<&str, &str>, path: &str) -> Option<Node> {
-    let node = |kind, names, len| Some(Node { kind, names, parts: vec![Part::Unknown; len], origin: None });
+    let node = |kind, names, len| Some(Node::new(kind, names, len));
     let Some(line) = lines.get(path) else {
         let prefix = format!("{path}.");
         let below = lines.range(prefix.as_str()..).map_while(|(path, _)| path.strip_prefix(&prefix));

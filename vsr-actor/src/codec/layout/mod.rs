@@ -11,7 +11,7 @@ pub(super) mod probe;
 mod tests;
 
 use serde::{Deserialize, Serialize};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 /// What a type asks the decoder for. The names of the variants are part of the stored format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -62,9 +62,17 @@ struct Node {
     kind: Kind,
     names: Vec<String>,
     parts: Vec<Part>,
+    /// The names of the types of a tuple's elements, which have no names of their own to show a move.
+    type_names: BTreeMap<usize, String>,
     /// Set only in a layout that this process records.
     #[serde(skip)]
     origin: Option<(Key, Slot)>,
+}
+
+impl Node {
+    fn new(kind: Kind, names: Vec<String>, len: usize) -> Self {
+        Self { kind, names, parts: vec![Part::Unknown; len], type_names: BTreeMap::new(), origin: None }
+    }
 }
 
 /// The position of a [`Part`].
@@ -97,7 +105,7 @@ pub(crate) struct Layout {
 
 impl Default for Layout {
     fn default() -> Self {
-        let root = Node { kind: Kind::Fields, names: Vec::new(), parts: vec![Part::Unknown], origin: None };
+        let root = Node::new(Kind::Fields, Vec::new(), 1);
         Self { nodes: vec![root], index: HashMap::new(), revision: 0 }
     }
 }
@@ -113,8 +121,7 @@ impl Layout {
                 let node = *self.index.entry(key).or_insert_with(|| {
                     // Format 1 stored names without white space.
                     let names = names.iter().map(|name| name.replace([' ', '\n'], "_")).collect();
-                    let (parts, origin) = (vec![Part::Unknown; len], Some((key, slot)));
-                    self.nodes.push(Node { kind, names, parts, origin });
+                    self.nodes.push(Node { origin: Some((key, slot)), ..Node::new(kind, names, len) });
                     self.nodes.len() - 1
                 });
                 self.set(slot, Part::Node(node));
@@ -130,6 +137,34 @@ impl Layout {
     /// Records that the value at `slot` has no fixed layout.
     pub(super) fn record_dynamic(&mut self, slot: Slot) {
         self.set(slot, Part::Dynamic);
+    }
+
+    /// Records that the unknown parts of a node, after the first, have no fixed layout.
+    pub(super) fn record_dynamic_rest(&mut self, node: usize) {
+        for slot in (1..self.nodes[node].parts.len()).map(|index| Slot { node, index }) {
+            if self.part(slot) == Part::Unknown {
+                self.record_dynamic(slot);
+            }
+        }
+    }
+
+    /// Records the outermost type name of the value at `slot`, if it is a tuple element.
+    pub(super) fn record_type_name(&mut self, Slot { node, index }: Slot, name: &str) {
+        let node = &mut self.nodes[node];
+        if node.names.is_empty() && node.parts.len() > 1 {
+            node.type_names.entry(index).or_insert_with(|| name.to_owned());
+        }
+    }
+
+    /// Returns the layout of a type that has no fixed layout at all.
+    pub(crate) fn dynamic() -> Self {
+        let mut layout = Self::default();
+        layout.record_dynamic(Slot::ROOT);
+        layout
+    }
+
+    pub(crate) fn is_dynamic(&self) -> bool {
+        self.part(Slot::ROOT) == Part::Dynamic
     }
 
     /// Records that a struct or a tuple was read completely, so the parts that were not read do not exist.

@@ -37,11 +37,20 @@ struct Probe {
     skips: Cell<bool>,
     needs_names: Cell<Option<Slot>>,
     steps: Cell<usize>,
+    /// Whether numbers are zero and strings empty.
+    zeros: bool,
 }
 
 /// Probes a type. `accept` receives each generated value that the type accepts.
 pub(in crate::codec) fn probe<T: DeserializeOwned>(mut accept: impl FnMut(T)) -> Probed {
     Probe::default().run(&mut |root| T::deserialize(root).map(&mut accept))
+}
+
+/// Passes generated values to `accept`, first with ones and then with zeros, so that most `skip_serializing_if` conditions hold for some.
+pub(in crate::codec) fn samples<T: DeserializeOwned>(mut accept: impl FnMut(T)) {
+    for zeros in [false, true] {
+        Probe { zeros, ..Probe::default() }.run(&mut |root| T::deserialize(root).map(&mut accept));
+    }
 }
 
 impl Probe {
@@ -137,7 +146,7 @@ macro_rules! leaves {
     ($($method:ident $kind:ident $visit:ident $value:expr),* $(,)?) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
             self.record::<V>(Kind::$kind, 0, &[])?;
-            visitor.$visit($value)
+            visitor.$visit(if self.probe.zeros { Default::default() } else { $value })
         }
     )*};
 }
@@ -154,7 +163,7 @@ impl<'de> Deserializer<'de> for Generator<'_> {
         deserialize_f32 F32 visit_f32 1.0, deserialize_f64 F64 visit_f64 1.0,
         deserialize_str Text visit_str "1", deserialize_string Text visit_str "1",
         // Sixteen bytes, so that a UUID accepts them.
-        deserialize_bytes Text visit_bytes &[b'1'; 16], deserialize_byte_buf Text visit_bytes &[b'1'; 16],
+        deserialize_bytes Text visit_bytes &[b'1'; 16][..], deserialize_byte_buf Text visit_bytes &[b'1'; 16][..],
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Error> {
@@ -188,7 +197,8 @@ impl<'de> Deserializer<'de> for Generator<'_> {
         self.deserialize_unit(visitor)
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &str, visitor: V) -> Result<V::Value, Error> {
+        self.probe.layout.borrow_mut().record_type_name(self.slot, name);
         visitor.visit_newtype_struct(self)
     }
 
@@ -214,28 +224,31 @@ impl<'de> Deserializer<'de> for Generator<'_> {
 
     fn deserialize_tuple_struct<V: Visitor<'de>>(
         self,
-        _: &str,
+        name: &str,
         len: usize,
         visitor: V,
     ) -> Result<V::Value, Error> {
+        self.probe.layout.borrow_mut().record_type_name(self.slot, name);
         self.fields(len, &[], visitor)
     }
 
     fn deserialize_struct<V: Visitor<'de>>(
         self,
-        _: &str,
+        name: &str,
         names: &[&str],
         visitor: V,
     ) -> Result<V::Value, Error> {
+        self.probe.layout.borrow_mut().record_type_name(self.slot, name);
         self.fields(names.len(), names, visitor)
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
         self,
-        _: &str,
+        name: &str,
         names: &[&str],
         visitor: V,
     ) -> Result<V::Value, Error> {
+        self.probe.layout.borrow_mut().record_type_name(self.slot, name);
         let node = self.record::<V>(Kind::Enum, names.len(), names)?;
         let accepted = self.probe.accepted_variants.borrow().get(&node).copied();
         let index = self.route.first().copied().or(accepted).unwrap_or(0);

@@ -88,11 +88,24 @@ fn a_change_that_would_misread_is_named() {
 #[test]
 fn new_names_that_could_hide_a_move_are_refused() {
     types! {
+        enum Three { Deposit(u32), Topup(u32), Withdraw(u32) }
+        enum Merged { #[serde(alias = "Topup")] Deposit(u32), Withdraw(u32) }
+        enum Spaced { #[serde(rename = "in progress", alias = "in_progress")] Running, Done }
+        struct Debit(u32);
+        struct Credit(u32);
         struct Renamed { receiver: u32, sender: u32 }
         enum Aliased { #[serde(alias = "plus")] Add(u32), Sub(u32) }
         enum Inserted { Add(u32), Fee(u32), Sub(u32) }
     }
     assert!(difference::<Pay, Renamed>().contains("may be swapped"));
+    assert!(difference::<Three, Merged>().contains("aliases of `Ask` have changed"));
+    assert!(difference::<Merged, Three>().contains("aliases of `Ask` have changed"));
+    assert_eq!(difference::<Spaced, Spaced>(), "");
+    assert_eq!(
+        difference::<(Debit, Credit), (Credit, Debit)>(),
+        "`Debit` in `Ask` was number 1 and is number 2"
+    );
+    assert_eq!(difference::<(Debit, Debit, Credit), (Debit, Debit, Credit)>(), "");
     assert!(difference::<Aliased, Inserted>().contains("lost the name `plus`"));
     assert_eq!(difference::<Aliased, Aliased>(), "");
 }
@@ -164,6 +177,43 @@ fn format_1_is_compared_as_far_as_it_goes() {
     assert_eq!(found, "`Ask.Pay.cents` was u32 and is u64");
     let compared = layout::<(Iban, Pay)>().compare(&stored("Pair"), "Pair").expect("no difference");
     assert_eq!(compared.undescribed.as_deref(), Some("Pair.1"));
+    assert!(
+        layout::<(u8, u8)>()
+            .compare(&Layout::from_format_1("Ask.2 u8", "Ask").expect("a line"), "Ask")
+            .is_err()
+    );
     assert!(layout::<(u8,)>().compare(&stored("One"), "One").is_ok());
     assert!(Layout::from_format_1(text, "State").is_none());
+}
+
+#[test]
+fn a_hand_written_union_has_no_fixed_layout() {
+    struct Union;
+    impl<'de> Deserialize<'de> for Union {
+        fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+            from.deserialize_tuple(2, Self)
+        }
+    }
+    impl<'de> serde::de::Visitor<'de> for Union {
+        type Value = Self;
+
+        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            f.write_str("a tag and a value")
+        }
+
+        fn visit_seq<A: serde::de::SeqAccess<'de>>(self, mut parts: A) -> Result<Self, A::Error> {
+            match parts.next_element::<u8>()? {
+                Some(7) => parts.next_element::<u32>().map(|_| Self),
+                Some(8) => parts.next_element::<bool>().map(|_| Self),
+                _ => Err(serde::de::Error::custom("unknown tag")),
+            }
+        }
+    }
+    let recorded = |bytes: &[u8]| {
+        let mut layout = layout::<Union>();
+        StoredType::operation::<Union>().record(bytes, &mut layout).map(|()| layout).expect("it is valid")
+    };
+    let compared =
+        recorded(&[8, 1]).compare(&recorded(&[7, 0, 0, 0, 0]), "Ask").expect("the type is the same");
+    assert_eq!(compared.undescribed.as_deref(), Some("Ask.1"));
 }

@@ -43,11 +43,11 @@ impl Snapshots {
     ) {
         let wanted = Arc::new(());
         let is_wanted = Arc::downgrade(&wanted);
-        let op = part.op();
+        let (op, stored_type) = (part.op(), frozen.stored_type);
         let job = Job::start(move || {
             let state = write_out(frozen, Watched { stage, failed: None, is_wanted })?;
             // The description must be durable before the snapshot replaces the log.
-            let described = |state| types.check_state(&state, false).map(|()| state);
+            let described = |state| types.check_written(&state, stored_type).map(|()| state);
             let state = state.and_then(|state| {
                 described(state).map_err(|error| BlobError::new(ErrorChain(&error).to_string()))
             });

@@ -20,7 +20,7 @@ pub(crate) struct Description {
 }
 
 impl Description {
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.operation.is_none() && self.state.is_none()
     }
 

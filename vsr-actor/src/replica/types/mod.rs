@@ -4,13 +4,13 @@
 //! and [travels](exchange) to replicas that fetch data, into backups, and into forced groups. Where a layout cannot be found without real
 //! values, operations and snapshots are examined before they are used, until the layout is complete.
 
+mod by_hand;
 mod description;
 pub(crate) mod exchange;
 
 use crate::{
     Payload, Persisted, StateMachine, StorageError,
     codec::{Layout, MARK_BYTES, StoredType, is_named},
-    panics::caught,
 };
 use bytes::Bytes;
 pub(crate) use description::Description;
@@ -29,12 +29,11 @@ struct Checked {
     operation: Tracked,
     state: Tracked,
     named_since: Option<u32>,
-    /// Whether the state machine was asked for a snapshot to find the type of its state.
-    has_asked_for_state: bool,
+    /// Whether `Snapshot` is written by hand, and whether that has turned out to be more than forwarding: see [`by_hand`].
+    is_by_hand: bool,
+    has_custom_state: bool,
     /// The digest of the last state that passed, so that the start does not decode it twice.
     checked_state: Option<u128>,
-    /// Whether no stored data was checked at the start. The description of the group then overrides that of this replica.
-    started_empty: bool,
     /// The `types` file, and the encoded description that it holds.
     file: Option<(PathBuf, Vec<u8>)>,
     /// Where warnings go while a replica runs.
@@ -102,9 +101,9 @@ impl TypeCheck {
             operation: Tracked::new("Operation", M::Operation::operation_type()),
             state: Tracked::new("State", M::state_type()),
             named_since: M::NAMED_SINCE,
-            has_asked_for_state: false,
+            is_by_hand: M::state_type().is_none(),
+            has_custom_state: false,
             checked_state: None,
-            started_empty: false,
             file: None,
             persisted: None,
             warnings: Vec::new(),
@@ -143,11 +142,10 @@ impl TypeCheck {
         let undescribed = self.examine(|it| &mut it.operation, unnamed.map(Ok))?;
         self.lock().warn_of(undescribed.filter(|_| has_operations));
         if let Some(state) = state {
-            self.check_state(state, true)?;
+            self.check_state(state)?;
         }
         let mut checked = self.lock();
         checked.state.reconcile();
-        checked.started_empty = state.is_none() && entries.is_empty();
         let writes_unnamed = named_since.is_none_or(|since| version.is_some_and(|version| version < since));
         let operation = checked.operation.conflict.as_ref().filter(|_| has_operations || writes_unnamed);
         operation
@@ -216,39 +214,45 @@ impl TypeCheck {
         Ok(has_grown)
     }
 
-    /// Finds the type of the state of an actor that forwards `snapshot` to a serde field by hand.
-    pub(crate) fn find_state_type(&self, machine: &impl StateMachine) {
-        let is_unknown = {
-            let checked = &mut *self.lock();
-            checked.state.own.is_none() && !std::mem::replace(&mut checked.has_asked_for_state, true)
-        };
-        if is_unknown && let Ok(Some(found)) = caught(|| machine.snapshot().stored_type) {
-            self.set_state_type(found);
+    /// Checks a state that is about to be restored.
+    pub(crate) fn check_state(&self, state: &State) -> Result<(), StorageError> {
+        if self.lock().is_by_hand || self.is_named(state)? {
+            Ok(())
+        } else {
+            self.check_own_state(state, true)
         }
     }
 
-    /// Sets the type of the state, unless it is known.
-    pub(crate) fn set_state_type(&self, found: StoredType) {
-        self.lock().state.own.get_or_insert_with(|| (found, found.layout()));
+    /// Stores the layout of a snapshot that this binary has written. `written` is the type that its `Frozen` named.
+    pub(crate) fn check_written(
+        &self,
+        state: &State,
+        written: Option<StoredType>,
+    ) -> Result<(), StorageError> {
+        if self.is_named(state)? {
+            Ok(())
+        } else if self.lock().is_by_hand {
+            self.written_by_hand(state, written)
+        } else {
+            self.check_own_state(state, false)
+        }
     }
 
-    /// Checks a state that is about to be restored (`is_foreign`), or one that this binary has just written.
-    pub(crate) fn check_state(&self, state: &State, is_foreign: bool) -> Result<(), StorageError> {
-        let read = |bytes_max| {
-            let failed = |error| StorageError::new(format!("cannot read the state of a snapshot: {error}"));
-            state.read(0, bytes_max).map_err(|error| failed(error).for_a_person())
-        };
-        let may_be_named = {
-            let checked = self.lock();
-            if checked.state.own.is_none() || checked.checked_state == Some(state.digest()) {
-                return Ok(());
-            }
-            checked.named_since.is_some()
-        };
-        if may_be_named && is_named(&read(MARK_BYTES)?) {
+    fn is_named(&self, state: &State) -> Result<bool, StorageError> {
+        let may_be_named = self.lock().named_since.is_some();
+        Ok(may_be_named && is_named(&read(state, MARK_BYTES)?))
+    }
+
+    fn examine_state(&self, state: &State) -> Result<Option<String>, StorageError> {
+        self.examine(|it| &mut it.state, std::iter::once_with(|| read(state, usize::MAX)))
+    }
+
+    /// Checks an unnamed state against the known type. It `is_foreign` if another process may have written it.
+    fn check_own_state(&self, state: &State, is_foreign: bool) -> Result<(), StorageError> {
+        if self.lock().checked_state == Some(state.digest()) {
             return Ok(());
         }
-        let undescribed = self.examine(|it| &mut it.state, std::iter::once_with(|| read(usize::MAX)))?;
+        let undescribed = self.examine_state(state)?;
         let mut checked = self.lock();
         if let Some(why) = &checked.state.conflict {
             return Err(changed(why));
@@ -259,17 +263,25 @@ impl TypeCheck {
         Ok(())
     }
 
-    /// Compares with the description of the replica that data comes from.
+    /// Compares with the description of the replica that data comes from. A replica that has no data yet `adopts` that description.
     ///
     /// # Errors
     /// That replica's data would be read as something else.
-    pub(crate) fn check_peer(&self, peer: ReplicaId, theirs: Description) -> Result<(), StorageError> {
+    pub(crate) fn check_peer(
+        &self,
+        peer: ReplicaId,
+        theirs: Description,
+        adopts: bool,
+    ) -> Result<(), StorageError> {
         let checked = &mut *self.lock();
+        if checked.is_by_hand && theirs.state.as_ref().is_some_and(Layout::is_dynamic) {
+            checked.give_up_state();
+        }
         for (tracked, theirs) in
             [(&mut checked.operation, theirs.operation), (&mut checked.state, theirs.state)]
         {
             if let Some(theirs) = theirs {
-                tracked.merge(theirs, checked.started_empty);
+                tracked.merge(theirs, adopts && checked.named_since.is_some());
             }
         }
         checked.checked_state = None;
@@ -286,12 +298,15 @@ impl TypeCheck {
         self.lock().description()
     }
 
-    /// Checks a state that this binary has written, and returns the description to store in its backup. It is empty for a custom or named
+    /// Like [`check_written`](Self::check_written), and returns the description to store in a backup. It is empty for a custom or named
     /// encoding.
-    pub(crate) fn describe_backup(&self, state: &State) -> Result<Vec<u8>, StorageError> {
-        self.check_state(state, false)?;
-        let checked = self.lock();
-        let state = checked.state.stored.clone().filter(|_| checked.checked_state == Some(state.digest()));
+    pub(crate) fn describe_backup(
+        &self,
+        state: &State,
+        written: Option<StoredType>,
+    ) -> Result<Vec<u8>, StorageError> {
+        self.check_written(state, written)?;
+        let state = self.description().state.filter(|layout| written.is_some() && !layout.is_dynamic());
         Ok(state
             .map(|state| Description { operation: None, state: Some(state) }.encode())
             .unwrap_or_default())
@@ -338,6 +353,12 @@ impl Checked {
             self.warnings.push(warning);
         }
     }
+}
+
+fn read(state: &State, bytes_max: usize) -> Result<Bytes, StorageError> {
+    let failed =
+        |error| StorageError::new(format!("cannot read the state of a snapshot: {error}")).for_a_person();
+    state.read(0, bytes_max).map_err(failed)
 }
 
 /// Returns the operations in a part of an entry that the state machine receives.

@@ -43,13 +43,14 @@ pub(crate) fn write_alone(
     let files: Arc<dyn Files> = Arc::new(Directory(directory.into()));
     let stage =
         Counted { stage: FileStage::new(files), bytes: 0, progress, is_wanted, rested: Instant::now() };
+    let stored_type = frozen.stored_type;
     let state = write_state(frozen, Box::new(stage)).map_err(|error| match error {
         ReplicaError::Storage(error) => {
             StorageError::caused_by(format!("cannot write {}", to.display()), error).into()
         }
         other => other,
     })?;
-    let description = types.describe_backup(&state)?;
+    let description = types.describe_backup(&state, stored_type)?;
     let snapshot = part.with(state);
     let blob: &dyn Any = &**snapshot.state().blob();
     let blob = blob.downcast_ref::<FileBlob>().expect("it was staged here");
