@@ -15,6 +15,7 @@ use serde::{
         Visitor,
     },
 };
+use std::mem::needs_drop;
 
 /// A value, and how many bytes it takes.
 ///
@@ -22,17 +23,15 @@ use serde::{
 /// As bincode's.
 #[inline]
 pub(super) fn read<T: DeserializeOwned>(from: &[u8]) -> Result<(T, usize), DecodeError> {
-    let read = |levels| {
-        let mut reader =
-            Reader { rest: from, withheld: 0, length: from.len(), missing: 0, levels, is_too_deep: false };
-        reader.withhold(DECODED_BYTES_MAX);
-        let value = T::deserialize(&mut reader);
-        (value.map(|value| (value, reader.consumed())), reader.is_too_deep)
-    };
-    match read(nesting::SHALLOW) {
-        (value, false) => value,
-        (_, true) => nesting::on_large_stack(|| read(nesting::READ_MAX).0),
+    let mut reader = Reader::new(from, nesting::SHALLOW);
+    let value = T::deserialize(&mut reader);
+    if reader.is_too_deep {
+        return nesting::on_large_stack(|| {
+            let mut reader = Reader::new(from, nesting::READ_MAX);
+            Ok((T::deserialize(&mut reader)?, reader.consumed()))
+        });
     }
+    Ok((value?, reader.consumed()))
 }
 
 /// bincode counts the bytes of each value before it looks whether they are there, and reads nothing more once there were too many. That matters to types that
@@ -52,12 +51,24 @@ struct Reader<'de> {
 }
 
 impl<'de> Reader<'de> {
+    #[inline]
+    fn new(from: &'de [u8], levels: u32) -> Self {
+        let mut reader =
+            Self { rest: from, withheld: 0, length: from.len(), missing: 0, levels, is_too_deep: false };
+        reader.withhold(DECODED_BYTES_MAX);
+        reader
+    }
+
     /// Reads the parts of a value. The limit keeps crafted bytes from overflowing the stack.
     #[inline]
     fn nested<T>(
         &mut self,
         read: impl FnOnce(&mut Self) -> Result<T, DecodeError>,
     ) -> Result<T, DecodeError> {
+        // A recursive value owns memory, so one that is not dropped needs no counting.
+        if !needs_drop::<T>() {
+            return read(self);
+        }
         if self.levels == 0 {
             self.is_too_deep = true;
             return Err(DecodeError::OtherString(nesting::too_deep(nesting::READ_MAX)));
