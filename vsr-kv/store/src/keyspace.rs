@@ -3,7 +3,8 @@
 
 use super::{
     Moment, Version,
-    map::{Entry, Key, Map, own, shard_of},
+    key::Key,
+    map::{Entry, Map, own, shard_of},
 };
 use bytes::Bytes;
 use std::{collections::BTreeSet, mem};
@@ -60,7 +61,7 @@ impl Keyspace {
         for (key, entry) in entries.iter() {
             size.add(key, entry);
             digest = digest.wrapping_add(entry.digest());
-            deadlines.extend(entry.expires.map(|at| (at, Key::from_slice(key))));
+            deadlines.extend(entry.expires.map(|at| (at, entries.shared_key(key))));
         }
         Self { entries, deadlines, digest, size, unsealed: None, moment }
     }
@@ -147,9 +148,9 @@ impl Keyspace {
         }
         let entry = Entry::new(key, own(value), expires, changed);
         self.digest = self.digest.wrapping_add(entry.digest());
-        self.deadlines.extend(expires.map(|at| (at, Key::from_slice(key))));
         self.size.add(key, &entry);
         self.entries.insert(key, entry);
+        self.deadlines.extend(expires.map(|at| (at, self.entries.shared_key(key))));
     }
 
     /// Changes the value, or the deadline, of a key that is there.
@@ -168,7 +169,7 @@ impl Keyspace {
             (result, is_deferred)
         })?;
         if is_deferred && let Some(unsealed) = &mut self.unsealed {
-            unsealed.insert(Key::from_slice(key));
+            unsealed.insert(self.entries.shared_key(key));
         }
         if !self.contains(key) {
             self.remove(key);
@@ -186,7 +187,7 @@ impl Keyspace {
         let (after, new) = (entry.digest(), entry.expires);
         self.digest = self.digest.wrapping_sub(before).wrapping_add(after);
         if old != new {
-            let own = Key::from_slice(key);
+            let own = self.entries.shared_key(key);
             if let Some(at) = old {
                 self.deadlines.remove(&(at, own.clone()));
             }

@@ -3,6 +3,7 @@
 
 mod expiry;
 pub mod glob;
+mod key;
 mod keyspace;
 mod listing;
 mod map;

@@ -1,6 +1,7 @@
 //! A map of which a copy costs next to nothing: it is cut into shards, and whoever writes to a shard that a copy shares copies that
 //! shard alone. So a snapshot of millions of keys does not stop the replica, neither when it is taken nor at the first write after it.
 
+use super::key::{INLINE_BYTES_MAX, Key};
 use bytes::Bytes;
 use smallvec::SmallVec;
 use std::{collections::BTreeMap, fmt, hint::black_box, mem, sync::Arc};
@@ -23,9 +24,6 @@ const FREED_AT_ONCE: usize = 256;
 pub(super) fn own(bytes: &[u8]) -> Bytes {
     Bytes::copy_from_slice(bytes)
 }
-
-/// A key; a short one needs no memory of its own.
-pub(super) type Key = SmallVec<[u8; 23]>;
 
 /// What is under a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,7 +82,7 @@ impl Entry {
     }
 }
 
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub(super) struct Shard {
     /// In the order of the keys, side by side; one or two, as most are until there are many keys, are in the shard itself. To find a
     /// key is to wait for memory: each step from one place to another costs as much as all that is done with what lies there.
@@ -143,6 +141,10 @@ impl Shard {
         match found {
             Ok(at) => self.entries[at].1 = entry,
             Err(at) => {
+                // Doubling would leave up to half of the slots empty, and they are the largest cost of a small entry.
+                if self.entries.len() == self.entries.capacity() {
+                    self.entries.reserve_exact(self.spare_slots());
+                }
                 self.entries.insert(at, (Key::from_slice(key), entry));
                 self.tags.insert(at, tag);
             }
@@ -150,10 +152,35 @@ impl Shard {
         found.is_err()
     }
 
+    /// Returns the number of slots by which the array grows.
+    fn spare_slots(&self) -> usize {
+        self.entries.len() / 8 + 2
+    }
+
+    /// Frees unused slots, because `maxmemory` counts a deleted key as free memory.
+    fn remove_at(&mut self, at: usize) -> Entry {
+        self.tags.remove(at);
+        let (_, entry) = self.entries.remove(at);
+        if self.entries.capacity() > self.entries.len() + 2 * self.spare_slots() {
+            self.entries.shrink_to_fit();
+            self.tags.shrink_to_fit();
+        }
+        entry
+    }
+
     /// In the order of the keys.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&[u8], &Entry)> {
         let array = self.entries.iter().map(|(key, entry)| (key, entry));
         array.chain(&self.tree).map(|(key, entry)| (key.as_slice(), entry))
+    }
+}
+
+impl Clone for Shard {
+    fn clone(&self) -> Self {
+        // `SmallVec::clone` would round the capacity up to a power of two.
+        let mut entries = SmallVec::with_capacity(self.entries.len());
+        entries.extend(self.entries.iter().cloned());
+        Self { entries, tags: self.tags.clone(), tree: self.tree.clone(), gone: self.gone }
     }
 }
 
@@ -198,6 +225,20 @@ impl Map {
         self.shards[key.shard].get(key)
     }
 
+    /// Returns `key` in a form that shares its bytes with the stored key, if there is one.
+    pub(super) fn shared_key(&self, key: &[u8]) -> Key {
+        if key.len() <= INLINE_BYTES_MAX {
+            return Key::from_slice(key);
+        }
+        let hashed = Hashed::new(key);
+        let shard = &self.shards[hashed.shard];
+        let stored = match shard.find(hashed) {
+            Some(at) => Some(&shard.entries[at].0),
+            None => shard.tree.get_key_value(key).map(|(stored, _)| stored),
+        };
+        stored.map_or_else(|| Key::from_slice(key), Key::clone)
+    }
+
     /// Brings into the cache what a look at the first of these keys needs. Each step is taken for all keys before the next, so that they wait together.
     pub(super) fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
         type Each<T> = SmallVec<[T; PREFETCH_MAX]>;
@@ -218,7 +259,7 @@ impl Map {
         });
         let found: Each<_> = found.collect();
         for (key, entry) in &found {
-            black_box((key.spilled(), entry.value.len(), entry.changed, entry.digest));
+            black_box((key.len(), entry.value.len(), entry.changed, entry.digest));
         }
         for (key, Entry { value, .. }) in &found {
             black_box((key.first().copied(), value.first().copied(), value.last().copied()));
@@ -247,10 +288,7 @@ impl Map {
 
     pub(super) fn remove(&mut self, key: &[u8]) -> Option<Entry> {
         let removed = match self.shard_with(key)? {
-            (shard, Some(at)) => {
-                shard.tags.remove(at);
-                shard.entries.remove(at).1
-            }
+            (shard, Some(at)) => shard.remove_at(at),
             (shard, None) => shard.tree.remove(key)?,
         };
         self.len -= 1;

@@ -1,15 +1,14 @@
 //! The size of the store, which `maxmemory` is compared with.
 
-use super::{Expiry, Operation, Store, map::Entry};
+use super::{Operation, Store, map::Entry};
 use std::sync::{
     Arc,
     atomic::{AtomicU64, Ordering},
 };
 
-/// Memory of an entry besides its key and value: its slot in a shard, spare capacity and allocator overhead.
-const ENTRY_BYTES: u64 = 200;
-/// Memory of a deadline besides its copy of the key.
-const DEADLINE_BYTES: u64 = 80;
+/// Memory of an entry besides its key and value: its slot in a shard, spare capacity, allocator overhead and a deadline. The deadline
+/// counts even if the key has none, so that a full store has room for `EXPIRE` on every key.
+const ENTRY_BYTES: u64 = 320;
 
 /// Shows the [size](Store::used_bytes) of a store to other tasks and threads.
 #[derive(Clone, Debug, Default)]
@@ -23,13 +22,13 @@ impl Meter {
     }
 }
 
-fn entry_bytes(key: usize, value: usize, expires: bool) -> u64 {
-    ENTRY_BYTES + (key + value) as u64 + if expires { DEADLINE_BYTES + key as u64 } else { 0 }
+fn entry_bytes(key: usize, value: usize) -> u64 {
+    ENTRY_BYTES + (key + value) as u64
 }
 
 impl Entry {
     pub(super) fn bytes(&self, key: &[u8]) -> u64 {
-        entry_bytes(key.len(), self.value.len(), self.expires.is_some())
+        entry_bytes(key.len(), self.value.len())
     }
 }
 
@@ -56,23 +55,20 @@ impl Store {
 }
 
 impl Operation {
-    /// Returns the most that this operation adds to [`Store::used_bytes`] by writing values. A deadline that is added to an existing key is
-    /// not counted, because `EXPIRE` is a way to free memory.
+    /// Returns the most that this operation adds to [`Store::used_bytes`].
     #[must_use]
     pub fn growth_max(&self) -> u64 {
         /// The length of `i64::MIN` as text.
         const NUMBER_BYTES: usize = 20;
         match self {
-            Self::Set { key, value, expiry, .. } => {
-                entry_bytes(key.len(), value.len(), matches!(expiry, Expiry::At(_)))
-            }
-            Self::SetIfMissing { key, value }
+            Self::Set { key, value, .. }
+            | Self::SetIfMissing { key, value }
             | Self::Append { key, value }
-            | Self::CompareAndSet { key, new: value, .. } => entry_bytes(key.len(), value.len(), false),
-            Self::Add { key, .. } => entry_bytes(key.len(), NUMBER_BYTES, false),
+            | Self::CompareAndSet { key, new: value, .. } => entry_bytes(key.len(), value.len()),
+            Self::Add { key, .. } => entry_bytes(key.len(), NUMBER_BYTES),
             Self::SetMany { pairs } => {
                 let (pairs, _) = pairs.as_chunks::<2>();
-                pairs.iter().map(|[key, value]| entry_bytes(key.len(), value.len(), false)).sum()
+                pairs.iter().map(|[key, value]| entry_bytes(key.len(), value.len())).sum()
             }
             Self::Transaction { commands, .. } => commands.iter().map(Self::growth_max).sum(),
             Self::Get { .. }
@@ -99,7 +95,7 @@ impl Operation {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Condition, Moment, When};
+    use crate::{Condition, Expiry, Moment, When};
     use vsr_actor::Snapshot;
 
     #[test]

@@ -4,7 +4,7 @@ use super::{
     Condition, Expiry, PART_BYTES, Reply, Store, StoreError, VALUE_BYTES_MAX, length, parse_integer,
     value_or_nil,
 };
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use vsr_actor::free_aside;
 
 impl Store {
@@ -106,16 +106,13 @@ impl Store {
         }
         let known = self.keys.change(key, |entry| {
             // In place while nobody else looks at the value, so that many small appends do not copy it each time.
-            let mut value = match std::mem::take(&mut entry.value).try_into_mut() {
-                Ok(value) => value,
-                Err(shared) => {
-                    let mut value = BytesMut::with_capacity((shared.len() + more.len()).next_multiple_of(64));
-                    value.extend_from_slice(&shared);
-                    value
-                }
-            };
+            let mut value = Vec::from(std::mem::take(&mut entry.value));
+            if value.capacity() < before + more.len() {
+                // `maxmemory` does not count spare capacity, so it must stay small.
+                value.reserve_exact(more.len() + before / 16);
+            }
             value.extend_from_slice(more);
-            entry.value = value.freeze();
+            entry.value = value.into();
         });
         if known.is_none() {
             self.keys.put(key, more, None);

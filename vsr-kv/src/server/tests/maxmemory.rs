@@ -54,6 +54,26 @@ async fn a_full_store_refuses_growth_before_the_log_and_serves_the_rest() {
 }
 
 #[tokio::test]
+async fn a_full_store_sets_expiries_in_every_form_without_growing() {
+    let fake = Fake::default();
+    let mut peer = limited(&fake, 100).await.connect().await;
+    peer.exchange("MSET a 1 b 2 c 3 d 4", "+OK").await;
+    let before = fake.meter.used_bytes();
+    for (command, reply) in [
+        ("EVAL \"return redis.call('EXPIRE',KEYS[1],500)\" 1 a", ":1"),
+        (
+            "MULTI\r\nEXPIRE b 500\r\nEVAL \"return 1\" 0\r\nEXEC",
+            "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:1",
+        ),
+        ("EXPIRE c 500", ":1"),
+        ("GETEX d EX 500", "$1\r\n4"),
+    ] {
+        peer.exchange(command, reply).await;
+    }
+    assert_eq!(fake.meter.used_bytes(), before);
+}
+
+#[tokio::test]
 async fn exec_is_refused_if_the_store_filled_up_at_another_port() {
     let fake = Fake::default();
     let (mut peer, mut unlimited) =

@@ -23,7 +23,7 @@ fn each_replica_applies_its_own_limit_and_all_keep_the_same_data() {
     replicas[2].set("b", "1");
     for (replica, limit) in replicas.iter().zip([1024, 1_000_000, 0]) {
         await_metric(replica, "vsr_kv_maxmemory_bytes", limit);
-        await_metric(replica, "vsr_kv_store_bytes", 2403);
+        await_metric(replica, "vsr_kv_store_bytes", 2643);
     }
     assert!(replicas[0].say("SET c 1")[0].starts_with("-OOM "));
     assert_eq!(replicas[0].value("b"), "1");
