@@ -22,6 +22,7 @@ const DNS_NAME: u8 = 0x82;
 const IP_ADDRESS: u8 = 0x87;
 
 const SUBJECT_ALT_NAME: &[u8] = &[0x55, 0x1d, 17];
+const BASIC_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 19];
 const AUTHORITY_KEY_ID: &[u8] = &[0x55, 0x1d, 35];
 const EXTENDED_KEY_USAGE: &[u8] = &[0x55, 0x1d, 37];
 const SERVER_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 1];
@@ -179,6 +180,12 @@ impl Certificate {
             _ => None,
         };
         self.extension(SUBJECT_ALT_NAME).into_iter().flatten().filter_map(name).collect()
+    }
+
+    /// Returns whether the certificate has `CA:TRUE`.
+    #[must_use]
+    pub fn is_authority(&self) -> bool {
+        self.extension(BASIC_CONSTRAINTS).and_then(|mut it| it.value(BOOLEAN)).is_some_and(|flag| flag != [0])
     }
 
     /// Returns whether the extended key usage allows use by a server.

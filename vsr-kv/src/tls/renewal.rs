@@ -28,6 +28,17 @@ pub(super) fn objection(
     if let Some(why) = new.iter().find_map(|it| it.invalid_at(now)) {
         return Some(format!("comes with a CA certificate that {why}"));
     }
+    // Clients trust a root as it is, whatever its extensions.
+    if new[1..].iter().any(|it| !it.is_authority() && !it.names_as_issuer(it)) {
+        return Some("was issued by a certificate that is not a CA".into());
+    }
+    // If the current chain does not verify either, its algorithm is one that only the clients know.
+    let verifies = |chain: &[&Certificate]| chain.windows(2).all(|pair| pair[0].is_signed_by(pair[1]));
+    if !verifies(&new) && verifies(&current) {
+        return Some(
+            "has a signature that does not verify with the CA certificate that comes with it".into(),
+        );
+    }
     // Clients reject an expired certificate anyway, so there is nothing left to protect.
     if old_leaf.invalid_at(now).is_some() {
         return None;

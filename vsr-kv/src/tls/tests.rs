@@ -118,6 +118,16 @@ async fn a_certificate_that_clients_would_reject_is_not_used() {
         assert!(error.contains(reason), "{reason}: {error}");
         connect(&server, &client, "db.vsr.example").await.expect(reason);
     }
+    let mut params = CertificateParams::default();
+    params.distinguished_name.push(DnType::CommonName, "not a CA");
+    let not_a_ca = Ca::signed_by(params, KeyPair::generate().expect("entropy"), root).expect("valid");
+    for (ca, sent, reason) in
+        [(&not_a_ca, &not_a_ca, "not a CA"), (&intermediate, &ca("sub", Some(root)), "does not verify")]
+    {
+        files.issue("server", "db.vsr.example", ca, &sent.pem(), |_| ());
+        let error = server.renew().expect_err(reason).to_string();
+        assert!(error.contains(reason), "{reason}: {error}");
+    }
     files.issue("server", "*.vsr.example", &intermediate, &intermediate.pem(), |_| ());
     assert_eq!([server.renew(), server.renew()], [Ok(true), Ok(false)]);
     connect(&server, &client, "other.vsr.example").await.expect("the new certificate is in use");

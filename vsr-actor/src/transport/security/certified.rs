@@ -2,7 +2,7 @@
 
 use super::{CertificateFiles, PeerProof};
 use crate::pki::{Certificate, FileError, Identity, Trust, Verifier, explain_rejection};
-use std::sync::Arc;
+use std::{sync::Arc, time::SystemTime};
 use tokio_rustls::rustls::{
     Error,
     client::danger::ServerCertVerifier as _,
@@ -63,7 +63,14 @@ impl Certified {
         let as_server = self.verifier.verify_server_cert(leaf, &issuers, &any_name, &[], now);
         match as_server.and_then(|_| self.verifier.verify_client_cert(leaf, &issuers, now)) {
             Ok(_) => Ok(()),
-            Err(Error::InvalidCertificate(error)) => Err(explain_rejection(&error)),
+            Err(Error::InvalidCertificate(error)) => {
+                // The verifier's error does not say which certificate of the chain is out of date.
+                let mut dates = self.identity.chain().iter().map(|it| it.invalid_at(SystemTime::now()));
+                Err(match (dates.next().flatten(), dates.flatten().next()) {
+                    (None, Some(why)) => format!("comes with a CA certificate that {why}"),
+                    _ => explain_rejection(&error),
+                })
+            }
             Err(error) => Err(format!("is invalid: {error}")),
         }
     }

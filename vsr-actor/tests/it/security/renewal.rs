@@ -69,6 +69,17 @@ async fn a_certificate_that_peers_would_reject_is_not_used() {
         assert!(error.contains("own.pem") && error.contains(reason), "{reason}: {error}");
         assert!(connect(&own, &peer).await, "{reason}");
     }
+    let (mut params, key) = (CertificateParams::default(), KeyPair::generate().expect("there is entropy"));
+    (params.is_ca, params.not_after) = (IsCa::Ca(BasicConstraints::Unconstrained), date_time_ymd(2020, 1, 1));
+    let expired = params.signed_by(&key, &ours.issuer).expect("valid").pem();
+    let mut intermediate = Authority::new("intermediate");
+    intermediate.issuer = Issuer::new(params, key);
+    let issued = intermediate.sign("issued", "cluster-0", |_| ());
+    write(&files.certificate, &[&text(&issued.certificate), &expired]);
+    write(&files.key, &[&text(&issued.key)]);
+    let error = own.renew().expect_err("its CA has expired").to_string();
+    assert!(error.contains("a CA certificate that expired"), "{error}");
+
     ours.sign("own", "cluster-0", |it| it.extended_key_usages = vec![ServerAuth, ClientAuth]);
     assert_eq!([own.renew(), own.renew()], [Ok(true), Ok(false)]);
     assert!(connect(&own, &peer).await);
