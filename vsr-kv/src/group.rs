@@ -3,8 +3,11 @@
 mod addresses;
 mod any;
 mod in_process;
+#[cfg(test)]
+mod limit_tests;
 mod member;
 mod members;
+mod values;
 
 pub use any::AnyGroup;
 pub use in_process::InProcess;
@@ -27,17 +30,19 @@ use tokio::{
     task::JoinHandle,
     time::{Instant, timeout},
 };
+use values::{Growth, Values};
 use vsr_actor::{
     Client, FaultTolerance, Handle, Health, Outcome, ReplicaError, ReplicaId, RequestError, Status,
     StatusName, Ticket,
 };
 
-/// An operation of more bytes than this counts against [`LARGE_BYTES_MAX`]; smaller ones are bounded by their number, the window of
-/// the session.
+/// An operation that weighs more than this counts against [`LARGE_BYTES_MAX`]. The window of the session limits the number of the others.
 const LARGE_BYTES: usize = 512;
-/// Bytes of large operations that one front-end has under way. What is more waits here: the replicas would refuse it, and it would have
-/// to be sent again.
+/// The weight of large operations that a port has in flight. Others wait here, because a replica may apply all of them without sending
+/// a heartbeat in between.
 const LARGE_BYTES_MAX: usize = 4 << 20;
+/// So many bytes of a stored value weigh as much as one byte of a request, which must also be sent and written to disk.
+const VALUE_BYTES_PER_BYTE: usize = 4;
 
 /// What can be known and done of a group at one of its front-ends.
 pub trait Group: Clone + Debug + Send + Sync + 'static {
@@ -95,7 +100,7 @@ pub struct Front<G> {
     replica: ReplicaId,
     deadline: Duration,
     large: Arc<Semaphore>,
-    sharing: Arc<work::Sharing>,
+    values: Values,
     ahead: Arc<Ahead>,
 }
 
@@ -141,7 +146,7 @@ impl<G: Group> Front<G> {
     pub fn new(group: G, replica: ReplicaId, client: &Client<Store>, deadline: Duration) -> Self {
         let client = client.with_deadline(deadline);
         let large = Arc::new(Semaphore::new(LARGE_BYTES_MAX));
-        Self { group, client, replica, deadline, large, sharing: Arc::default(), ahead: Arc::default() }
+        Self { group, client, replica, deadline, large, values: Values::default(), ahead: Arc::default() }
     }
 
     /// Room for a large operation.
@@ -161,7 +166,10 @@ pub struct FrontTicket(Waiting);
 
 #[derive(Debug)]
 enum Waiting {
-    Small(Ticket<Reply>),
+    Small {
+        ticket: Ticket<Reply>,
+        _growth: Option<Growth>,
+    },
     /// Its room must be free again when the reply is there, not when a slow client has taken it.
     Large(JoinHandle<Result<Reply, RequestError>>),
 }
@@ -171,7 +179,7 @@ impl Future for FrontTicket {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         match &mut self.0 {
-            Waiting::Small(ticket) => Pin::new(ticket).poll(context),
+            Waiting::Small { ticket, .. } => Pin::new(ticket).poll(context),
             Waiting::Large(task) => Pin::new(task).poll(context).map(|ended| {
                 // The task ends early only together with the runtime.
                 ended.unwrap_or(Err(RequestError::Stopped { outcome: Outcome::Unknown }))
@@ -184,10 +192,11 @@ impl<G: Group> Backend for Front<G> {
     type Ticket = FrontTicket;
 
     async fn submit(&self, operation: Operation) -> Result<Self::Ticket, RequestError> {
-        let copies = self.sharing.is_copied_by(&operation);
-        let size = work::weight(&operation) + if copies { work::COPY_BYTES } else { 0 };
+        let (value_bytes, growth) = self.values.estimate(&operation, &self.client);
+        let size = work::weight(&operation) + value_bytes / VALUE_BYTES_PER_BYTE;
         if size <= LARGE_BYTES {
-            return Ok(FrontTicket(Waiting::Small(self.client.submit(operation).await?)));
+            let ticket = self.client.submit(operation).await?;
+            return Ok(FrontTicket(Waiting::Small { ticket, _growth: growth }));
         }
         let began = Instant::now();
         let room = self.room(size).await?;
@@ -196,7 +205,7 @@ impl<G: Group> Backend for Front<G> {
         let client = self.client.with_deadline(self.deadline.saturating_sub(waited));
         let ticket = client.submit(operation).await.map_err(|error| after(waited, error))?;
         Ok(FrontTicket(Waiting::Large(tokio::spawn(async move {
-            let _room = room;
+            let _held = (room, growth);
             ticket.await.map_err(|error| after(waited, error))
         }))))
     }

@@ -33,7 +33,7 @@ pub(super) const WALK_BYTES: usize = 64 << 10;
 /// The same for a command that makes the store hash a value again.
 const EDIT_BYTES: usize = 4 << 10;
 /// The same for an operation that copies a value: see [`Sharing`].
-pub(crate) const COPY_BYTES: usize = 64 << 10;
+pub(super) const COPY_BYTES: usize = 64 << 10;
 /// The same for each argument of a command, beyond the first few.
 const WORD_BYTES: usize = 16;
 const FREE_WORDS: usize = 32;
@@ -43,7 +43,7 @@ const UNCHECKED_EDITS_MAX: usize = 256;
 /// Returns the length that an operation counts as among those in flight. This keeps a batch of transactions from adding up to a stall.
 pub(crate) fn weight(operation: &Operation) -> usize {
     let Operation::Transaction { commands, .. } = operation else {
-        return operation.size() + extra_for_keys(operation);
+        return operation.size() + extra_for_keys(operation) + usize::from(operation.is_walk()) * WALK_BYTES;
     };
     let keys: usize = commands.iter().map(extra_for_keys).sum();
     let walks = commands.iter().filter(|command| command.is_walk()).count();
@@ -84,11 +84,11 @@ pub(crate) fn transaction_too_slow(steps: u64) -> ErrorText {
 /// Tracks whether a value was requested through the log since the last `APPEND`. The reply shares the value's memory, so the next `APPEND`
 /// may have to copy it.
 #[derive(Debug, Default)]
-pub(crate) struct Sharing(AtomicBool);
+pub(super) struct Sharing(AtomicBool);
 
 impl Sharing {
     /// Notes the next operation for the log, and returns whether it may copy a value.
-    pub(crate) fn is_copied_by(&self, operation: &Operation) -> bool {
+    pub(super) fn is_copied_by(&self, operation: &Operation) -> bool {
         match operation {
             Operation::Append { .. } => self.0.swap(false, Ordering::Relaxed),
             Operation::Get { .. }

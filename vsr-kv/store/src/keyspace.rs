@@ -4,6 +4,7 @@
 use super::{
     Moment, Version,
     key::Key,
+    large_values::Index,
     map::{Entry, Map, own, shard_of},
 };
 use bytes::Bytes;
@@ -21,6 +22,7 @@ pub(super) struct Keyspace {
     size: Size,
     /// During a transaction: the keys whose entries were edited, and still have their former digest.
     unsealed: Option<BTreeSet<Key>>,
+    large: Index,
     moment: Moment,
 }
 
@@ -58,12 +60,14 @@ impl Keyspace {
     pub(super) fn restored(entries: Map, moment: Moment) -> Self {
         let mut deadlines = BTreeSet::new();
         let (mut digest, mut size) = (0_u128, Size::default());
+        let large = Index::default();
         for (key, entry) in entries.iter() {
+            large.update(key, 0, entry.value.len());
             size.add(key, entry);
             digest = digest.wrapping_add(entry.digest());
             deadlines.extend(entry.expires.map(|at| (at, entries.shared_key(key))));
         }
-        Self { entries, deadlines, digest, size, unsealed: None, moment }
+        Self { entries, deadlines, digest, size, unsealed: None, large, moment }
     }
 
     /// What is enough to read: the same entries at the same moment.
@@ -74,6 +78,7 @@ impl Keyspace {
             digest: self.digest,
             size: self.size,
             unsealed: None,
+            large: Index::default(),
             moment: self.moment,
         }
     }
@@ -90,6 +95,10 @@ impl Keyspace {
 
     pub(super) fn entries(&self) -> &Map {
         &self.entries
+    }
+
+    pub(super) fn large(&self) -> &Index {
+        &self.large
     }
 
     pub(super) fn digest(&self) -> u128 {
@@ -151,6 +160,7 @@ impl Keyspace {
         self.size.add(key, &entry);
         self.entries.insert(key, entry);
         self.deadlines.extend(expires.map(|at| (at, self.entries.shared_key(key))));
+        self.large.update(key, 0, value.len());
     }
 
     /// Changes the value, or the deadline, of a key that is there.
@@ -182,7 +192,9 @@ impl Keyspace {
         let entry = self.entries.get_mut(key)?;
         let (before, old) = (entry.digest(), entry.expires);
         self.size.subtract(key, entry);
+        let length = entry.value.len();
         let result = change(entry);
+        self.large.update(key, length, entry.value.len());
         self.size.add(key, entry);
         let (after, new) = (entry.digest(), entry.expires);
         self.digest = self.digest.wrapping_sub(before).wrapping_add(after);
@@ -205,6 +217,7 @@ impl Keyspace {
         if let Some(at) = entry.expires {
             self.deadlines.remove(&(at, Key::from_slice(key)));
         }
+        self.large.update(key, entry.value.len(), 0);
         self.entries.note_gone(shard_of(key), entry.changed);
         shown.then_some(entry.value)
     }
@@ -212,6 +225,7 @@ impl Keyspace {
     pub(super) fn clear(&mut self) {
         // Whoever watches a missing key may find it changed: one number for all keys that ever were.
         self.entries = Map::emptied(self.moment.op);
+        self.large.clear();
         free_aside(mem::take(&mut self.deadlines));
         (self.digest, self.size) = (0, Size::default());
     }

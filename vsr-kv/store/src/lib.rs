@@ -5,6 +5,7 @@ mod expiry;
 pub mod glob;
 mod key;
 mod keyspace;
+mod large_values;
 mod listing;
 mod map;
 mod meter;
@@ -17,6 +18,7 @@ mod transaction;
 mod wire;
 mod work;
 
+pub use large_values::LargeValues;
 pub use meter::Meter;
 pub use moment::{Moment, Version};
 pub use operation::{Condition, Expiry, ExpiryCondition, Operation, TimeUnit, When};
