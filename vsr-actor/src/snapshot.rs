@@ -84,8 +84,8 @@ pub trait Snapshot: Send + 'static {
     fn snapshot(&self) -> Frozen;
 
     /// Takes over a state that [`snapshot`](Self::snapshot) wrote, in place: what is not state (handles, caches) may stay. The replica does
-    /// nothing else meanwhile; a state of more than 64 KiB is restored on a thread of tokio's that may block, so that whoever shares the
-    /// runtime goes on.
+    /// nothing else meanwhile; a state of more than 64 KiB is restored on a thread of tokio's that may block, so that other tasks on the
+    /// runtime continue.
     ///
     /// # Errors
     /// When the bytes are not such a state; the replica then stops.

@@ -15,7 +15,7 @@ pub(crate) struct Endpoint<R> {
     pub(crate) reads: Option<mpsc::Sender<ReadJob>>,
     /// The latest view that the replica saw start, and its primary.
     pub(crate) started: Option<(ViewNumber, ReplicaId)>,
-    /// The version of the state machine that it knows to be in force. It is never taken back. `None` before the replica has a group.
+    /// The version of the state machine that is active, as far as the replica knows. It never decreases. `None` before the replica has a group.
     pub(crate) version: Option<u32>,
     /// Why the replica stopped, if it did so by itself and was not started again.
     pub(crate) failed: Option<Arc<str>>,
@@ -39,7 +39,7 @@ pub(crate) fn latest<R>(endpoints: &[Endpoint<R>]) -> Option<(ViewNumber, Replic
     endpoints.iter().filter(|endpoint| endpoint.queue.is_some()).filter_map(|endpoint| endpoint.started).max()
 }
 
-/// The version of the state machine that is in force, if a replica knows it.
+/// The version of the state machine that is active, if a replica knows it.
 pub(crate) fn version<R>(endpoints: &[Endpoint<R>]) -> Option<u32> {
     endpoints.iter().filter_map(|endpoint| endpoint.version).max()
 }

@@ -307,7 +307,7 @@ impl<M: StateMachine> Client<M> {
         }
     }
 
-    /// Returns the version in force, if an operation that was introduced in `needed` can be encoded now.
+    /// Returns the active version, if an operation that was introduced in `needed` can be encoded now.
     #[inline]
     fn usable_version(&self, needed: u32) -> Result<u32, RequestError> {
         Self::usable(needed, if M::VERSION > 0 { version(&self.way.endpoints.borrow()) } else { Some(0) })
