@@ -9,8 +9,8 @@ use tokio::time::interval;
 use tracing::{info, warn};
 use vsr_actor::ReplicaId;
 
-/// Set aside for the log, which is also kept in memory, and for buffers.
-const RESERVED_BYTES: u64 = 512 << 20;
+/// Set aside for the log, of which up to 512 MiB are also kept in memory, and for buffers.
+const RESERVED_BYTES: u64 = 768 << 20;
 const METRIC_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A number of bytes in Redis's notation.
@@ -160,6 +160,6 @@ mod tests {
             files.push((name, text));
             assert_eq!(with(&files), Some(bytes), "{name}");
         }
-        assert_eq!([500 << 20, 2 << 30].map(default_maxmemory), [100 << 20, 768 << 20]);
+        assert_eq!([500 << 20, 2 << 30].map(default_maxmemory), [100 << 20, 640 << 20]);
     }
 }
