@@ -185,8 +185,9 @@ impl From<UnreadableState> for io::Error {
 
 /// Takes over a state.
 pub(crate) fn restore<T: DeserializeOwned + 'static>(from: &mut dyn io::Read) -> io::Result<T> {
-    let state = on_large_stack(|| state_decoder::read(from, &Notes::off()));
-    state.inspect(|_| StoredType::state::<T>().was_restored()).map_err(|error| {
+    let mut counted = io::Read::take(from, u64::MAX);
+    let state = on_large_stack(|| state_decoder::read(&mut counted, &Notes::off()));
+    state.inspect(|_| StoredType::state::<T>().was_restored(u64::MAX - counted.limit())).map_err(|error| {
         let why = format!("these bytes are no {}: {}", type_name::<T>(), cannot_read(&error));
         io::Error::new(io::ErrorKind::InvalidData, why)
     })

@@ -5,7 +5,7 @@ use crate::panics::caught;
 use serde::de::DeserializeOwned;
 use std::{
     any::TypeId,
-    cell::RefCell,
+    cell::Cell,
     collections::BTreeMap,
     sync::{Mutex, PoisonError},
 };
@@ -23,8 +23,8 @@ pub struct StoredType {
 static PROBED: Mutex<BTreeMap<TypeId, Layout>> = Mutex::new(BTreeMap::new());
 
 thread_local! {
-    /// The state types that were restored inside [`StoredType::restored_in`].
-    static RESTORED: RefCell<Option<Vec<StoredType>>> = const { RefCell::new(None) };
+    /// See [`StoredType::restored_in`].
+    static RESTORED: Cell<Option<(StoredType, u64)>> = const { Cell::new(None) };
 }
 
 impl PartialEq for StoredType {
@@ -34,16 +34,16 @@ impl PartialEq for StoredType {
 }
 
 impl StoredType {
-    /// Calls a `Snapshot::restore`, and returns the first serde types that it has read. Its signature has no other way to report them.
-    pub(crate) fn restored_in<T>(restore: impl FnOnce() -> T) -> (T, Vec<Self>) {
-        RESTORED.set(Some(Vec::new()));
-        (restore(), RESTORED.take().unwrap_or_default())
+    /// Calls a `Snapshot::restore`, and returns the last serde type that it has read, with the number of bytes of that value. Its signature
+    /// has no other way to report them.
+    pub(crate) fn restored_in<T>(restore: impl FnOnce() -> T) -> (T, Option<(Self, u64)>) {
+        RESTORED.set(None);
+        (restore(), RESTORED.take())
     }
 
     /// Reports to [`restored_in`](Self::restored_in) that a value of this type was read.
-    pub(super) fn was_restored(self) {
-        RESTORED
-            .with_borrow_mut(|all| all.iter_mut().filter(|all| all.len() < 2).for_each(|all| all.push(self)));
+    pub(super) fn was_restored(self, bytes: u64) {
+        RESTORED.set(Some((self, bytes)));
     }
 
     pub(crate) fn operation<T: DeserializeOwned + 'static>() -> Self {

@@ -204,13 +204,15 @@ pub(crate) fn restore(
     types.check_state(reader.state)?;
     let (restored, read) =
         StoredType::restored_in(|| called("restore", || forms::restore(machine, &mut reader)));
-    let restored = restored?;
+    let (restored, consumed) = (restored?, reader.consumed());
     if let Some(reason) = reader.failed {
         let what = format!("cannot read the state of a snapshot: {reason}");
         return Err(StorageError::new(what).for_a_person().into());
     }
     restored.map_err(|error| ReplicaError::Callback { callback: "restore", reason: error.to_string() })?;
-    Ok(types.check_restored(reader.state, &read)?)
+    // A `restore` that reads more than one serde value is a custom encoding.
+    let read = read.filter(|(_, bytes)| *bytes == consumed);
+    Ok(read.map_or(Ok(()), |(read, _)| types.check_restored(reader.state, read))?)
 }
 
 /// The first operation of `range`, unless it is left to be decoded in its turn.

@@ -26,6 +26,11 @@ impl<'a> StateReader<'a> {
         Self { state, offset: 0, part: Bytes::new(), failed: None, is_wanted: None }
     }
 
+    /// Returns how many bytes were read.
+    pub(crate) fn consumed(&self) -> u64 {
+        self.offset - self.part.len() as u64
+    }
+
     /// The same, to be given up with what `is_wanted` refers to: a process ends when its threads have, and a state may be large.
     pub(crate) fn while_wanted(self, is_wanted: Weak<()>) -> Self {
         Self { is_wanted: Some(is_wanted), ..self }

@@ -441,9 +441,9 @@ async fn a_hand_written_snapshot_may_migrate_between_types() {
         }
 
         fn restore(&mut self, from: &mut dyn io::Read) -> io::Result<()> {
-            let mut format = 0_u8;
-            format.restore(from)?;
-            if format == self.0 { self.1.restore(from) } else { Pay::default().restore(from) }
+            let mut format = [0];
+            from.read_exact(&mut format)?;
+            if format == [self.0] { self.1.restore(from) } else { Pay::default().restore(from) }
         }
     }
     impl<T: Value + Default> StateMachine for Versioned<T> {

@@ -38,11 +38,10 @@ impl TypeCheck {
         checked.save()
     }
 
-    /// Checks a state after `restore` has read it as the serde types `read`, and before the state machine is used.
-    pub(crate) fn check_restored(&self, state: &State, read: &[StoredType]) -> Result<(), StorageError> {
+    /// Checks a state after `restore` has read it as one value of the type `read`, and before the state machine is used.
+    pub(crate) fn check_restored(&self, state: &State, read: StoredType) -> Result<(), StorageError> {
         {
             let checked = &mut *self.lock();
-            let [read] = read else { return Ok(()) };
             if !checked.is_by_hand || checked.state.stored.as_ref().is_some_and(Layout::is_dynamic) {
                 return Ok(());
             }
@@ -50,7 +49,7 @@ impl TypeCheck {
                 checked.warn_of(Some(checked.state.name.to_owned()));
                 return Ok(());
             }
-            checked.state.own = Some((*read, read.layout()));
+            checked.state.own = Some((read, read.layout()));
         }
         self.check_own_state(state, true)
     }
