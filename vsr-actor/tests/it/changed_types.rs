@@ -123,6 +123,12 @@ fn is_refused<T>(result: Result<T, ReplicaError>) {
     assert!(text.contains("`from` in `") && text.contains("was number 1 and is number 2"), "{text}");
 }
 
+/// Waits for a replica to stop. The timeout turns a missed change into a failure instead of a hang.
+async fn stopped(replica: &Handle<impl StateMachine>) -> Result<(), ReplicaError> {
+    let timeout = std::time::Duration::from_secs(60);
+    tokio::time::timeout(timeout, replica.join()).await.expect("the replica must stop")
+}
+
 /// Collects the warnings about types.
 fn warnings<M: StateMachine>(builder: ReplicaBuilder<M>) -> (ReplicaBuilder<M>, Arc<Mutex<String>>) {
     let all = Arc::new(Mutex::new(String::new()));
@@ -293,7 +299,7 @@ async fn a_replica_that_joins_with_other_types_stops_although_descriptions_are_l
         network.start_filtered(IDS[0], ReplicaBuilder::new(IDS[0], [IDS[0]], printer()), loses_five).await;
     first.client().request(PAY).await.expect("it is a group of one");
     let second = network.add(&first, joining(printer::<Swapped>())).await;
-    is_refused(second.join().await);
+    is_refused(stopped(&second).await);
     assert_eq!(second.status().protocol.applied.0, 0);
     first.client().request(PAY).await.expect("the group continues");
 }
@@ -304,7 +310,7 @@ async fn a_refused_replica_joins_with_the_right_binary() {
     let first = network.start(IDS[0], ReplicaBuilder::new(IDS[0], [IDS[0]], printer())).await;
     first.client().request(hidden()).await.expect("it is a group of one");
     let wrong = network.add(&first, joining(printer::<(Iban, Swapped)>()).data_dir(&directory.0)).await;
-    is_refused(wrong.join().await);
+    is_refused(stopped(&wrong).await);
     let right = network.start(IDS[1], joining(printer::<(Iban, Pay)>()).data_dir(&directory.0)).await;
     let read = right.client().read_linearizable(|printer| printer.0.clone()).await;
     assert_eq!(read, Ok(vec![format!("{:?}", hidden())]));
@@ -322,7 +328,7 @@ async fn a_founder_with_other_types_stops_although_the_announcement_is_lost() {
     let wrong = ReplicaBuilder::new(IDS[2], IDS, printer::<Swapped>()).data_dir(&directory.0);
     let wrong = network.start(IDS[2], wrong).await;
     first.client().request(PAY).await.expect("the others are a majority");
-    is_refused(wrong.join().await);
+    is_refused(stopped(&wrong).await);
     assert_eq!(wrong.status().protocol.applied.0, 0);
     let right = network
         .start(IDS[2], ReplicaBuilder::new(IDS[2], IDS, printer::<Pay>()).data_dir(&directory.0))
@@ -370,7 +376,7 @@ async fn named_encoding_does_not_excuse_data_that_was_written_without_names() {
     let (mut network, old, new) = (Network::default(), with_log(keeper(), PAY).await, Directory::new());
     let first = network.start(IDS[0], alone(&old.0, Keeper::<Pay, true>(Vec::new()))).await;
     let second = network.add(&first, joining(Keeper::<Swapped, true>(Vec::new())).data_dir(&new.0)).await;
-    is_refused(second.join().await);
+    is_refused(stopped(&second).await);
 }
 
 /// An actor whose replicated state is in a field.
@@ -426,7 +432,7 @@ async fn a_snapshot_that_was_forwarded_by_hand_opens_only_with_its_type() {
     // Its type shows only when the replica's task restores it.
     let by_hand =
         alone(&directory.0, teller::<_, true>(Swapped::default())).start().await.expect("it starts");
-    is_refused(by_hand.join().await);
+    is_refused(stopped(&by_hand).await);
     is_refused(restored::<Swapped>(&directory).await);
     assert_eq!(restored(&directory).await.expect("the type is the same"), (PAY, 1));
 }
@@ -573,7 +579,7 @@ async fn named_replies_of_one_type_are_still_compared() {
         replicas.push(network.start(id, till::<Receipt>(id, &directory, u32::from(id == IDS[2]))).await);
     }
     pay(&replicas[0]).await;
-    let error = replicas[2].join().await.expect_err("its replies differ");
+    let error = stopped(&replicas[2]).await.expect_err("its replies differ");
     let first_interval = vsr_actor::vsr_core::StopReason::NotDeterministic {
         after: vsr_actor::OpNumber(0),
         until: vsr_actor::OpNumber(10),

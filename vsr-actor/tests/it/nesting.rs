@@ -84,7 +84,8 @@ async fn state_is_limited<const NAMED: bool>() {
     cluster.crash(id).await.expect("it runs");
     cluster.restart(id).await.expect("it starts");
     assert_eq!(client.request(Chain::End).await, Ok(last + 1), "the log was kept");
-    let reason = failures.recv().await.expect("the replica reports why");
+    let reason = tokio::time::timeout(std::time::Duration::from_secs(60), failures.recv()).await;
+    let reason = reason.ok().flatten().expect("the replica reports why");
     assert!(reason.contains(&format!("more than {} levels", limit(NAMED))), "{reason}");
 }
 
