@@ -327,6 +327,11 @@ async fn a_founder_with_other_types_stops_although_the_announcement_is_lost() {
     let _second = network.start(IDS[1], ReplicaBuilder::new(IDS[1], IDS, printer::<Pay>())).await;
     let wrong = ReplicaBuilder::new(IDS[2], IDS, printer::<Swapped>()).data_dir(&directory.0);
     let wrong = network.start(IDS[2], wrong).await;
+    // Otherwise it may miss the first entry and fetch it, which is checked in another way.
+    let mut status = wrong.watch_status();
+    while status.latest().protocol.status != vsr_actor::StatusName::Normal {
+        status.next().await;
+    }
     first.client().request(PAY).await.expect("the others are a majority");
     is_refused(stopped(&wrong).await);
     assert_eq!(wrong.status().protocol.applied.0, 0);
