@@ -28,7 +28,10 @@ fn mutants_fail_their_scenarios() {
 
 #[test]
 fn every_mutation_has_a_scenario() {
-    let core = Mutation::ALL.iter().map(|it| it.name()).chain(RuleSwitch::ALL.iter().map(|it| it.name()));
+    #[expect(deprecated, reason = "these two have no effect, so no scenario can detect them")]
+    let retired = [Mutation::DeferWhatIsAwaited, Mutation::DeferInFullLog];
+    let mutations = Mutation::ALL.iter().filter(|it| !retired.contains(it));
+    let core = mutations.map(|it| it.name()).chain(RuleSwitch::ALL.iter().map(|it| it.name()));
     for name in core.chain(StorageMutation::ALL.iter().map(|it| it.name())) {
         assert!(trials().any(|it| it.switch == name), "{name} is in no scenario");
     }

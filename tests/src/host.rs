@@ -18,8 +18,8 @@ use crate::{
 use bytes::Bytes;
 use std::{collections::BTreeMap, mem, rc::Rc};
 use vsr_core::{
-    Answer, Asked, Body, Config, Effect, Entry, Event, Input, Message, Now, OpNumber, ReadId, Refusal,
-    Replica, ReplicaId, Restored, StartError, Status, StatusName, StopReason, Time, ViewNumber, WriteId,
+    Answer, Asked, Config, Effect, Entry, Event, Input, Message, Now, OpNumber, ReadId, Refusal, Replica,
+    ReplicaId, Restored, StartError, Status, StatusName, StopReason, Time, ViewNumber, WriteId,
 };
 
 /// Turns of one instant that are still no endless loop.
@@ -109,8 +109,6 @@ pub struct Host {
     pub(crate) machine: Box<dyn Hosted>,
     pub(crate) disk: Disk,
     pub(crate) storage: Storage,
-    /// It [defers](Replica::end_turn_deferring) in each turn that has inputs, but neither its timer nor a heartbeat.
-    pub(crate) defers: bool,
     /// How its snapshots are written out.
     pub(crate) snapshots: Storage,
     /// How states that arrive are staged.
@@ -150,11 +148,6 @@ pub struct Host {
     follow_ups: Vec<Input>,
 }
 
-/// Whether it comes by the clock, also when no client asks.
-fn is_timed(input: &Input) -> bool {
-    matches!(input, Input::Timer | Input::Message(Message { body: Body::Commit { .. }, .. }))
-}
-
 impl Host {
     pub(crate) fn new(index: usize, config: Config, storage: Storage, subject: Rc<dyn Subject>) -> Self {
         Self {
@@ -166,7 +159,6 @@ impl Host {
             subject,
             disk: Disk::default(),
             storage,
-            defers: false,
             snapshots: storage,
             stages: storage,
             states: States::default(),
@@ -357,7 +349,6 @@ impl Host {
         if let Some(core) = &mut self.core {
             core.set_writes_at_once(self.storage == Storage::AtOnce);
         }
-        let defers = self.defers && !inputs.is_empty() && !inputs.iter().any(is_timed);
         let (mut inputs, mut requests) = (inputs.drain(..).peekable(), Vec::new());
         while let (Some(input), Some(core)) = (inputs.next(), &mut self.core) {
             *watch.steps += 1;
@@ -373,11 +364,7 @@ impl Host {
         let mut is_done = false;
         for round in 0.. {
             let Some(core) = &mut self.core else { break };
-            if defers {
-                core.end_turn_deferring(now, &mut effects);
-            } else {
-                core.end_turn(now, &mut effects);
-            }
+            core.end_turn(now, &mut effects);
             if effects.is_empty() {
                 break;
             }

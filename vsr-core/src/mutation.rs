@@ -8,6 +8,7 @@ macro_rules! switches {
         pub enum $type { $($(#[$doc])* $name,)* }
 
         #[cfg(feature = "inject")]
+        #[allow(deprecated, reason = "the lists include deprecated switches")]
         impl $type {
             /// All of them.
             pub const ALL: &[Self] = &[$(Self::$name,)*];
@@ -254,9 +255,11 @@ switches! {
     NoCommitNudge = "no-commit-nudge",
     /// B16: leave a large commit to the next proposal or heartbeat.
     LargeCommitWaits = "large-commit-waits",
-    /// B17: defer operations that a client waits for.
+    /// Has no effect.
+    #[deprecated(note = "backups no longer defer applying")]
     DeferWhatIsAwaited = "defer-what-is-awaited",
-    /// B17: defer operations though the log needs a snapshot of them.
+    /// Has no effect.
+    #[deprecated(note = "backups no longer defer applying")]
     DeferInFullLog = "defer-in-full-log",
     /// P17: forward more than the primary has room for.
     ForwardWithoutCredit = "forward-without-credit",

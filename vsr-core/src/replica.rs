@@ -161,8 +161,6 @@ pub struct Replica {
     observed: bool,
     /// See [`set_writes_at_once`](Self::set_writes_at_once).
     writes_at_once: bool,
-    /// See [`has_deferred`](Self::has_deferred).
-    has_deferred: bool,
     rng: Rng,
     /// Draws what must differ at each start; `rng` does where there is none.
     identities: Option<Rng>,
@@ -296,7 +294,6 @@ impl Replica {
             leaving: false,
             observed: true,
             writes_at_once: false,
-            has_deferred: false,
             rng,
             identities,
             now,

@@ -247,8 +247,6 @@ pub const MUTANTS: &[Mutant] = &[
     mutant("B15", NeverMissAnybody, "dead_backup_of_an_idle_group_is_missed", claim("R0 hears R1")),
     mutant("B15", TellOfNobody, "peers_are_known_across_views", claim("R2 hears R0 R1")),
     mutant("B16", LargeCommitWaits, "large_commit_is_told_at_once", claim("R1 applied 4")),
-    mutant("B17", DeferWhatIsAwaited, "backup_defers_only_what_nobody_waits_for", claim("c1 4 answered")),
-    mutant("B17", DeferInFullLog, "backup_does_not_defer_in_a_log_that_fills_up", claim("R1 applied 5")),
     mutant("H9", ForgetTrace, "trace_goes_with_a_request", property("H9 trace")),
     mutant("P8", RefuseForwarded, "forwarded_request_is_not_refused", claim("not c1 1 refused")),
     mutant("P10", IgnoreLimits, "limits_that_differ_are_named", claim("R1 stopped LimitsDiffer")),

@@ -28,7 +28,6 @@ pub const RULES: &[Rule] = &[
     rule("B14", "The primary of an idle group speaks less and less often, and says when next; any request or vote, or a tick that is almost due, brings back the usual pace."),
     rule("B15", "Every replica knows which replicas are heard: the primary hears them itself, the backups are told by it."),
     rule("B16", "A large commit is told at once; a small one goes with the next proposal or heartbeat."),
-    rule("B17", "A backup may acknowledge and leave applying to a later turn, unless somebody waits at it or its log fills up."),
     rule("B18", "Backups ping each other, and every replica reports how many more failures the group survives; a link without evidence counts as missing."),
     // View change.
     rule("C1", "Waiting in a view change ends: votes and logs are sent again, and after a time-out the next view is tried."),

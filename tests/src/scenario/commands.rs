@@ -256,9 +256,6 @@ fn cluster(stage: &mut Stage, count: &str, options: &[&str]) -> Result<(), Strin
     if modes.contains(&"at-once-storage") {
         stage.world.hosts.iter_mut().for_each(|host| host.storage = Storage::AtOnce);
     }
-    if modes.contains(&"deferring") {
-        stage.world.hosts.iter_mut().for_each(|host| host.defers = true);
-    }
     if modes.contains(&"manual-snapshots") {
         stage.world.hosts.iter_mut().for_each(|host| host.snapshots = Storage::Delayed);
     }
@@ -268,8 +265,7 @@ fn cluster(stage: &mut Stage, count: &str, options: &[&str]) -> Result<(), Strin
     Ok(())
 }
 
-const MODES: [&str; 9] = [
-    "deferring",
+const MODES: [&str; 8] = [
     "unformed",
     "view-durable",
     "manual-turns",

@@ -4,8 +4,8 @@
 //! which `UPDATE_EXPECT=1` writes anew. `expect` commands are claims that no rewriting touches.
 //!
 //! # Commands
-//! - `cluster 3 [unformed] [view-durable] [deferring] [limit=value]…`: replicas R0, R1, …; formed and quiet unless told otherwise; view-durable ones
-//!   lose their log in every crash; deferring ones apply as late as they may. `clients c1 c2` registers.
+//! - `cluster 3 [unformed] [view-durable] [limit=value]…`: replicas R0, R1, …, by default formed and idle.
+//!   View-durable replicas lose their log in every crash. `clients c1 c2` registers clients.
 //! - `request R0 c1 put x 1`, `retry R1 c1` (all that is unanswered), `resend R1 c1 2` (that one, answered or not).
 //! - `read R1 c1 x`, `read R1 c1 x after 3`, `stale R1 c1 x`: reads beside the log, numbered for each client.
 //! - `deliver R0->R1 Prepare op2`: the oldest such message; `*` is anybody or anything, and `all` in front takes all of them.

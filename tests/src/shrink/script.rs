@@ -34,9 +34,6 @@ pub(super) fn lines(configs: &[Config], world: &World, recording: &Recording) ->
     if world.hosts.iter().any(|host| host.storage == Storage::AtOnce) {
         cluster += " at-once-storage";
     }
-    if world.hosts.iter().any(|host| host.defers) {
-        cluster += " deferring";
-    }
     if world.hosts.iter().any(|host| host.snapshots != Storage::Immediate) {
         cluster += " manual-snapshots";
     }

@@ -209,7 +209,6 @@ impl Course {
         let configs = swarm.configs(options.mutations);
         let mut world = World::new(configs, swarm.storage, trace, prng.bits(), &subject);
         world.checkers.unchecked = options.unchecked;
-        world.hosts.iter_mut().for_each(|host| host.defers = swarm.defers);
         let mode = if swarm.forgets { StorageMode::ViewDurable } else { StorageMode::Durable };
         world.equip(mode, options.storage);
         let site = |prng: &mut Prng| {

@@ -34,8 +34,6 @@ pub(super) struct Swarm {
     pub(super) storage: Storage,
     /// The run ends with drills, and its rollbacks may cross membership changes.
     pub(super) drills: bool,
-    /// Backups apply as late as they may.
-    pub(super) defers: bool,
     /// Every crash takes the log; the record stays (VIEW-DURABLE).
     pub(super) forgets: bool,
     /// At most a minority is without a log at one time.
@@ -153,7 +151,6 @@ impl Swarm {
             limits.untold_ops_max = programs.pick(&[0, 1, 3]);
         }
         Self {
-            defers: may_differ && programs.chance(750),
             // A user's simulation, which always chooses the snapshot interval, has operations and invariants that the drills know nothing of.
             drills: options.snapshot_interval_ops.is_none() && Prng::new(programs.bits()).chance(500),
             versions,

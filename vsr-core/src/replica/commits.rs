@@ -1,6 +1,6 @@
 //! From committed to applied: each operation goes to the state machine once, in order (rule B8, P9).
 
-use super::{Mode, Replica};
+use super::Replica;
 use crate::{
     config::Limits,
     effect::{Answer, Asked, Effect, push_in_place},
@@ -133,19 +133,6 @@ impl Owed {
 }
 
 impl Replica {
-    /// Whether there are committed operations that may stay unapplied (rule B17). One turn must be able to apply them, and the log must not fill up meanwhile:
-    /// only a snapshot of what is applied frees it.
-    pub(super) fn may_defer(&self) -> bool {
-        let limits = &self.config.limits;
-        let is_awaited = self.credits.are_used() || !self.reads.is_empty();
-        let log_has_room = self.log.op().0 - self.log.base().0 <= limits.log_ops_max / 2
-            && self.log.bytes() <= limits.log_bytes_max / 2;
-        matches!(self.mode, Mode::Backup(_))
-            && (1..limits.turn_ops_max).contains(&(self.commit.0 - self.commits.emitted.0))
-            && (!is_awaited || self.mutated(Mutation::DeferWhatIsAwaited))
-            && (log_has_room || self.mutated(Mutation::DeferInFullLog))
-    }
-
     /// Gives what is committed to the host, up to a snapshot and a bound a turn.
     pub(super) fn commit_operations(&mut self) {
         self.log.free_some();

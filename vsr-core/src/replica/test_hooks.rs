@@ -72,7 +72,6 @@ impl Replica {
             leaving,
             observed: _,
             writes_at_once: _,
-            has_deferred: _,
             rng: _,
             identities: _,
             now: _,

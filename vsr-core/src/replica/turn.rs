@@ -14,27 +14,6 @@ impl Replica {
     /// # Panics
     /// As [`step`](Self::step).
     pub fn end_turn(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        self.end(now, false, effects);
-    }
-
-    /// [`end_turn`](Self::end_turn) on a thread that has more urgent work: a backup at which nobody waits acknowledges, and leaves what is committed to the
-    /// next `end_turn` (rule B17). [`deadline`](Self::deadline) does not ask for that turn, so the host must not end all of its turns this way.
-    ///
-    /// # Panics
-    /// As [`step`](Self::step).
-    pub fn end_turn_deferring(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        self.end(now, true, effects);
-    }
-
-    /// Whether the last turn has [deferred](Self::end_turn_deferring) committed operations.
-    #[must_use]
-    #[inline]
-    pub fn has_deferred(&self) -> bool {
-        self.has_deferred
-    }
-
-    fn end(&mut self, now: Now, defers: bool, effects: &mut Vec<Effect>) {
-        self.has_deferred = false;
         self.within(now, effects, |replica| {
             replica.mind_the_pace();
             loop {
@@ -69,15 +48,27 @@ impl Replica {
             if matches!(replica.mode, Mode::Stopped) {
                 return;
             }
-            if defers && replica.may_defer() {
-                replica.has_deferred = true;
-                return;
-            }
             replica.commit_operations();
             if !replica.reads.is_empty() {
                 replica.serve_reads();
             }
         });
+    }
+
+    /// Same as [`end_turn`](Self::end_turn).
+    ///
+    /// # Panics
+    /// As [`step`](Self::step).
+    #[deprecated(note = "use `end_turn`: backups no longer defer applying")]
+    pub fn end_turn_deferring(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        self.end_turn(now, effects);
+    }
+
+    /// Always returns `false`.
+    #[deprecated(note = "backups no longer defer applying")]
+    #[must_use]
+    pub fn has_deferred(&self) -> bool {
+        false
     }
 
     /// Writes what has changed. That is durable as soon as the host has come to it, so what waits for it may come behind it. Whether more may follow than that.
@@ -108,9 +99,7 @@ impl Replica {
     pub fn deadline(&self) -> Time {
         if matches!(self.mode, Mode::Stopped) {
             Time(u64::MAX)
-        } else if self.commits.emitted() < self.commit && !self.has_deferred
-            || self.reads.has_ready(self.commits.emitted())
-        {
+        } else if self.commits.emitted() < self.commit || self.reads.has_ready(self.commits.emitted()) {
             Time(0)
         } else {
             self.next_timer().min(self.tick_at())
