@@ -3,7 +3,6 @@
 mod commits;
 mod failures;
 mod founding;
-mod requests;
 
 pub(crate) use founding::Founding;
 
@@ -358,7 +357,7 @@ impl Host {
             }
             // Together, as the runtime hands them in.
             if !requests.is_empty() && !matches!(inputs.peek(), Some(Input::Request(_))) {
-                requests::hand_in(core, now, &mem::take(&mut requests), &mut effects);
+                core.step_requests(now, &mem::take(&mut requests), &mut effects);
             }
         }
         let mut is_done = false;

@@ -2,10 +2,10 @@
 
 use crate::{
     codec::decode_value,
-    heads::Head,
+    heads::{Head, Origin},
     id::{Hash, OpNumber, ViewNumber},
     membership::Membership,
-    run::{Origin, Run},
+    run::Run,
     trace_context::TraceContext,
 };
 use alloc::sync::Arc;
@@ -115,7 +115,7 @@ impl Entry {
         self.0.run.body().len()
     }
 
-    /// What its operations take beside their bytes, about; as much in either form of the heads.
+    /// Returns the approximate memory used by the heads and traces.
     pub(crate) fn heads_bytes(&self) -> usize {
         let run = &self.0.run;
         run.len() * size_of::<Head>() + size_of_val(run.traces())
@@ -204,8 +204,8 @@ impl Link {
         fields.put(&self.first.0.to_le_bytes());
         fields.put(&self.view.0.to_le_bytes());
         fields.put(&self.timestamp.to_le_bytes());
-        for head in self.run.each_head() {
-            fields.put(&head_fields(&head));
+        for head in self.run.heads() {
+            fields.put(&head_fields(head));
         }
         for (place, trace) in self.run.traces() {
             let mut trace_fields = [0u8; 32];

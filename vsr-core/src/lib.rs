@@ -123,6 +123,7 @@ extern crate alloc;
 #[cfg(feature = "inject")]
 #[doc(hidden)]
 pub mod alone;
+mod batch;
 mod byte_ring;
 mod change;
 mod codec;
@@ -154,13 +155,15 @@ mod time;
 mod trace_context;
 mod trailing;
 
+#[expect(deprecated, reason = "programs that use it must keep compiling")]
+pub use batch::Batch;
 pub use change::{Change, ChangeError, Outsider};
 pub use codec::{DecodeError, FORMAT_VERSION, FORMAT_VERSION_OF_CHANGES, FORMAT_VERSION_OF_HISTORIES};
 pub use config::{Config, ConfigError, Limits, ReplicatedLimits};
 pub use effect::{Answer, Asked, Effect, Entries, Refusal, Write};
 pub use entry::Entry;
 pub use event::{Event, Ignored, StatusName};
-pub use heads::{Batch, Consecutive, Head};
+pub use heads::{Consecutive, Head, Origin};
 pub use history::History;
 pub use id::*;
 pub use input::{Input, LogState, ReadKind, Restored, Staged};
@@ -177,7 +180,7 @@ pub use replica::{
     DescriptionMessage, FaultTolerance, HandOverError, Remains, RemainsError, Replica, ReplyDigest, Status,
     Unready,
 };
-pub use run::{Origin, Request, Run, checksum};
+pub use run::{Request, Run, checksum};
 pub use session::{Lookup, Sessions};
 pub use snapshot::{Held, Piece, ProtocolPart, Snapshot, SnapshotHeader, StagePart};
 pub use state::{Blob, BlobError, State, StateDigest};

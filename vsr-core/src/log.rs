@@ -255,8 +255,9 @@ impl Log {
 mod tests {
     use super::*;
     use crate::{
+        heads::Origin,
         id::ViewNumber,
-        run::{Origin, Request, RunBuilder},
+        run::{Request, RunBuilder},
     };
     use alloc::vec::Vec;
     use bytes::Bytes;

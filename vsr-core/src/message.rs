@@ -373,7 +373,10 @@ pub enum MessageName {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::run::{Origin, Request, RunBuilder};
+    use crate::{
+        heads::Origin,
+        run::{Request, RunBuilder},
+    };
     use alloc::vec;
 
     fn entry(first: u64, parent: Hash, ops: usize) -> Entry {

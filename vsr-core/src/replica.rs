@@ -357,12 +357,13 @@ impl Replica {
         self.within(now, effects, |replica| replica.on_requests(requests));
     }
 
-    /// [`step_requests`](Self::step_requests) with the requests of `run`. If nothing else waits, it may become an entry without being copied.
+    /// Calls [`step_requests`](Self::step_requests) with the requests of `run`.
     ///
     /// # Panics
     /// As [`step`](Self::step), and when `run` was deserialized and its heads do not fit its body.
+    #[deprecated(note = "use `step_requests`")]
     pub fn step_run(&mut self, now: Now, run: Run, effects: &mut Vec<Effect>) {
-        self.within(now, effects, |replica| replica.on_run(run));
+        self.step_requests(now, &run.requests().collect::<Vec<_>>(), effects);
     }
 
     /// How many client requests it has room for now. The rest is best left in the mailbox.

@@ -1,40 +1,13 @@
 //! A run of operations: heads that say where each came from, and one buffer with all their bytes.
 
 use crate::{
-    heads::{Batch, Consecutive, Head, Heads},
-    id::{ClientId, RequestNumber, SessionId},
+    heads::{Consecutive, Head, Origin},
     trace_context::TraceContext,
 };
 use alloc::{boxed::Box, string::String, sync::Arc, vec::Vec};
 use bytes::Bytes;
-use core::{fmt::Write as _, mem::replace, ops::Range};
+use core::{fmt::Write as _, ops::Range};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
-
-/// Where an operation comes from, and with it what committing it does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Origin {
-    /// Opens a session for a client (P6). Carries no bytes; the state machine never sees it.
-    Register {
-        /// Drawn by the client. A client id with a live session gets that session again.
-        client: ClientId,
-    },
-    /// A request of a session.
-    Request {
-        /// The session it belongs to.
-        session: SessionId,
-        /// Its place in the session: executed after every lower number and never twice.
-        request: RequestNumber,
-        /// The client has the replies of all lower numbers: they need not be kept.
-        acked_below: RequestNumber,
-        /// [`checksum`] of the operation: one number, one operation.
-        checksum: u64,
-    },
-    /// Replicated time moves on because the state machine asked for it (P16).
-    Tick,
-    /// The members change: the operation is the next [`Membership`](crate::Membership), and the last one of its epoch (rule R1). The state
-    /// machine never sees it.
-    Change,
-}
 
 /// The checksum that binds an operation to its request number.
 #[must_use]
@@ -64,7 +37,7 @@ impl Request {
 /// Operations side by side. Their bytes travel behind the message, outside of the codec.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Run {
-    heads: Heads,
+    heads: Vec<Head>,
     /// Of those operations that belong to a trace: most do not, and without any this is one byte of a message.
     traces: Option<Box<Traces>>,
     body: Bytes,
@@ -83,41 +56,37 @@ impl Traces {
 }
 
 impl Run {
-    /// Operations that lie one behind the other in `body`: where each comes from, how long it is, and its trace.
+    /// Creates a run from the concatenated operations in `body`, and the origin, length and trace of each.
     pub(crate) fn new(
         body: Bytes,
-        operations: impl Iterator<Item = (Origin, usize, Option<Arc<TraceContext>>)>,
+        operations: impl Iterator<Item = (Origin, usize, Option<TraceContext>)>,
     ) -> Self {
-        // As much room as it needs: a run is kept as long as its entry.
+        // No spare capacity: a run is kept as long as its entry.
         let mut heads = Vec::with_capacity(operations.size_hint().0);
         let (mut traces, mut end) = (None::<Box<Traces>>, 0);
         heads.extend(operations.enumerate().map(|(place, (origin, bytes, trace))| {
             if let Some(trace) = trace {
-                traces.get_or_insert_default().0.push((place as u32, *trace));
+                traces.get_or_insert_default().0.push((place as u32, trace));
             }
             end += bytes as u32;
             Head { origin, end }
         }));
-        Self { heads: Heads::Listed(heads), traces, body }
+        Self { heads, traces, body }
     }
 
-    /// A copy of one operation without a trace. An entry is kept for long, so it shares no memory with a request.
-    #[inline(always)]
-    pub(crate) fn of_one(origin: Origin, operation: &[u8]) -> Self {
-        let heads = Heads::Listed(alloc::vec![Head { origin, end: operation.len() as u32 }]);
-        Self { heads, traces: None, body: Bytes::copy_from_slice(operation) }
+    /// Copies `requests`, whose operations have `bytes` bytes in total, into a new run.
+    pub(crate) fn from_requests(requests: &[Request], bytes: usize) -> Self {
+        let mut body = Vec::with_capacity(bytes);
+        requests.iter().for_each(|request| body.extend_from_slice(&request.operation));
+        let operations =
+            requests.iter().map(|it| (it.origin, it.operation.len(), it.trace.as_deref().copied()));
+        Self::new(body.into(), operations)
     }
 
     /// Operations without traces. Nothing if there are none, or if the ends in `heads` do not divide `body`.
     #[must_use]
     pub fn from_parts(heads: Vec<Head>, body: Bytes) -> Option<Self> {
-        Some(Self { heads: Heads::Listed(heads), traces: None, body }).filter(Self::is_well_formed)
-    }
-
-    /// [`from_parts`](Self::from_parts) for the requests of a batch. Nothing also if their numbers would pass the highest there is.
-    #[must_use]
-    pub fn from_batch(batch: Batch, body: Bytes) -> Option<Self> {
-        Some(Self { heads: Heads::of_batch(batch)?, traces: None, body }).filter(Self::is_well_formed)
+        Some(Self { heads, traces: None, body }).filter(Self::is_well_formed)
     }
 
     /// How many operations.
@@ -133,23 +102,17 @@ impl Run {
         self.len() == 0
     }
 
-    /// All heads, in order. A run of a [`Batch`] lists them for this, and keeps the list: [`origin`](Self::origin) and [`part`](Self::part) cost no memory.
+    /// Returns all heads, in order.
     #[must_use]
     pub fn heads(&self) -> &[Head] {
-        self.heads.listed()
-    }
-
-    /// The same without a list.
-    #[inline(always)]
-    pub(crate) fn each_head(&self) -> impl ExactSizeIterator<Item = Head> {
-        self.heads.iter()
+        &self.heads
     }
 
     /// Where the operation at `index` comes from.
     #[must_use]
     #[inline(always)]
     pub fn origin(&self, index: usize) -> Origin {
-        self.heads.get(index).origin
+        self.heads[index].origin
     }
 
     /// The first operations of `range`, as far as they are requests of one session whose numbers follow each other. Nothing if it begins with no request.
@@ -159,7 +122,7 @@ impl Run {
     #[must_use]
     #[inline]
     pub fn consecutive(&self, range: Range<usize>) -> Option<Consecutive<'_>> {
-        self.heads.consecutive(range)
+        Consecutive::prefix_of(&self.heads[range])
     }
 
     /// The bytes of all operations, one after the other.
@@ -178,8 +141,8 @@ impl Run {
     #[must_use]
     #[inline]
     pub fn part(&self, index: usize) -> Range<usize> {
-        let start = if index == 0 { 0 } else { self.heads.get(index - 1).end as usize };
-        start..self.heads.get(index).end as usize
+        let start = if index == 0 { 0 } else { self.heads[index - 1].end as usize };
+        start..self.heads[index].end as usize
     }
 
     /// The trace that the operation at `index` belongs to.
@@ -205,17 +168,11 @@ impl Run {
         })
     }
 
-    /// Where each operation comes from, and how long it is.
-    pub(crate) fn sizes(&self) -> impl Iterator<Item = (Origin, usize)> {
-        let mut start = 0;
-        self.heads.iter().map(move |head| (head.origin, (head.end - replace(&mut start, head.end)) as usize))
-    }
-
     /// Whether heads and body fit together; what came from outside is asked before it is used.
     #[inline]
     pub(crate) fn is_well_formed(&self) -> bool {
         !self.is_empty()
-            && self.heads.are_in_order()
+            && self.heads.is_sorted_by_key(|head| head.end)
             && self.trailing_len() == self.body.len()
             && self.traces.as_ref().is_none_or(|traces| traces.is_well_formed(self.len()))
     }
@@ -223,7 +180,7 @@ impl Run {
     /// What the codec must put behind (or find behind) the message.
     #[inline(always)]
     pub(crate) fn trailing_len(&self) -> usize {
-        self.len().checked_sub(1).map_or(0, |last| self.heads.get(last).end as usize)
+        self.heads.last().map_or(0, |last| last.end as usize)
     }
 
     pub(crate) fn attach(&mut self, body: Bytes) {
@@ -259,7 +216,7 @@ impl RunBuilder {
     /// What was collected; the next run begins.
     pub(crate) fn finish(&mut self) -> Run {
         let Self { heads, traces, body } = core::mem::take(self);
-        Run { heads: Heads::Listed(heads), traces, body: body.into() }
+        Run { heads, traces, body: body.into() }
     }
 }
 
@@ -277,7 +234,8 @@ impl Serialize for Run {
 impl<'de> Deserialize<'de> for Run {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         if deserializer.is_human_readable() {
-            let (heads, traces, text) = <(Heads, Option<Box<Traces>>, String)>::deserialize(deserializer)?;
+            let (heads, traces, text) =
+                <(Vec<Head>, Option<Box<Traces>>, String)>::deserialize(deserializer)?;
             let body = from_hex(&text).ok_or_else(|| D::Error::custom("the body is not hexadecimal"))?;
             Ok(Self { heads, traces, body })
         } else {

@@ -2,9 +2,10 @@
 
 use crate::{
     config::ReplicatedLimits,
+    heads::Origin,
     id::{ClientId, OpNumber, RequestNumber, SessionId},
     kept_replies::{Kept, KeptReplies, Stored},
-    run::{Origin, Run},
+    run::Run,
     shared::Shared,
 };
 use alloc::vec::Vec;

@@ -1,7 +1,7 @@
 //! The host hands in the replies to what was committed: they go into the session table and the digest.
 
 use super::{Replica, commits::Owed};
-use crate::{id::OpNumber, mutation::Mutation, run::Origin};
+use crate::{heads::Origin, id::OpNumber, mutation::Mutation};
 use core::mem::replace;
 
 impl Replica {

@@ -10,11 +10,12 @@ use crate::{
     codec::encode_value,
     effect::Effect,
     event::Ignored,
+    heads::Origin,
     id::{EpochNumber, Hash, Nonce, Now, OpNumber, ReplicaId, ViewNumber},
     membership::Membership,
     message::Body,
     mutation::Mutation,
-    run::{Origin, Run},
+    run::Run,
 };
 use alloc::vec::Vec;
 

@@ -161,7 +161,7 @@ impl Replica {
         let sessions_max = self.config.replicated.sessions_max;
         let forgets = self.mutated(Mutation::ProposeLoggedAgain);
         for entry in self.log.entries_after(self.commits.emitted()).filter(|_| !forgets) {
-            entry.run().each_head().for_each(|head| queue.note_logged(head.origin, sessions_max));
+            entry.run().heads().iter().for_each(|head| queue.note_logged(head.origin, sessions_max));
         }
         self.credits = super::Credits::default();
         self.votes.clear();

@@ -77,20 +77,18 @@ impl Replica {
             if ready.from != me {
                 primary.forwarded_through = OpNumber(op);
             }
-            (ready.origin, ready.bytes, ready.trace)
+            (ready.origin, ready.bytes, ready.trace.as_deref().copied())
         });
         Some(Run::new(body, operations))
     }
 
-    /// The run that was admitted, if [`room_for_run`](Self::room_for_run) would say the same of its requests.
+    /// Takes the whole queue if it is a single run and the pipeline has capacity for it.
     #[inline]
     fn take_admitted_run(&mut self) -> Option<Run> {
         let Mode::Primary(primary) = &mut self.mode else { return None };
         let limits = &self.config.limits;
         let run = primary.queue.take_run(|run| {
-            run.len() <= limits.entry_ops_max
-                && run.body().len() <= limits.entry_bytes_max
-                && self.log.op().0 - self.commit.0 + run.len() as u64 <= limits.pipeline_ops_max
+            self.log.op().0 - self.commit.0 + run.len() as u64 <= limits.pipeline_ops_max
                 && primary.pipeline_bytes + run.body().len() <= limits.pipeline_bytes_max
         })?;
         primary.pipeline_bytes += run.body().len();

@@ -3,9 +3,10 @@
 use crate::{
     config::{Config, Limits},
     effect::Asked,
+    heads::Origin,
     hint::seldom,
     id::{ClientId, RequestNumber, SessionId, Time},
-    run::{Origin, Request, Run},
+    run::{Request, Run},
     trace_context::TraceContext,
 };
 use alloc::{
@@ -23,8 +24,9 @@ pub(crate) struct Queue {
     ready: VecDeque<Ready>,
     /// Their operations, one behind the other, as they will lie in an entry.
     operations: BytesMut,
-    /// Admitted together from the clients of this replica, behind all that is `ready`; without traces. It is [unpacked](Self::unpack) unless it becomes
-    /// an entry as it is.
+    /// Requests that were admitted together into an empty queue, and the replica whose client sent them.
+    /// Usually they become the next entry unchanged, which saves a copy. Otherwise [`unpack`](Self::unpack)
+    /// moves them behind what is `ready`.
     run: Option<(Run, usize)>,
     /// Too early: a lower number of their session is missing.
     pub(super) held: BTreeMap<(SessionId, RequestNumber), Held>,
@@ -58,13 +60,6 @@ pub(super) struct Held {
 struct Waiting {
     ops: usize,
     bytes: usize,
-}
-
-impl Ready {
-    #[inline]
-    fn of(request: &Request, from: usize) -> Self {
-        Self { origin: request.origin, bytes: request.operation.len(), trace: request.trace.clone(), from }
-    }
 }
 
 #[inline]
@@ -146,12 +141,9 @@ impl Queue {
     #[inline]
     fn line_up(&mut self, request: &Request, from: usize) {
         self.unpack();
-        let operation = &request.operation;
-        if self.operations.capacity() - self.operations.len() < operation.len() {
-            self.operations.reserve(operation.len());
-        }
+        let Request { origin, operation, trace } = request;
         self.operations.extend_from_slice(operation);
-        self.ready.push_back(Ready::of(request, from));
+        self.ready.push_back(Ready { origin: *origin, bytes: operation.len(), trace: trace.clone(), from });
     }
 
     pub(super) fn hold(&mut self, session: SessionId, request: RequestNumber, held: Held) {
@@ -173,97 +165,54 @@ impl Queue {
         self.note_admitted(session, last);
     }
 
-    /// How many of the first `requests` continue `session`, whose highest number is `highest`, within the window and the limits of this replica's
-    /// own clients.
-    #[inline(always)]
-    fn consecutive(
-        &self,
-        (session, highest): (SessionId, RequestNumber),
-        requests: impl Iterator<Item = (Origin, usize)>,
-        me: usize,
-        config: &Config,
-    ) -> Waiting {
-        let (limits, window) = (&config.limits, u64::from(config.replicated.window));
-        let (mut waiting, mut last) = (self.waiting[me], highest);
-        for (origin, bytes) in requests {
-            let Origin::Request { session: of, request, acked_below, .. } = origin else { break };
-            let fits = bytes <= limits.operation_bytes_max
-                && waiting.has_room(bytes, limits.queue_ops_max, limits.queue_bytes_max);
-            if of != session
-                || request.0 != last.0 + 1
-                || !is_in_window(request, acked_below, window)
-                || !fits
-            {
-                break;
-            }
-            waiting.add(bytes);
-            last = request;
-        }
-        Waiting { ops: waiting.ops - self.waiting[me].ops, bytes: waiting.bytes - self.waiting[me].bytes }
-    }
-
-    /// Counts [`consecutive`](Self::consecutive) requests as admitted. They are to be lined up next.
-    #[inline(always)]
-    fn note_consecutive(&mut self, (session, highest): (SessionId, RequestNumber), new: Waiting, me: usize) {
-        self.unpack();
-        self.waiting[me].ops += new.ops;
-        self.waiting[me].bytes += new.bytes;
-        self.note_admitted(session, RequestNumber(highest.0 + new.ops as u64));
-    }
-
-    /// Admits the first of `requests` as far as they are [`consecutive`](Self::consecutive). How many those were.
+    /// Admits the leading `requests` that continue `session` without a gap and fit its window and the limits
+    /// for local clients. `last` is the session's last executed request. Returns how many were admitted.
     pub(super) fn admit_consecutive(
         &mut self,
-        highest: (SessionId, RequestNumber),
+        session: SessionId,
+        last: RequestNumber,
         requests: &[Request],
         me: usize,
         config: &Config,
     ) -> usize {
-        let sizes = requests.iter().map(|request| (request.origin, request.operation.len()));
-        let new = self.consecutive(highest, sizes, me, config);
-        if new.ops == 0 {
+        let (limits, window) = (&config.limits, u64::from(config.replicated.window));
+        let before = self.waiting[me];
+        let (mut waiting, mut highest) = (before, self.highest(session, last));
+        for Request { origin, operation, .. } in requests {
+            let Origin::Request { session: of, request, acked_below, .. } = *origin else { break };
+            let is_next = of == session && request.0 == highest.0 + 1;
+            let fits = operation.len() <= limits.operation_bytes_max
+                && waiting.has_room(operation.len(), limits.queue_ops_max, limits.queue_bytes_max);
+            if !is_next || !fits || !is_in_window(request, acked_below, window) {
+                break;
+            }
+            waiting.add(operation.len());
+            highest = request;
+        }
+        let (admitted, bytes) = (&requests[..waiting.ops - before.ops], waiting.bytes - before.bytes);
+        if admitted.is_empty() {
             return 0;
         }
-        self.note_consecutive(highest, new, me);
-        let admitted = &requests[..new.ops];
-        self.operations.reserve(new.bytes);
-        admitted.iter().for_each(|request| self.operations.extend_from_slice(&request.operation));
-        self.ready.extend(admitted.iter().map(|request| Ready::of(request, me)));
-        new.ops
-    }
-
-    /// Admits a run that is [`consecutive`](Self::consecutive) as a whole, or gives it back.
-    #[inline(always)]
-    pub(super) fn admit_run(
-        &mut self,
-        highest: (SessionId, RequestNumber),
-        run: Run,
-        me: usize,
-        config: &Config,
-    ) -> Result<(), Run> {
-        let new = self.consecutive(highest, run.sizes(), me, config);
-        if new.ops < run.len() || !run.traces().is_empty() {
-            return Err(run);
+        self.waiting[me] = waiting;
+        self.note_admitted(session, highest);
+        if !self.has_admitted() && admitted.len() <= limits.entry_ops_max && bytes <= limits.entry_bytes_max {
+            self.run = Some((Run::from_requests(admitted, bytes), me));
+        } else {
+            admitted.iter().for_each(|request| self.line_up(request, me));
         }
-        self.note_consecutive(highest, new, me);
-        self.run = Some((run, me));
-        Ok(())
+        admitted.len()
     }
 
-    /// Makes the requests of a run that was admitted `ready`, like any others.
-    #[inline]
+    /// Moves the requests of `run` to `ready`.
     pub(super) fn unpack(&mut self) {
-        if self.run.is_some() {
-            self.unpack_run();
-        }
-    }
-
-    #[cold]
-    #[inline(never)]
-    fn unpack_run(&mut self) {
         let Some((run, from)) = self.run.take() else { return };
         self.operations.extend_from_slice(run.body());
-        self.ready.extend(run.sizes().map(|(origin, bytes)| Ready { origin, bytes, trace: None, from }));
+        self.ready.extend((0..run.len()).map(|index| Ready {
+            origin: run.origin(index),
+            bytes: run.part(index).len(),
+            trace: run.trace(index).map(Arc::new),
+            from,
+        }));
     }
 
     /// Admits what was held because `request` was missing. The highest number that is admitted now.
@@ -375,7 +324,7 @@ impl Queue {
     /// Where all that waits comes from, and through which replica.
     pub(super) fn origins(&self) -> impl Iterator<Item = (Origin, usize)> {
         let ready = self.ready.iter().map(|ready| (ready.origin, ready.from));
-        let run = self.run.iter().flat_map(|(run, from)| run.each_head().map(|head| (head.origin, *from)));
+        let run = self.run.iter().flat_map(|(run, from)| run.heads().iter().map(|head| (head.origin, *from)));
         ready.chain(run).chain(self.held.values().map(|held| (held.request.origin, held.from)))
     }
 

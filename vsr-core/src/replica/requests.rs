@@ -8,10 +8,11 @@ use crate::{
     config::Limits,
     effect::{Answer, Asked, Refusal},
     event::{Event, Ignored},
-    id::{RequestNumber, SessionId, Time, ViewNumber},
+    heads::Origin,
+    id::{Time, ViewNumber},
     message::Body,
     mutation::Mutation,
-    run::{Origin, Request, Run, RunBuilder},
+    run::{Request, Run, RunBuilder},
 };
 use alloc::{collections::BTreeMap, vec::Vec};
 
@@ -66,14 +67,6 @@ fn asked(origin: Origin) -> Option<Asked> {
 impl Replica {
     /// [`on_request`](Self::on_request) for each of them.
     pub(super) fn on_requests(&mut self, mut requests: &[Request]) {
-        // It is likely to become an entry by itself, and need not be lined up first.
-        if let ([request], Mode::Primary(primary)) = (requests, &self.mode)
-            && !primary.queue.has_admitted()
-            && request.trace.is_none()
-            && request.operation.len() <= self.config.limits.operation_bytes_max
-        {
-            return self.on_run(Run::of_one(request.origin, &request.operation));
-        }
         while let Some(first) = requests.first() {
             self.rest_if_idle();
             let admitted = self.admit_consecutive(requests);
@@ -84,49 +77,23 @@ impl Replica {
         }
     }
 
-    /// [`on_request`](Self::on_request) for each of its requests.
-    #[inline(always)]
-    pub(super) fn on_run(&mut self, run: Run) {
-        assert_eq!(run.trailing_len(), run.body().len(), "a run has its body");
-        let Some(first) = run.each_head().next() else { return };
-        self.rest_if_idle();
-        let refused = match (self.highest_admitted(first.origin), &mut self.mode) {
-            (Some(highest), Mode::Primary(primary)) => {
-                primary.queue.admit_run(highest, run, self.roles.me, &self.config).err()
-            }
-            _ => Some(run),
-        };
-        if let Some(run) = refused {
-            self.on_each_request(&run);
-        }
-    }
-
-    #[cold]
-    fn on_each_request(&mut self, run: &Run) {
-        run.requests().for_each(|request| self.on_request(&request));
-    }
-
-    /// The usual case: new requests of one session, in order. How many of the first ones are such, and admitted.
-    #[inline(never)]
+    /// The fast path: admits the leading requests that are the next ones of one session, and returns their
+    /// count. Returns 0 if the first request needs the checks of [`on_request`](Self::on_request).
     fn admit_consecutive(&mut self, requests: &[Request]) -> usize {
-        let highest = requests.first().and_then(|first| self.highest_admitted(first.origin));
-        let (Some(highest), Mode::Primary(primary)) = (highest, &mut self.mode) else { return 0 };
-        primary.queue.admit_consecutive(highest, requests, self.roles.me, &self.config)
-    }
-
-    /// The session of a request and its highest number, at a primary that admits requests and holds none back.
-    #[inline(always)]
-    fn highest_admitted(&self, origin: Origin) -> Option<(SessionId, RequestNumber)> {
         #[cfg(feature = "inject")]
         if !self.appended.is_empty() {
-            return None;
+            return 0;
         }
-        let (Origin::Request { session, .. }, Mode::Primary(primary)) = (origin, &self.mode) else {
-            return None;
+        let (Some(&Request { origin: Origin::Request { session, .. }, .. }), Mode::Primary(primary)) =
+            (requests.first(), &mut self.mode)
+        else {
+            return 0;
         };
-        let last = self.sessions.last(session)?;
-        let admits = !primary.abdicated && primary.queue.held.is_empty();
-        admits.then(|| (session, primary.queue.highest(session, last)))
+        let Some(last) = self.sessions.last(session) else { return 0 };
+        if primary.abdicated || !primary.queue.held.is_empty() {
+            return 0;
+        }
+        primary.queue.admit_consecutive(session, last, requests, self.roles.me, &self.config)
     }
 
     /// A request of one of this replica's own clients.

@@ -124,8 +124,8 @@ impl Replica {
     /// Remembers requests when they are appended, not when they are committed.
     pub(super) fn remember_at_append_if_mutated(&mut self, entry: &Entry) {
         if self.mutated(Mutation::SessionAtAppend) {
-            for crate::Head { origin, .. } in entry.run().each_head() {
-                if let crate::run::Origin::Request { session, request, .. } = origin {
+            for &crate::Head { origin, .. } in entry.run().heads() {
+                if let crate::heads::Origin::Request { session, request, .. } = origin {
                     self.appended.insert(session, request);
                 }
             }

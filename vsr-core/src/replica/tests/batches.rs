@@ -1,11 +1,10 @@
 //! Requests that are admitted or committed together come to the same as one by one.
 
 use crate::{
-    Batch, ClientId, Config, Effect, Entry, Head, Input, Limits, Now, OpNumber, Origin, Replica, ReplicaId,
+    ClientId, Config, Effect, Entry, Head, Input, Limits, Now, OpNumber, Origin, Replica, ReplicaId,
     ReplicatedLimits, Request, RequestNumber, Restored, Run, SessionId, TraceContext,
     replica::Mode,
     rng::Rng,
-    run::RunBuilder,
     session::{Begin, Sessions},
 };
 use alloc::{format, sync::Arc, vec, vec::Vec};
@@ -39,19 +38,9 @@ fn draw(rng: &mut Rng, sessions: &Sessions) -> Vec<Origin> {
     (0..count).map(one).collect()
 }
 
-/// Empty operations: every other time as a batch, with the session and numbers that follow from the first.
 fn draw_run(rng: &mut Rng, sessions: &Sessions) -> Option<Run> {
-    let origins = draw(rng, sessions);
-    match *origins.first()? {
-        Origin::Request { session, request, acked_below, .. } if rng.next().is_multiple_of(2) => {
-            let mut batch = Batch::new(session, request, acked_below, 0);
-            origins.iter().for_each(|_| batch.push(rng.next(), 0));
-            Run::from_batch(batch, Bytes::new())
-        }
-        _ => {
-            Run::from_parts(origins.into_iter().map(|origin| Head { origin, end: 0 }).collect(), Bytes::new())
-        }
-    }
+    let heads = draw(rng, sessions).into_iter().map(|origin| Head { origin, end: 0 });
+    Run::from_parts(heads.collect(), Bytes::new())
 }
 
 /// Ends turns of a group of one until all is applied. The entries that were committed.
@@ -95,8 +84,27 @@ fn start(adjust: impl FnOnce(&mut Limits)) -> Replica {
 }
 
 #[test]
-fn a_run_comes_to_the_same_entries_as_its_requests() {
-    let (now, mut not_copied) = (Now::default(), 0);
+#[expect(deprecated, reason = "tests the deprecated adapters")]
+fn step_run_commits_the_requests_of_a_batch() {
+    let mut replica = start(|_| {});
+    settle(&mut replica);
+    let (session, acked_below) = (SessionId { slot: 0, number: OpNumber(1) }, RequestNumber(1));
+    let mut batch = crate::Batch::new(session, RequestNumber(1), acked_below, 2);
+    batch.push(11, 3);
+    batch.push(12, 7);
+    let run = Run::from_batch(batch, "onemore".into()).expect("the ends divide the body");
+    replica.step_run(Now::default(), run, &mut Vec::new());
+    let expected = [(1, 11, "one"), (2, 12, "more")].map(|(number, checksum, operation)| {
+        let origin = Origin::Request { session, request: RequestNumber(number), acked_below, checksum };
+        Request::new(origin, operation.into())
+    });
+    let entries = settle(&mut replica);
+    assert_eq!(entries.iter().flat_map(|entry| entry.run().requests()).collect::<Vec<_>>(), expected);
+}
+
+#[test]
+fn the_fast_path_proposes_the_same_entries_as_single_requests() {
+    let (now, mut fast) = (Now::default(), 0);
     for seed in 0..2000 {
         let mut rng = Rng::new(seed);
         let mut replica = start(|limits| match seed % 5 {
@@ -107,8 +115,7 @@ fn a_run_comes_to_the_same_entries_as_its_requests() {
             _ => {}
         });
         settle(&mut replica);
-        let (mut listed, mut expected, mut effects) = (replica.clone(), Vec::new(), Vec::new());
-        let mut bodies = Vec::new();
+        let (mut one_by_one, mut expected, mut effects) = (replica.clone(), Vec::new(), Vec::new());
         let requests: Vec<_> = draw(&mut rng, replica.sessions())
             .into_iter()
             .map(|it| Request {
@@ -117,29 +124,20 @@ fn a_run_comes_to_the_same_entries_as_its_requests() {
             })
             .collect();
         for requests in requests.chunks(1 + rng.next() as usize % 5) {
-            listed.step_requests(now, requests, &mut expected);
-            if rng.next().is_multiple_of(4) {
-                replica.step_requests(now, requests, &mut effects);
-            } else {
-                let mut run = RunBuilder::default();
-                requests.iter().for_each(|request| run.push(request));
-                let run = run.finish();
-                bodies.push(run.body().clone());
-                replica.step_run(now, run, &mut effects);
-            }
-            assert_eq!(replica.room(), listed.room(), "seed {seed}");
+            requests.iter().for_each(|it| one_by_one.step(now, Input::Request(it.clone()), &mut expected));
+            replica.step_requests(now, requests, &mut effects);
+            assert_eq!(replica.room(), one_by_one.room(), "seed {seed}");
             if rng.next().is_multiple_of(2) {
-                let entries = settle(&mut replica);
-                assert_eq!(entries, settle(&mut listed), "seed {seed}");
-                let is_given =
-                    |it: &&Entry| bodies.iter().any(|body| body.as_ptr() == it.run().body().as_ptr());
-                not_copied += entries.iter().filter(is_given).count();
+                if let Mode::Primary(primary) = &replica.mode {
+                    fast += usize::from(primary.queue.has_admitted() && primary.queue.ready().count() == 0);
+                }
+                assert_eq!(settle(&mut replica), settle(&mut one_by_one), "seed {seed}");
             }
         }
-        assert_eq!(settle(&mut replica), settle(&mut listed), "seed {seed}");
-        assert_eq!(format!("{effects:?} {replica:?}"), format!("{expected:?} {listed:?}"), "seed {seed}");
+        assert_eq!(settle(&mut replica), settle(&mut one_by_one), "seed {seed}");
+        assert_eq!(format!("{effects:?} {replica:?}"), format!("{expected:?} {one_by_one:?}"), "seed {seed}");
     }
-    assert!(not_copied > 300, "too few runs became entries as they were: {not_copied}");
+    assert!(fast > 300, "too few proposals took the fast path: {fast}");
 }
 
 #[test]
@@ -164,7 +162,7 @@ fn requests_are_admitted_together_as_one_by_one() {
             requests.iter().for_each(|it| one_by_one.step(now, Input::Request(it.clone()), &mut expected));
             replica.step_requests(now, &requests, &mut effects);
             if let Mode::Primary(primary) = &mut replica.mode {
-                // A lone request waits as a run.
+                // Only `step_requests` keeps requests as a run.
                 primary.queue.unpack();
             }
             assert_eq!(

@@ -7,13 +7,14 @@ use crate::{
     effect::Effect,
     entry::Entry,
     event::StatusName,
+    heads::Origin,
     id::{
         ClientId, ClusterId, EpochNumber, GroupId, Hash, Incarnation, Now, OpNumber, ReplicaId, ViewNumber,
     },
     input::{Input, LogState, Restored},
     membership::{Member, Membership, Record},
     message::{Body, DoViewChange, Message, StartView, Suffix},
-    run::{Origin, Request, RunBuilder},
+    run::{Request, RunBuilder},
     stop::StopReason,
 };
 use alloc::{boxed::Box, vec, vec::Vec};

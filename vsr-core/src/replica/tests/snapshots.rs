@@ -5,9 +5,10 @@ use super::Replica;
 use crate::{
     config::{Config, Limits},
     effect::Effect,
+    heads::Origin,
     id::{ClientId, Now, OpNumber, ReplicaId, RequestNumber, SessionId},
     input::{Input, Restored},
-    run::{Origin, Request, checksum},
+    run::{Request, checksum},
     snapshot::Snapshot,
     state::{Blob, BlobError, State},
 };
