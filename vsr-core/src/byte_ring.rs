@@ -12,19 +12,15 @@ pub(crate) struct ByteRing {
 }
 
 impl ByteRing {
-    #[inline(always)]
     pub(crate) fn len(&self) -> usize {
         self.len
     }
 
-    #[inline(always)]
     pub(crate) fn capacity(&self) -> usize {
         self.memory.len()
     }
 
     /// Must be no less than its length.
-    #[cold]
-    #[inline(never)]
     pub(crate) fn set_capacity(&mut self, capacity: usize) {
         let mut memory = Vec::with_capacity(capacity);
         self.parts(0..self.len).iter().for_each(|part| memory.extend_from_slice(part));
@@ -43,7 +39,6 @@ impl ByteRing {
     }
 
     /// Its capacity must have room for them.
-    #[inline(always)]
     pub(crate) fn append(&mut self, bytes: &[u8]) {
         let tail = self.place(self.len);
         self.len += bytes.len();
@@ -53,25 +48,20 @@ impl ByteRing {
         }
     }
 
-    #[cold]
-    #[inline(never)]
     fn write_around(&mut self, tail: usize, bytes: &[u8]) {
         let (first, rest) = bytes.split_at(self.capacity() - tail);
         self.memory[tail..].copy_from_slice(first);
         self.memory[..rest.len()].copy_from_slice(rest);
     }
 
-    #[inline]
     pub(crate) fn remove_first(&mut self, count: usize) {
         (self.head, self.len) = (self.place(count), self.len - count);
     }
 
-    #[inline(always)]
     pub(crate) fn clear(&mut self) {
         (self.head, self.len) = (0, 0);
     }
 
-    #[inline(always)]
     fn place(&self, index: usize) -> usize {
         let place = self.head + index;
         place.checked_sub(self.capacity()).unwrap_or(place)

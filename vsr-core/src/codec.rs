@@ -122,7 +122,6 @@ pub(crate) fn decode_value<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Decod
     }
 }
 
-#[cold]
 fn malformed(error: BincodeError) -> DecodeError {
     DecodeError::Malformed(match error {
         BincodeError::LimitExceeded => "a field is longer than the rest of the input".to_string(),

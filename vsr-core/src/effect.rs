@@ -9,7 +9,7 @@ use crate::{
     snapshot::{Snapshot, StagePart},
     stop::StopReason,
 };
-use alloc::{boxed::Box, sync::Arc, vec::Vec};
+use alloc::{boxed::Box, sync::Arc};
 use bytes::Bytes;
 use core::ops::Range;
 use smallvec::SmallVec;
@@ -147,13 +147,6 @@ pub enum Refusal {
     OutsideWindow,
     /// The state has not got to what the read must reflect within a time-out.
     Behind,
-}
-
-/// `push`, but the effect is made where it will lie. One that is made first and then copied stalls the processor: it reads in wide words what was just written
-/// in narrow ones. For the effects that every operation has.
-#[inline(always)]
-pub(crate) fn push_in_place(effects: &mut Vec<Effect>, make: impl FnOnce() -> Effect) {
-    effects.extend(core::iter::once_with(make));
 }
 
 #[cfg(test)]

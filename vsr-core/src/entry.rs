@@ -60,7 +60,7 @@ impl Entry {
 
     /// Op-number of its last operation.
     #[must_use]
-    #[inline(always)]
+    #[inline]
     pub fn last(&self) -> OpNumber {
         OpNumber(self.0.first.0 + self.0.run.len() as u64 - 1)
     }
@@ -73,7 +73,7 @@ impl Entry {
 
     /// Time of its last operation, in nanoseconds since 1970: see [`ReplicatedTime`](crate::ReplicatedTime).
     #[must_use]
-    #[inline(always)]
+    #[inline]
     pub fn last_timestamp(&self) -> u64 {
         self.timestamp(self.len() - 1)
     }
@@ -149,7 +149,7 @@ impl Entry {
 
     /// Whether it is a boundary: the one operation that ends an epoch (rule R1).
     #[must_use]
-    #[inline(always)]
+    #[inline]
     pub fn is_boundary(&self) -> bool {
         self.len() == 1 && matches!(self.origin(0), Origin::Change)
     }
@@ -257,7 +257,7 @@ impl Fields {
         Self { hasher: None, bytes: [0; Self::BYTES], len: 0 }
     }
 
-    #[inline(always)]
+    #[inline]
     fn put<const N: usize>(&mut self, field: &[u8; N]) {
         if self.len + N > Self::BYTES {
             self.pass_on();
@@ -266,8 +266,6 @@ impl Fields {
         self.len += N;
     }
 
-    #[cold]
-    #[inline(never)]
     fn pass_on(&mut self) {
         self.hasher.get_or_insert_with(Xxh3::new).update(&self.bytes[..self.len]);
         self.len = 0;
@@ -281,11 +279,6 @@ impl Fields {
             rest.copy_from_slice(body);
             return xxh3_128(&self.bytes[..self.len + body.len()]);
         }
-        self.finish_long(body)
-    }
-
-    #[inline(never)]
-    fn finish_long(&mut self, body: &[u8]) -> u128 {
         self.pass_on();
         let hasher = self.hasher.get_or_insert_with(Xxh3::new);
         hasher.update(body);

@@ -1,6 +1,6 @@
 //! The replies that a session keeps, one behind the other: those of a batch are stored and forgotten at once.
 
-use crate::{byte_ring::ByteRing, hint::seldom};
+use crate::byte_ring::ByteRing;
 use alloc::collections::VecDeque;
 use bytes::Bytes;
 use core::hash::{Hash, Hasher};
@@ -83,41 +83,34 @@ impl KeptReplies {
         Kept { checksum, reply }
     }
 
-    #[inline]
     pub(crate) fn len(&self) -> usize {
         self.requests.len()
     }
 
-    #[inline]
     pub(crate) fn pending(&self) -> usize {
         self.len() - self.answered
     }
 
-    #[inline]
     pub(crate) fn bytes(&self) -> usize {
         self.bytes.len()
     }
 
     /// Those of the replies to the first `count` requests, which are answered.
-    #[inline]
     fn bytes_before(&self, count: usize) -> usize {
         count.checked_sub(1).map_or(0, |last| self.requests[last].end.wrapping_sub(self.start) as usize)
     }
 
     /// Adds a pending request.
-    #[inline(always)]
     pub(crate) fn begin_one(&mut self, checksum: u64) {
         self.requests.push_back(Request::pending(checksum));
     }
 
     /// Adds pending requests.
-    #[inline]
     pub(crate) fn begin(&mut self, checksums: impl Iterator<Item = u64>) {
         self.requests.extend(checksums.map(Request::pending));
     }
 
     /// Forgets all requests but the newest `count`.
-    #[inline(always)]
     pub(crate) fn keep(&mut self, count: usize) {
         if count == 0 && self.bytes.capacity() <= SPARE_BYTES_MAX {
             self.requests.clear();
@@ -128,7 +121,6 @@ impl KeptReplies {
         }
     }
 
-    #[inline(never)]
     fn forget(&mut self, count: usize) {
         let answered = count.min(self.answered);
         let bytes = self.bytes_before(answered);
@@ -142,13 +134,12 @@ impl KeptReplies {
     }
 
     /// Answers the first pending request. The oldest ones go, until at most `bytes_max` are kept.
-    #[inline(always)]
     pub(crate) fn store(&mut self, reply: &[u8], bytes_max: usize) {
         // It alone is given up, not all the others for its sake.
         let is_gone = reply.len() > bytes_max;
         if !is_gone {
             while self.bytes.len() > bytes_max - reply.len() {
-                seldom(|| self.forget(1));
+                self.forget(1);
             }
             self.append(reply, bytes_max);
         }
@@ -169,7 +160,6 @@ impl KeptReplies {
         true
     }
 
-    #[inline(always)]
     fn append(&mut self, bytes: &[u8], bytes_max: usize) {
         let len = self.bytes.len();
         if self.bytes.capacity() - len < bytes.len() {
@@ -179,7 +169,6 @@ impl KeptReplies {
     }
 
     /// The first pending request has the bytes that were appended since the last one.
-    #[inline(always)]
     fn answer(&mut self, is_gone: bool) {
         let end = self.end();
         let request = &mut self.requests[self.answered];
@@ -187,14 +176,12 @@ impl KeptReplies {
         self.answered += 1;
     }
 
-    #[inline(always)]
     fn end(&self) -> u32 {
         self.start.wrapping_add(self.bytes.len() as u32)
     }
 }
 
 impl Request {
-    #[inline(always)]
     fn pending(checksum: u64) -> Self {
         Self { checksum, end: 0, is_gone: false }
     }

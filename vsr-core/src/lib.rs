@@ -132,7 +132,6 @@ mod effect;
 mod entry;
 mod event;
 mod heads;
-mod hint;
 mod history;
 mod id;
 mod input;

@@ -62,16 +62,11 @@ impl Log {
     }
 
     /// Frees some of what was given up; to be called in each turn.
-    #[inline]
     pub(crate) fn free_some(&mut self) {
-        if !self.given_up.0.is_empty() {
-            self.free_many();
-        }
-    }
-
-    #[cold]
-    fn free_many(&mut self) {
         let GivenUp(entries) = &mut self.given_up;
+        if entries.is_empty() {
+            return;
+        }
         entries.drain(..entries.len().min(FREED_PER_TURN));
         if entries.is_empty() {
             *entries = VecDeque::new();
@@ -108,7 +103,6 @@ impl Log {
     }
 
     /// The point at `op`, if an entry ends there and is still held.
-    #[inline(always)]
     pub(crate) fn point_at(&self, op: OpNumber) -> Option<Point> {
         if op == self.end.op {
             return Some(self.end);
@@ -146,7 +140,6 @@ impl Log {
     }
 
     /// The entries above the point at `after`.
-    #[inline(always)]
     pub(crate) fn entries_after(&self, after: OpNumber) -> impl Iterator<Item = &Entry> {
         assert!(after >= self.base.op, "entries that were trimmed are not asked for");
         let none = after >= self.end.op;
@@ -165,7 +158,6 @@ impl Log {
         Suffix { base: after.op, base_hash: after.hash, entries: entries.cloned().collect() }
     }
 
-    #[inline(always)]
     pub(crate) fn append(&mut self, entry: Entry) {
         let end = self.end();
         assert_eq!(entry.first(), end.op.next(), "the log has no gaps");
@@ -217,23 +209,14 @@ impl Log {
         self.base.op
     }
 
-    #[inline]
     fn index_of(&self, op: OpNumber) -> Option<usize> {
         let end = self.op();
         if op <= self.base.op || op > end {
             return None;
         }
         // Every entry holds at least one operation: that leaves few places near the ends of the log, where most are looked for.
-        let low = self.entries.len().saturating_sub((end.0 - op.0) as usize + 1);
-        let high = (self.entries.len() - 1).min((op.0 - self.base.op.0 - 1) as usize);
-        if low >= high {
-            return Some(low);
-        }
-        Some(self.search(op, low, high))
-    }
-
-    #[inline(never)]
-    fn search(&self, op: OpNumber, mut low: usize, mut high: usize) -> usize {
+        let mut low = self.entries.len().saturating_sub((end.0 - op.0) as usize + 1);
+        let mut high = (self.entries.len() - 1).min((op.0 - self.base.op.0 - 1) as usize);
         // Entries of many operations leave more places, and each look at an old one waits for memory.
         if let Some(recent) = high.checked_sub(RECENT).filter(|at| *at > low && self.entries[*at].last() < op)
         {
@@ -247,7 +230,7 @@ impl Log {
                 high = middle;
             }
         }
-        low
+        Some(low)
     }
 }
 

@@ -388,7 +388,6 @@ impl Replica {
 
     /// What the session table answers for a request; `checksum` is that of its operation. Nothing: no commit up to now has decided it.
     #[must_use]
-    #[cold] // The first copy of a request is answered by its commit.
     pub fn answer_for(&self, session: SessionId, request: RequestNumber, checksum: u64) -> Option<Answer> {
         match self.sessions.lookup(session, request, checksum) {
             Lookup::New | Lookup::Pending => None,
@@ -419,7 +418,6 @@ impl Replica {
         self.log.hash_at(op)
     }
 
-    #[inline(always)]
     fn within(&mut self, now: Now, effects: &mut Vec<Effect>, act: impl FnOnce(&mut Self)) {
         assert!(!self.commits.owes_replies(), "all replies of a turn are handed in before the next input");
         assert!(!self.digests.are_owed(), "all digests of a turn are handed in before the next input");
@@ -435,19 +433,7 @@ impl Replica {
         core::mem::swap(&mut self.out, effects);
     }
 
-    #[inline(always)]
     fn on_input(&mut self, input: Input) {
-        match input {
-            Input::Message(message) => self.on_message(message),
-            other => self.on_other_input(other),
-        }
-        if self.ends_epoch {
-            self.enter_next_epoch();
-        }
-    }
-
-    #[inline(never)]
-    fn on_other_input(&mut self, input: Input) {
         match input {
             Input::Message(message) => self.on_message(message),
             Input::Request(request) => self.on_request(&request),
@@ -458,6 +444,9 @@ impl Replica {
             Input::Staged { id, result } => self.on_staged(id, result),
             Input::NextTick(at) => self.next_tick = at,
             Input::Leave => self.on_leave(),
+        }
+        if self.ends_epoch {
+            self.enter_next_epoch();
         }
     }
 
@@ -481,7 +470,6 @@ impl Replica {
         }
     }
 
-    #[cold]
     fn stop(&mut self, reason: StopReason) {
         self.set_mode(Mode::Stopped);
         self.transfer = None;
@@ -496,7 +484,6 @@ impl Replica {
         }
     }
 
-    #[cold]
     fn answer(&mut self, of: Asked, answer: Answer) {
         self.out.push(Effect::Answer { of, answer });
     }

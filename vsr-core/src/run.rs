@@ -91,7 +91,7 @@ impl Run {
 
     /// How many operations.
     #[must_use]
-    #[inline(always)]
+    #[inline]
     pub fn len(&self) -> usize {
         self.heads.len()
     }
@@ -110,7 +110,7 @@ impl Run {
 
     /// Where the operation at `index` comes from.
     #[must_use]
-    #[inline(always)]
+    #[inline]
     pub fn origin(&self, index: usize) -> Origin {
         self.heads[index].origin
     }
@@ -169,7 +169,6 @@ impl Run {
     }
 
     /// Whether heads and body fit together; what came from outside is asked before it is used.
-    #[inline]
     pub(crate) fn is_well_formed(&self) -> bool {
         !self.is_empty()
             && self.heads.is_sorted_by_key(|head| head.end)
@@ -178,7 +177,6 @@ impl Run {
     }
 
     /// What the codec must put behind (or find behind) the message.
-    #[inline(always)]
     pub(crate) fn trailing_len(&self) -> usize {
         self.heads.last().map_or(0, |last| last.end as usize)
     }

@@ -151,7 +151,6 @@ impl Sessions {
     }
 
     /// Commits a request; its reply is pending from here until [`finish`](Self::finish).
-    #[inline]
     pub(crate) fn begin(
         &mut self,
         session: SessionId,
@@ -175,7 +174,6 @@ impl Sessions {
 
     /// [`begin`](Self::begin) for the first operations of `range`, from op `first` on, as far as they are the next requests of one session: all of those are
     /// to be executed. How many they are.
-    #[inline(never)] // A turn with one request pays nothing for it.
     pub(crate) fn begin_consecutive(&mut self, run: &Run, range: Range<usize>, first: OpNumber) -> usize {
         let window = u64::from(self.limits.window);
         let Origin::Request { session, request, .. } = run.origin(range.start) else { return 0 };
@@ -194,7 +192,6 @@ impl Sessions {
     }
 
     /// Stores the reply of a request, unless its session or its place in the window is gone.
-    #[inline]
     pub(crate) fn finish(&mut self, session: SessionId, request: RequestNumber, reply: &[u8]) {
         let bytes_max = self.limits.session_reply_bytes_max as usize;
         if let Some(found) = self.get_mut(session).filter(|found| found.owes_first(request)) {
@@ -222,7 +219,6 @@ impl Sessions {
     }
 
     /// The session that is meant; for the mutation that does not ask who it is: `anybody` who has the slot now.
-    #[inline]
     pub(crate) fn meant(&self, session: SessionId, anybody: bool) -> SessionId {
         let taken = anybody && (session.slot as usize) < self.slots.len();
         if taken { self.id_of(session.slot as usize) } else { session }
@@ -244,7 +240,6 @@ impl Sessions {
             .filter(|found| found.number == session.number)
     }
 
-    #[inline]
     fn get_mut(&mut self, session: SessionId) -> Option<&mut Session> {
         let found = self.slots.get_mut(session.slot as usize)?.change();
         (found.number == session.number).then_some(found)
@@ -287,7 +282,6 @@ impl Session {
     }
 
     /// Whether `request` is the first that is pending. One that was forgotten since it began is not.
-    #[inline]
     fn owes_first(&self, request: RequestNumber) -> bool {
         request <= self.last && self.last.0 - request.0 + 1 == self.kept.pending() as u64
     }
@@ -317,7 +311,6 @@ impl TryFrom<Written> for Session {
 }
 
 /// How many replies a session keeps when `request` is its latest.
-#[inline]
 fn kept_max(request: RequestNumber, acked_below: RequestNumber, window: u64) -> usize {
     (request.0.saturating_sub(acked_below.0) + 1).min(window) as usize
 }

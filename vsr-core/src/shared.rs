@@ -28,19 +28,10 @@ impl<T: Clone + Default> Shared<T> {
     }
 
     /// The value, to be changed.
-    #[inline]
     pub(crate) fn change(&mut self) -> &mut T {
-        if matches!(self, Self::Lent(_)) {
-            return self.take_back();
-        }
-        let Self::Own(value) = self else { unreachable!("it is one of the two") };
-        value
-    }
-
-    /// From here on it is nobody else's.
-    #[cold]
-    fn take_back(&mut self) -> &mut T {
-        if let Self::Lent(value) = mem::replace(self, Self::Own(T::default())) {
+        if matches!(self, Self::Lent(_))
+            && let Self::Lent(value) = mem::replace(self, Self::Own(T::default()))
+        {
             *self = Self::Own(Arc::unwrap_or_clone(value));
         }
         let Self::Own(value) = self else { unreachable!("it was made its own") };

@@ -36,17 +36,9 @@ impl Replica {
     ///
     /// # Panics
     /// As that does, and when `ends` fall or pass the end of `replies`.
-    #[inline]
     pub fn applied_packed(&mut self, first: OpNumber, replies: &[u8], ends: &[usize]) {
-        match ends {
-            [] => {}
-            [end] => self.applied(first, &replies[..*end]),
-            [.., end] => self.applied_several(first, &replies[..*end], ends),
-        }
-    }
-
-    #[inline(never)] // A turn with one request pays nothing for it.
-    fn applied_several(&mut self, first: OpNumber, replies: &[u8], ends: &[usize]) {
+        let Some(end) = ends.last() else { return };
+        let replies = &replies[..*end];
         let Owed { entry, range } = self.commits.owed_from(first);
         if ends.len() <= range.len()
             && self.sessions.finish_consecutive(entry.run(), range.start, replies, ends)
@@ -59,7 +51,6 @@ impl Replica {
     }
 }
 
-#[inline]
 fn unpacked<'a>(replies: &'a [u8], ends: &[usize]) -> impl Iterator<Item = &'a [u8]> {
     let mut start = 0;
     ends.iter().map(move |end| &replies[replace(&mut start, *end)..*end])

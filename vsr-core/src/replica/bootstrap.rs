@@ -92,7 +92,6 @@ impl Replica {
     }
 
     /// A stage may have become durable: that is worth telling everybody.
-    #[cold]
     pub(super) fn continue_bootstrap(&mut self, before: Formation) {
         if self.durability.formation() > before {
             self.send_bootstrap();

@@ -3,11 +3,10 @@
 use super::Replica;
 use crate::{
     config::Limits,
-    effect::{Answer, Asked, Effect, push_in_place},
+    effect::{Answer, Asked, Effect},
     entry::Entry,
     event::Event,
     heads::Origin,
-    hint::{seldom, unlikely},
     id::OpNumber,
     log::Point,
     mutation::Mutation,
@@ -111,7 +110,6 @@ impl Commits {
     }
 
     /// Notes that so many more replies are in.
-    #[inline(always)]
     pub(super) fn handed_in(&mut self, replies: usize) {
         let Some(owed) = self.owed.front_mut() else { return };
         owed.range.start += replies;
@@ -174,13 +172,13 @@ impl Replica {
                 self.sessions.begin_consecutive(entry.run(), done..until + 1, next)
             };
             if consecutive == 0 && !self.commit_operation(next, entry.timestamp(done), entry.origin(done)) {
-                seldom(|| self.emit_run(entry, begin..done));
+                self.emit_run(entry, begin..done);
                 begin = done + 1;
             }
             done += consecutive.max(1);
             let op = entry.op(done - 1);
             if op.0 == digest_at {
-                seldom(|| self.emit_run(entry, begin..done));
+                self.emit_run(entry, begin..done);
                 begin = done;
                 self.digests.expect(op);
                 self.out.push(Effect::TakeDigest { op });
@@ -190,11 +188,10 @@ impl Replica {
         self.emit_run(entry, begin..entry.len());
     }
 
-    #[inline(always)]
     fn emit_run(&mut self, entry: &Entry, range: Range<usize>) {
         if !range.is_empty() {
             self.commits.owed.push_back(Owed { entry: entry.clone(), range: range.clone() });
-            push_in_place(&mut self.out, || Effect::Commit { entry: entry.clone(), range });
+            self.out.push(Effect::Commit { entry: entry.clone(), range });
         }
     }
 
@@ -202,7 +199,6 @@ impl Replica {
     fn commit_operation(&mut self, op: OpNumber, timestamp: u64, origin: Origin) -> bool {
         match origin {
             Origin::Change => {
-                unlikely();
                 if let Some(next) = self.log.entry_with(op).and_then(Entry::decides) {
                     self.changes_over(op, next.version);
                 }
@@ -212,13 +208,11 @@ impl Replica {
                 false
             }
             Origin::Tick => {
-                unlikely();
                 self.next_tick.take_if(|at| *at <= timestamp);
                 self.tick_committed();
                 true
             }
             Origin::Register { client } => {
-                unlikely();
                 self.settled(Asked::Register(client));
                 let Registered { session, fresh, evicted } = self.sessions.register(client, op);
                 if let Some(session) = evicted {
@@ -232,11 +226,7 @@ impl Replica {
             }
             Origin::Request { session, request, acked_below, checksum } => {
                 let of = Asked::Request(session, request);
-                // Only a backup has any, and most have none.
-                if self.credits.are_used() {
-                    unlikely();
-                    self.settled(of);
-                }
+                self.settled(of);
                 let anybody = self.mutated(Mutation::AnySessionInSlot);
                 let session = self.sessions.meant(session, anybody);
                 match self.sessions.begin(session, request, acked_below, checksum, op) {
@@ -264,7 +254,6 @@ impl Replica {
         {
             return false;
         }
-        unlikely();
         let op = entry.last();
         self.commits.last_due = op;
         self.commits.bytes_since_due = 0;
@@ -342,7 +331,6 @@ impl Replica {
     }
 
     /// The replies of the turn that froze the state are in: the session table is what it was there.
-    #[cold]
     pub(super) fn capture_sessions(&mut self) {
         let Some(Writing { at, protocol: Protocol::Awaited }) = self.commits.writing else { return };
         let Some(membership) = self.membership.clone() else { return };
@@ -434,7 +422,6 @@ impl Replica {
     }
 
     /// More is known to be committed; never less (rule B7).
-    #[inline]
     pub(super) fn set_commit(&mut self, to: OpNumber) {
         if to < self.commit && self.mutated(Mutation::LowerCommit) {
             let to = to.max(self.log.base());

@@ -61,7 +61,6 @@ struct Peer {
     alarmed: bool,
 }
 
-#[inline(always)]
 fn rolled(rolling: u64, op: u64, reply: &[u8]) -> u64 {
     xxh3_64_with_seed(reply, rolling.rotate_left(1) ^ op)
 }
@@ -93,13 +92,11 @@ impl Digests {
         self.own.clear();
     }
 
-    #[inline(always)]
     pub(crate) fn roll(&mut self, op: OpNumber, reply: &[u8]) {
         self.rolling = rolled(self.rolling, op.0, reply);
     }
 
     /// The same from op `first` on.
-    #[inline]
     pub(crate) fn roll_all<'a>(&mut self, first: OpNumber, replies: impl Iterator<Item = &'a [u8]>) {
         self.rolling = replies.zip(first.0..).fold(self.rolling, |it, (reply, op)| rolled(it, op, reply));
     }

@@ -2,10 +2,9 @@
 
 use super::{Mode, Replica, rollback::NO_LOG};
 use crate::{
-    effect::{Effect, Entries, Write, push_in_place},
+    effect::{Effect, Entries, Write},
     entry::Entry,
     event::Event,
-    hint::seldom,
     id::{OpNumber, Time, ViewNumber, WriteId},
     membership::Record,
     mutation::{Mutation, RuleSwitch},
@@ -126,11 +125,7 @@ impl Durability {
     }
 
     pub(crate) fn bytes_in_flight(&self) -> usize {
-        if self.in_flight.is_empty() {
-            0
-        } else {
-            seldom(|| self.in_flight.iter().map(|write| write.bytes).sum())
-        }
+        self.in_flight.iter().map(|write| write.bytes).sum()
     }
 
     /// The op of the newest snapshot that is not durable yet.
@@ -211,22 +206,14 @@ impl Replica {
     }
 
     /// The same for a host whose writes are [durable at once](Self::set_writes_at_once). What was durable before, if anything has changed.
-    #[inline(always)]
     pub(super) fn flush_at_once(&mut self) -> Option<Durable> {
         let write = self.begin_write()?;
         let before = self.durability.durable;
-        if self.durability.in_flight.is_empty() {
-            self.note_durable(write);
-        } else {
-            seldom(|| {
-                self.durability.in_flight.push_back(write);
-                self.note_durable_through(u64::MAX);
-            });
-        }
+        self.note_durable_through(u64::MAX);
+        self.note_durable(write);
         Some(before)
     }
 
-    #[inline(always)]
     fn begin_write(&mut self) -> Option<InFlight> {
         if self.durability.is_clean() {
             return None;
@@ -246,18 +233,16 @@ impl Replica {
             bytes: entries.iter().map(Entry::bytes).sum(),
             since: self.now.monotonic,
         };
-        push_in_place(&mut self.out, || {
-            Effect::Append(Write {
-                id: WriteId { boot: *boot, sequence: *sequence },
-                record,
-                reset,
-                snapshot,
-                truncate_above,
-                entries,
-                trim_through,
-                commit: self.commit,
-            })
-        });
+        self.out.push(Effect::Append(Write {
+            id: WriteId { boot: *boot, sequence: *sequence },
+            record,
+            reset,
+            snapshot,
+            truncate_above,
+            entries,
+            trim_through,
+            commit: self.commit,
+        }));
         Some(write)
     }
 
@@ -271,7 +256,6 @@ impl Replica {
         self.on_durable(before);
     }
 
-    #[inline(always)]
     fn note_durable_through(&mut self, sequence: u64) {
         while self.durability.in_flight.front().is_some_and(|first| first.sequence <= sequence) {
             let Some(done) = self.durability.in_flight.pop_front() else { break };
@@ -279,7 +263,6 @@ impl Replica {
         }
     }
 
-    #[inline(always)]
     fn note_durable(&mut self, write: InFlight) {
         self.durability.durable = write.state;
         if let Some(snapshot) = write.snapshot {
@@ -288,7 +271,6 @@ impl Replica {
     }
 
     /// More is durable than `before`.
-    #[inline(always)]
     pub(super) fn on_durable(&mut self, before: Durable) {
         let Durable { op: before, formation, view, .. } = before;
         let durable = self.durability.durable.op;
@@ -311,7 +293,6 @@ impl Replica {
     }
 
     /// The log may be trimmed once the snapshot that covers it is durable, never before (rule E1).
-    #[cold]
     fn on_snapshot_durable(&mut self, snapshot: Arc<Snapshot>) {
         let op = snapshot.op();
         self.snapshot = Some(snapshot);
@@ -324,7 +305,6 @@ impl Replica {
 
     /// What a replica a little behind may ask for stays (rule E2), and what somebody is fetching, as long as the log has room for it:
     /// a slow replica never makes the others wait.
-    #[cold]
     pub(super) fn trim_behind(&mut self, snapshot: OpNumber) {
         let limits = &self.config.limits;
         let kept = self.log.trim_point(snapshot, limits.log_keep_ops, limits.log_keep_bytes);
@@ -352,7 +332,6 @@ impl Replica {
     }
 
     /// Whether nothing may be added: the storage is slow, or a snapshot does not get done and the log cannot be trimmed.
-    #[inline(always)]
     pub(super) fn has_no_room(&mut self) -> bool {
         if self.storage_is_behind() {
             return true;
@@ -360,12 +339,6 @@ impl Replica {
         if !self.log_is_oversized() || self.mutated(Mutation::GrowWithoutBound) {
             return false;
         }
-        self.stays_full()
-    }
-
-    #[cold]
-    #[inline(never)]
-    fn stays_full(&mut self) -> bool {
         if let Some(snapshot) = &self.snapshot {
             self.trim_behind(snapshot.op());
         }
@@ -397,7 +370,6 @@ impl Replica {
         if self.mutated(Mutation::OwnVoteBeforePersisted) { self.log.op() } else { self.durability.op() }
     }
 
-    #[cold]
     fn record(&self) -> Record {
         Record {
             cluster: self.config.cluster,

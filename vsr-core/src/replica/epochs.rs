@@ -97,7 +97,6 @@ impl Replica {
     }
 
     /// The boundary is committed here (rule R2): before anybody hears of that, this replica is in the next epoch.
-    #[cold]
     pub(super) fn enter_next_epoch(&mut self) {
         self.ends_epoch = false;
         let boundary = self.log.newest().find(|entry| entry.is_boundary() && entry.last() <= self.commit);
@@ -213,7 +212,6 @@ impl Replica {
 
     /// What was proposed is committed here once a quorum has it, and a quorum has entered the epoch once it has acknowledged the boundary:
     /// whoever was left out is free (rule R7).
-    #[cold]
     pub(super) fn note_entered(&mut self) {
         let (since, quorum) = (self.since(), self.quorum());
         let Mode::Primary(primary) = &self.mode else { return };

@@ -88,13 +88,7 @@ impl Replica {
         Ok(self.id_of(successor))
     }
 
-    #[inline]
-    pub(super) fn hands_over(&self) -> bool {
-        matches!(&self.mode, Mode::Primary(primary) if primary.successor.is_some())
-    }
-
-    /// At the end of a turn, while a successor is chosen.
-    #[cold]
+    /// Called at the end of each turn. Does nothing unless a successor is chosen.
     pub(super) fn hand_over_when_ready(&mut self) {
         let (now, op) = (self.now.monotonic, self.log.op());
         let all_is_committed = self.commit == op && self.durability.op() == op;

@@ -2,7 +2,7 @@
 
 use super::{Mode, Replica, normal::HeartbeatInfo};
 use crate::{
-    effect::{Effect, push_in_place},
+    effect::Effect,
     event::{Event, Ignored},
     id::ReplicaId,
     message::{Body, Message},
@@ -57,7 +57,6 @@ impl Replica {
         }
     }
 
-    #[inline(always)]
     fn dispatch(&mut self, sender: usize, message: Message) -> Result<(), Ignored> {
         let view = message.view;
         if sender.max(self.roles.me) >= self.roles.voters && message.body.is_for_voters() {
@@ -72,17 +71,6 @@ impl Replica {
         match message.body {
             Body::Prepare { entry, commit, beat } => self.on_prepare(sender, view, entry, commit, beat),
             Body::PrepareOk { op, hash } => self.on_prepare_ok(sender, view, op, hash),
-            _ => self.dispatch_other(sender, message),
-        }
-    }
-
-    /// The messages that not every write has.
-    #[cold]
-    #[inline(never)]
-    fn dispatch_other(&mut self, sender: usize, message: Message) -> Result<(), Ignored> {
-        let view = message.view;
-        match message.body {
-            Body::Prepare { .. } | Body::PrepareOk { .. } => unreachable!("every write has these"),
             Body::Bootstrap(body) => self.on_bootstrap(sender, message.incarnation, *body),
             Body::Request(run) => self.on_forwarded(sender, view, &run),
             Body::Commit { commit, beat, pace, heard } => {
@@ -111,33 +99,25 @@ impl Replica {
     }
 
     pub(super) fn send_to(&mut self, to: ReplicaId, body: Body) {
-        self.send_made(to, || body);
-    }
-
-    /// For the messages that every operation has: see [`push_in_place`].
-    #[inline(always)]
-    pub(super) fn send_made(&mut self, to: ReplicaId, body: impl FnOnce() -> Body) {
         assert!(
             self.durability.view() >= self.view || self.mutated(Mutation::DoViewChangeBeforePersisted),
             "no message names a view that is not durable (rule F1)"
         );
-        let epoch = self.epoch();
-        let message = || Message {
+        let message = Message {
             cluster: self.config.cluster,
             group: self.config.group,
-            epoch,
+            epoch: self.epoch(),
             view: self.view,
             from: self.config.replica,
             incarnation: self.incarnation,
-            body: body(),
+            body,
         };
-        push_in_place(&mut self.out, || Effect::Send { to, message: message() });
+        self.out.push(Effect::Send { to, message });
     }
 
-    #[inline(always)]
     pub(super) fn broadcast(&mut self, body: impl Fn() -> Body) {
         for to in self.others() {
-            self.send_made(self.id_of(to), &body);
+            self.send(to, body());
         }
     }
 }

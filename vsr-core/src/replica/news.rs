@@ -195,7 +195,6 @@ impl Replica {
     }
 
     /// An epoch was entered, and its record is durable: now the others may hear of it.
-    #[cold]
     pub(super) fn tell_what_is_due(&mut self) {
         if self.may_tell() {
             self.news.due = false;
@@ -236,7 +235,6 @@ impl Replica {
     }
 
     /// A message that a member of this epoch would not send.
-    #[cold]
     pub(super) fn on_message_from_outside(
         &mut self,
         message: Message,

@@ -4,7 +4,6 @@ use super::{Mode, Replica, pace::Pace, queue::Queue, reads::Probes, rollback::WR
 use crate::{
     entry::Entry,
     event::{Event, Ignored},
-    hint::unlikely,
     id::{Hash, OpNumber, Time, ViewNumber},
     log::Point,
     message::Body,
@@ -122,7 +121,6 @@ impl Primary {
     }
 
     /// The highest op that so many voters have acknowledged (rule R5), if that is above `known`. Replica `me` has `own`.
-    #[inline(always)]
     fn acknowledged_by(
         &self,
         (quorum, voters): (usize, usize),
@@ -249,7 +247,6 @@ impl Replica {
         if self.mutated(Mutation::QuorumOfConnected) { self.heard() / 2 + 1 } else { self.quorum() }
     }
 
-    #[inline(always)]
     pub(super) fn append(&mut self, entry: Entry) {
         self.observe_step(Event::Appended { first: entry.first(), last: entry.last() });
         self.remember_at_append_if_mutated(&entry);
@@ -279,7 +276,6 @@ impl Replica {
         let mut result = Ok(());
         if first == end.op.next() {
             if entry.parent() != end.hash {
-                unlikely();
                 if self.mutated(Mutation::StopAtBrokenChain) {
                     self.stop(StopReason::Divergence { op: first });
                 }
@@ -299,7 +295,6 @@ impl Replica {
         self.learn_commit(commit);
         self.follow();
         if first > end.op.next() {
-            unlikely();
             self.fetch_missing(from, OpNumber(first.0 - 1));
         }
         result
@@ -339,7 +334,6 @@ impl Replica {
 
     /// What every broadcast of a primary means, whatever it holds: a sign of life, or of a view that has started (rule B3). Whether
     /// it is news.
-    #[inline(always)]
     fn heed_primary(
         &mut self,
         from: usize,
@@ -353,7 +347,6 @@ impl Replica {
         // Who lost its log and has no vote takes that of any view from its own on (rule R8).
         let between = matches!(self.mode, Mode::ViewChange(_) | Mode::Recovering(_));
         if (view > self.view || between) && !self.takes_any_view(view) {
-            unlikely();
             self.learn_of_view(view, from);
             return Err(Ignored::NewerView);
         }
@@ -379,7 +372,6 @@ impl Replica {
     }
 
     /// Rule B6: never beyond the log installed in this view.
-    #[inline(always)]
     pub(super) fn learn_commit(&mut self, commit: OpNumber) {
         let op = self.log.op();
         if let Mode::Backup(backup) = &mut self.mode {
@@ -394,7 +386,6 @@ impl Replica {
     }
 
     /// One cumulative acknowledgement a turn, for what is durable (rules B2, F1).
-    #[inline(always)]
     pub(super) fn acknowledge(&mut self) {
         let (eager, is_member) = (self.mutated(Mutation::AckBeforePersisted), self.is_member());
         let Mode::Backup(backup) = &mut self.mode else { return };
@@ -408,9 +399,8 @@ impl Replica {
             backup.ack_due = false;
             let to = self.primary_of(view);
             self.observe_step(Event::PrepareOkSent { to: self.id_of(to), op });
-            self.send_made(self.id_of(to), || Body::PrepareOk { op, hash });
+            self.send(to, Body::PrepareOk { op, hash });
         } else if backup.excused < backup.beat && self.durability.view() == view {
-            unlikely();
             backup.excused = backup.beat;
             let Point { op: after, hash, .. } = self.log.end();
             if !self.mutated(Mutation::RequestIsNoLife) {

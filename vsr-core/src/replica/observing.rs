@@ -18,14 +18,11 @@ impl Replica {
     }
 
     /// Tells of a change.
-    #[cold]
-    #[inline(never)]
     pub(super) fn observe(&mut self, event: Event) {
         self.out.push(Effect::Observe(event));
     }
 
-    /// Tells of a step: it comes so often that it is left out when nobody hears it. Inlined, so that it is not even put together then.
-    #[inline(always)]
+    /// Reports an event that occurs for every message or operation, unless the host has switched those off.
     pub(super) fn observe_step(&mut self, event: Event) {
         if self.observed {
             self.observe(event);

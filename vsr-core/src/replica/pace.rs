@@ -103,20 +103,15 @@ impl Replica {
     }
 
     /// At the end of a turn: what came in it may be a reason to go back to the usual pace at once.
-    #[inline(always)]
     pub(super) fn mind_the_pace(&mut self) {
         let wakes = match &self.mode {
             Mode::Primary(primary) => primary.pace.doublings > 0 && !self.is_idle(),
             Mode::Backup(backup) => backup.pace > 0 && self.wants_something(),
             _ => false,
         };
-        if wakes {
-            self.end_the_quiet_time();
+        if !wakes {
+            return;
         }
-    }
-
-    #[cold]
-    fn end_the_quiet_time(&mut self) {
         if matches!(self.mode, Mode::Primary(_)) {
             return self.speak_up();
         }
@@ -208,7 +203,6 @@ impl Replica {
     }
 
     /// Whether the repeat timer has anything to do. A backup that waits for nothing sleeps until its primary is overdue.
-    #[inline(always)]
     pub(super) fn has_to_repeat(&self) -> bool {
         match &self.mode {
             Mode::Backup(backup) => {

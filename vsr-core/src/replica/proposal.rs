@@ -4,7 +4,6 @@ use super::{Mode, Replica, normal::Primary};
 use crate::{
     entry::Entry,
     event::Event,
-    hint::unlikely,
     id::{OpNumber, Time},
     message::Body,
     mutation::Mutation,
@@ -38,7 +37,6 @@ impl Replica {
         }
     }
 
-    #[inline(always)]
     pub(super) fn propose_run(&mut self, run: Run) {
         let (end, timestamp) = (self.log.end(), self.replicated_now());
         self.compare_clocks(timestamp);
@@ -63,7 +61,6 @@ impl Replica {
         self.take_admitted_run().or_else(|| self.take_lined_up())
     }
 
-    #[inline(never)]
     fn take_lined_up(&mut self) -> Option<Run> {
         let (me, first) = (self.roles.me, self.log.op().next());
         let (ops, bytes) = self.room_for_run();
@@ -83,7 +80,6 @@ impl Replica {
     }
 
     /// Takes the whole queue if it is a single run and the pipeline has capacity for it.
-    #[inline]
     fn take_admitted_run(&mut self) -> Option<Run> {
         let Mode::Primary(primary) = &mut self.mode else { return None };
         let limits = &self.config.limits;
@@ -161,15 +157,8 @@ impl Replica {
     }
 
     /// P16: replicated time moves on when the state machine asked for it.
-    #[inline(always)]
     fn want_tick(&mut self) {
-        if let Some(at) = self.wanted_tick() {
-            self.want_tick_at(at);
-        }
-    }
-
-    #[inline(never)]
-    fn want_tick_at(&mut self, at: u64) {
+        let Some(at) = self.wanted_tick() else { return };
         let (me, due) = (self.roles.me, at <= self.replicated_now());
         if let Mode::Primary(primary) = &mut self.mode
             && due
@@ -186,11 +175,9 @@ impl Replica {
     }
 
     /// When the host must call for the next tick's sake.
-    #[inline(always)]
     pub(super) fn tick_at(&self) -> Time {
         match (&self.mode, self.wanted_tick()) {
             (Mode::Primary(primary), Some(at)) if primary.announced && !primary.tick_under_way => {
-                unlikely();
                 let left = if self.mutated(Mutation::TimeStandsStill) {
                     at.saturating_sub(self.now.unix)
                 } else {

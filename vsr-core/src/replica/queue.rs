@@ -4,7 +4,6 @@ use crate::{
     config::{Config, Limits},
     effect::Asked,
     heads::Origin,
-    hint::seldom,
     id::{ClientId, RequestNumber, SessionId, Time},
     run::{Request, Run},
     trace_context::TraceContext,
@@ -62,13 +61,11 @@ struct Waiting {
     bytes: usize,
 }
 
-#[inline]
 pub(super) fn is_in_window(request: RequestNumber, acked_below: RequestNumber, window: u64) -> bool {
     acked_below <= request && request.0 - acked_below.0 < window
 }
 
 impl Waiting {
-    #[inline]
     pub(super) fn has_room(self, bytes: usize, ops_max: usize, bytes_max: usize) -> bool {
         self.ops < ops_max && (self.bytes == 0 || self.bytes + bytes <= bytes_max)
     }
@@ -113,11 +110,10 @@ impl Queue {
         }
     }
 
-    #[inline(always)]
     fn note_admitted(&mut self, session: SessionId, request: RequestNumber) {
         let slot = session.slot as usize;
         if self.admitted.len() <= slot {
-            seldom(|| self.admitted.resize(slot + 1, None));
+            self.admitted.resize(slot + 1, None);
         }
         let known = self.admitted[slot].filter(|(found, _)| *found == session).map(|(_, known)| known);
         self.admitted[slot] = Some((session, known.map_or(request, |known| known.max(request))));
@@ -132,13 +128,11 @@ impl Queue {
     }
 
     /// Admits a request, behind all others.
-    #[inline]
     pub(super) fn admit(&mut self, request: &Request, from: usize) {
         self.waiting[from].add(request.operation.len());
         self.line_up(request, from);
     }
 
-    #[inline]
     fn line_up(&mut self, request: &Request, from: usize) {
         self.unpack();
         let Request { origin, operation, trace } = request;
@@ -152,7 +146,6 @@ impl Queue {
     }
 
     /// Admits the next request of a session, and those that were held because it was missing.
-    #[inline]
     pub(super) fn admit_next(
         &mut self,
         session: SessionId,
@@ -228,7 +221,6 @@ impl Queue {
         last
     }
 
-    #[inline]
     pub(super) fn has_room(&self, from: usize, bytes: usize, own: bool, limits: &Limits) -> bool {
         let waiting = self.waiting[from];
         let (ops_max, bytes_max) = if own {
@@ -245,7 +237,6 @@ impl Queue {
     }
 
     /// Takes out all that was admitted, if it is one run that `fits`. Otherwise it is all [`ready`](Self::ready) afterwards.
-    #[inline]
     pub(crate) fn take_run(&mut self, fits: impl FnOnce(&Run) -> bool) -> Option<Run> {
         let Some((run, from)) = self.run.take_if(|(run, _)| self.ready.is_empty() && fits(run)) else {
             self.unpack();

@@ -100,7 +100,6 @@ impl Replica {
     }
 
     /// `None`: it would serve.
-    #[inline]
     pub(super) fn unready(&self) -> Option<Unready> {
         let applied = self.commits.last_applied();
         let is_late = match &self.mode {

@@ -4,8 +4,6 @@ use super::{Mode, Replica};
 use crate::{
     effect::{Effect, Refusal},
     event::{Event, Ignored},
-    hint::seldom,
-    hint::unlikely,
     id::{Nonce, OpNumber, ReadId, Time, ViewNumber},
     input::ReadKind,
     message::Body,
@@ -82,15 +80,10 @@ impl Probes {
 
 impl Reads {
     pub(crate) fn is_empty(&self) -> bool {
-        self.fresh.len() | self.rounds.len() | self.indexed.len() == 0
+        self.fresh.is_empty() && self.rounds.is_empty() && self.indexed.is_empty()
     }
 
-    #[inline]
     pub(crate) fn len(&self) -> usize {
-        if self.is_empty() {
-            return 0;
-        }
-        unlikely();
         let in_rounds: usize = self.rounds.iter().map(|round| round.readers.len()).sum();
         self.fresh.len() + in_rounds + self.indexed.len()
     }
@@ -102,8 +95,7 @@ impl Reads {
 
     /// Whether a read can be served from the state at `op`.
     pub(crate) fn has_ready(&self, op: OpNumber) -> bool {
-        !self.indexed.is_empty()
-            && seldom(|| self.indexed.first_key_value().is_some_and(|((at, _), _)| *at <= op))
+        self.indexed.first_key_value().is_some_and(|((at, _), _)| *at <= op)
     }
 
     /// Takes out the oldest round, if it is settled.
@@ -179,8 +171,6 @@ impl Replica {
 
     /// Asks, once for all reads that came since the last round and are not served under a lease. A primary that has not announced its view
     /// has nobody to ask yet.
-    #[cold]
-    #[inline(never)]
     pub(super) fn ask_for_reads(&mut self) {
         self.confirm_rounds();
         let renews_lease = self.read_under_lease();
@@ -250,7 +240,6 @@ impl Replica {
         if backup.probe == 0 {
             return;
         }
-        unlikely();
         let has_log = self.durability.log_view() == Some(self.view) || early;
         if self.durability.view() == self.view && has_log {
             let id = core::mem::take(&mut backup.probe);
@@ -373,8 +362,6 @@ impl Replica {
 
     /// Serves what the state reflects now, after all commits of the turn; no more than a turn should do. A group of one needs no
     /// answers: its round is confirmed in the turn it was asked in.
-    #[cold]
-    #[inline(never)]
     pub(super) fn serve_reads(&mut self) {
         self.confirm_rounds();
         let at = self.commits.emitted();

@@ -60,7 +60,6 @@ struct Answer {
 
 impl Replica {
     /// What a replica without a log listens to. One that has no vote has promised nothing: it hears of a started view, and takes its log (rule R8).
-    #[cold]
     pub(super) fn concerns_recovery(&self, body: &Body) -> bool {
         match body {
             Body::Bootstrap(_) | Body::Recovery { .. } | Body::RecoveryResponse(_) | Body::NewState(_) => {

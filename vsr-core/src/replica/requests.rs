@@ -202,7 +202,6 @@ impl Replica {
     }
 
     /// Where a request belongs in the queue.
-    #[inline]
     fn place(&self, asked: &Request, from: usize) -> Result<Place, Refusal> {
         let Mode::Primary(primary) = &self.mode else { return Err(Refusal::NoPrimary) };
         let (queue, own) = (&primary.queue, from == self.roles.me);
@@ -268,17 +267,9 @@ impl Replica {
     }
 
     /// Sends the requests of the turn to the primary, in one message.
-    #[inline]
     pub(super) fn forward(&mut self) {
-        if !self.credits.pending.is_empty() {
-            self.forward_pending();
-        }
-    }
-
-    #[inline(never)] // Most turns have none.
-    fn forward_pending(&mut self) {
         let may_speak = matches!(self.mode, Mode::Backup(_)) && self.durability.view() >= self.view;
-        if may_speak {
+        if may_speak && !self.credits.pending.is_empty() {
             let run = self.credits.pending.finish();
             let to = self.primary_of(self.view);
             self.observe_step(Event::Forwarded { to: self.id_of(to), requests: run.len() });
@@ -287,13 +278,12 @@ impl Replica {
     }
 
     /// A request was committed: its credit comes back.
-    #[inline]
     pub(super) fn settled(&mut self, of: Asked) {
         if let Mode::Primary(primary) = &mut self.mode {
             if let Asked::Register(client) = of {
                 primary.queue.registering.remove(&client);
             }
-        } else if !self.credits.used.is_empty() {
+        } else {
             self.credits.give_back(&of);
         }
     }

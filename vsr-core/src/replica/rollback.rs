@@ -63,7 +63,6 @@ pub(super) fn is_rolled_back(restored: &Restored) -> bool {
 
 impl Replica {
     /// A backup says that its log ends at `op`.
-    #[cold]
     pub(super) fn remind_if_behind(&mut self, from: usize, op: OpNumber) {
         let (now, interval) = (self.now.monotonic, self.config.heartbeat_interval);
         let Mode::Primary(primary) = &mut self.mode else { return };

@@ -99,7 +99,7 @@ impl Replica {
 
     /// A copy of what it knows of itself.
     #[must_use]
-    #[inline(always)]
+    #[inline]
     pub fn status(&self) -> Status {
         Status {
             replica: self.config.replica,

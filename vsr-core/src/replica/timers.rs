@@ -4,7 +4,6 @@
 use super::{Mode, Replica};
 use crate::{
     event::Event,
-    hint::unlikely,
     id::{Now, Time},
     mutation::Mutation,
 };
@@ -46,7 +45,6 @@ const BACKOFF_DOUBLINGS_MAX: u32 = 3;
 const LASTING_TIMEOUTS: u32 = 2;
 
 impl Replica {
-    #[inline(always)]
     pub(super) fn next_timer(&self) -> Time {
         let never = Time(u64::MAX);
         let repeat_at = if self.has_to_repeat() { self.timers.repeat_at } else { never };
@@ -66,18 +64,9 @@ impl Replica {
     }
 
     /// While there is nothing to repeat the timer is not looked at: whatever comes then has a whole interval to be answered.
-    #[inline]
     pub(super) fn rest_if_idle(&mut self) {
         let now = self.now.monotonic;
-        if now >= self.timers.repeat_at {
-            self.rest(now);
-        }
-    }
-
-    #[cold]
-    #[inline(never)]
-    fn rest(&mut self, now: Time) {
-        if !self.has_to_repeat() {
+        if now >= self.timers.repeat_at && !self.has_to_repeat() {
             self.timers.repeat_at = now.after(self.config.heartbeat_interval);
         }
     }
@@ -179,7 +168,6 @@ impl Replica {
     /// some jitter: what made the attempts collide, with each other or with a fault that comes at intervals, must not meet them again. The time
     /// of a view begins when no lease withholds its logs any more (rule G3): else it is over before it can start, and with leases as long as a
     /// time-out that happens to the same primaries again and again.
-    #[inline]
     pub(super) fn restart_failure_timer(&mut self) {
         let timeout = self.patience();
         if matches!(self.mode, Mode::Backup(_)) && !self.mutated(Mutation::JitterAtOnce) {
@@ -198,14 +186,12 @@ impl Replica {
         if self.timers.attempts == 0 {
             return;
         }
-        unlikely();
         let bound = self.config.heartbeat_timeout * LASTING_TIMEOUTS;
         if self.now.monotonic >= self.timers.normal_since.after(bound) {
             self.timers.attempts = 0;
         }
     }
 
-    #[cold]
     fn with_backoff(&mut self, timeout: Duration) -> Duration {
         let doublings = self.timers.attempts.saturating_sub(1).min(BACKOFF_DOUBLINGS_MAX);
         let jitter = self.rng.next() % (timeout.as_nanos() as u64 / 4).max(1);

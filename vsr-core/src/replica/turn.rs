@@ -24,9 +24,7 @@ impl Replica {
                         return;
                     }
                 }
-                if replica.hands_over() {
-                    replica.hand_over_when_ready();
-                }
+                replica.hand_over_when_ready();
                 replica.propose();
                 replica.acknowledge();
                 replica.answer_probe();

@@ -94,7 +94,6 @@ impl Replica {
 
     /// At a heartbeat of the primary, and while a new group waits for its version: proposes the version that everybody knows, or asks who has not said what
     /// it knows.
-    #[cold]
     pub(super) fn mind_the_version(&mut self) {
         let (now, interval) = (self.now.monotonic, self.config.heartbeat_interval);
         let was_asked = self.news.asked_at.is_some_and(|at| now < at.after(interval));

@@ -113,7 +113,6 @@ impl Replica {
         }
     }
 
-    #[cold]
     pub(super) fn send_vote_again(&mut self) {
         if self.votes.has(self.roles.me) && self.may_vote() {
             self.broadcast(|| Body::StartViewChange);
@@ -237,7 +236,6 @@ impl Replica {
 
     /// The own log, to the primary of the view; not before all of it and the view are durable (P3). Repeated until the
     /// view starts.
-    #[cold]
     pub(super) fn send_do_view_change(&mut self) {
         let Mode::ViewChange(change) = &self.mode else { return };
         if self.is_suspended() {
@@ -466,7 +464,6 @@ impl Replica {
     }
 
     /// The view starts when its record and its log are durable here (rule C7).
-    #[cold]
     pub(super) fn announce_if_durable(&mut self) {
         let ready = self.durability.log_view() == Some(self.view) && self.durability.op() >= self.start_op
             || self.mutated(Mutation::StartViewBeforePersisted);
