@@ -13,7 +13,6 @@ mod plan;
 mod ports;
 mod proxy;
 mod replica;
-mod resp;
 #[cfg(test)]
 mod tests;
 mod verify;

@@ -5,6 +5,7 @@
 mod chaos;
 mod maelstrom;
 mod measure;
+mod resp_client;
 
 use clap::{Parser, Subcommand};
 use measure::{

@@ -2,7 +2,6 @@
 
 mod chaos;
 mod figures;
-mod history;
 mod report;
 mod verify;
 mod workload;

@@ -4,8 +4,8 @@ use super::{
     group::ORDERLY_END_WITHIN,
     nemesis::{Nemesis, text},
     replica::status,
-    resp::{Connection, Reply},
 };
+use crate::resp_client::{Connection, Reply};
 use std::{ffi::OsString, fs, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 

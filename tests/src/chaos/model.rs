@@ -1,6 +1,6 @@
 //! What clients do, what they are told, and the machine that would say the same, one operation at a time.
 
-use super::resp::Reply;
+use crate::resp_client::Reply;
 use vsr_actor::linearizability::Model;
 
 /// Bytes of each text that is appended.

@@ -1,10 +1,15 @@
-//! Histories that cannot be, and that must be found.
+//! Tests of the history checks and of the RESP client.
 
 use super::{
     history::{Account, Event, account, problems},
     model::{Act, Key, Kind, Operation, Seen},
 };
-use std::collections::BTreeMap;
+use crate::resp_client::{Connection, Reply};
+use std::{collections::BTreeMap, io};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpListener,
+};
 use vsr_actor::linearizability::CallOutcome;
 
 fn key(kind: Kind) -> Key {
@@ -65,4 +70,28 @@ fn acknowledged_writes_are_counted_against_what_is_there() {
     assert_eq!(count(0, &[2]), account(2, 0), "lost");
     assert_eq!(count(3, &[1, 1]), account(0, 2), "once too often");
     assert_eq!(count(1, &[1, 7]), account(0, 1), "nobody asked for 7");
+}
+
+#[tokio::test]
+async fn every_kind_of_reply_is_read_and_an_end_in_the_middle_is_an_error() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let address = listener.local_addr().expect("it is bound");
+    let server = tokio::spawn(async move {
+        let (mut stream, _) = listener.accept().await.expect("a client");
+        let mut asked = vec![0; b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n".len() * 2];
+        stream.read_exact(&mut asked).await.expect("two requests");
+        stream
+            .write_all(b"*4\r\n+OK\r\n-ERR no\r\n:-7\r\n$-1\r\n$4\r\na\r\nb\r\n+cut")
+            .await
+            .expect("it reads");
+        asked
+    });
+    let mut connection = Connection::open(address).await.expect("a listener");
+    let get = ["GET".to_owned(), "k".to_owned()];
+    let replies = connection.ask(&[&get, &get]).await.expect("whole replies");
+    let array = vec![Reply::Text("OK".into()), Reply::Error("ERR no".into()), Reply::Int(-7), Reply::Nil];
+    assert_eq!(replies, [Reply::Array(array), Reply::Bulk(b"a\r\nb".to_vec())]);
+    assert_eq!(server.await.expect("no panic"), b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n".repeat(2));
+    let error = connection.reply().await.expect_err("it ended in the middle of a line");
+    assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);
 }

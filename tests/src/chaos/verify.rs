@@ -5,9 +5,9 @@ use super::{
     history::{Account, Event, History, account, keys, problems},
     model::{Key, Kind, tokens},
     replica::{self, Replica},
-    resp::Reply,
     workload::{Shared, read_all},
 };
+use crate::resp_client::Reply;
 use std::{
     collections::BTreeMap,
     fmt,

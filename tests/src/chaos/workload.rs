@@ -3,8 +3,8 @@
 use super::{
     history::History,
     model::{Act, Key, Kind, Operation, Seen},
-    resp::{Connection, Reply},
 };
+use crate::resp_client::{Connection, Reply};
 use std::{
     net::SocketAddr,
     sync::{

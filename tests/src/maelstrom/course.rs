@@ -2,7 +2,7 @@
 //! it is, brings what nodes say, and takes what they are to hear.
 
 use super::{
-    history::{self, End, Op, Row, body, meaning},
+    history::{End, Row, meaning},
     network::{Network, exponential},
     validate::{self, Kind},
 };
@@ -11,7 +11,10 @@ use std::{
     collections::{BTreeMap, HashMap},
     time::Duration,
 };
-use vsr_test::Prng;
+use vsr_test::{
+    Prng,
+    linearizability::register::{Op, Reply},
+};
 
 /// What a run is like.
 #[derive(Clone, Copy, Debug)]
@@ -254,17 +257,28 @@ impl Course {
         }
         let node = self.clients[client].node.unwrap_or_else(|| self.random.index(self.settings.nodes));
         let key = self.rows.len() as u64 / REQUESTS_PER_ROUND * KEYS + self.random.below(KEYS);
-        let op = match self.random.below(3) {
-            _ if self.stage == Stage::Recovering => Op::Read,
-            0 => Op::Read,
-            1 => Op::Write(self.random.below(VALUES)),
-            _ => Op::Cas { from: self.random.below(VALUES), to: self.random.below(VALUES) },
+        let (op, kind, body) = match self.random.below(3) {
+            choice if choice == 0 || self.stage == Stage::Recovering => {
+                (Op::Read, Kind::Read, json!({ "type": "read", "key": key }))
+            }
+            1 => {
+                let value = self.random.below(VALUES);
+                (Op::Write(value), Kind::Write, json!({ "type": "write", "key": key, "value": value }))
+            }
+            _ => {
+                let (from, to) = (self.random.below(VALUES), self.random.below(VALUES));
+                (
+                    Op::Cas { from, to },
+                    Kind::Cas,
+                    json!({ "type": "cas", "key": key, "from": from, "to": to }),
+                )
+            }
         };
         self.count += 1;
         let row =
             Row { client: client + 1, node, key, op, invoked: self.count, asked_at: self.now, end: None };
         self.rows.push(row);
-        let msg_id = self.send(client + 1, node, op.kind(), body(key, op));
+        let msg_id = self.send(client + 1, node, kind, body);
         self.clients[client].open = Some((msg_id, self.rows.len() - 1));
         self.at(PATIENCE, Event::LosePatience { client, msg_id });
     }
@@ -351,8 +365,8 @@ impl Course {
         self.count += 1;
         self.rows[row].end = Some((end, self.count, self.now));
         self.clients[client].open = None;
-        let told = matches!(end, End::Told(_));
-        let wrote = told && self.rows[row].op.kind() != Kind::Read;
+        let replied = matches!(end, End::Replied(_));
+        let wrote = replied && self.rows[row].op != Op::Read;
         match self.stage {
             Stage::Filling | Stage::Working | Stage::Waiting => {
                 self.served[self.rows[row].node] |= wrote;
@@ -366,8 +380,8 @@ impl Course {
                 }
             }
             Stage::Recovering => {
-                self.served[self.rows[row].node] |= told;
-                self.clients[client].rests = told;
+                self.served[self.rows[row].node] |= replied;
+                self.clients[client].rests = replied;
                 self.think(client);
                 if self.served.iter().all(|served| *served) {
                     self.enter(Stage::Over);
@@ -421,12 +435,10 @@ impl Counts {
         let mut counts = Self { requests: rows.len() as u64, ..Self::default() };
         for row in rows {
             let counter = match (row.end, row.op) {
-                (Some((End::Told(history::Told::Missing | history::Told::Differs), ..)), _) => {
-                    &mut counts.refused
-                }
-                (Some((End::Told(_), ..)), Op::Read) => &mut counts.reads,
-                (Some((End::Told(_), ..)), Op::Write(_)) => &mut counts.writes,
-                (Some((End::Told(_), ..)), Op::Cas { .. }) => &mut counts.swaps,
+                (Some((End::Replied(Reply::Missing | Reply::Differs), ..)), _) => &mut counts.refused,
+                (Some((End::Replied(_), ..)), Op::Read) => &mut counts.reads,
+                (Some((End::Replied(_), ..)), Op::Write(_)) => &mut counts.writes,
+                (Some((End::Replied(_), ..)), _) => &mut counts.swaps,
                 (Some((End::Not(_), ..)), _) => &mut counts.not_done,
                 (Some((End::Unknown(_), ..)) | None, _) => &mut counts.unknown,
             };

@@ -30,6 +30,7 @@
 
 // It is in this crate, not in vsr-test, because `vsr-kv demo` uses it too: vsr-test enables the feature `inject`, which no product may.
 
+pub mod register;
 mod search;
 
 use std::{

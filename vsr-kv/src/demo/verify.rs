@@ -1,8 +1,8 @@
 //! Whether what the group ended with, and what clients saw on the way, is what they were promised.
 
-use super::history;
 use super::workload::{Increments, Record, Tokens};
 use std::collections::{BTreeMap, HashMap, HashSet};
+use vsr_actor::linearizability::register;
 
 /// What was read at the end.
 #[derive(Debug, Default)]
@@ -35,7 +35,9 @@ pub(super) fn verify(record: &Record, state: &FinalState) -> Verdict {
         writes_checked += tokens.acknowledged.len() as u64;
         problems.extend(check_log(*writer, tokens, state.logs.get(writer).map_or("", String::as_str)));
     }
-    problems.extend(history::check(&record.history));
+    if let Err((key, violation)) = register::check(&record.history) {
+        problems.push(format!("register {key}: {violation}"));
+    }
     let registers: HashSet<u64> = record.history.iter().map(|event| event.op.0).collect();
     Verdict { writes_checked, history: record.history.len(), registers: registers.len(), problems }
 }

@@ -1,7 +1,6 @@
 //! What a client does, and what it remembers of it.
 
 use super::figures::Figures;
-use super::history::{Event, Input, Output, event};
 use crate::store::{Condition, Expiry, Operation, Reply, Store};
 use bytes::Bytes;
 use std::{
@@ -9,6 +8,10 @@ use std::{
     sync::Arc,
     sync::atomic::{AtomicBool, Ordering},
     time::{Duration, Instant},
+};
+use vsr_actor::linearizability::{
+    Call, CallOutcome,
+    register::{self, Op},
 };
 use vsr_actor::{Client, Outcome, RequestError};
 
@@ -46,7 +49,7 @@ pub(super) struct Tokens {
 pub(super) struct Record {
     pub(super) counters: BTreeMap<u64, Increments>,
     pub(super) tokens: BTreeMap<u64, Tokens>,
-    pub(super) history: Vec<Event>,
+    pub(super) history: Vec<Call<(u64, Op), register::Reply>>,
     /// Replies that no such operation can have.
     pub(super) nonsense: Vec<String>,
 }
@@ -168,30 +171,36 @@ impl Worker {
         let register = round * self.registers + self.below(self.registers);
         // No value is ever written twice: a read tells which write it saw.
         let new = self.number << 40 | self.requests;
-        let input = match (self.below(5), self.seen) {
-            (0 | 1, _) => Input::Read,
-            (2 | 3, Some((seen, old))) if seen == register => Input::CompareAndSet { old, new },
-            _ => Input::Write(new),
-        };
+        let text = |number: u64| Bytes::from(number.to_string());
         let key = Bytes::from(format!("register:{register}"));
-        let (called, result) = self.request(operation(key, input)).await;
-        let returned = self.began.elapsed();
-        let output = match result {
-            Ok(reply) => match output(input, &reply) {
-                Some(output) => Some(output),
-                None => return self.nonsense("a register", &reply),
-            },
-            Err(error) if error.outcome() == Outcome::Unknown => None,
-            // It never was.
+        let (op, operation) = match (self.below(5), self.seen) {
+            (0 | 1, _) => (Op::Read, Operation::Get { key }),
+            (2 | 3, Some((seen, old))) if seen == register => (
+                Op::Cas { from: old, to: new },
+                Operation::CompareAndSet { key, old: text(old), new: text(new) },
+            ),
+            _ => {
+                let (condition, expiry) = (Condition::Always, Expiry::Clear);
+                (Op::Write(new), Operation::Set { key, value: text(new), condition, get: false, expiry })
+            }
+        };
+        let (called, result) = self.request(operation).await;
+        let nanos = |at: Duration| u64::try_from(at.as_nanos()).unwrap_or(u64::MAX);
+        let outcome = match result {
+            Ok(reply) => {
+                let Some(reply) = register_reply(op, &reply) else {
+                    return self.nonsense("a register", &reply);
+                };
+                if let (Op::Write(value), _) | (_, register::Reply::Value(value)) = (op, reply) {
+                    self.seen = Some((register, value));
+                }
+                CallOutcome::Returned { at: nanos(self.began.elapsed()), reply }
+            }
+            Err(error) if error.outcome() == Outcome::Unknown => CallOutcome::Unknown,
+            // A request that was not executed is not part of the history.
             Err(_) => return,
         };
-        match (input, &output) {
-            (Input::Read, Some(Output::Value(Some(value)))) => self.seen = Some((register, *value)),
-            (Input::Write(value), Some(_)) => self.seen = Some((register, value)),
-            _ => {}
-        }
-        let output = output.map(|output| (output, returned));
-        self.record.history.push(event(register, input, called, output));
+        self.record.history.push(Call { op: (register, op), invoked: nanos(called), outcome });
     }
 
     fn nonsense(&mut self, asked: &str, reply: &Reply) {
@@ -199,31 +208,13 @@ impl Worker {
     }
 }
 
-fn operation(key: Bytes, input: Input) -> Operation {
-    let text = |number: u64| Bytes::from(number.to_string());
-    match input {
-        Input::Read => Operation::Get { key },
-        Input::Write(value) => Operation::Set {
-            key,
-            value: text(value),
-            condition: Condition::Always,
-            get: false,
-            expiry: Expiry::Clear,
-        },
-        Input::CompareAndSet { old, new } => Operation::CompareAndSet { key, old: text(old), new: text(new) },
-    }
-}
-
-fn output(input: Input, reply: &Reply) -> Option<Output> {
-    match (input, reply) {
-        (Input::Read, Reply::Nil) => Some(Output::Value(None)),
-        (Input::Read, Reply::Bulk(bytes)) => {
-            Some(Output::Value(Some(std::str::from_utf8(bytes).ok()?.parse().ok()?)))
-        }
-        (Input::Write(_), Reply::Ok) => Some(Output::Done),
-        (Input::CompareAndSet { .. }, Reply::Int(1)) => Some(Output::Done),
-        (Input::CompareAndSet { .. }, Reply::Int(0)) => Some(Output::Other),
-        (Input::CompareAndSet { .. }, Reply::Nil) => Some(Output::Missing),
-        _ => None,
-    }
+/// Translates a reply of the store for the register model. Returns `None` if `op` cannot have this reply.
+fn register_reply(op: Op, reply: &Reply) -> Option<register::Reply> {
+    Some(match (op, reply) {
+        (Op::Read | Op::Cas { .. }, Reply::Nil) => register::Reply::Missing,
+        (Op::Read, Reply::Bulk(bytes)) => register::Reply::Value(str::from_utf8(bytes).ok()?.parse().ok()?),
+        (Op::Write(_), Reply::Ok) | (Op::Cas { .. }, Reply::Int(1)) => register::Reply::Done,
+        (Op::Cas { .. }, Reply::Int(0)) => register::Reply::Differs,
+        _ => return None,
+    })
 }

@@ -6,6 +6,8 @@ mod costs;
 mod every_command;
 mod fake;
 mod maxmemory;
+#[path = "../../tests/it/peer.rs"]
+mod peer;
 mod pipelines;
 mod reads;
 mod scripts;

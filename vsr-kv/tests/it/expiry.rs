@@ -1,6 +1,6 @@
 //! Keys that end while nobody does anything: the primary's clock, under the test's hand, is all that moves.
 
-use super::{dev, port, roles, wire::Peer};
+use super::{dev, peer::Peer, port, roles};
 use bytes::Bytes;
 use std::time::Duration;
 use tokio::time::sleep;

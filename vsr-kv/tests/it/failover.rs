@@ -1,6 +1,6 @@
 //! Replicas that die and are cut off while clients work.
 
-use super::wire::Peer;
+use super::peer::Peer;
 use super::{dev, dev_with, port, roles};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -86,7 +86,7 @@ async fn status_names_view_and_primary() {
     assert_eq!(peer.ask("SET k v").await, "+OK");
     assert_eq!(peer.ask(&format!("VSR.CRASH {}", primary.0)).await, "+OK");
     let (next, _) = roles(&dev).await;
-    peer.send(b"VSR.STATUS\r\nECHO end\r\n").await;
+    peer.send("VSR.STATUS\r\nECHO end\r\n").await;
     let mut lines = Vec::new();
     while lines.last().is_none_or(|line| line != "end") {
         lines.push(peer.line().await);
@@ -168,7 +168,7 @@ async fn stale_reads_show_what_the_replica_behind_the_port_has_and_others_what_t
 
 /// The op of the last read of a connection.
 async fn read_op(peer: &mut Peer, mode: &str) -> u64 {
-    peer.send(b"VSR.READ\r\n").await;
+    peer.send("VSR.READ\r\n").await;
     let told = [peer.line().await, peer.line().await, peer.line().await];
     assert_eq!(told, ["*2".to_owned(), format!("${}", mode.len()), mode.to_owned()]);
     peer.line().await[1..].parse().expect("a number")

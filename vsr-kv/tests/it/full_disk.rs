@@ -1,6 +1,6 @@
 //! Disks without room: nothing is acknowledged, reads go on, and what had waited is done when there is room again.
 
-use super::wire::Peer;
+use super::peer::Peer;
 use std::{
     net::Ipv4Addr,
     sync::{Arc, Mutex, MutexGuard},
@@ -116,13 +116,13 @@ async fn with_full_disks_nothing_is_acknowledged_and_reads_go_on() {
     let mut writer = Peer::connect(ports[0]).await;
     assert_eq!(writer.ask("SET k old").await, "+OK");
     disks.iter().for_each(Narrow::fill);
-    writer.send(b"SET k new\r\nGET k\r\n").await;
+    writer.send("SET k new\r\nGET k\r\n").await;
     for disk in &disks {
         disk.wait_until_stuck().await;
     }
     for port in &ports {
         let mut reader = Peer::connect(*port).await;
-        reader.send("GET k\r\n".repeat(50).as_bytes()).await;
+        reader.send(&"GET k\r\n".repeat(50)).await;
         reader.expect(&"$3\r\nold\r\n".repeat(50)).await;
         assert_eq!(reader.ask("DBSIZE").await, ":1");
     }

@@ -1,62 +1,32 @@
 //! What clients of all front-ends saw, over sockets, while primaries died and were cut off: reads beside the log, writes, pipelines of both
 //! and transactions must look as if one store had done them one at a time.
 
-use super::wire::Peer;
+use super::peer::Peer;
 use super::{dev, port, roles};
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use vsr_actor::linearizability::{CallId, Model, Recorder, check_by_key};
+use vsr_actor::linearizability::{
+    Call, CallId, Recorder,
+    register::{self, Op, Reply},
+};
 use vsr_test::Prng;
 
-/// What is done to a key, all at once.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Asked {
-    Read,
-    Write(u64),
-    /// A transaction: it reads, writes and reads.
-    Swap(u64),
-}
+type History = Recorder<(u64, Op), Reply>;
 
-/// What each command of it answered; nothing: a write.
-type Seen = Vec<Option<u64>>;
-
-struct Register;
-
-impl Model for Register {
-    type State = Option<u64>;
-    type Op = (u64, Asked);
-    type Reply = Seen;
-
-    fn initial() -> Self::State {
-        None
-    }
-
-    fn step(value: &Self::State, (_, asked): &Self::Op) -> (Self::State, Seen) {
-        match asked {
-            Asked::Read => (*value, vec![*value]),
-            Asked::Write(new) => (Some(*new), vec![]),
-            Asked::Swap(new) => (Some(*new), vec![*value, Some(*new)]),
-        }
-    }
-}
-
-type History = Recorder<(u64, Asked), Seen>;
-
-async fn value(peer: &mut Peer) -> Result<Option<u64>, String> {
+async fn value(peer: &mut Peer) -> Result<Reply, String> {
     match peer.line().await.as_str() {
-        "$-1" => Ok(None),
-        line if line.starts_with('$') => Ok(Some(peer.line().await.parse().expect("a number"))),
+        "$-1" => Ok(Reply::Missing),
+        line if line.starts_with('$') => Ok(Reply::Value(peer.line().await.parse().expect("a number"))),
         other => Err(other.to_owned()),
     }
 }
 
-/// Takes the reply to what was asked; an error reply leaves the outcome open.
-async fn reply(peer: &mut Peer, asked: &Asked) -> Option<Seen> {
-    match asked {
-        Asked::Read => value(peer).await.ok().map(|value| vec![value]),
-        Asked::Write(_) => (peer.line().await == "+OK").then(Vec::new),
-        Asked::Swap(_) => {
+/// Reads the reply to `op`. Returns `None` for an error reply, which leaves the outcome unknown.
+async fn reply(peer: &mut Peer, op: Op) -> Option<Reply> {
+    match op {
+        Op::Read => value(peer).await.ok(),
+        Op::Swap(new) => {
             for _ in 0..4 {
                 peer.line().await;
             }
@@ -65,16 +35,19 @@ async fn reply(peer: &mut Peer, asked: &Asked) -> Option<Seen> {
             }
             let before = value(peer).await.expect("a value");
             assert_eq!(peer.line().await, "+OK");
-            Some(vec![before, value(peer).await.expect("a value")])
+            assert_eq!(value(peer).await, Ok(Reply::Value(new)), "a transaction reads its own write");
+            Some(before)
         }
+        _ => (peer.line().await == "+OK").then_some(Reply::Done),
     }
 }
 
-fn request(key: u64, asked: &Asked) -> String {
-    match asked {
-        Asked::Read => format!("GET {key}\r\n"),
-        Asked::Write(new) => format!("SET {key} {new}\r\n"),
-        Asked::Swap(new) => format!("MULTI\r\nGET {key}\r\nSET {key} {new}\r\nGET {key}\r\nEXEC\r\n"),
+fn request(key: u64, op: Op) -> String {
+    match op {
+        Op::Read => format!("GET {key}\r\n"),
+        Op::Write(new) => format!("SET {key} {new}\r\n"),
+        Op::Swap(new) => format!("MULTI\r\nGET {key}\r\nSET {key} {new}\r\nGET {key}\r\nEXEC\r\n"),
+        _ => panic!("no client sends {op:?}"),
     }
 }
 
@@ -88,28 +61,27 @@ struct Client {
 }
 
 impl Client {
-    fn next(&mut self) -> (u64, Asked) {
+    fn next(&mut self) -> (u64, Op) {
         self.written += 1;
         // No two clients ever write the same.
         let new = self.number * 1_000_000 + self.written;
-        let asked = match self.random.below(10) {
-            0..=4 => Asked::Read,
-            5..=7 => Asked::Write(new),
-            _ => Asked::Swap(new),
+        let op = match self.random.below(10) {
+            0..=4 => Op::Read,
+            5..=7 => Op::Write(new),
+            _ => Op::Swap(new),
         };
-        (self.random.below(4), asked)
+        (self.random.below(4), op)
     }
 
     /// A few requests in one piece: each is called when the piece is sent, and their replies come in order.
     async fn work(mut self, stop: watch::Receiver<bool>) {
         while !*stop.borrow() {
-            let requests: Vec<(u64, Asked)> = (0..self.random.range(1, 6)).map(|_| self.next()).collect();
-            let calls: Vec<CallId> =
-                requests.iter().map(|(key, asked)| self.history.invoke((*key, asked.clone()))).collect();
-            let bytes: String = requests.iter().map(|(key, asked)| request(*key, asked)).collect();
-            self.peer.send(bytes.as_bytes()).await;
-            for ((_, asked), call) in requests.iter().zip(calls) {
-                if let Some(seen) = reply(&mut self.peer, asked).await {
+            let requests: Vec<(u64, Op)> = (0..self.random.range(1, 6)).map(|_| self.next()).collect();
+            let calls: Vec<CallId> = requests.iter().map(|&request| self.history.invoke(request)).collect();
+            let bytes: String = requests.iter().map(|&(key, op)| request(key, op)).collect();
+            self.peer.send(&bytes).await;
+            for (&(_, op), call) in requests.iter().zip(calls) {
+                if let Some(seen) = reply(&mut self.peer, op).await {
                     self.history.returned(call, seen);
                 }
                 self.done.send_modify(|done| *done += 1);
@@ -163,14 +135,14 @@ async fn record() -> Arc<History> {
     history
 }
 
-fn calls(history: Arc<History>) -> Vec<vsr_actor::linearizability::Call<(u64, Asked), Seen>> {
+fn calls(history: Arc<History>) -> Vec<Call<(u64, Op), Reply>> {
     Arc::into_inner(history).expect("the clients are gone").into_calls()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reads_and_writes_of_all_ports_are_linearizable_while_primaries_die() {
     let calls = calls(record().await);
-    check_by_key::<Register, _>(&calls, |(key, _)| *key).unwrap_or_else(|wrong| panic!("{wrong:?}"));
+    register::check(&calls).unwrap_or_else(|wrong| panic!("{wrong:?}"));
 }
 
 /// And what is not confirmed would be found: the check above can fail.
@@ -183,13 +155,13 @@ async fn a_stale_read_at_a_port_that_is_cut_off_is_found_to_be_one() {
     let mut others = Peer::connect(port(&dev, backups[0])).await;
     assert_eq!(others.ask("VSR.PARTITION").await, "+OK");
     let history = Arc::new(History::new());
-    for (peer, asked) in [(&mut others, Asked::Write(1)), (&mut cut_off, Asked::Read)] {
-        let call = history.invoke((0, asked.clone()));
-        peer.send(request(0, &asked).as_bytes()).await;
-        let seen = reply(peer, &asked).await.expect("an answer");
+    for (peer, op) in [(&mut others, Op::Write(1)), (&mut cut_off, Op::Read)] {
+        let call = history.invoke((0, op));
+        peer.send(&request(0, op)).await;
+        let seen = reply(peer, op).await.expect("an answer");
         history.returned(call, seen);
     }
     assert_eq!(others.ask("VSR.HEAL").await, "+OK");
     dev.shutdown().await.expect("healthy replicas");
-    check_by_key::<Register, _>(&calls(history), |(key, _)| *key).expect_err("a stale read");
+    register::check(&calls(history)).expect_err("a stale read");
 }

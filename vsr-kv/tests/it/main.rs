@@ -8,6 +8,7 @@ mod full_disk;
 mod histories;
 mod maelstrom;
 mod members;
+mod peer;
 mod program;
 mod serve;
 mod simulation;

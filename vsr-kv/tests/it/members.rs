@@ -1,6 +1,6 @@
 //! A newcomer tries what operators do, in one process.
 
-use super::{patient_dev, port, wire::Peer};
+use super::{patient_dev, peer::Peer, port};
 use std::time::Duration;
 use tokio::time::timeout;
 use vsr_actor::ReplicaId;

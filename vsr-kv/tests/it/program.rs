@@ -1,6 +1,6 @@
 //! The program: its flags, its exit codes, its end.
 
-use super::{directory::Directory, wire::Peer};
+use super::{directory::Directory, peer::Peer};
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, ChildStdout, Command, Output, Stdio};
 

@@ -1,41 +1,10 @@
 //! Bytes on a socket, through replicas that are not the primary.
 
-use super::{dev, patient_dev, port, roles};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
-
-/// A client that speaks in bytes.
-pub(super) struct Peer(TcpStream);
-
-impl Peer {
-    pub(super) async fn connect(port: u16) -> Self {
-        Self(TcpStream::connect(("127.0.0.1", port)).await.expect("a listening server"))
-    }
-
-    pub(super) async fn send(&mut self, bytes: &[u8]) {
-        self.0.write_all(bytes).await.expect("an open connection");
-    }
-
-    pub(super) async fn expect(&mut self, expected: &str) {
-        let mut got = vec![0; expected.len()];
-        self.0.read_exact(&mut got).await.expect("as many bytes");
-        assert_eq!(String::from_utf8_lossy(&got), expected);
-    }
-
-    pub(super) async fn line(&mut self) -> String {
-        let mut line = Vec::new();
-        while !line.ends_with(b"\r\n") {
-            line.push(self.0.read_u8().await.expect("a whole line"));
-        }
-        line.truncate(line.len() - 2);
-        String::from_utf8(line).expect("text")
-    }
-
-    pub(super) async fn ask(&mut self, request: &str) -> String {
-        self.send(format!("{request}\r\n").as_bytes()).await;
-        self.line().await
-    }
-}
+use super::{
+    dev, patient_dev,
+    peer::{Peer, request},
+    port, roles,
+};
 
 #[tokio::test]
 async fn a_pipeline_through_a_backup_is_answered_in_order() {
@@ -50,10 +19,8 @@ async fn a_pipeline_through_a_backup_is_answered_in_order() {
         replies += &format!(":{number}\r\n+PONG\r\n+OK\r\n$4\r\n{number:04}\r\n");
         replies += "-ERR unknown command 'NOPE', with args beginning with: \r\n";
     }
-    peer.send(requests.as_bytes()).await;
-    let mut got = vec![0; replies.len()];
-    peer.0.read_exact(&mut got).await.expect("an open connection");
-    assert!(got == replies.as_bytes(), "the replies are out of order");
+    peer.send(&requests).await;
+    assert!(peer.take(replies.len()).await == replies, "the replies are out of order");
     dev.shutdown().await.expect("healthy replicas");
 }
 
@@ -116,7 +83,7 @@ async fn every_command_reaches_the_store() {
     assert_eq!(peer.ask("PERSIST k").await, ":1");
     assert_eq!(peer.ask("GETSET k w").await, "$1");
     assert_eq!(peer.line().await, "v");
-    peer.send(b"MSET a 1 b 2\r\nMGET a x b\r\nHELLO 3\r\n").await;
+    peer.send("MSET a 1 b 2\r\nMGET a x b\r\nHELLO 3\r\n").await;
     peer.expect("+OK\r\n*3\r\n$1\r\n1\r\n$-1\r\n$1\r\n2\r\n%7\r\n").await;
     dev.shutdown().await.expect("healthy replicas");
 }
@@ -127,16 +94,16 @@ async fn large_values_pass_and_larger_ones_are_refused() {
     let (_, backups) = roles(&dev).await;
     let mut peer = Peer::connect(port(&dev, backups[0])).await;
     let value = "v".repeat(1 << 20);
-    peer.send(format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n${}\r\n{value}\r\n", value.len()).as_bytes()).await;
+    peer.send(&request(&["SET", "k", &value])).await;
     assert_eq!(peer.line().await, "+OK");
     let full = "-ERR string exceeds maximum allowed size (proto-max-bulk-len)";
     assert_eq!(peer.ask("APPEND k x").await, full);
     assert!(peer.ask("MGET k k k").await.starts_with("-ERR the reply would be larger than"));
     assert_eq!(peer.ask("STRLEN k").await, format!(":{}", value.len()));
-    peer.send(b"GET k\r\n").await;
+    peer.send("GET k\r\n").await;
     peer.expect(&format!("${}\r\n{value}\r\n", value.len())).await;
-    let set = |bytes: usize| format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n${bytes}\r\n{}\r\n", "w".repeat(bytes));
-    peer.send(set((1 << 20) + 1).as_bytes()).await;
+    let set = |bytes: usize| request(&["SET", "k", &"w".repeat(bytes)]);
+    peer.send(&set((1 << 20) + 1)).await;
     assert_eq!(peer.line().await, format!("{full}: an argument has 1048577 bytes, and may have 1048576"));
     assert_eq!(peer.ask("STRLEN k").await, format!(":{}", value.len()));
     dev.shutdown().await.expect("healthy replicas");
@@ -152,9 +119,9 @@ async fn more_large_values_at_once_than_the_replicas_take_wait_their_turn() {
     let value = "v".repeat(1 << 20);
     let mut writers = tokio::task::JoinSet::new();
     for (number, mut peer) in peers.into_iter().enumerate() {
-        let set = format!("*3\r\n$3\r\nSET\r\n$2\r\n{number:02}\r\n${}\r\n{value}\r\n", value.len());
+        let set = request(&["SET", &format!("{number:02}"), &value]);
         writers.spawn(async move {
-            peer.send(set.repeat(3).as_bytes()).await;
+            peer.send(&set.repeat(3)).await;
             peer.expect(&"+OK\r\n".repeat(3)).await;
         });
     }
@@ -181,7 +148,7 @@ async fn additions_by_scripts_are_counted_once_at_whatever_replicas() {
     }
     workers.join_all().await;
     let mut peer = Peer::connect(dev.addresses()[0].port()).await;
-    peer.send(b"GET sum\r\n").await;
+    peer.send("GET sum\r\n").await;
     peer.expect("$3\r\n120\r\n").await;
     dev.shutdown().await.expect("healthy replicas");
 }

@@ -1,7 +1,7 @@
 //! Membership commands, and what `VSR.MEMBERS` must show once a command has returned `OK`.
 
 use super::TIMEOUT;
-use crate::chaos::resp::{Connection, Reply};
+use crate::resp_client::{Connection, Reply};
 use std::{fmt, net::SocketAddr};
 use tokio::time::timeout;
 

@@ -6,7 +6,7 @@ use super::{
     fleet::Process,
     plan::Manner,
 };
-use crate::chaos::{replica::readiness, resp::Reply};
+use crate::{chaos::replica::readiness, resp_client::Reply};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 

@@ -3,7 +3,7 @@
 use super::*;
 
 /// The text of a reply that has one.
-async fn text(peer: &mut fake::Peer, request: &str) -> String {
+async fn text(peer: &mut peer::Peer, request: &str) -> String {
     peer.send(&format!("{request}\r\n")).await;
     peer.expect("$").await;
     let length = peer.line().await.parse().expect("a length");

@@ -1,7 +1,8 @@
 //! Limits on the memory and time that clients can take.
 
+use super::peer::{Peer, request};
 use super::*;
-use fake::{Peer, request, start_within};
+use fake::start_within;
 use std::sync::atomic::Ordering;
 
 fn with_password() -> Settings {

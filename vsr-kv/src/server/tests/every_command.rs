@@ -3,7 +3,7 @@
 use super::*;
 use crate::command::{Run, TABLE};
 use crate::store::{REPLY_BYTES_MAX, VALUE_BYTES_MAX};
-use fake::request;
+use peer::request;
 
 /// Lower than the default, to keep the test quick. It is still enough for replies that grow with it to exceed their limit.
 const ARGUMENTS_MAX: usize = 24_000;

@@ -1,11 +1,10 @@
-//! A store without a group behind the front-end, and a client that speaks in bytes.
+//! A backend with a local store instead of a group, and a server in front of it.
 
-use super::super::*;
+use super::{super::*, peer::Peer};
 use crate::store::{Meter, Moment, Operation, Reply, Store};
 use std::pin::Pin;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::JoinHandle;
 use vsr_actor::{RequestError, RequestId};
@@ -196,7 +195,12 @@ pub(super) async fn start_within(fake: &Fake, settings: Settings, access: Access
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("a bound socket");
     let (stop, stopped) = watch::channel(false);
-    let task = tokio::spawn(serve_within(listener, fake.clone(), settings, access, bounds, stopped));
+    let (fake, sender) = (fake.clone(), stop.clone());
+    let task = tokio::spawn(async move {
+        // The server stops when the last sender is dropped, and tests may drop their `Server` early.
+        let _sender = sender;
+        serve_within(listener, fake, settings, access, bounds, stopped).await
+    });
     Server { address, stop, task }
 }
 
@@ -206,9 +210,7 @@ impl Server {
     }
 
     pub(super) async fn connect(&self) -> Peer {
-        // A test may drop the server's handle: connections live as long as the sender, which the peer keeps.
-        let stream = TcpStream::connect(self.address).await.expect("a listening server");
-        Peer { stream, _stop: self.stop.clone() }
+        Peer::connect(self.address.port()).await
     }
 
     pub(super) fn order_to_stop(&self) {
@@ -218,110 +220,4 @@ impl Server {
     pub(super) async fn ended(self) {
         self.task.await.expect("no panic").expect("no error");
     }
-}
-
-/// A client.
-pub(super) struct Peer {
-    stream: TcpStream,
-    _stop: watch::Sender<bool>,
-}
-
-impl Peer {
-    pub(super) async fn send(&mut self, bytes: &str) {
-        self.stream.write_all(bytes.as_bytes()).await.expect("an open connection");
-    }
-
-    pub(super) async fn expect(&mut self, expected: &str) {
-        let mut got = vec![0; expected.len()];
-        let mut length = 0;
-        while length < got.len() {
-            match self.stream.read(&mut got[length..]).await {
-                Ok(count) if count > 0 => length += count,
-                _ => break,
-            }
-            let same = got[..length] == expected.as_bytes()[..length];
-            assert!(same, "got {}\nnot {}", got[..length].escape_ascii(), expected.escape_default());
-        }
-        assert_eq!(length, expected.len(), "ended after {}", got[..length].escape_ascii());
-    }
-
-    pub(super) async fn exchange(&mut self, request: &str, reply: &str) {
-        self.send(&format!("{request}\r\n")).await;
-        self.expect(&format!("{reply}\r\n")).await;
-    }
-
-    pub(super) async fn take(&mut self, length: usize) -> String {
-        let mut bytes = vec![0; length];
-        self.stream.read_exact(&mut bytes).await.expect("as many bytes");
-        String::from_utf8(bytes).expect("text")
-    }
-
-    /// The rest of the line.
-    pub(super) async fn line(&mut self) -> String {
-        let mut line = String::new();
-        while !line.ends_with("\r\n") {
-            line += &self.take(1).await;
-        }
-        line.trim_end().to_owned()
-    }
-
-    pub(super) async fn skip_to(&mut self, mark: &str) {
-        let mut seen = Vec::new();
-        while !seen.ends_with(mark.as_bytes()) {
-            seen.push(self.stream.read_u8().await.expect("the mark before the end"));
-        }
-    }
-
-    pub(super) async fn expect_end(&mut self) {
-        let mut rest = Vec::new();
-        self.stream.read_to_end(&mut rest).await.expect("an orderly end");
-        assert!(rest.is_empty(), "then came {}", rest.escape_ascii());
-    }
-
-    /// Sends the same again and again, and reads nothing, until the server has closed the connection.
-    pub(super) async fn send_until_closed(&mut self, bytes: &str) {
-        while self.stream.write_all(bytes.as_bytes()).await.is_ok() {}
-    }
-
-    /// Sends requests while it reads, and returns all their replies.
-    pub(super) async fn replies(&mut self, requests: &str) -> String {
-        const END: &[u8] = b"$7\r\nthe-end\r\n";
-        let (mut read, mut write) = self.stream.split();
-        let requests = format!("{requests}ECHO the-end\r\n");
-        let mut replies = Vec::new();
-        let (sent, ()) = tokio::join!(write.write_all(requests.as_bytes()), async {
-            while !replies.ends_with(END) {
-                assert_ne!(read.read_buf(&mut replies).await.expect("an open connection"), 0, "closed");
-            }
-        });
-        sent.expect("an open connection");
-        replies.truncate(replies.len() - END.len());
-        String::from_utf8(replies).expect("text")
-    }
-
-    pub(super) fn has_input(&self) -> bool {
-        let mut byte = [std::mem::MaybeUninit::uninit()];
-        socket2::SockRef::from(&self.stream).peek(&mut byte).is_ok()
-    }
-
-    /// Discards replies until the server closes or resets the connection.
-    pub(super) async fn wait_until_closed(&mut self) {
-        while self.stream.read(&mut [0; 4096]).await.is_ok_and(|count| count > 0) {}
-    }
-
-    pub(super) async fn close_sending(&mut self) {
-        self.stream.shutdown().await.expect("an open connection");
-    }
-
-    pub(super) async fn answers_ping(&mut self) -> bool {
-        let mut reply = [0];
-        let sent = self.stream.write_all(b"PING\r\n").await.is_ok();
-        sent && matches!(self.stream.read(&mut reply).await, Ok(1)) && reply == *b"+"
-    }
-}
-
-/// Encodes a request.
-pub(super) fn request(words: &[&str]) -> String {
-    let arguments: String = words.iter().map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
-    format!("*{}\r\n{arguments}", words.len())
 }

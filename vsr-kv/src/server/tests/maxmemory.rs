@@ -1,7 +1,8 @@
 //! A port with `maxmemory`.
 
+use super::peer::request;
 use super::*;
-use fake::{Server, request, start_within};
+use fake::{Server, start_within};
 
 const OOM: &str = "-OOM command not allowed when used memory > 'maxmemory'.";
 
