@@ -302,7 +302,7 @@ pub struct ReplicatedLimits {
     /// Not a limit, and ignored by comparisons. It belongs to the [`Membership`](crate::Membership), which encodes it, but that struct is
     /// exhaustive and cannot gain a field.
     #[serde(skip)]
-    pub(crate) history: Option<crate::History>,
+    pub(crate) history: Option<crate::history::History>,
 }
 
 impl ReplicatedLimits {

@@ -1,16 +1,16 @@
 //! What a replica asks of its host, to be carried out in order.
 
 use crate::{
+    answer::{Answer, Asked, Refusal},
     entry::Entry,
     event::Event,
-    id::{ClientId, OpNumber, ReadId, ReplicaId, RequestNumber, SessionId, WriteId},
+    id::{OpNumber, ReadId, ReplicaId, WriteId},
     membership::Record,
     message::Message,
     snapshot::{Snapshot, StagePart},
     stop::StopReason,
 };
 use alloc::{boxed::Box, sync::Arc};
-use bytes::Bytes;
 use core::ops::Range;
 use smallvec::SmallVec;
 
@@ -106,48 +106,6 @@ pub struct Write {
 
 /// Entries of a write, to be used like a vector of them. Most writes have one: that takes no memory of its own.
 pub type Entries = SmallVec<[Entry; 1]>;
-
-/// Which request of a client.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Asked {
-    /// Its registration.
-    Register(ClientId),
-    /// A request of its session.
-    Request(SessionId, RequestNumber),
-}
-
-/// What a client is told when the state machine is not asked.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
-    /// The session is open.
-    Registered(SessionId),
-    /// The request was executed before; this was its reply.
-    Reply(Bytes),
-    /// The request was not, and will not be, taken from here. Send it again later or elsewhere.
-    Refused(Refusal),
-    /// The request was executed, but its reply is not kept any more.
-    ReplyGone,
-    /// The session is no more: what was sent in it and not answered is unknown (P7).
-    Evicted,
-    /// The number was used for another operation: the client is wrong (P6).
-    Conflict,
-}
-
-/// Why a replica did not take a request. It speaks of this copy alone, which left nothing behind: an earlier copy of the same
-/// request, handed in here or elsewhere and not answered, may still be executed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Refusal {
-    /// There is no view with a primary right now.
-    NoPrimary,
-    /// Queue, credits or the room for reads are used up.
-    Overloaded,
-    /// The operation is larger than `operation_bytes_max`.
-    TooLarge,
-    /// The number is outside of the session's window.
-    OutsideWindow,
-    /// The state has not got to what the read must reflect within a time-out.
-    Behind,
-}
 
 #[cfg(test)]
 mod tests {

@@ -1,7 +1,7 @@
 //! What happened, as data: one variant for each thing worth telling, one reason for each message dropped.
 
 use crate::{
-    effect::{Asked, Refusal},
+    answer::{Asked, Refusal},
     id::{ClientId, EpochNumber, OpNumber, ReplicaId, SessionId, ViewNumber},
     message::MessageName,
     state::BlobError,

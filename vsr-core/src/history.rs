@@ -1,6 +1,6 @@
 //! The identity of a group that was seeded, restored or forced (rule R10).
 
-use crate::{id::Incarnation, membership::Membership};
+use crate::id::Incarnation;
 use alloc::{format, string::String};
 use core::fmt;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
@@ -31,17 +31,19 @@ impl History {
         Self { id: [(id >> 32) as u32, id as u32], ancestors: [0; ANCESTORS] }
     }
 
-    /// A history that replaces the group of `former`, forced at the replica with the incarnation `own`.
-    pub(crate) fn after(id: u64, former: &Membership, own: Incarnation) -> Self {
+    /// A history that replaces `previous` and its ancestors.
+    pub(crate) fn after(id: u64, previous: Self) -> Self {
+        Self::with_ancestors(id, [tag(previous.id())].into_iter().chain(previous.ancestors))
+    }
+
+    /// A history that replaces a founded group, which is identified by the incarnations of its members.
+    pub(crate) fn after_founded(id: u64, members: impl Iterator<Item = Incarnation>) -> Self {
+        Self::with_ancestors(id, members.map(|it| tag(it.0)))
+    }
+
+    fn with_ancestors(id: u64, tags: impl Iterator<Item = u32>) -> Self {
         let mut next = Self::new(id);
-        let slots = next.ancestors.iter_mut();
-        if let Some(before) = former.history() {
-            let tags = [tag(before.id())].into_iter().chain(before.ancestors);
-            slots.zip(tags).for_each(|(slot, tag)| *slot = tag);
-        } else {
-            let others = former.everybody().map(|it| it.incarnation).filter(|it| *it != own);
-            slots.zip([own].into_iter().chain(others)).for_each(|(slot, it)| *slot = tag(it.0));
-        }
+        next.ancestors.iter_mut().zip(tags).for_each(|(slot, tag)| *slot = tag);
         next
     }
 
@@ -57,12 +59,9 @@ impl History {
         self.ancestors[0] != 0
     }
 
-    /// Whether this history names the group of `other` as one that it replaces.
-    pub(crate) fn replaces(self, other: &Membership) -> bool {
-        match other.history() {
-            Some(history) => self.ancestors.contains(&tag(history.id())),
-            None => other.everybody().any(|it| self.replaces_storage(it.incarnation)),
-        }
+    /// Whether this history names `other` as one that it replaces.
+    pub(crate) fn replaces(self, other: Self) -> bool {
+        self.ancestors.contains(&tag(other.id()))
     }
 
     /// Whether this history names the storage as a member of a founded group that it replaces.
@@ -100,42 +99,5 @@ impl<'de> Deserialize<'de> for History {
             *word = parsed.ok_or_else(|| D::Error::custom("a history has 56 hexadecimal digits"))?;
         }
         Ok(history)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{id::ReplicaId, membership::Member};
-
-    fn founded(incarnations: &[u64]) -> Membership {
-        let member = |it: &u64| Member { id: ReplicaId(*it as u32), incarnation: Incarnation(*it) };
-        Membership { members: incarnations.iter().map(member).collect(), ..Membership::default() }
-    }
-
-    fn of(history: History) -> Membership {
-        let mut membership = founded(&[99]);
-        membership.limits.history = Some(history);
-        membership
-    }
-
-    #[test]
-    fn a_forced_history_replaces_its_ancestors_and_nothing_else() {
-        let group = founded(&[11, 12, 13]);
-        let first = History::after(100, &group, Incarnation(12));
-        let rival = History::after(200, &group, Incarnation(13));
-        let second = History::after(300, &of(first), Incarnation(99));
-        assert!(first.replaces(&founded(&[13, 14, 15])), "one common member proves it");
-        assert!(!first.replaces(&founded(&[21, 22, 23])));
-        assert!(!first.replaces(&of(rival)) && !rival.replaces(&of(first)));
-        assert!(second.replaces(&of(first)) && second.replaces(&group) && !second.replaces(&of(rival)));
-        assert!(!first.replaces(&of(second)));
-    }
-
-    #[test]
-    fn a_restored_history_replaces_nothing() {
-        let restored = History::new(1 << 40 | 7);
-        assert!(!restored.has_predecessor() && !restored.replaces(&founded(&[0, 7])));
-        assert_eq!(alloc::format!("{restored}"), "0000010000000007");
     }
 }

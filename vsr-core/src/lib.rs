@@ -123,6 +123,7 @@ extern crate alloc;
 #[cfg(feature = "inject")]
 #[doc(hidden)]
 pub mod alone;
+mod answer;
 mod batch;
 mod byte_ring;
 mod change;
@@ -131,6 +132,7 @@ mod config;
 mod effect;
 mod entry;
 mod event;
+mod framing;
 mod heads;
 mod history;
 mod id;
@@ -150,16 +152,18 @@ mod shared;
 mod snapshot;
 mod state;
 mod stop;
+mod suffix;
 mod time;
 mod trace_context;
 mod trailing;
 
+pub use answer::{Answer, Asked, Refusal};
 #[expect(deprecated, reason = "programs that use it must keep compiling")]
 pub use batch::Batch;
 pub use change::{Change, ChangeError, Outsider};
 pub use codec::{DecodeError, FORMAT_VERSION, FORMAT_VERSION_OF_CHANGES, FORMAT_VERSION_OF_HISTORIES};
 pub use config::{Config, ConfigError, Limits, ReplicatedLimits};
-pub use effect::{Answer, Asked, Effect, Entries, Refusal, Write};
+pub use effect::{Effect, Entries, Write};
 pub use entry::Entry;
 pub use event::{Event, Ignored, StatusName};
 pub use heads::{Consecutive, Head, Origin};
@@ -169,7 +173,7 @@ pub use input::{Input, LogState, ReadKind, Restored, Staged};
 pub use membership::{Member, Membership, Place, Record};
 pub use message::{
     Body, Bootstrap, Digest, DoViewChange, Message, MessageName, NewState, Part, RecoveryResponse, Standing,
-    StartView, Suffix,
+    StartView,
 };
 #[cfg(feature = "inject")]
 pub use mutation::{Mutation, Mutations, RuleSwitch};
@@ -184,6 +188,7 @@ pub use session::{Lookup, Sessions};
 pub use snapshot::{Held, Piece, ProtocolPart, Snapshot, SnapshotHeader, StagePart};
 pub use state::{Blob, BlobError, State, StateDigest};
 pub use stop::{StartError, StopReason};
+pub use suffix::Suffix;
 pub use time::ReplicatedTime;
 pub use trace_context::{TraceContext, TraceContextError};
 pub use trailing::Trailing;

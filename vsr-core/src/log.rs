@@ -3,7 +3,7 @@
 use crate::{
     entry::Entry,
     id::{Hash, OpNumber},
-    message::Suffix,
+    suffix::Suffix,
 };
 use alloc::collections::VecDeque;
 use core::hash::{self, Hasher};

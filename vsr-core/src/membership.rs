@@ -94,6 +94,23 @@ impl Membership {
     pub fn place(&self, id: ReplicaId) -> Option<&Place> {
         self.places.iter().find(|(of, _)| *of == id).map(|(_, place)| place)
     }
+
+    /// Returns the history of a group that replaces this one, forced at the replica with incarnation `own`.
+    pub(crate) fn forced_history(&self, id: u64, own: Incarnation) -> History {
+        if let Some(previous) = self.history() {
+            return History::after(id, previous);
+        }
+        let others = self.everybody().map(|it| it.incarnation).filter(|it| *it != own);
+        History::after_founded(id, [own].into_iter().chain(others))
+    }
+
+    /// Whether `history` names this group as one that it replaces.
+    pub(crate) fn is_replaced_by(&self, history: History) -> bool {
+        match self.history() {
+            Some(own) => history.replaces(own),
+            None => self.everybody().any(|it| history.replaces_storage(it.incarnation)),
+        }
+    }
 }
 
 /// The fields of a membership, by their order. Epoch 0 has the first three, as it had before there were others.
@@ -275,5 +292,40 @@ mod tests {
         let (since, since_hash) = (OpNumber(5), Hash(6));
         let now = Membership { learners, since, since_hash, places, version: 3, ..membership(1) };
         assert_eq!(decode_value::<Membership>(&encode_value(&now)), Ok(now));
+    }
+
+    fn founded(incarnations: &[u64]) -> Membership {
+        let member = |it: &u64| Member { id: ReplicaId(*it as u32), incarnation: Incarnation(*it) };
+        Membership { members: incarnations.iter().map(member).collect(), ..Membership::default() }
+    }
+
+    fn with_history(history: History) -> Membership {
+        let mut membership = founded(&[99]);
+        membership.limits.history = Some(history);
+        membership
+    }
+
+    #[test]
+    fn a_forced_history_replaces_its_ancestors_and_nothing_else() {
+        let group = founded(&[11, 12, 13]);
+        let first = group.forced_history(100, Incarnation(12));
+        let rival = group.forced_history(200, Incarnation(13));
+        let second = with_history(first).forced_history(300, Incarnation(99));
+        assert!(founded(&[13, 14, 15]).is_replaced_by(first), "one common member proves it");
+        assert!(!founded(&[21, 22, 23]).is_replaced_by(first));
+        assert!(!with_history(rival).is_replaced_by(first) && !with_history(first).is_replaced_by(rival));
+        assert!(
+            with_history(first).is_replaced_by(second)
+                && group.is_replaced_by(second)
+                && !with_history(rival).is_replaced_by(second)
+        );
+        assert!(!with_history(second).is_replaced_by(first));
+    }
+
+    #[test]
+    fn a_restored_history_replaces_nothing() {
+        let restored = History::new(1 << 40 | 7);
+        assert!(!restored.has_predecessor() && !founded(&[0, 7]).is_replaced_by(restored));
+        assert_eq!(alloc::format!("{restored}"), "0000010000000007");
     }
 }

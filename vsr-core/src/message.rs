@@ -9,6 +9,7 @@ use crate::{
     run::Run,
     snapshot::{Held, Piece},
     state::BlobError,
+    suffix::Suffix,
 };
 use alloc::{boxed::Box, vec::Vec};
 use serde::{Deserialize, Serialize};
@@ -226,50 +227,6 @@ pub enum Standing {
     },
 }
 
-/// Entries that follow a point of a log without a gap.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Suffix {
-    /// The op before the first entry.
-    pub base: OpNumber,
-    /// The hash there.
-    pub base_hash: Hash,
-    /// In order.
-    pub entries: Vec<Entry>,
-}
-
-impl Suffix {
-    /// The last op it reaches.
-    #[must_use]
-    pub fn op(&self) -> OpNumber {
-        self.entries.last().map_or(self.base, Entry::last)
-    }
-
-    /// The hash there.
-    #[must_use]
-    pub fn hash(&self) -> Hash {
-        self.entries.last().map_or(self.base_hash, Entry::hash)
-    }
-
-    /// The beginning of it that ends at `op`, if the hash there is this one.
-    pub(crate) fn until(&self, op: OpNumber, hash: Hash) -> Option<Self> {
-        let end = self.entries.iter().position(|entry| (entry.last(), entry.hash()) == (op, hash))?;
-        Some(Self { entries: self.entries[..=end].to_vec(), ..*self })
-    }
-
-    /// Whether the entries are intact and follow each other: asked of everything that comes from outside.
-    #[must_use]
-    pub fn is_intact(&self) -> bool {
-        let (mut op, mut hash) = (self.base, self.base_hash);
-        for entry in &self.entries {
-            if !entry.is_intact() || entry.parent() != hash || op.0.checked_add(1) != Some(entry.first().0) {
-                return false;
-            }
-            (op, hash) = (entry.last(), entry.hash());
-        }
-        true
-    }
-}
-
 impl Message {
     /// Whether all of it is in memory. What is not is a piece of a snapshot whose state lies elsewhere.
     #[must_use]
@@ -368,47 +325,4 @@ pub enum MessageName {
     ReadIndex,
     ReadIndexOk,
     Wake,
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{
-        heads::Origin,
-        run::{Request, RunBuilder},
-    };
-    use alloc::vec;
-
-    fn entry(first: u64, parent: Hash, ops: usize) -> Entry {
-        let mut run = RunBuilder::default();
-        for _ in 0..ops {
-            run.push(&Request::new(Origin::Tick, bytes::Bytes::new()));
-        }
-        Entry::new(OpNumber(first), ViewNumber(0), 0, parent, run.finish())
-    }
-
-    #[test]
-    fn a_suffix_is_a_chain_from_its_base() {
-        let first = entry(1, Hash(0), 2);
-        let second = entry(3, first.hash(), 1);
-        let suffix = |base, entries| Suffix { base: OpNumber(base), base_hash: Hash(0), entries };
-        assert!(suffix(0, vec![first.clone(), second.clone()]).is_intact());
-        assert!(!suffix(1, vec![first.clone()]).is_intact(), "begins elsewhere");
-        assert!(!suffix(0, vec![second.clone()]).is_intact(), "has a gap");
-        assert!(!suffix(0, vec![first, entry(3, Hash(1), 1)]).is_intact(), "is no chain");
-    }
-
-    #[test]
-    fn no_garbage_makes_a_suffix_panic() {
-        for (base, first, ops) in
-            [(u64::MAX, 0, 1), (0, 0, 0), (u64::MAX, u64::MAX, 2), (0, u64::MAX, 2), (0, 1, 0)]
-        {
-            let suffix = Suffix {
-                base: OpNumber(base),
-                base_hash: Hash(0),
-                entries: vec![entry(first, Hash(0), ops)],
-            };
-            assert!(!suffix.is_intact());
-        }
-    }
 }

@@ -513,25 +513,4 @@ impl Mutations {
     fn has_bit(self, bit: usize) -> bool {
         self.0[bit / 64] & 1 << (bit % 64) != 0
     }
-
-    /// What a replica finds in its storage if rules of restarting are switched off.
-    pub(crate) fn forget(self, mut restored: crate::input::Restored) -> crate::input::Restored {
-        let crate::input::Restored { record, entries, commit, snapshot, .. } = &mut restored;
-        if let Some(record) = record {
-            if self.contains(Mutation::ForgetView) {
-                record.view = record.log_view;
-            }
-            if self.contains(Mutation::LogViewOfLastEntry) {
-                record.log_view = entries.last().map_or_else(Default::default, crate::entry::Entry::view);
-            }
-        }
-        if self.contains(Mutation::ForgetLog) {
-            entries.clear();
-            *snapshot = None;
-        }
-        if self.contains(Mutation::ForgetLog) || self.contains(Mutation::ForgetCommitNumber) {
-            *commit = Default::default();
-        }
-        restored
-    }
 }

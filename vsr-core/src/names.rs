@@ -1,7 +1,7 @@
 //! Names of what has many variants, for metrics and counts.
 
 use crate::{
-    effect::{Answer, Refusal},
+    answer::{Answer, Refusal},
     event::{Event, Ignored},
     stop::StopReason,
 };

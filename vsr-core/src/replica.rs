@@ -15,9 +15,11 @@ mod histories;
 mod invariants;
 mod leases;
 mod links;
+mod log_send;
 mod memory_loss;
 mod messages;
 mod news;
+mod nonces;
 mod normal;
 mod observing;
 mod pace;
@@ -45,8 +47,9 @@ mod view_change;
 mod violations;
 
 use crate::{
+    answer::{Answer, Asked},
     config::Config,
-    effect::{Answer, Asked, Effect},
+    effect::Effect,
     event::Event,
     id::{
         ClientId, EpochNumber, Hash, Incarnation, Now, OpNumber, ReplicaId, RequestNumber, SessionId,
@@ -55,7 +58,6 @@ use crate::{
     input::{Input, LogState, Restored},
     log::{Log, Point},
     membership::{Membership, Record},
-    message::Suffix,
     mutation::Mutation,
     quorum::{logs_needed, quorum},
     rng::Rng,
@@ -63,6 +65,7 @@ use crate::{
     session::{Lookup, Sessions},
     snapshot::{Arrived, Snapshot},
     stop::{StartError, StopReason},
+    suffix::Suffix,
     time::ReplicatedTime,
 };
 use alloc::{boxed::Box, sync::Arc, vec::Vec};

@@ -3,7 +3,7 @@
 use super::{
     Mode, Replica,
     change_guards::Presence,
-    rollback::{ANSWER, QUESTION},
+    nonces::{ANSWER, QUESTION},
 };
 use crate::{
     change::{Change, ChangeError},

@@ -2,8 +2,9 @@
 
 use super::Replica;
 use crate::{
+    answer::{Answer, Asked},
     config::Limits,
-    effect::{Answer, Asked, Effect},
+    effect::Effect,
     entry::Entry,
     event::Event,
     heads::Origin,

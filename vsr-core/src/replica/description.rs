@@ -5,7 +5,7 @@
 
 use super::{
     Replica,
-    rollback::{DESCRIPTION, RESERVED_NONCES},
+    nonces::{DESCRIPTION, RESERVED_NONCES},
 };
 use crate::{
     id::{Hash, Nonce, OpNumber},

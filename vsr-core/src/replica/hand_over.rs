@@ -3,7 +3,7 @@
 //! It proposes nothing more until all is committed and its successor has all of it. Then it enters the next view that the successor leads, and sends
 //! its log for that view to all voters: by that they enter it at once, without votes and time-outs.
 
-use super::{Mode, Replica, rollback::WANTS_TO_LEAD};
+use super::{Mode, Replica, nonces::WANTS_TO_LEAD};
 use crate::{
     effect::Effect,
     event::Event,

@@ -66,8 +66,8 @@ impl Replica {
         match (ours.history(), theirs.history()) {
             _ if self.switched_off(RuleSwitch::OrderHistoriesByEpoch) => Relation::Same,
             (Some(own), Some(other)) if own.id() == other.id() => Relation::Same,
-            (_, Some(other)) if other.replaces(ours) => Relation::Successor,
-            (Some(own), _) if own.replaces(theirs) => Relation::Predecessor,
+            (_, Some(other)) if ours.is_replaced_by(other) => Relation::Successor,
+            (Some(own), _) if theirs.is_replaced_by(own) => Relation::Predecessor,
             (None, None) => self.relation_without_ids(ours, theirs, sender),
             _ => Relation::Rival,
         }

@@ -9,7 +9,7 @@
 use super::{
     Replica,
     changes::version_message,
-    rollback::{ANSWER, QUESTION},
+    nonces::{ANSWER, QUESTION},
 };
 use crate::{
     id::{Hash, Nonce, ReplicaId, Time},

@@ -1,6 +1,6 @@
 //! Normal operation: prepare, prepare-ok, commit (rules B1–B13). What a primary repeats is in [`heartbeats`](super::heartbeats).
 
-use super::{Mode, Replica, pace::Pace, queue::Queue, reads::Probes, rollback::WRITING};
+use super::{Mode, Replica, nonces::WRITING, pace::Pace, queue::Queue, reads::Probes};
 use crate::{
     entry::Entry,
     event::{Event, Ignored},

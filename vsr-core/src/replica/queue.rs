@@ -1,8 +1,8 @@
 //! The requests that wait at the primary: those that will be proposed, and those that came too early (rules B12 and P6).
 
 use crate::{
+    answer::Asked,
     config::{Config, Limits},
-    effect::Asked,
     heads::Origin,
     id::{ClientId, RequestNumber, SessionId, Time},
     run::{Request, Run},

@@ -2,7 +2,8 @@
 
 use super::{Mode, Replica};
 use crate::{
-    effect::{Effect, Refusal},
+    answer::Refusal,
+    effect::Effect,
     event::{Event, Ignored},
     id::{Nonce, OpNumber, ReadId, Time, ViewNumber},
     input::ReadKind,

@@ -209,7 +209,7 @@ impl Remains {
         let is_successor = cluster == self.record.cluster && !self.is_empty;
         let mut limits = former.limits;
         limits.history = Some(if is_successor && !config.switched_off(RuleSwitch::ForceWithoutPredecessor) {
-            History::after(identities.next(), &former, self.record.incarnation)
+            former.forced_history(identities.next(), self.record.incarnation)
         } else {
             History::new(identities.next())
         });

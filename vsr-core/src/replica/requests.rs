@@ -5,8 +5,8 @@ use super::{
     queue::{Held, Queue, is_in_window},
 };
 use crate::{
+    answer::{Answer, Asked, Refusal},
     config::Limits,
-    effect::{Answer, Asked, Refusal},
     event::{Event, Ignored},
     heads::Origin,
     id::{Time, ViewNumber},

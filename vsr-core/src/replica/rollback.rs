@@ -12,37 +12,15 @@
 //! There is no message for reminders: a request for state with the nonce [`REMINDER`] is one. Programs of message format 4 that do not know
 //! it cannot answer it, for they do not have what it names, or drop their answer.
 
-use super::{Mode, Replica, recovery::Recovering};
+use super::{Mode, Replica, nonces::REMINDER, recovery::Recovering};
 use crate::{
     event::{Event, Ignored, StatusName},
-    id::{Hash, Nonce, OpNumber, ViewNumber},
+    id::{Hash, OpNumber, ViewNumber},
     input::{LogState, Restored},
     message::Body,
     mutation::Mutation,
 };
 use alloc::boxed::Box;
-
-/// Drawn nonces are never this one.
-pub(super) const REMINDER: Nonce = Nonce(0);
-
-/// "Do you know epochs?" and "I do": see [`changes`](super::changes).
-pub(super) const QUESTION: Nonce = Nonce(1);
-pub(super) const ANSWER: Nonce = Nonce(2);
-
-/// "I am writing the log of this view, and can acknowledge nothing yet." Nobody waits for an answer; earlier programs give one (rule C17).
-pub(super) const WRITING: Nonce = Nonce(u64::MAX);
-
-/// "I am fetching the log of this view from another." The same.
-pub(super) const FETCHING: Nonce = Nonce(u64::MAX - 2);
-
-/// "Hand over to me." Earlier programs take it for a question, and answer that (rule R12).
-pub(super) const WANTS_TO_LEAD: Nonce = Nonce(u64::MAX - 1);
-
-/// Marks the messages of [`description`](super::description). It is the lowest of the reserved nonces at the top.
-pub(super) const DESCRIPTION: Nonce = Nonce(u64::MAX - 3);
-
-/// Those below this mean something.
-pub(super) const RESERVED_NONCES: u64 = 3;
 
 /// Where a view starts whose log the storage does not have. No log reaches it, so a start on such a record knows that its log is not to be
 /// trusted, whatever the storage says.

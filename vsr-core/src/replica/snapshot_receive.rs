@@ -9,10 +9,10 @@ use crate::{
     event::{Event, Ignored},
     id::{OpNumber, ReplicaId, StageId, Time, ViewNumber},
     input::Staged,
-    message::Suffix,
     mutation::Mutation,
     snapshot::{Arrived, Held, Piece, Snapshot, SnapshotHeader, StagePart},
     state::{BlobError, State},
+    suffix::Suffix,
 };
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
 use bytes::Bytes;

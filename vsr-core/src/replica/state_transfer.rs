@@ -1,21 +1,23 @@
-//! Getting a log that is not the own: what is missing in the own view, a newer view, or what a primary to be must have
-//! (section D as rules P4 and P5 have it).
+//! The receiving side of a state transfer (section D, rules P4 and P5): fetches the entries missing in the
+//! current view, the log of a newer view, or the entries that a new primary lacks.
 //!
-//! Asking changes nothing. What arrives for another view is staged beside the own log, and takes its place when it is whole.
+//! Requesting a log changes no state. The log of another view is staged separately, and replaces the local
+//! log only when it is complete.
 
 use super::{
     Mode, Replica,
-    rollback::{FETCHING, REMINDER, RESERVED_NONCES, WANTS_TO_LEAD, WRITING},
+    nonces::{FETCHING, RESERVED_NONCES},
     transfer::{Added, Purpose, Transfer},
 };
 use crate::{
     event::{Event, Ignored},
     id::{Hash, Nonce, OpNumber, ReplicaId, ViewNumber},
     log::Point,
-    message::{Body, NewState, Part, Suffix},
+    message::{Body, NewState, Part},
     mutation::Mutation,
-    snapshot::{Arrived, Held},
+    snapshot::Arrived,
     stop::StopReason,
+    suffix::Suffix,
 };
 use alloc::boxed::Box;
 
@@ -172,88 +174,6 @@ impl Replica {
         let mut after = (1..=all.len()).map(|step| all[(last + step) % all.len()]);
         if let Some(other) = after.find(|it| *it != me && *it != primary) {
             (transfer.source, transfer.other) = (other, other);
-        }
-    }
-
-    /// P5: what is committed is final and served always; the rest only from exactly the view that is asked for.
-    pub(super) fn on_get_state(
-        &mut self,
-        from: usize,
-        view: ViewNumber,
-        after: OpNumber,
-        hash: Hash,
-        nonce: Nonce,
-        held: Option<&Held>,
-    ) -> Result<(), Ignored> {
-        if nonce == REMINDER {
-            return self.on_reminder(from, view, after);
-        }
-        if nonce.0 < RESERVED_NONCES {
-            return self.on_version_message(from, nonce, hash);
-        }
-        self.observe(Event::GetStateReceived { from: self.id_of(from), view, after });
-        if self.durability.view() < self.view {
-            return Err(Ignored::NotDurable);
-        }
-        let normal = view == self.view && self.serves_its_view();
-        let writes = nonce == WRITING;
-        if view == self.view && !self.mutated(Mutation::AskingIsNoAnswer) {
-            // What is asked of another counts like what is asked here: who gets nowhere asks the same of both.
-            let offset = if writes { u64::MAX } else { held.map_or(0, |held| held.offset) };
-            self.heard_question(from, after, offset);
-        }
-        if writes || nonce == FETCHING {
-            return Ok(());
-        }
-        if nonce == WANTS_TO_LEAD && view < self.view {
-            return Err(Ignored::OldView);
-        }
-        if nonce == WANTS_TO_LEAD {
-            return self.choose_successor(Some(self.id_of(from))).map(drop).map_err(|_| Ignored::NotPrimary);
-        }
-        if view == self.view {
-            self.remind_if_behind(from, after);
-        }
-        let to = self.id_of(from);
-        let part = match self.piece_for(to, after, held) {
-            Some(piece) => {
-                let (op, offset) = (piece.header.op, piece.offset);
-                self.observe(Event::PieceSent { to, op, offset });
-                Part::Snapshot(piece)
-            }
-            None => Part::Entries(self.entries_for(to, after, hash, normal)?),
-        };
-        let (start_op, commit) = (self.start_op, self.commit);
-        self.send(from, Body::NewState(Box::new(NewState { view, nonce, normal, start_op, commit, part })));
-        Ok(())
-    }
-
-    pub(super) fn entries_for(
-        &mut self,
-        to: ReplicaId,
-        after: OpNumber,
-        hash: Hash,
-        normal: bool,
-    ) -> Result<Suffix, Ignored> {
-        let start = (after >= self.log.base()).then(|| self.log.point_at(after)).flatten();
-        let any = self.mutated(Mutation::AnswerAnyHash);
-        let start = start.filter(|point| point.hash == hash || any).ok_or(Ignored::ChainBroken)?;
-        let until = if normal { self.log.op() } else { self.commit };
-        let suffix = self.log.suffix(start, until, self.config.limits.transfer_bytes_max);
-        if !normal && suffix.entries.is_empty() {
-            return Err(Ignored::NothingNew);
-        }
-        self.observe(Event::NewStateSent { to, after, op: suffix.op() });
-        self.keep_for(to, after, None);
-        Ok(suffix)
-    }
-
-    /// Whether it is normal, and the storage knows: what it says of its view's log is true.
-    pub(super) fn serves_its_view(&self) -> bool {
-        match &self.mode {
-            Mode::Primary(primary) => primary.announced,
-            Mode::Backup(_) => self.durability.log_view() == Some(self.view),
-            _ => false,
         }
     }
 
@@ -530,7 +450,8 @@ impl Replica {
         let (Some(transfer), Mode::ViewChange(change)) = (&mut self.transfer, &self.mode) else { return };
         let mut added = transfer.add(&self.log, &chosen);
         if added == Added::Gap && !ignores_others {
-            // Who has what is missing may not know that it is committed, and then answers nobody; but it has sent its log.
+            // A replica with the missing entries may not know that they are committed, and then will not
+            // serve them. But it has sent its log in the view change.
             for part in change.logs_to(chosen.base, chosen.base_hash) {
                 transfer.add(&self.log, &part);
             }

@@ -4,7 +4,7 @@ use crate::{
     entry::Entry,
     id::{Hash, Nonce, OpNumber, ReplicaId, Time, ViewNumber},
     log::{Log, Point},
-    message::Suffix,
+    suffix::Suffix,
 };
 
 /// What a transfer is for. It follows from the mode of the replica and the view of the transfer, so no step has to keep it up to date.

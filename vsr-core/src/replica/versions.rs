@@ -126,7 +126,7 @@ impl Replica {
     }
 
     pub(super) fn ask_for_build(&mut self, id: ReplicaId) {
-        let question = version_message(self.view, self.own_build(), super::rollback::QUESTION);
+        let question = version_message(self.view, self.own_build(), super::nonces::QUESTION);
         self.send_to(id, question);
     }
 

@@ -4,9 +4,10 @@ use super::{Mode, Replica, normal::Backup};
 use crate::{
     event::{Event, Ignored, StatusName},
     id::{Hash, OpNumber, Time, ViewNumber},
-    message::{Body, DoViewChange, StartView, Suffix},
+    message::{Body, DoViewChange, StartView},
     mutation::Mutation,
     quorum::{ReplicaSet, logs_needed},
+    suffix::Suffix,
 };
 use alloc::{boxed::Box, vec, vec::Vec};
 use core::time::Duration;

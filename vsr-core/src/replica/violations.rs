@@ -140,3 +140,27 @@ impl Replica {
 
     pub(super) fn remember_at_append_if_mutated(&self, _: &Entry) {}
 }
+
+#[cfg(feature = "inject")]
+impl crate::mutation::Mutations {
+    /// Removes from `restored` what the active mutations forget across a restart.
+    pub(super) fn forget(self, mut restored: crate::input::Restored) -> crate::input::Restored {
+        let crate::input::Restored { record, entries, commit, snapshot, .. } = &mut restored;
+        if let Some(record) = record {
+            if self.contains(Mutation::ForgetView) {
+                record.view = record.log_view;
+            }
+            if self.contains(Mutation::LogViewOfLastEntry) {
+                record.log_view = entries.last().map_or_else(Default::default, Entry::view);
+            }
+        }
+        if self.contains(Mutation::ForgetLog) {
+            entries.clear();
+            *snapshot = None;
+        }
+        if self.contains(Mutation::ForgetLog) || self.contains(Mutation::ForgetCommitNumber) {
+            *commit = Default::default();
+        }
+        restored
+    }
+}

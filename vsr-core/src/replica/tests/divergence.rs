@@ -13,9 +13,10 @@ use crate::{
     },
     input::{Input, LogState, Restored},
     membership::{Member, Membership, Record},
-    message::{Body, DoViewChange, Message, StartView, Suffix},
+    message::{Body, DoViewChange, Message, StartView},
     run::{Request, RunBuilder},
     stop::StopReason,
+    suffix::Suffix,
 };
 use alloc::{boxed::Box, vec, vec::Vec};
 use bytes::Bytes;
