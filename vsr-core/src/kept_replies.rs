@@ -1,6 +1,5 @@
 //! The replies that a session keeps, one behind the other: those of a batch are stored and forgotten at once.
 
-use crate::byte_ring::ByteRing;
 use alloc::collections::VecDeque;
 use bytes::Bytes;
 use core::hash::{Hash, Hasher};
@@ -16,7 +15,7 @@ pub(crate) struct KeptReplies {
     /// So many of the first requests are not pending.
     answered: usize,
     /// Their replies. Never has more capacity than the session may keep.
-    bytes: ByteRing,
+    bytes: VecDeque<u8>,
     /// The position of the first of `bytes`. Positions wrap around, and differ between replicas.
     start: u32,
 }
@@ -53,7 +52,7 @@ impl KeptReplies {
         kept.begin(list.iter().map(|it| it.checksum));
         let size = |it: &Kept| if let Stored::Here(reply) = &it.reply { reply.len() } else { 0 };
         let bytes = u32::try_from(list.iter().map(size).sum::<usize>()).ok()?;
-        kept.bytes.set_capacity(bytes as usize);
+        kept.bytes.reserve_exact(bytes as usize);
         for (index, Kept { reply, .. }) in list.iter().enumerate() {
             match reply {
                 Stored::Pending => {}
@@ -76,9 +75,12 @@ impl KeptReplies {
         } else if is_gone {
             Stored::Gone
         } else {
-            Stored::Here(
-                self.bytes.parts(self.bytes_before(index)..self.bytes_before(index + 1)).concat().into(),
-            )
+            let (start, end) = (self.bytes_before(index), self.bytes_before(index + 1));
+            // Copying slices is much faster than iterating over bytes, and a snapshot copies every reply.
+            let (front, back) = self.bytes.as_slices();
+            let in_front = &front[start.min(front.len())..end.min(front.len())];
+            let in_back = &back[start.saturating_sub(front.len())..end.saturating_sub(front.len())];
+            Stored::Here([in_front, in_back].concat().into())
         };
         Kept { checksum, reply }
     }
@@ -125,11 +127,11 @@ impl KeptReplies {
         let answered = count.min(self.answered);
         let bytes = self.bytes_before(answered);
         self.requests.drain(..count);
-        self.bytes.remove_first(bytes);
+        self.bytes.drain(..bytes);
         self.answered -= answered;
         self.start = self.start.wrapping_add(bytes as u32);
         if self.bytes.capacity() > SPARE_BYTES_MAX.max(self.bytes.len().saturating_mul(4)) {
-            self.bytes.set_capacity(self.bytes.len() * 2);
+            self.bytes.shrink_to(self.bytes.len() * 2);
         }
     }
 
@@ -163,9 +165,10 @@ impl KeptReplies {
     fn append(&mut self, bytes: &[u8], bytes_max: usize) {
         let len = self.bytes.len();
         if self.bytes.capacity() - len < bytes.len() {
-            self.bytes.set_capacity(len + len.min(bytes_max - len).max(bytes.len()));
+            // Doubles the capacity, but never beyond what the session may keep.
+            self.bytes.reserve_exact(len.min(bytes_max - len).max(bytes.len()));
         }
-        self.bytes.append(bytes);
+        self.bytes.extend(bytes);
     }
 
     /// The first pending request has the bytes that were appended since the last one.

@@ -125,7 +125,6 @@ extern crate alloc;
 pub mod alone;
 mod answer;
 mod batch;
-mod byte_ring;
 mod change;
 mod codec;
 mod config;
