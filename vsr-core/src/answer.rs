@@ -3,7 +3,7 @@
 use crate::id::{ClientId, RequestNumber, SessionId};
 use bytes::Bytes;
 
-/// Which request of a client.
+/// Identifies a request of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Asked {
     /// Its registration.
@@ -12,35 +12,35 @@ pub enum Asked {
     Request(SessionId, RequestNumber),
 }
 
-/// What a client is told when the state machine is not asked.
+/// An answer to a client that does not come from the state machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// The session is open.
     Registered(SessionId),
     /// The request was executed before; this was its reply.
     Reply(Bytes),
-    /// The request was not, and will not be, taken from here. Send it again later or elsewhere.
+    /// This replica did not accept the request. Retry later or at another replica.
     Refused(Refusal),
     /// The request was executed, but its reply is not kept any more.
     ReplyGone,
-    /// The session is no more: what was sent in it and not answered is unknown (P7).
+    /// The session was evicted. The outcome of its unanswered requests is unknown (rule P7).
     Evicted,
-    /// The number was used for another operation: the client is wrong (P6).
+    /// The client reused the request number for another operation (rule P6).
     Conflict,
 }
 
-/// Why a replica did not take a request. It speaks of this copy alone, which left nothing behind: an earlier copy of the same
-/// request, handed in here or elsewhere and not answered, may still be executed.
+/// Why a replica refused a request. The refusal covers only this copy of the request: an earlier, unanswered
+/// copy, sent to any replica, may still be executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Refusal {
     /// There is no view with a primary right now.
     NoPrimary,
-    /// Queue, credits or the room for reads are used up.
+    /// The request queue, the forwarding credits or the capacity for reads are exhausted.
     Overloaded,
     /// The operation is larger than `operation_bytes_max`.
     TooLarge,
     /// The number is outside of the session's window.
     OutsideWindow,
-    /// The state has not got to what the read must reflect within a time-out.
+    /// The replica did not apply the operations that the read must reflect within the timeout.
     Behind,
 }

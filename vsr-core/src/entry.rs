@@ -199,7 +199,7 @@ impl core::hash::Hash for Entry {
 
 impl Link {
     fn compute_hash(&self) -> Hash {
-        let mut fields = Fields::new();
+        let mut fields = FieldHasher::new();
         fields.put(&self.parent.0.to_le_bytes());
         fields.put(&self.first.0.to_le_bytes());
         fields.put(&self.view.0.to_le_bytes());
@@ -244,13 +244,13 @@ fn head_fields(head: &Head) -> [u8; 44] {
 
 /// Hashes many small fields as one text. They are put side by side first, for the hasher likes large pieces; a text that fits as a
 /// whole needs no hasher with a memory.
-struct Fields {
+struct FieldHasher {
     hasher: Option<Xxh3>,
     bytes: [u8; Self::BYTES],
     len: usize,
 }
 
-impl Fields {
+impl FieldHasher {
     const BYTES: usize = 1024;
 
     fn new() -> Self {
@@ -260,13 +260,13 @@ impl Fields {
     #[inline]
     fn put<const N: usize>(&mut self, field: &[u8; N]) {
         if self.len + N > Self::BYTES {
-            self.pass_on();
+            self.flush();
         }
         self.bytes[self.len..self.len + N].copy_from_slice(field);
         self.len += N;
     }
 
-    fn pass_on(&mut self) {
+    fn flush(&mut self) {
         self.hasher.get_or_insert_with(Xxh3::new).update(&self.bytes[..self.len]);
         self.len = 0;
     }
@@ -279,7 +279,7 @@ impl Fields {
             rest.copy_from_slice(body);
             return xxh3_128(&self.bytes[..self.len + body.len()]);
         }
-        self.pass_on();
+        self.flush();
         let hasher = self.hasher.get_or_insert_with(Xxh3::new);
         hasher.update(body);
         hasher.digest128()

@@ -23,8 +23,8 @@ use bytes::{Buf, Bytes};
 const HEADER_BYTES: usize = 1 + size_of::<u32>() + size_of::<u64>();
 
 impl Entry {
-    /// Adds the entry to `out`, for a storage: the length of its heads as four bytes, the heads, the operations. The form is fixed:
-    /// another one would be another version of every storage that uses it.
+    /// Appends the entry to `out` for storage: the length of its heads as four bytes, the heads, and the
+    /// operations. The layout is stable, because storages depend on it.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.reserve(size_hint(self.len(), self.bytes()));
         let start = out.len();
@@ -34,11 +34,11 @@ impl Entry {
         out.extend_from_slice(self.run().body());
     }
 
-    /// The entry that [`encode`](Self::encode) wrote at the beginning of `bytes`, which is taken off. Its operations are slices of
-    /// `bytes`, not copies. Whether the entry [is intact](Self::is_intact) is another question.
+    /// Decodes and consumes one entry at the start of `bytes`. Its operations are slices of `bytes`, not
+    /// copies. This does not check that the entry [is intact](Self::is_intact).
     ///
     /// # Errors
-    /// What is wrong with the bytes. Any bytes may be given; none makes it panic or allocate without bound.
+    /// Returns an error if the bytes are malformed. No input causes a panic or an unbounded allocation.
     pub fn decode(bytes: &mut Bytes) -> Result<Self, DecodeError> {
         let mut length = take(bytes, 4)?;
         let heads = take(bytes, length.get_u32_le().into())?;
@@ -55,24 +55,24 @@ impl Entry {
 }
 
 impl Record {
-    /// The record as bytes, for a storage. The form is fixed: another one would be another version of every storage that uses it.
+    /// Encodes the record for storage. The layout is stable, because storages depend on it.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         encode_value(self)
     }
 
-    /// The record that [`encode`](Self::encode) wrote, and nothing behind it.
+    /// Decodes a record. `bytes` must contain nothing else.
     ///
     /// # Errors
-    /// What is wrong with the bytes. Any bytes may be given; none makes it panic or allocate without bound.
+    /// Returns an error if the bytes are malformed. No input causes a panic or an unbounded allocation.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         decode_value(bytes)
     }
 }
 
 impl Message {
-    /// The message as bytes, for a transport that carries bytes. One that is not [loaded](Self::is_loaded) is read first, and if its
-    /// piece of a snapshot cannot be read, it goes without: nobody takes that, and the protocol asks again.
+    /// Encodes the message for a transport. A message that is not [loaded](Self::is_loaded) is loaded first.
+    /// If its snapshot chunk cannot be read, the chunk is left empty: the receiver rejects it and asks again.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut bytes = Vec::new();
@@ -80,7 +80,7 @@ impl Message {
         bytes.into()
     }
 
-    /// Adds what [`encode`](Self::encode) writes to `out`.
+    /// Appends the result of [`encode`](Self::encode) to `out`.
     pub fn encode_behind(&self, out: &mut Vec<u8>) {
         if self.is_loaded() {
             return self.encode_loaded(out);
@@ -125,7 +125,7 @@ impl Message {
         if is_later { FORMAT_VERSION_OF_CHANGES } else { FORMAT_VERSION }
     }
 
-    /// About how many bytes [`encode`](Self::encode) writes, without writing them: for bounds of queues.
+    /// Estimates the encoded size without encoding the message, for example to bound a queue.
     #[must_use]
     pub fn size_hint(&self) -> usize {
         let mut bytes = size_hint(0, 0);
@@ -133,10 +133,10 @@ impl Message {
         bytes
     }
 
-    /// The message that [`encode`](Self::encode) wrote. Payloads are slices of `frame`, not copies.
+    /// Decodes a message. Its payloads are slices of `frame`, not copies.
     ///
     /// # Errors
-    /// What is wrong with the bytes. Any bytes may be given; none makes it panic or allocate without bound.
+    /// Returns an error if the bytes are malformed. No input causes a panic or an unbounded allocation.
     pub fn decode(mut frame: Bytes) -> Result<Self, DecodeError> {
         if frame.len() < HEADER_BYTES {
             return Err(DecodeError::Short { missing: (HEADER_BYTES - frame.len()) as u64 });
@@ -160,7 +160,7 @@ impl Message {
     }
 }
 
-/// About how many bytes operations take that have so many together: with what is around each, and around all.
+/// Estimates the encoded size of `operations` operations with `bytes` bytes of payload in total.
 fn size_hint(operations: usize, bytes: usize) -> usize {
     128 + 48 * operations + bytes
 }
@@ -172,7 +172,7 @@ fn take(frame: &mut Bytes, len: u64) -> Result<Bytes, DecodeError> {
     }
 }
 
-/// Gives out the next payload of a given length.
+/// Returns the next payload of the given length.
 type Take<'a> = &'a mut dyn FnMut(u64) -> Result<Bytes, DecodeError>;
 
 /// The payloads of a message, in the order in which they follow it, each with the number of operations in it.

@@ -3,7 +3,7 @@
 use crate::id::{ClientId, RequestNumber, SessionId};
 use serde::{Deserialize, Serialize};
 
-/// Where an operation comes from, and with it what committing it does.
+/// Where an operation comes from, which determines the effect of committing it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Origin {
     /// Opens a session for a client (P6). Carries no bytes; the state machine never sees it.
@@ -24,8 +24,8 @@ pub enum Origin {
     },
     /// Replicated time moves on because the state machine asked for it (P16).
     Tick,
-    /// The members change: the operation is the next [`Membership`](crate::Membership), and the last one of its epoch (rule R1). The state
-    /// machine never sees it.
+    /// A reconfiguration: the operation is the next [`Membership`](crate::Membership), and the last one of
+    /// its epoch (rule R1). The state machine never sees it.
     Change,
 }
 

@@ -11,7 +11,7 @@ const SPARE_BYTES_MAX: usize = 4096;
 /// Requests, oldest first. Replies come in in that order.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct KeptReplies {
-    requests: VecDeque<Request>,
+    requests: VecDeque<Slot>,
     /// So many of the first requests are not pending.
     answered: usize,
     /// Their replies. Never has more capacity than the session may keep.
@@ -21,7 +21,7 @@ pub(crate) struct KeptReplies {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Request {
+struct Slot {
     checksum: u64,
     /// The position behind its reply, once it is answered.
     end: u32,
@@ -69,7 +69,7 @@ impl KeptReplies {
     }
 
     pub(crate) fn get(&self, index: usize) -> Kept {
-        let Request { checksum, is_gone, .. } = self.requests[index];
+        let Slot { checksum, is_gone, .. } = self.requests[index];
         let reply = if index >= self.answered {
             Stored::Pending
         } else if is_gone {
@@ -104,12 +104,12 @@ impl KeptReplies {
 
     /// Adds a pending request.
     pub(crate) fn begin_one(&mut self, checksum: u64) {
-        self.requests.push_back(Request::pending(checksum));
+        self.requests.push_back(Slot::pending(checksum));
     }
 
     /// Adds pending requests.
     pub(crate) fn begin(&mut self, checksums: impl Iterator<Item = u64>) {
-        self.requests.extend(checksums.map(Request::pending));
+        self.requests.extend(checksums.map(Slot::pending));
     }
 
     /// Forgets all requests but the newest `count`.
@@ -184,7 +184,7 @@ impl KeptReplies {
     }
 }
 
-impl Request {
+impl Slot {
     fn pending(checksum: u64) -> Self {
         Self { checksum, end: 0, is_gone: false }
     }

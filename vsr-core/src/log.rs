@@ -30,15 +30,15 @@ pub(crate) struct Log {
     end: Point,
     entries: VecDeque<Entry>,
     bytes: u64,
-    given_up: GivenUp,
+    discarded: PendingDrop,
 }
 
 /// Entries that are not in the log any more, and not freed yet: to free a million takes longer than a primary may be silent.
 #[derive(Clone, Debug, Default)]
-struct GivenUp(VecDeque<Entry>);
+struct PendingDrop(VecDeque<Entry>);
 
 /// They decide nothing.
-impl hash::Hash for GivenUp {
+impl hash::Hash for PendingDrop {
     fn hash<H: Hasher>(&self, _: &mut H) {}
 }
 
@@ -51,19 +51,19 @@ const RECENT: usize = 4;
 
 impl Log {
     pub(crate) fn starting_at(base: Point) -> Self {
-        Self { base, end: base, entries: VecDeque::new(), bytes: 0, given_up: GivenUp::default() }
+        Self { base, end: base, entries: VecDeque::new(), bytes: 0, discarded: PendingDrop::default() }
     }
 
     /// Begins anew at `base`, without any entry.
     pub(crate) fn restart(&mut self, base: Point) {
-        let Self { entries, mut given_up, .. } = core::mem::take(self);
-        given_up.0.extend(entries);
-        *self = Self { given_up, ..Self::starting_at(base) };
+        let Self { entries, mut discarded, .. } = core::mem::take(self);
+        discarded.0.extend(entries);
+        *self = Self { discarded, ..Self::starting_at(base) };
     }
 
     /// Frees some of what was given up; to be called in each turn.
     pub(crate) fn free_some(&mut self) {
-        let GivenUp(entries) = &mut self.given_up;
+        let PendingDrop(entries) = &mut self.discarded;
         if entries.is_empty() {
             return;
         }
@@ -187,7 +187,7 @@ impl Log {
         self.bytes = if count <= all / 2 { self.bytes - bytes(0..count) } else { bytes(count..all) };
         let trimmed = self.entries.drain(..count);
         if count > FEW {
-            self.given_up.0.extend(trimmed);
+            self.discarded.0.extend(trimmed);
         }
     }
 

@@ -9,27 +9,27 @@ mod description;
 mod digests;
 mod durability;
 mod epochs;
+mod force_new_group;
 mod hand_over;
 mod heartbeats;
 mod histories;
+mod idle_heartbeats;
 mod invariants;
 mod leases;
 mod links;
+mod log_loss;
 mod log_send;
-mod memory_loss;
+mod membership_gossip;
 mod messages;
-mod news;
 mod nonces;
 mod normal;
 mod observing;
-mod pace;
 mod peers;
 mod proposal;
 mod queue;
 mod readiness;
 mod reads;
 mod recovery;
-mod remains;
 mod requests;
 mod restored;
 mod rollback;
@@ -76,18 +76,18 @@ use digests::Digests;
 pub use digests::ReplyDigest;
 use durability::{Durability, Formation};
 use epochs::Roles;
+pub use force_new_group::{Remains, RemainsError};
 pub use hand_over::HandOverError;
-use histories::Foreigner;
+use histories::ForeignReplica;
 pub use links::FaultTolerance;
 use links::Links;
-use news::News;
+use membership_gossip::Gossip;
 use normal::{Backup, Primary};
 use peers::Peers;
 use readiness::Following;
 pub use readiness::Unready;
 use reads::Reads;
 use recovery::Recovering;
-pub use remains::{Remains, RemainsError};
 use requests::Credits;
 use restored::{check_record, restore_log, restore_replicated};
 use snapshot_receive::Incoming;
@@ -123,7 +123,7 @@ pub struct Replica {
     commit: OpNumber,
     commits: Commits,
     digests: Digests,
-    news: News,
+    gossip: Gossip,
     /// The operation behind which each version of the state machine is in force, as far as operations were handed out since the start (rule R14).
     versions: Vec<(OpNumber, u32)>,
     /// The boundary was committed in this step: at its end the next epoch begins.
@@ -136,7 +136,7 @@ pub struct Replica {
     peers: Peers,
     links: Links,
     /// Replicas of other histories that were heard recently.
-    foreigners: Vec<Foreigner>,
+    foreign_replicas: Vec<ForeignReplica>,
     following: Following,
     transfer: Option<Transfer>,
     /// Who was asked last in the transfers that were given up: a round of recovery is over before all were asked, and the next one goes on from there.
@@ -270,7 +270,7 @@ impl Replica {
             commit,
             commits: Commits::after(replayed_from),
             digests: Digests::new(config.members.len(), replies),
-            news: News::of(epoch, expected),
+            gossip: Gossip::of(epoch, expected),
             versions: alloc::vec![(base.op, version)],
             ends_epoch: false,
             sessions,
@@ -278,7 +278,7 @@ impl Replica {
             votes: Votes::new(config.members.len()),
             peers: Peers::default(),
             links: Links::new(config.members.len()),
-            foreigners: Vec::new(),
+            foreign_replicas: Vec::new(),
             following: Following::default(),
             transfer: None,
             asked_last: None,
@@ -343,7 +343,7 @@ impl Replica {
     pub fn step_all(&mut self, now: Now, inputs: impl IntoIterator<Item = Input>, effects: &mut Vec<Effect>) {
         self.within(now, effects, |replica| {
             for input in inputs {
-                replica.rest_if_idle();
+                replica.postpone_repeat_if_idle();
                 replica.on_input(input);
                 if matches!(replica.mode, Mode::Stopped) {
                     return;
@@ -430,7 +430,7 @@ impl Replica {
             if self.commits.awaits_sessions() {
                 self.capture_sessions();
             }
-            self.rest_if_idle();
+            self.postpone_repeat_if_idle();
             act(self);
         }
         core::mem::swap(&mut self.out, effects);

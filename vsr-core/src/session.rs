@@ -2,11 +2,11 @@
 
 use crate::{
     config::ReplicatedLimits,
+    copy_on_write::CopyOnWrite,
     heads::Origin,
     id::{ClientId, OpNumber, RequestNumber, SessionId},
     kept_replies::{Kept, KeptReplies, Stored},
     run::Run,
-    shared::Shared,
 };
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 pub struct Sessions {
     limits: ReplicatedLimits,
     /// Dense: a slot is filled once, and then only used again. Each is shared with a snapshot that is being written.
-    slots: Vec<Shared<Session>>,
+    slots: Vec<CopyOnWrite<Session>>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -90,7 +90,7 @@ impl Sessions {
     /// The table as it is now. It costs a step for each session, whatever replies they keep: a session is copied when it changes while
     /// the other table is there.
     pub(crate) fn share(&mut self) -> Self {
-        Self { limits: self.limits, slots: self.slots.iter_mut().map(Shared::share).collect() }
+        Self { limits: self.limits, slots: self.slots.iter_mut().map(CopyOnWrite::share).collect() }
     }
 
     /// How many sessions are open.
@@ -247,7 +247,7 @@ impl Sessions {
 
     /// Whether a table from outside is one that this code could have made with these limits, all replies up to `op` being in.
     pub(crate) fn is_well_formed(&self, limits: ReplicatedLimits, op: OpNumber) -> bool {
-        let fine = |session: &Shared<Session>| {
+        let fine = |session: &CopyOnWrite<Session>| {
             session.kept.pending() == 0
                 && session.kept.bytes() <= limits.session_reply_bytes_max as usize
                 && session.kept.len() <= limits.window as usize

@@ -19,7 +19,7 @@ pub struct Suffix {
 }
 
 impl Suffix {
-    /// The last op it reaches.
+    /// Returns the op-number of the last operation, or `base` if there are no entries.
     #[must_use]
     pub fn op(&self) -> OpNumber {
         self.entries.last().map_or(self.base, Entry::last)
@@ -31,13 +31,13 @@ impl Suffix {
         self.entries.last().map_or(self.base_hash, Entry::hash)
     }
 
-    /// The beginning of it that ends at `op`, if the hash there is this one.
+    /// Returns the prefix that ends at `op`, if the entry there has the given hash.
     pub(crate) fn until(&self, op: OpNumber, hash: Hash) -> Option<Self> {
         let end = self.entries.iter().position(|entry| (entry.last(), entry.hash()) == (op, hash))?;
         Some(Self { entries: self.entries[..=end].to_vec(), ..*self })
     }
 
-    /// Whether the entries are intact and follow each other: asked of everything that comes from outside.
+    /// Returns whether the entries are intact and form a chain. Every received suffix is checked this way.
     #[must_use]
     pub fn is_intact(&self) -> bool {
         let (mut op, mut hash) = (self.base, self.base_hash);

@@ -57,7 +57,7 @@ enum AnySender {
 }
 
 #[derive(Clone, Default)]
-struct Shared {
+struct NetworkState {
     senders: Arc<Mutex<BTreeMap<ReplicaId, AnySender>>>,
     /// Who hangs.
     stalled: Arc<Mutex<BTreeMap<ReplicaId, watch::Sender<bool>>>>,
@@ -67,14 +67,19 @@ struct Shared {
 
 struct Bad {
     fault: Fault,
-    shared: Shared,
+    shared: NetworkState,
     inboxes: BTreeMap<ReplicaId, Inbox>,
     pumps: BTreeMap<ReplicaId, JoinHandle<()>>,
 }
 
 impl Bad {
     fn with(fault: Fault) -> impl Fn(&[ReplicaId]) -> Self {
-        move |_| Self { fault, shared: Shared::default(), inboxes: BTreeMap::new(), pumps: BTreeMap::new() }
+        move |_| Self {
+            fault,
+            shared: NetworkState::default(),
+            inboxes: BTreeMap::new(),
+            pumps: BTreeMap::new(),
+        }
     }
 }
 
@@ -177,7 +182,7 @@ impl Network for Bad {
 
 struct BadEnd {
     fault: Fault,
-    shared: Shared,
+    shared: NetworkState,
     known: BTreeMap<ReplicaId, AnySender>,
     queue: mpsc::Sender<Parcel>,
     count: u64,

@@ -1,6 +1,6 @@
 //! What a crash leaves of writes that were not flushed.
 
-use super::{Disk, Pending, StorageMode, StorageMutation, journal::State, slots::Slot};
+use super::{Disk, Pending, StorageMode, StorageMutation, journal::FrameState, slots::Slot};
 use crate::prng::Prng;
 use std::mem;
 
@@ -43,18 +43,18 @@ impl Luck {
     }
 
     /// What will be found where the write at `index` of those not flushed should be.
-    fn write(&mut self, index: usize) -> State {
+    fn write(&mut self, index: usize) -> FrameState {
         match self.fate {
-            Fate::Kept => State::Whole,
-            Fate::Torn if index == 0 => State::Torn,
-            Fate::Mangled if index == 0 => State::Corrupt,
-            Fate::Reordered if index > 0 => State::Whole,
-            Fate::Lost | Fate::Torn | Fate::Mangled | Fate::Reordered => State::Missing,
+            Fate::Kept => FrameState::Whole,
+            Fate::Torn if index == 0 => FrameState::Torn,
+            Fate::Mangled if index == 0 => FrameState::Corrupt,
+            Fate::Reordered if index > 0 => FrameState::Whole,
+            Fate::Lost | Fate::Torn | Fate::Mangled | Fate::Reordered => FrameState::Missing,
             Fate::Drawn { may_mangle, .. } => match self.prng.below(16) {
-                0..8 => State::Whole,
-                8..12 => State::Missing,
-                12 if may_mangle => State::Corrupt,
-                _ => State::Torn,
+                0..8 => FrameState::Whole,
+                8..12 => FrameState::Missing,
+                12 if may_mangle => FrameState::Corrupt,
+                _ => FrameState::Torn,
             },
         }
     }
@@ -84,7 +84,7 @@ impl Disk {
     /// far it came is a matter of luck.
     pub fn crash_with(&mut self, fate: Fate) {
         for frame in self.journal.frames.iter_mut().filter(|frame| frame.forgotten) {
-            (frame.state, frame.forgotten) = (State::Missing, false);
+            (frame.state, frame.forgotten) = (FrameState::Missing, false);
         }
         self.end(fate);
     }
@@ -119,12 +119,12 @@ impl Disk {
             }
             let state = luck.write(index);
             // A new journal takes the place of the old one when its first frame is whole.
-            if pending.write.reset && state != State::Whole {
+            if pending.write.reset && state != FrameState::Whole {
                 return false;
             }
-            self.word.log_excused |= state == State::Corrupt;
+            self.word.log_excused |= state == FrameState::Corrupt;
             // A new journal is flushed for itself; else a flush is one of all that was written before.
-            luck.unflushed = state != State::Whole || luck.unflushed && !pending.write.reset;
+            luck.unflushed = state != FrameState::Whole || luck.unflushed && !pending.write.reset;
             self.append(pending, state);
             if record.is_some() && (luck.unflushed || !luck.goes_on()) {
                 return false;
@@ -135,12 +135,12 @@ impl Disk {
         record.is_none_or(|record| {
             (0..self.copies()).all(|copy| {
                 match luck.write(0) {
-                    State::Missing => return false,
-                    State::Torn | State::Corrupt => {
+                    FrameState::Missing => return false,
+                    FrameState::Torn | FrameState::Corrupt => {
                         self.tear_slot(copy, luck);
                         return false;
                     }
-                    State::Whole => {
+                    FrameState::Whole => {
                         self.slots.0[copy] = Slot::Valid { sequence: self.sequence, record: record.clone() };
                     }
                 }

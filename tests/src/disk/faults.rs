@@ -2,7 +2,7 @@
 
 use super::{
     Disk, StorageMode, StorageMutation,
-    journal::State,
+    journal::FrameState,
     slots::{Slot, Unreadable},
 };
 use std::{fmt, mem};
@@ -59,7 +59,8 @@ impl Disk {
                     return false;
                 }
                 let zeroed = zeroed && self.journal.is_witnessed(index);
-                self.journal.frames[index].state = if zeroed { State::Missing } else { State::Corrupt };
+                self.journal.frames[index].state =
+                    if zeroed { FrameState::Missing } else { FrameState::Corrupt };
                 self.word.log_excused = true;
             }
             Rot::Slot(copy) => {
@@ -120,7 +121,7 @@ impl Disk {
             if pending.write.reset || self.lost || self.mode == StorageMode::ViewDurable {
                 return;
             }
-            self.append(pending, State::Whole);
+            self.append(pending, FrameState::Whole);
             self.journal.frames.back_mut().expect("one was added").forgotten = true;
         }
     }
@@ -128,7 +129,7 @@ impl Disk {
     /// The flush failed and was repeated: the kernel has forgotten what it could not write, and says that all is well (rule F6).
     pub(crate) fn forget_pending(&mut self) {
         for pending in mem::take(&mut self.pending) {
-            self.flush(pending, State::Missing);
+            self.flush(pending, FrameState::Missing);
         }
     }
 

@@ -8,7 +8,7 @@ use vsr_core::{Entry, OpNumber, Write};
 
 /// What a scan finds where a frame should be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum State {
+pub(super) enum FrameState {
     /// The frame, and its checksum is right.
     Whole,
     /// Zeros: it was never written, or is no more.
@@ -29,7 +29,7 @@ pub(super) struct Frame {
     pub(super) snapshot_op: OpNumber,
     /// The rest; its snapshot is a file.
     pub(super) write: Write,
-    pub(super) state: State,
+    pub(super) state: FrameState,
     /// A flush has failed for it: it can be read until the machine goes down, and no flush will write it.
     pub(super) forgotten: bool,
 }
@@ -52,11 +52,11 @@ impl Journal {
     /// Rule F5, in two values. A frame that was never finished was never acknowledged, and may be cut: it has no mark at its end,
     /// and no later frame can know that it was flushed. Any other damage may have been a promise.
     pub(super) fn scan(&self, mutations: StorageMutations) -> Scan {
-        let Some(first_bad) = self.frames.iter().position(|frame| frame.state != State::Whole) else {
+        let Some(first_bad) = self.frames.iter().position(|frame| frame.state != FrameState::Whole) else {
             return Scan::Clean { frames: self.frames.len(), cut: false };
         };
         let bad = &self.frames[first_bad];
-        let unfinished = matches!(bad.state, State::Missing | State::Torn)
+        let unfinished = matches!(bad.state, FrameState::Missing | FrameState::Torn)
             || mutations.contains(StorageMutation::CutCorruptTail);
         let witnessed = !mutations.contains(StorageMutation::CutWitnessed) && self.is_witnessed(first_bad);
         if unfinished && !witnessed { Scan::Clean { frames: first_bad, cut: true } } else { Scan::Suspect }
@@ -66,9 +66,9 @@ impl Journal {
     pub(super) fn is_witnessed(&self, index: usize) -> bool {
         let sequence = self.frames[index].sequence;
         let knows = |later: &Frame| match later.state {
-            State::Whole => later.flushed >= sequence,
-            State::Corrupt => true,
-            State::Missing | State::Torn => false,
+            FrameState::Whole => later.flushed >= sequence,
+            FrameState::Corrupt => true,
+            FrameState::Missing | FrameState::Torn => false,
         };
         self.frames.range(index + 1..).any(knows)
     }

@@ -22,7 +22,7 @@ pub use mutation::{StorageMutation, StorageMutations, Switches};
 pub use open::Finding;
 
 use content::Content;
-use journal::{Frame, Journal, State};
+use journal::{Frame, FrameState, Journal};
 use slots::{Slot, Slots};
 use snapshot_files::{File, SnapshotFiles};
 use std::collections::VecDeque;
@@ -128,7 +128,7 @@ impl Disk {
     pub fn complete_one(&mut self) -> Option<WriteId> {
         let pending = self.pending.pop_front()?;
         let id = pending.write.id;
-        self.flush(pending, State::Whole);
+        self.flush(pending, FrameState::Whole);
         Some(id)
     }
 
@@ -142,7 +142,7 @@ impl Disk {
     }
 
     /// Snapshot, frame, slots, in this order.
-    fn flush(&mut self, pending: Pending, state: State) {
+    fn flush(&mut self, pending: Pending, state: FrameState) {
         let record = pending.write.record.as_deref().cloned();
         self.snapshot_files.0.iter_mut().for_each(|file| file.flushed = true);
         if self.lost && !pending.write.reset {
@@ -162,7 +162,7 @@ impl Disk {
     }
 
     /// Adds a frame, and before it the snapshot that it names.
-    fn append(&mut self, pending: Pending, state: State) {
+    fn append(&mut self, pending: Pending, state: FrameState) {
         let Pending { mut write, flushed } = pending;
         if write.reset {
             self.journal = Journal::default();

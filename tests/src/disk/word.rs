@@ -1,6 +1,6 @@
 //! Whether an engine keeps its word: what it said is durable must be there when the storage is opened again.
 
-use super::{Disk, StorageMode, content::Content, journal::State};
+use super::{Disk, StorageMode, content::Content, journal::FrameState};
 use vsr_core::{Hash, OpNumber, Record, ViewNumber};
 
 /// What the engine said is durable.
@@ -53,7 +53,7 @@ impl Word {
         if !self.formed || disk.is_lost() {
             return Ok(());
         }
-        let whole = disk.journal.frames.iter().take_while(|frame| frame.state == State::Whole);
+        let whole = disk.journal.frames.iter().take_while(|frame| frame.state == FrameState::Whole);
         let found = whole.last().map_or(0, |frame| frame.sequence);
         if found < self.sequence {
             return Err(format!("write {} was said to be durable, {found} is the last one", self.sequence));

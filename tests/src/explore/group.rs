@@ -4,7 +4,7 @@ use super::{
     Bounds,
     local::{Happening, Lives, Local, Told},
     pool::{Logs, Messages},
-    states::State,
+    states::GroupState,
     store::Store,
 };
 use crate::checkers::Violation;
@@ -152,7 +152,7 @@ impl<const N: usize> Group<N> {
     }
 
     /// The group is formed, in view 0, and every operation has a session of its own; nothing is under way.
-    pub(super) fn first(&mut self) -> State<N> {
+    pub(super) fn first(&mut self) -> GroupState<N> {
         let clients: Vec<_> = (1..=self.bounds.operations).map(|client| ClientId(client.into())).collect();
         let mut group = Prelude::formed(self.locals.each_ref().map(|locals| locals.config.clone()));
         for client in &clients {
@@ -180,11 +180,15 @@ impl<const N: usize> Group<N> {
             self.number(replica, local)
         });
         let committed = self.summary(0, locals[0]).committed;
-        State { locals, inboxes: [Messages::NONE; N], committed, invoked: 0 }
+        GroupState { locals, inboxes: [Messages::NONE; N], committed, invoked: 0 }
     }
 
     /// Every step from a state that changes something, and the state after it.
-    pub(super) fn steps(&mut self, from: &State<N>, next: &mut Vec<(Step, State<N>)>) -> Result<(), Broken> {
+    pub(super) fn steps(
+        &mut self,
+        from: &GroupState<N>,
+        next: &mut Vec<(Step, GroupState<N>)>,
+    ) -> Result<(), Broken> {
         let all = || (0..N).map(|replica| self.summary(replica, from.locals[replica]));
         let (boots, losses) = (all().map(|it| it.boots).sum::<u32>(), all().map(|it| it.losses).sum::<u32>());
         for replica in 0..N {
@@ -213,9 +217,9 @@ impl<const N: usize> Group<N> {
     /// Delivers each message that concerns a replica.
     fn deliver(
         &mut self,
-        from: &State<N>,
+        from: &GroupState<N>,
         owner: usize,
-        next: &mut Vec<(Step, State<N>)>,
+        next: &mut Vec<(Step, GroupState<N>)>,
     ) -> Result<(), Broken> {
         let set = from.inboxes[owner];
         for index in 0..self.inboxes[owner].of_set(set).len() {
@@ -232,10 +236,10 @@ impl<const N: usize> Group<N> {
     /// The state after a step with this outcome.
     fn take(
         &mut self,
-        from: &State<N>,
+        from: &GroupState<N>,
         step: Step,
         outcome: Outcome<N>,
-        next: &mut Vec<(Step, State<N>)>,
+        next: &mut Vec<(Step, GroupState<N>)>,
     ) -> Result<(), Broken> {
         let Outcome::Next { local, sent } = outcome else {
             self.beyond += u64::from(matches!(outcome, Outcome::Beyond));
@@ -411,7 +415,7 @@ impl<const N: usize> Group<N> {
     }
 
     /// Whether a quorum of the next members is in the next epoch, durably.
-    pub(super) fn has_changed(&self, state: &State<N>) -> bool {
+    pub(super) fn has_changed(&self, state: &GroupState<N>) -> bool {
         let is_in = |replica: &usize| {
             let summary = self.summary(*replica, state.locals[*replica]);
             summary.durable_log_view.epoch() > EpochNumber(0)
@@ -420,7 +424,7 @@ impl<const N: usize> Group<N> {
     }
 
     /// What must hold across replicas.
-    pub(super) fn check(&self, state: &State<N>) -> Result<(), Violation> {
+    pub(super) fn check(&self, state: &GroupState<N>) -> Result<(), Violation> {
         let all: [&Summary; N] = array::from_fn(|replica| self.summary(replica, state.locals[replica]));
         self.comparable(all)?;
         self.durable(all, state.committed)

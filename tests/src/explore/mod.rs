@@ -22,7 +22,7 @@ mod tests;
 
 use crate::{checkers::Violation, process::resident_kib};
 use group::{Group, Step};
-use states::{Added, State, States};
+use states::{Added, GroupState, States};
 use std::{fmt, time::Instant};
 use vsr_core::{Mutations, ViewNumber};
 
@@ -199,7 +199,7 @@ impl<const N: usize> Search<N> {
     }
 
     /// Takes every step from a state.
-    fn expand(&mut self, index: usize, next: &mut Vec<(Step, State<N>)>) -> Result<(), Box<Found>> {
+    fn expand(&mut self, index: usize, next: &mut Vec<(Step, GroupState<N>)>) -> Result<(), Box<Found>> {
         let found = |step, violation| Box::new(Found { state: index, step, violation });
         next.clear();
         let from = self.states.get(index);

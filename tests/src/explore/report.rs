@@ -3,7 +3,7 @@
 use super::{
     End, Found, Search,
     group::{Action, Group, Step},
-    states::State,
+    states::GroupState,
 };
 use crate::{checkers::Violation, trace::describe};
 use std::fmt;
@@ -96,7 +96,12 @@ impl Counterexample {
 }
 
 /// A step, and where it leaves the replica.
-fn tell<const N: usize>(group: &Group<N>, step: Step, from: &State<N>, to: Option<&State<N>>) -> String {
+fn tell<const N: usize>(
+    group: &Group<N>,
+    step: Step,
+    from: &GroupState<N>,
+    to: Option<&GroupState<N>>,
+) -> String {
     let replica = step.replica;
     let what = match step.action {
         Action::Deliver(message) => {

@@ -2,7 +2,7 @@
 
 /// A state of the whole group, by numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct State<const N: usize> {
+pub(super) struct GroupState<const N: usize> {
     /// Each replica with its storage.
     pub(super) locals: [u32; N],
     /// What is under way to each.
@@ -22,7 +22,7 @@ const INVOKED_BITS: u32 = 3;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Packed<const N: usize>([[u16; 3]; N], u16);
 
-impl<const N: usize> State<N> {
+impl<const N: usize> GroupState<N> {
     /// Nothing, if a number is too large.
     fn pack(&self) -> Option<Packed<N>> {
         let mut bits = [0u64; N];
@@ -95,8 +95,8 @@ impl<const N: usize> States<N> {
         self.states.len()
     }
 
-    pub(super) fn get(&self, index: usize) -> State<N> {
-        State::unpack(self.states[index])
+    pub(super) fn get(&self, index: usize) -> GroupState<N> {
+        GroupState::unpack(self.states[index])
     }
 
     /// Whether a later state can do all that this one can.
@@ -105,7 +105,7 @@ impl<const N: usize> States<N> {
     }
 
     /// The states from the first to this one.
-    pub(super) fn path(&self, index: usize) -> Vec<State<N>> {
+    pub(super) fn path(&self, index: usize) -> Vec<GroupState<N>> {
         let mut path = vec![self.get(index)];
         let mut at = index;
         while at > 0 {
@@ -120,7 +120,7 @@ impl<const N: usize> States<N> {
     /// in the one can happen in the other, for messages need not be delivered. `includes` compares two sets of messages.
     pub(super) fn add(
         &mut self,
-        state: &State<N>,
+        state: &GroupState<N>,
         parent: usize,
         includes: impl Fn(usize, u32, u32) -> bool,
     ) -> Added {
@@ -130,7 +130,7 @@ impl<const N: usize> States<N> {
         }
         let slot = self.slot_of(state);
         self.used += usize::from(self.table[slot] == 0);
-        let covers = |one: &State<N>, other: &State<N>| {
+        let covers = |one: &GroupState<N>, other: &GroupState<N>| {
             (0..N).all(|replica| {
                 let (large, small) = (one.inboxes[replica], other.inboxes[replica]);
                 large == small || includes(replica, large, small)
@@ -162,7 +162,7 @@ impl<const N: usize> States<N> {
     }
 
     /// Where the states that are like this one are, or would be.
-    fn slot_of(&self, state: &State<N>) -> usize {
+    fn slot_of(&self, state: &GroupState<N>) -> usize {
         let mut hash = 0u64;
         for number in state.locals.into_iter().chain([state.committed, state.invoked]) {
             hash = (hash ^ u64::from(number)).wrapping_mul(0x9E37_79B9_7F4A_7C15);
@@ -189,9 +189,9 @@ impl<const N: usize> States<N> {
 mod tests {
     use super::*;
 
-    fn state(n: u32) -> State<3> {
+    fn state(n: u32) -> GroupState<3> {
         let (local, inbox) = ((1 << LOCAL_BITS) - 1, (1 << INBOX_BITS) - 1);
-        State {
+        GroupState {
             locals: [n, local - n, n * 7],
             inboxes: [inbox - n, n, n * 3],
             committed: n % 8192,
@@ -202,11 +202,11 @@ mod tests {
     #[test]
     fn a_packed_state_is_the_same_state() {
         for n in 0..10_000 {
-            assert_eq!(state(n).pack().map(State::unpack), Some(state(n)));
+            assert_eq!(state(n).pack().map(GroupState::unpack), Some(state(n)));
         }
-        assert_eq!(State { invoked: 8, ..state(1) }.pack(), None);
-        assert_eq!(State { committed: 8192, ..state(1) }.pack(), None);
-        assert_eq!(State { locals: [0, 1 << LOCAL_BITS, 0], ..state(1) }.pack(), None);
+        assert_eq!(GroupState { invoked: 8, ..state(1) }.pack(), None);
+        assert_eq!(GroupState { committed: 8192, ..state(1) }.pack(), None);
+        assert_eq!(GroupState { locals: [0, 1 << LOCAL_BITS, 0], ..state(1) }.pack(), None);
     }
 
     /// Sets of messages as bits.
@@ -229,7 +229,7 @@ mod tests {
 
     #[test]
     fn a_state_with_more_under_way_covers_one_with_less() {
-        let with = |inboxes| State { inboxes, ..state(1) };
+        let with = |inboxes| GroupState { inboxes, ..state(1) };
         let mut states = States::new();
         assert_eq!(states.add(&with([0b011, 0, 0]), 0, includes), Added::Yes);
         assert_eq!(states.add(&with([0b001, 0, 0]), 0, includes), Added::Covered);
@@ -240,7 +240,7 @@ mod tests {
         assert_eq!([0, 1, 2, 3].map(|index| states.is_covered(index)), [true, true, true, false]);
         assert_eq!(states.add(&with([0b101, 1, 0]), 0, includes), Added::Covered);
         assert_eq!(
-            states.add(&State { invoked: 2, ..with([0, 0, 0]) }, 0, includes),
+            states.add(&GroupState { invoked: 2, ..with([0, 0, 0]) }, 0, includes),
             Added::Yes,
             "another state"
         );

@@ -4,7 +4,7 @@
 //! which `UPDATE_EXPECT=1` writes anew. `expect` commands are claims that no rewriting touches.
 //!
 //! # Commands
-//! - `cluster 3 [unformed] [view-durable] [limit=value]…`: replicas R0, R1, …, by default formed and idle.
+//! - `cluster 3 [unformed] [view-durable] [limit=value]…`: replicas R0, R1, …, formed and idle by default.
 //!   View-durable replicas lose their log in every crash. `clients c1 c2` registers clients.
 //! - `request R0 c1 put x 1`, `retry R1 c1` (all that is unanswered), `resend R1 c1 2` (that one, answered or not).
 //! - `read R1 c1 x`, `read R1 c1 x after 3`, `stale R1 c1 x`: reads beside the log, numbered for each client.

@@ -32,7 +32,7 @@ use clients::Workload;
 use clock::Clock;
 pub(crate) use clock::UNIX_START;
 use network::Network;
-use queue::{Event, Queue};
+use queue::{Event, EventQueue};
 use std::{mem, rc::Rc};
 use swarm::{SLOWER, SNAPSHOT_INTERVALS_MAX, Swarm};
 use vsr_core::{Asked, Input, Message, Mutations, Request};
@@ -172,7 +172,7 @@ pub struct Course {
     sites: Vec<Site>,
     network: Network,
     workload: Workload,
-    queue: Queue,
+    queue: EventQueue,
     swarm: Swarm,
     prng: Prng,
     /// Decides about parts of states: what else a seed draws does not depend on how many there are.
@@ -224,7 +224,7 @@ impl Course {
             sites: (0..swarm.hosts()).map(|_| site(&mut prng)).collect(),
             network: Network::new(swarm.hosts()),
             workload: Workload::new(&swarm, &mut prng),
-            queue: Queue::default(),
+            queue: EventQueue::default(),
             subject,
             world,
             swarm,

@@ -85,7 +85,7 @@ impl Event {
 
 /// The future. The heap orders small keys; events are large, and stay where they are until their time has come.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Queue {
+pub(super) struct EventQueue {
     /// Time, number, place in `events`.
     heap: BinaryHeap<Reverse<(u64, u64, usize)>>,
     events: Vec<Option<Event>>,
@@ -93,7 +93,7 @@ pub(super) struct Queue {
     sequence: u64,
 }
 
-impl Queue {
+impl EventQueue {
     pub(super) fn at(&mut self, at: u64, event: Event) {
         self.sequence += 1;
         let place = self.free.pop().unwrap_or_else(|| {

@@ -17,7 +17,7 @@ impl Replica {
         if let Origin::Request { session, request, .. } = entry.origin(range.start) {
             sessions.finish(sessions.meant(session, anybody), request, reply);
         }
-        commits.handed_in(1);
+        commits.note_replies(1);
     }
 
     /// [`applied`](Self::applied) for several operations of one [`Commit`](crate::Effect::Commit), in their order.
@@ -32,7 +32,8 @@ impl Replica {
         }
     }
 
-    /// [`applied_all`](Self::applied_all) for `replies` that lie one behind the other and have these `ends`: cheaper where there are many.
+    /// Like [`applied_all`](Self::applied_all), but faster for many replies. `replies` holds them
+    /// concatenated, and `ends` the offset at which each one ends.
     ///
     /// # Panics
     /// As that does, and when `ends` fall or pass the end of `replies`.
@@ -44,7 +45,7 @@ impl Replica {
             && self.sessions.finish_consecutive(entry.run(), range.start, replies, ends)
         {
             self.digests.roll_all(first, unpacked(replies, ends));
-            self.commits.handed_in(ends.len());
+            self.commits.note_replies(ends.len());
         } else {
             self.applied_all(first, unpacked(replies, ends));
         }

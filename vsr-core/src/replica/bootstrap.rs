@@ -44,7 +44,7 @@ impl Replica {
 
     /// Says what this replica knows; repeated until the group is formed.
     pub(super) fn send_bootstrap(&mut self) {
-        self.tell_everybody();
+        self.gossip_to_all();
     }
 
     pub(super) fn on_bootstrap(
@@ -56,7 +56,7 @@ impl Replica {
         let peer = self.id_of(from);
         let is_later = body.membership.as_ref().is_some_and(|it| it.epoch > EpochNumber(0));
         if self.config.joins || is_later || !matches!(self.mode, Mode::Bootstrapping(_)) {
-            return self.on_news(peer, incarnation, body);
+            return self.on_gossip(peer, incarnation, body);
         }
         if let Some(theirs) = &body.membership {
             self.check_membership(from, theirs)?;
@@ -84,7 +84,7 @@ impl Replica {
             (_, None) => {}
         }
         if behind && self.durability.formation() >= Formation::Bound {
-            let body = self.news_body();
+            let body = self.gossip_body();
             self.send(from, body);
         }
         self.advance_bootstrap();
@@ -163,7 +163,7 @@ impl Replica {
     /// View 0 starts with an empty log everywhere, so nobody has to announce it.
     fn begin(&mut self) {
         self.observe(Event::Formed);
-        self.news.version += 1;
+        self.gossip.version += 1;
         if self.primary_of(self.view) == self.roles.me {
             self.become_primary(0, self.committed_point());
             self.announce_if_durable();

@@ -34,7 +34,7 @@ impl Replica {
                 && is_primary
             {
                 primary.progress.iter_mut().for_each(|it| it.owes_answer = true);
-                replica.news.confirmed_since = replica.now.monotonic;
+                replica.gossip.confirmed_since = replica.now.monotonic;
                 replica.broadcast_commit(true);
             }
         });
@@ -65,7 +65,7 @@ impl Replica {
         let silent = self
             .outsiders()
             .into_iter()
-            .find(|it| is_admitted(it.member) && it.heard < self.news.confirmed_since);
+            .find(|it| is_admitted(it.member) && it.heard < self.gossip.confirmed_since);
         silent.map_or(Ok(next), |it| Err(ChangeError::NotHeard { id: it.member.id }))
     }
 

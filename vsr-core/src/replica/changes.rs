@@ -64,8 +64,8 @@ impl Replica {
                 return Err(ChangeError::InItsSeat { id });
             }
             // It may not know where to ask.
-            let news = self.news_body();
-            self.send_to(id, news);
+            let gossip = self.gossip_body();
+            self.send_to(id, gossip);
         }
         let mut next = next?;
         // Both checks ask their questions before either fails, so that one retry is enough.
@@ -90,7 +90,7 @@ impl Replica {
         primary.pipeline_bytes += bytes.len();
         let boundary = [(Origin::Change, bytes.len(), None)];
         self.propose_run(Run::new(bytes, boundary.into_iter()));
-        self.news.proposed = Some(self.log.end().hash);
+        self.gossip.proposed = Some(self.log.end().hash);
         Ok(epoch)
     }
 

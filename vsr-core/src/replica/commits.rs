@@ -111,7 +111,7 @@ impl Commits {
     }
 
     /// Notes that so many more replies are in.
-    pub(super) fn handed_in(&mut self, replies: usize) {
+    pub(super) fn note_replies(&mut self, replies: usize) {
         let Some(owed) = self.owed.front_mut() else { return };
         owed.range.start += replies;
         self.applied = OpNumber(owed.next().0 - 1);
@@ -201,7 +201,7 @@ impl Replica {
         match origin {
             Origin::Change => {
                 if let Some(next) = self.log.entry_with(op).and_then(Entry::decides) {
-                    self.changes_over(op, next.version);
+                    self.activate_version(op, next.version);
                 }
                 if self.mutated(Mutation::EnterWhenApplied) {
                     self.ends_epoch |= op > self.since();
@@ -259,14 +259,14 @@ impl Replica {
         self.commits.last_due = op;
         self.commits.bytes_since_due = 0;
         let names_members = self.may_name_members(op);
-        if self.snapshot_is_under_way() || !names_members {
+        if self.snapshot_in_progress() || !names_members {
             self.observe(Event::SnapshotSkipped { op });
             if !names_members {
                 self.timers.snapshot_at = Some(self.now.monotonic);
             }
             return false;
         }
-        if self.log_is_small_beside_the_state() {
+        if self.log_is_small_relative_to_state() {
             return false;
         }
         self.take_snapshot(Point::end_of(entry));
@@ -276,7 +276,7 @@ impl Replica {
     /// Whether a snapshot would write more than [`SNAPSHOT_MULTIPLE`] times what the log has since the last one. An interval that somebody
     /// has chosen is kept to all the same; and before the log has half of what it may hold there must be a snapshot, for operations go on
     /// while it is written.
-    fn log_is_small_beside_the_state(&self) -> bool {
+    fn log_is_small_relative_to_state(&self) -> bool {
         let (limits, usual) = (&self.config.limits, Limits::default());
         let is_chosen = limits.snapshot_interval_ops != usual.snapshot_interval_ops
             || limits.snapshot_interval_bytes != usual.snapshot_interval_bytes;
@@ -309,7 +309,7 @@ impl Replica {
         }
         let latest = self.snapshot.as_ref().map_or(OpNumber(0), |snapshot| snapshot.op());
         let at = self.log.point_at(self.commits.emitted).filter(|at| at.op > latest);
-        if let Some(at) = at.filter(|_| !self.snapshot_is_under_way()) {
+        if let Some(at) = at.filter(|_| !self.snapshot_in_progress()) {
             self.take_snapshot(at);
             // Nothing is committed between this effect and now.
             self.capture_sessions();
@@ -327,8 +327,8 @@ impl Replica {
     }
 
     /// Whether a snapshot is being written out, or on its way to the storage.
-    pub(super) fn snapshot_is_under_way(&self) -> bool {
-        self.commits.is_writing() || self.durability.snapshot_on_its_way() > OpNumber(0)
+    pub(super) fn snapshot_in_progress(&self) -> bool {
+        self.commits.is_writing() || self.durability.snapshot_in_flight() > OpNumber(0)
     }
 
     /// The replies of the turn that froze the state are in: the session table is what it was there.
@@ -445,7 +445,7 @@ impl Replica {
     /// Goes on from a snapshot instead of what was applied so far.
     pub(super) fn resume_from(&mut self, arrived: Arrived) {
         let Arrived { snapshot, replicated } = arrived;
-        self.changes_over(snapshot.op(), replicated.membership.version);
+        self.activate_version(snapshot.op(), replicated.membership.version);
         self.sessions = replicated.sessions;
         self.digests.resume(replicated.replies);
         self.commits = Commits::after(snapshot.op());

@@ -49,7 +49,7 @@ pub(crate) struct Digests {
     own: VecDeque<Digest>,
     /// What each replica told last, in order of the ops.
     peers: Vec<Peer>,
-    tellings_left: u8,
+    sends_left: u8,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -72,7 +72,7 @@ impl Digests {
             due: VecDeque::new(),
             own: VecDeque::new(),
             peers: vec![Peer::default(); replicas],
-            tellings_left: 0,
+            sends_left: 0,
         }
     }
 
@@ -106,8 +106,8 @@ impl Digests {
     }
 
     /// Whether somebody may not have heard of the newest.
-    pub(crate) fn are_to_be_told(&self) -> bool {
-        self.tellings_left > 0
+    pub(crate) fn are_unsent(&self) -> bool {
+        self.sends_left > 0
     }
 
     pub(crate) fn are_owed(&self) -> bool {
@@ -121,7 +121,7 @@ impl Digests {
             self.own.pop_front();
         }
         self.own.push_back(digest);
-        self.tellings_left = TELLINGS;
+        self.sends_left = TELLINGS;
     }
 
     /// Who agrees with whom at an op of this replica: how many say something else together, at most, and who differs.
@@ -166,12 +166,12 @@ impl Replica {
     }
 
     /// Tells the others, while there is something they may not have heard.
-    pub(super) fn tell_digests(&mut self) {
+    pub(super) fn send_digests(&mut self) {
         let may_speak = self.durability.view() >= self.view
             && self.is_member()
             && !self.mutated(Mutation::KeepDigestsSecret);
-        if self.digests.tellings_left > 0 && may_speak {
-            self.digests.tellings_left -= 1;
+        if self.digests.sends_left > 0 && may_speak {
+            self.digests.sends_left -= 1;
             let body = Body::Digests(self.digests.own.iter().copied().collect());
             self.broadcast(|| body.clone());
             self.compare_digests();

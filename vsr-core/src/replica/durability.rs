@@ -129,7 +129,7 @@ impl Durability {
     }
 
     /// The op of the newest snapshot that is not durable yet.
-    pub(crate) fn snapshot_on_its_way(&self) -> OpNumber {
+    pub(crate) fn snapshot_in_flight(&self) -> OpNumber {
         let in_flight = self.in_flight.iter().filter_map(|write| write.snapshot.as_ref());
         in_flight.chain(&self.dirty.snapshot).map(|snapshot| snapshot.op()).max().unwrap_or_default()
     }
@@ -274,8 +274,8 @@ impl Replica {
     pub(super) fn on_durable(&mut self, before: Durable) {
         let Durable { op: before, formation, view, .. } = before;
         let durable = self.durability.durable.op;
-        if self.news.due {
-            self.tell_what_is_due();
+        if self.gossip.due {
+            self.send_due_gossip();
         }
         let may_speak = view < self.view && self.durability.view() >= self.view;
         if may_speak && self.votes.has(self.roles.me) && matches!(self.mode, Mode::Backup(_)) {
@@ -312,7 +312,7 @@ impl Replica {
         let wanted = self.served.lowest(self.now.monotonic).unwrap_or(through).min(through);
         self.trim_log(wanted);
         if self.log_is_oversized() && wanted < through {
-            self.served.let_go(through);
+            self.served.release_through(through);
             self.trim_log(through);
         }
     }
@@ -347,7 +347,7 @@ impl Replica {
     }
 
     fn snapshot_will_come(&self) -> bool {
-        self.snapshot_is_under_way() || self.snapshot_is_owed() || self.snapshot_is_due_in_the_log()
+        self.snapshot_in_progress() || self.snapshot_is_owed() || self.snapshot_is_due_in_the_log()
     }
 
     /// Whether the whole log, and the view it belongs to, are durable (rule F1).

@@ -106,7 +106,7 @@ impl Replica {
         let view = ViewNumber(ViewNumber::first_of(next.epoch).0 + u64::from(view));
         let since = next.since;
         self.enter_epoch(next, view, since);
-        self.news.due = true;
+        self.gossip.due = true;
     }
 
     /// Whether this replica ends instead of entering an epoch: its program does not know the version of the state machine there (rule R14).
@@ -128,8 +128,8 @@ impl Replica {
         }
         let (epoch, since) = (next.epoch, next.since);
         let votes_at_once = self.first_primary_was_left(&next);
-        let proposed =
-            self.news.proposed == Some(next.since_hash) || self.switched_off(RuleSwitch::LeadFirstViewAgain);
+        let proposed = self.gossip.proposed == Some(next.since_hash)
+            || self.switched_off(RuleSwitch::LeadFirstViewAgain);
         let was_away = !self.is_primary() && !self.follows_a_primary();
         let bound_until = self.timers.bound_until;
         if self.log.point_at(since).is_some() {
@@ -156,14 +156,14 @@ impl Replica {
             self.skip_own_view(was_away);
         } else if self.primary_of(view) == self.roles.me {
             self.become_primary(0, self.committed_point());
-            self.news.due = true;
+            self.gossip.due = true;
             self.announce_if_durable();
         } else if votes_at_once {
             self.cast_vote();
         }
         waiting.iter().for_each(|request| self.on_request(request));
         if !self.is_member() && self.mutated(Mutation::StopWhenCommitted) {
-            self.leave_for_good(epoch);
+            self.leave_permanently(epoch);
         }
     }
 
@@ -196,18 +196,18 @@ impl Replica {
     fn follow_members(&mut self, next: Membership) {
         let before = self.membership.as_ref().filter(|it| it.epoch.0 + 1 == next.epoch.0);
         let is_gone = |id: &ReplicaId| next.everybody().all(|it| it.id != *id);
-        self.news.former =
+        self.gossip.former =
             before.map_or_else(Vec::new, |it| it.everybody().map(|it| it.id).filter(is_gone).collect());
         self.roles = Roles::take(&mut self.config, Some(&next), self.incarnation);
         if self.replicas() > 1 {
-            self.news.expected.clear();
+            self.gossip.expected.clear();
         }
         self.votes = Votes::new(self.places());
         self.peers = Peers::default();
         self.links = Links::new(self.places());
         self.digests = Digests::new(self.places(), self.digests.rolling()).owing(&self.digests);
         self.membership = Some(next);
-        self.news.entered(self.epoch());
+        self.gossip.entered(self.epoch());
     }
 
     /// What was proposed is committed here once a quorum has it, and a quorum has entered the epoch once it has acknowledged the boundary:
@@ -216,9 +216,9 @@ impl Replica {
         let (since, quorum) = (self.since(), self.quorum());
         let Mode::Primary(primary) = &self.mode else { return };
         let entered = primary.progress[..self.roles.voters].iter().filter(|it| it.acked >= since).count();
-        if entered >= quorum && self.news.forms() {
+        if entered >= quorum && self.gossip.forms() {
             self.observe(Event::EpochFormed { epoch: self.epoch() });
-            self.tell_everybody();
+            self.gossip_to_all();
         }
     }
 }

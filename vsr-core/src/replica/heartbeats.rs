@@ -11,10 +11,10 @@ const VAIN_TIMEOUTS: u32 = 4;
 impl Replica {
     /// What a primary does at every heartbeat interval: see who answers, speak, repeat what was not acknowledged.
     pub(super) fn on_heartbeat(&mut self) {
-        self.go_on_if_nobody_leaves();
+        self.resume_if_no_view_change();
         self.choose_pace();
-        self.look_at_peers();
-        if (self.hears_too_few() || self.holds_others_up()) && !self.mutated(Mutation::NoAbdication) {
+        self.check_peers();
+        if (self.lacks_quorum() || self.storage_blocks_group()) && !self.mutated(Mutation::NoAbdication) {
             self.abdicate();
         }
         self.update_tolerance();
@@ -29,13 +29,13 @@ impl Replica {
             self.retransmit();
             self.expire_held();
             self.forget_attempts_if_view_lasts();
-            self.tell_former_members();
-            self.mind_the_version();
+            self.gossip_to_previous_members();
+            self.advance_version();
         }
     }
 
     /// A primary that could not commit anything must not keep the backups waiting (P2, C11).
-    fn hears_too_few(&self) -> bool {
+    fn lacks_quorum(&self) -> bool {
         let Mode::Primary(primary) = &self.mode else { return false };
         primary.announced && !primary.abdicated && self.heard() < self.quorum()
     }
@@ -48,7 +48,7 @@ impl Replica {
 
     /// Nor must one whose storage hangs: sooner or later it can propose nothing. But where the others wait for theirs as well nobody could do
     /// better, and reads go on here.
-    fn holds_others_up(&self) -> bool {
+    fn storage_blocks_group(&self) -> bool {
         let Mode::Primary(primary) = &self.mode else { return false };
         let pause = self.config.heartbeat_timeout * WENT_ON_TIMEOUTS;
         let tried = primary.went_on_at.is_some_and(|at| self.now.monotonic < at.after(pause));
@@ -69,7 +69,7 @@ impl Replica {
 
     /// A quorum follows still, a time-out after this primary gave up, and says so: the others can leave as little as it can lead. Or a quorum is there,
     /// and for a long time too few of it have voted: the rest could enter no view. Then it goes on (rule C18).
-    fn go_on_if_nobody_leaves(&mut self) {
+    fn resume_if_no_view_change(&mut self) {
         let (now, timeout, quorum) = (self.now.monotonic, self.config.heartbeat_timeout, self.quorum());
         let voters = self.roles.voters;
         let stays = self.leaving || self.mutated(Mutation::AbdicateForGood);
@@ -82,8 +82,8 @@ impl Replica {
         let follow = (0..voters).filter(|it| follows(*it)).count();
         // This one has voted, too.
         let here = (0..voters).filter(|it| follows(*it) || voted(*it)).count();
-        let in_vain = now >= primary.abdicated_at.after(timeout * VAIN_TIMEOUTS) && here >= quorum;
-        if primary.abdicated && !stays && (follow + 1 >= quorum || in_vain) {
+        let failed_attempts = now >= primary.abdicated_at.after(timeout * VAIN_TIMEOUTS) && here >= quorum;
+        if primary.abdicated && !stays && (follow + 1 >= quorum || failed_attempts) {
             primary.abdicated = false;
             primary.went_on_at = Some(now);
             self.observe(Event::LeadershipStarted { view: self.view });
@@ -120,7 +120,7 @@ impl Replica {
         let heard = self.heard_peers();
         let Mode::Primary(primary) = &mut self.mode else { return };
         primary.beat += 1;
-        primary.commit_told = self.commit;
+        primary.commit_sent = self.commit;
         let beat = primary.beat;
         let pace = self.promised_pace();
         self.observe_step(Event::CommitSent { commit, heartbeat });
@@ -128,9 +128,9 @@ impl Replica {
     }
 
     /// P17: a backup's client must not wait for the next heartbeat. Nor do backups that have much to apply: they do it while the primary does (rule B16).
-    pub(super) fn tell_commit(&mut self) {
+    pub(super) fn notify_commit(&mut self) {
         let Mode::Primary(primary) = &self.mode else { return };
-        let untold = primary.commit_told.min(self.commit);
+        let untold = primary.commit_sent.min(self.commit);
         let waited_for = untold < primary.forwarded_through && !self.mutated(Mutation::NoCommitNudge);
         // Of this view: a new primary has told nothing yet, however much the backups know.
         let is_large = self.commit.0.saturating_sub(untold.max(self.start_op).0)

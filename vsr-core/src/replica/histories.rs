@@ -39,7 +39,7 @@ pub(super) enum Relation {
 
 /// A replica of another history that was heard recently.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Foreigner {
+pub(super) struct ForeignReplica {
     id: ReplicaId,
     is_rival: bool,
     heard: Time,
@@ -97,10 +97,10 @@ impl Replica {
         if founded_again && self.is_sole_voter() && !self.switched_off(RuleSwitch::ServeFromFork) {
             return self.stop_forked(theirs);
         }
-        if self.note_foreigner(from, true) {
+        if self.note_foreign_replica(from, true) {
             self.observe(Event::RivalHeard { peer: from });
         }
-        self.tell(from);
+        self.gossip_to(from);
         // Between views a replica serves nothing, and it stays there while it is suspended.
         if self.is_suspended() && matches!(self.mode, Mode::Primary(_)) {
             self.enter_view(self.view.next());
@@ -109,12 +109,12 @@ impl Replica {
 
     /// Makes a member of the predecessor stop. If its release cannot read the message, only the warning helps.
     pub(super) fn on_predecessor(&mut self, from: ReplicaId, has_history: bool) {
-        if self.note_foreigner(from, false) {
+        if self.note_foreign_replica(from, false) {
             self.observe(Event::PredecessorHeard { peer: from });
         }
         if has_history {
-            self.tell(from);
-        } else if self.may_tell() {
+            self.gossip_to(from);
+        } else if self.may_gossip() {
             // It may run a release without histories, which closes the connection on a membership that has one. So it gets only the form in which
             // that release announced a force.
             let places = vec![(from, Place::default())];
@@ -137,32 +137,38 @@ impl Replica {
     }
 
     /// Returns whether it is time to report this replica.
-    fn note_foreigner(&mut self, id: ReplicaId, is_rival: bool) -> bool {
+    fn note_foreign_replica(&mut self, id: ReplicaId, is_rival: bool) -> bool {
         let (now, silence) = (self.now.monotonic, self.config.heartbeat_timeout * SILENT_TIMEOUTS);
-        let known = self.foreigners.iter().position(|it| (it.id, it.is_rival) == (id, is_rival));
-        let before = known.map(|place| self.foreigners.remove(place).reported);
+        let known = self.foreign_replicas.iter().position(|it| (it.id, it.is_rival) == (id, is_rival));
+        let before = known.map(|place| self.foreign_replicas.remove(place).reported);
         let reported = before.filter(|at| now < at.after(silence));
-        if self.foreigners.len() == REMEMBERED_MAX {
-            self.foreigners.remove(0);
+        if self.foreign_replicas.len() == REMEMBERED_MAX {
+            self.foreign_replicas.remove(0);
         }
-        self.foreigners.push(Foreigner { id, is_rival, heard: now, reported: reported.unwrap_or(now) });
+        self.foreign_replicas.push(ForeignReplica {
+            id,
+            is_rival,
+            heard: now,
+            reported: reported.unwrap_or(now),
+        });
         reported.is_none()
     }
 
     /// Runs at every heartbeat interval. A suspended replica keeps asking its rivals, so that their silence means that they are gone.
     pub(super) fn watch_rivals(&mut self) {
         let (now, silence) = (self.now.monotonic, self.config.heartbeat_timeout * SILENT_TIMEOUTS);
-        self.foreigners.retain(|it| now < it.heard.after(silence));
+        self.foreign_replicas.retain(|it| now < it.heard.after(silence));
         if self.is_suspended() {
-            let rivals: Vec<_> = self.foreigners.iter().filter(|it| it.is_rival).map(|it| it.id).collect();
-            rivals.into_iter().for_each(|id| self.tell(id));
+            let rivals: Vec<_> =
+                self.foreign_replicas.iter().filter(|it| it.is_rival).map(|it| it.id).collect();
+            rivals.into_iter().for_each(|id| self.gossip_to(id));
         }
     }
 
     /// Whether this replica refuses to serve because of a rival (rule R15). Every new history starts with one voter, so this stops a mistaken
     /// restore, seed or force without letting it stop a group that has several voters.
     pub(super) fn is_suspended(&self) -> bool {
-        self.foreigners.iter().any(|it| it.is_rival)
+        self.foreign_replicas.iter().any(|it| it.is_rival)
             && self.is_sole_voter()
             && !self.switched_off(RuleSwitch::ServeBesideRival)
     }
@@ -187,7 +193,7 @@ impl Replica {
     /// Stores the membership that this replica is no part of, so that it never starts again.
     pub(super) fn stop_permanently(&mut self, theirs: Membership, reason: StopReason) {
         self.membership = Some(theirs);
-        self.news.forget_newer();
+        self.gossip.forget_newer();
         self.durability.set_formation(Formation::Bound);
         self.flush();
         self.stop(reason);

@@ -26,7 +26,7 @@ impl Replica {
         assert!(self.durability.view() <= self.view, "the durable view is not above the view");
         assert!(self.durability.op() <= op, "no more is durable than there is");
         let durable = self.snapshot.as_ref().map_or(OpNumber(0), |snapshot| snapshot.op());
-        let snapshot = durable.max(self.durability.snapshot_on_its_way());
+        let snapshot = durable.max(self.durability.snapshot_in_flight());
         assert!(self.log.base() <= snapshot, "the log begins at or below a snapshot");
         match &self.mode {
             Mode::Primary(primary) => {

@@ -84,7 +84,7 @@ impl Replica {
         }
         self.links.checked_at = Some(now);
         let primary = self.primary_of(self.view);
-        let starts_round = self.links.round_at.is_none_or(|at| now >= at.after(self.patience()));
+        let starts_round = self.links.round_at.is_none_or(|at| now >= at.after(self.primary_timeout()));
         if starts_round {
             self.links.own &= !self.links.pending;
             self.links.pending = self.others().filter(|it| *it != primary).fold(0, |set, it| set | 1 << it);
@@ -156,7 +156,7 @@ impl Replica {
         let tolerance = self.compute_tolerance();
         if tolerance != self.links.tolerance {
             self.links.tolerance = tolerance;
-            self.news.version += 1;
+            self.gossip.version += 1;
         }
     }
 

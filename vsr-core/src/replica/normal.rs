@@ -1,6 +1,6 @@
 //! Normal operation: prepare, prepare-ok, commit (rules B1–B13). What a primary repeats is in [`heartbeats`](super::heartbeats).
 
-use super::{Mode, Replica, nonces::WRITING, pace::Pace, queue::Queue, reads::Probes};
+use super::{Mode, Replica, idle_heartbeats::Pace, nonces::WRITING, queue::RequestQueue, reads::Probes};
 use crate::{
     entry::Entry,
     event::{Event, Ignored},
@@ -40,20 +40,20 @@ pub(crate) struct Primary {
     pub(super) leased_until: Time,
     /// Counts broadcasts.
     pub(super) beat: u64,
-    pub(crate) queue: Queue,
-    pub(super) tick_under_way: bool,
+    pub(crate) queue: RequestQueue,
+    pub(super) tick_in_flight: bool,
     /// The newest op that a backup's client asked for: its commit is told at once (P17).
     pub(super) forwarded_through: OpNumber,
     /// Where the log ended at the last heartbeat: what is older and not acknowledged is taken for lost.
     pub(super) op_at_heartbeat: OpNumber,
     /// The commit-number broadcast last.
-    pub(super) commit_told: OpNumber,
+    pub(super) commit_sent: OpNumber,
     /// Bytes of the uncommitted entries.
     pub(super) pipeline_bytes: usize,
     /// No operation of this view is older (rule B8).
     pub(super) timestamp_floor: u64,
     /// What its clock was last told to be, compared with replicated time.
-    pub(super) clock_told: Ordering,
+    pub(super) clock_reported: Ordering,
     /// Where the log of start-view begins: what every replica heard in the view change has committed.
     pub(crate) announce_from: Point,
     #[cfg(feature = "inject")]
@@ -155,7 +155,7 @@ impl Replica {
     pub(super) fn become_primary(&mut self, timestamp_floor: u64, announce_from: Point) {
         let now = self.now.monotonic;
         self.time.learn(timestamp_floor, now);
-        let mut queue = Queue::new(self.places());
+        let mut queue = RequestQueue::new(self.places());
         let sessions_max = self.config.replicated.sessions_max;
         let forgets = self.mutated(Mutation::ProposeLoggedAgain);
         for entry in self.log.entries_after(self.commits.emitted()).filter(|_| !forgets) {
@@ -180,13 +180,13 @@ impl Replica {
             leased_until: Time(0),
             beat: 0,
             queue,
-            tick_under_way: false,
+            tick_in_flight: false,
             forwarded_through: OpNumber(0),
             op_at_heartbeat: OpNumber(0),
-            commit_told: OpNumber(0),
+            commit_sent: OpNumber(0),
             pipeline_bytes: self.log.entries_after(self.commit).map(Entry::bytes).sum(),
             timestamp_floor,
-            clock_told: Ordering::Equal,
+            clock_reported: Ordering::Equal,
             announce_from,
             #[cfg(feature = "inject")]
             acks_counted: 0,
@@ -202,7 +202,7 @@ impl Replica {
         let voters = if self.mutated(Mutation::LearnersCount) { self.places() } else { self.roles.voters };
         let Mode::Primary(primary) = &mut self.mode else { return };
         primary.progress[me].acked = own;
-        if self.news.awaits_quorum() {
+        if self.gossip.awaits_quorum() {
             self.note_entered();
         }
         let Mode::Primary(primary) = &self.mode else { return };
@@ -269,7 +269,7 @@ impl Replica {
             return Err(Ignored::Malformed);
         }
         self.thaw_if_mutated(view, &entry);
-        self.heed_primary(from, view, beat, HeartbeatInfo::default())?;
+        self.on_primary_broadcast(from, view, beat, HeartbeatInfo::default())?;
         let end = self.log.end();
         let (first, last) = (entry.first(), entry.last());
         self.observe_step(Event::PrepareReceived { from: self.id_of(from), first, last, commit });
@@ -310,7 +310,7 @@ impl Replica {
         info: HeartbeatInfo,
     ) -> Result<(), Ignored> {
         self.check_primary(from, view)?;
-        let fresh = self.heed_primary(from, view, beat, info)?;
+        let fresh = self.on_primary_broadcast(from, view, beat, info)?;
         self.observe_step(Event::CommitReceived { from: self.id_of(from), commit, fresh });
         if !self.mutated(Mutation::NoHeartbeatAnswer) {
             self.owe_acknowledgement();
@@ -334,7 +334,7 @@ impl Replica {
 
     /// What every broadcast of a primary means, whatever it holds: a sign of life, or of a view that has started (rule B3). Whether
     /// it is news.
-    fn heed_primary(
+    fn on_primary_broadcast(
         &mut self,
         from: usize,
         view: ViewNumber,
@@ -354,8 +354,8 @@ impl Replica {
         let fresh = beat > backup.beat;
         backup.beat = backup.beat.max(beat);
         if fresh || self.mutated(Mutation::StaleHeartbeatCounts) {
-            self.heed_promise(info.pace);
-            self.heed_peers(from, info.heard);
+            self.note_promised_interval(info.pace);
+            self.note_peers_of_primary(from, info.heard);
             self.forget_attempts_if_view_lasts();
             self.restart_failure_timer();
             if !self.mutated(Mutation::KeepOwnVote) {

@@ -52,7 +52,7 @@ impl Replica {
     }
 
     /// The primary lives, and may have said whom it hears.
-    pub(super) fn heed_peers(&mut self, primary: usize, heard: Option<u64>) {
+    pub(super) fn note_peers_of_primary(&mut self, primary: usize, heard: Option<u64>) {
         self.peers.heard = 0;
         if let Some(heard) = heard {
             self.note_whether_heard(heard & bit(self.roles.me) != 0);
@@ -62,7 +62,7 @@ impl Replica {
     }
 
     /// Nobody tells who is heard: first the primary is gone, and when nothing has changed by the next time-out, all who were silent.
-    pub(super) fn give_up_the_silent(&mut self) {
+    pub(super) fn mark_silent_peers_down(&mut self) {
         let alone = self.votes.has(self.roles.me) || matches!(self.mode, Mode::Recovering(_));
         let suspects = if alone { u64::MAX } else { bit(self.primary_of(self.view)) };
         let kept = self.peers.up & (!suspects | self.peers.heard);
@@ -71,7 +71,7 @@ impl Replica {
     }
 
     /// At a heartbeat of the primary. Who was taken to be there gets a time-out to show it.
-    pub(super) fn look_at_peers(&mut self) {
+    pub(super) fn check_peers(&mut self) {
         let heard = self.others().filter(|index| self.is_heard(*index));
         let up = heard.fold(0, |up, index| up | bit(index));
         let Mode::Primary(primary) = &self.mode else { return };
@@ -149,16 +149,16 @@ impl Replica {
     /// `u64::MAX`, does hear it, but its storage may never answer.
     pub(super) fn heard_question(&mut self, from: usize, after: OpNumber, offset: u64) {
         let (now, timeout) = (self.now.monotonic, self.config.heartbeat_timeout);
-        let patience = if offset == u64::MAX {
+        let timeout = if offset == u64::MAX {
             timeout * WRITING_TIMEOUTS
         } else {
-            self.transfer_patience().max(timeout * 2)
+            self.transfer_timeout().max(timeout * 2)
         };
         let Mode::Primary(primary) = &mut self.mode else { return };
         let last = &mut primary.progress[from].question;
         let since = last.filter(|it| (it.0, it.1) == (after, offset)).map_or(now, |it| it.2);
         *last = Some((after, offset, since));
-        if now < since.after(patience) || self.mutated(Mutation::CountWhoLeaves) {
+        if now < since.after(timeout) || self.mutated(Mutation::CountWhoLeaves) {
             self.heard_from(from);
         }
     }

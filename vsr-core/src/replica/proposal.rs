@@ -28,7 +28,7 @@ impl Replica {
     pub(super) fn propose(&mut self) {
         self.want_tick();
         if self.config.version > 0 && self.log.op() == OpNumber(0) {
-            self.mind_the_version();
+            self.advance_version();
         }
         while let Some(run) = self.build_run() {
             self.propose_run(run);
@@ -43,7 +43,7 @@ impl Replica {
         let Mode::Primary(primary) = &mut self.mode else { return };
         let entry = Entry::new(end.op.next(), self.view, timestamp, end.hash, run);
         primary.beat += 1;
-        primary.commit_told = self.commit;
+        primary.commit_sent = self.commit;
         let beat = primary.beat;
         self.time.follow(entry.last_timestamp(), self.now.monotonic);
         self.append(entry.clone());
@@ -58,10 +58,10 @@ impl Replica {
         if !wanted || self.has_no_room() || self.awaits_version() {
             return None;
         }
-        self.take_admitted_run().or_else(|| self.take_lined_up())
+        self.take_admitted_run().or_else(|| self.take_ready())
     }
 
-    fn take_lined_up(&mut self) -> Option<Run> {
+    fn take_ready(&mut self) -> Option<Run> {
         let (me, first) = (self.roles.me, self.log.op().next());
         let (ops, bytes) = self.room_for_run();
         let Mode::Primary(primary) = &mut self.mode else { return None };
@@ -145,7 +145,7 @@ impl Replica {
         let by = Duration::from_nanos(timestamp.abs_diff(self.now.unix));
         let clock = if by > FAR { self.now.unix.cmp(&timestamp) } else { Ordering::Equal };
         let Mode::Primary(primary) = &mut self.mode else { return };
-        let is_news = core::mem::replace(&mut primary.clock_told, clock) != clock;
+        let is_news = core::mem::replace(&mut primary.clock_reported, clock) != clock;
         if let Some(by) = skipped.filter(|by| *by > FAR && self.log.op() > OpNumber(0)) {
             self.observe(Event::TimeSkipped { by });
         }
@@ -163,9 +163,9 @@ impl Replica {
         if let Mode::Primary(primary) = &mut self.mode
             && due
             && primary.announced
-            && !primary.tick_under_way
+            && !primary.tick_in_flight
         {
-            primary.tick_under_way = true;
+            primary.tick_in_flight = true;
             primary.queue.push_tick(me);
         }
     }
@@ -177,7 +177,7 @@ impl Replica {
     /// When the host must call for the next tick's sake.
     pub(super) fn tick_at(&self) -> Time {
         match (&self.mode, self.wanted_tick()) {
-            (Mode::Primary(primary), Some(at)) if primary.announced && !primary.tick_under_way => {
+            (Mode::Primary(primary), Some(at)) if primary.announced && !primary.tick_in_flight => {
                 let left = if self.mutated(Mutation::TimeStandsStill) {
                     at.saturating_sub(self.now.unix)
                 } else {
@@ -191,7 +191,7 @@ impl Replica {
 
     pub(super) fn tick_committed(&mut self) {
         if let Mode::Primary(primary) = &mut self.mode {
-            primary.tick_under_way = false;
+            primary.tick_in_flight = false;
         }
     }
 }

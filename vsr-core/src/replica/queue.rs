@@ -18,7 +18,7 @@ use bytes::{Buf, Bytes, BytesMut};
 
 /// Requests that wait at the primary.
 #[derive(Clone, Debug, Hash)]
-pub(crate) struct Queue {
+pub(crate) struct RequestQueue {
     /// Admitted: they will be proposed in this order.
     ready: VecDeque<Ready>,
     /// Their operations, one behind the other, as they will lie in an entry.
@@ -28,7 +28,7 @@ pub(crate) struct Queue {
     /// moves them behind what is `ready`.
     run: Option<(Run, usize)>,
     /// Too early: a lower number of their session is missing.
-    pub(super) held: BTreeMap<(SessionId, RequestNumber), Held>,
+    pub(super) held: BTreeMap<(SessionId, RequestNumber), HeldRequest>,
     /// What each replica's clients have waiting here.
     waiting: Vec<Waiting>,
     /// The highest number admitted in each session, by slot; sessions that have admitted none since the view started are missing.
@@ -49,7 +49,7 @@ pub(crate) struct Ready {
 }
 
 #[derive(Clone, Debug, Hash)]
-pub(super) struct Held {
+pub(super) struct HeldRequest {
     pub(super) request: Request,
     pub(super) from: usize,
     pub(super) since: Time,
@@ -84,7 +84,7 @@ impl Waiting {
 /// A buffer for operations that is larger than this was needed once, and is not kept when it is empty.
 const BUFFER_KEPT_MAX: usize = 64 << 10;
 
-impl Queue {
+impl RequestQueue {
     pub(crate) fn new(replicas: usize) -> Self {
         Self {
             ready: VecDeque::new(),
@@ -130,17 +130,17 @@ impl Queue {
     /// Admits a request, behind all others.
     pub(super) fn admit(&mut self, request: &Request, from: usize) {
         self.waiting[from].add(request.operation.len());
-        self.line_up(request, from);
+        self.push_ready(request, from);
     }
 
-    fn line_up(&mut self, request: &Request, from: usize) {
+    fn push_ready(&mut self, request: &Request, from: usize) {
         self.unpack();
         let Request { origin, operation, trace } = request;
         self.operations.extend_from_slice(operation);
         self.ready.push_back(Ready { origin: *origin, bytes: operation.len(), trace: trace.clone(), from });
     }
 
-    pub(super) fn hold(&mut self, session: SessionId, request: RequestNumber, held: Held) {
+    pub(super) fn hold(&mut self, session: SessionId, request: RequestNumber, held: HeldRequest) {
         self.waiting[held.from].add(held.request.operation.len());
         self.held.insert((session, request), held);
     }
@@ -191,7 +191,7 @@ impl Queue {
         if !self.has_admitted() && admitted.len() <= limits.entry_ops_max && bytes <= limits.entry_bytes_max {
             self.run = Some((Run::from_requests(admitted, bytes), me));
         } else {
-            admitted.iter().for_each(|request| self.line_up(request, me));
+            admitted.iter().for_each(|request| self.push_ready(request, me));
         }
         admitted.len()
     }
@@ -215,7 +215,7 @@ impl Queue {
         }
         let mut last = request;
         while let Some(next) = self.held.remove(&(session, RequestNumber(last.0 + 1))) {
-            self.line_up(&next.request, next.from);
+            self.push_ready(&next.request, next.from);
             last.0 += 1;
         }
         last
@@ -236,7 +236,8 @@ impl Queue {
         !self.ready.is_empty() || self.run.is_some()
     }
 
-    /// Takes out all that was admitted, if it is one run that `fits`. Otherwise it is all [`ready`](Self::ready) afterwards.
+    /// Takes all admitted requests if they are a single run that `fits`. Otherwise moves them to
+    /// [`ready`](Self::ready) and returns `None`.
     pub(crate) fn take_run(&mut self, fits: impl FnOnce(&Run) -> bool) -> Option<Run> {
         let Some((run, from)) = self.run.take_if(|(run, _)| self.ready.is_empty() && fits(run)) else {
             self.unpack();
@@ -272,18 +273,18 @@ impl Queue {
 
     /// Gives up what is held since too long. Those of the replica `me` are returned.
     pub(super) fn expire_held(&mut self, is_too_long: impl Fn(Time) -> bool, me: usize) -> Vec<Asked> {
-        let mut given_up = Vec::new();
+        let mut discarded = Vec::new();
         self.held.retain(|(session, request), held| {
             let keep = !is_too_long(held.since);
             if !keep {
                 self.waiting[held.from].remove(held.request.operation.len());
                 if held.from == me {
-                    given_up.push(Asked::Request(*session, *request));
+                    discarded.push(Asked::Request(*session, *request));
                 }
             }
             keep
         });
-        given_up
+        discarded
     }
 
     /// A tick goes first and takes nobody's room. One at most waits: a new primary may ask again whenever it has applied a tick of an earlier view.
@@ -336,7 +337,7 @@ mod tests {
     /// An entry is kept for long, and a state machine may keep a slice of it for longer.
     #[test]
     fn what_is_taken_shares_no_memory_with_what_waits() {
-        let mut queue = Queue::new(1);
+        let mut queue = RequestQueue::new(1);
         for byte in 1..=3 {
             let origin = Origin::Register { client: ClientId(byte.into()) };
             queue.admit(&Request::new(origin, Bytes::from(vec![byte; 100])), 0);

@@ -46,14 +46,14 @@ struct Round {
 
 #[derive(Clone, Copy, Debug, Hash)]
 pub(super) struct Reader {
-    who: Who,
+    source: ReadSource,
     since: Time,
     /// It is enough that the primary holds a lease.
     leased: bool,
 }
 
 #[derive(Clone, Copy, Debug, Hash)]
-enum Who {
+enum ReadSource {
     /// A client of this replica.
     Own(ReadId),
     /// A backup, for a round of its own.
@@ -144,7 +144,11 @@ impl Replica {
             Mode::Bootstrapping(_) | Mode::ViewChange(_) | Mode::Recovering(_) | Mode::Stopped => false,
         };
         if served {
-            self.reads.fresh.push(Reader { who: Who::Own(id), since, leased: kind == ReadKind::Leased });
+            self.reads.fresh.push(Reader {
+                source: ReadSource::Own(id),
+                since,
+                leased: kind == ReadKind::Leased,
+            });
         } else {
             self.refuse_read(id, Refusal::NoPrimary);
         }
@@ -292,8 +296,8 @@ impl Replica {
         if !self.has_room_for_read() {
             return Err(Ignored::Full);
         }
-        let who = Who::Backup { from, nonce, id };
-        self.reads.fresh.push(Reader { who, since: self.now.monotonic, leased });
+        let source = ReadSource::Backup { from, nonce, id };
+        self.reads.fresh.push(Reader { source, since: self.now.monotonic, leased });
         Ok(())
     }
 
@@ -355,9 +359,9 @@ impl Replica {
     }
 
     pub(super) fn give_index(&mut self, reader: Reader, index: OpNumber) {
-        match reader.who {
-            Who::Own(id) => drop(self.reads.indexed.insert((index, id), reader.since)),
-            Who::Backup { from, nonce, id } => self.send(from, Body::ReadIndexOk { nonce, id, index }),
+        match reader.source {
+            ReadSource::Own(id) => drop(self.reads.indexed.insert((index, id), reader.since)),
+            ReadSource::Backup { from, nonce, id } => self.send(from, Body::ReadIndexOk { nonce, id, index }),
         }
     }
 
@@ -379,13 +383,13 @@ impl Replica {
     /// Rule G2.4: the view is over, and with it what was asked in it. An index that was given stays valid.
     pub(super) fn cancel_reads(&mut self) {
         for reader in self.reads.take_unconfirmed() {
-            match reader.who {
-                Who::Own(_) if self.mutated(Mutation::ReadSurvivesView) => {
+            match reader.source {
+                ReadSource::Own(_) if self.mutated(Mutation::ReadSurvivesView) => {
                     self.give_index(reader, OpNumber(0));
                 }
-                Who::Own(id) => self.refuse_read(id, Refusal::NoPrimary),
+                ReadSource::Own(id) => self.refuse_read(id, Refusal::NoPrimary),
                 // It asks the next primary.
-                Who::Backup { .. } => {}
+                ReadSource::Backup { .. } => {}
             }
         }
     }
@@ -395,10 +399,10 @@ impl Replica {
     pub(super) fn repeat_reads(&mut self) {
         let (now, timeout) = (self.now.monotonic, self.config.heartbeat_timeout);
         let late = |since: Time| now >= since.after(timeout);
-        let mut given_up = Vec::new();
+        let mut discarded = Vec::new();
         let mut keep = |reader: &Reader| {
-            if let (true, Who::Own(id)) = (late(reader.since), reader.who) {
-                given_up.push((id, Refusal::NoPrimary));
+            if let (true, ReadSource::Own(id)) = (late(reader.since), reader.source) {
+                discarded.push((id, Refusal::NoPrimary));
             }
             !late(reader.since)
         };
@@ -410,11 +414,11 @@ impl Replica {
         });
         self.reads.indexed.retain(|(_, id), since| {
             if late(*since) {
-                given_up.push((*id, Refusal::Behind));
+                discarded.push((*id, Refusal::Behind));
             }
             !late(*since)
         });
-        for (id, reason) in given_up {
+        for (id, reason) in discarded {
             self.refuse_read(id, reason);
         }
         let silent = matches!(&self.mode, Mode::Primary(primary) if primary.abdicated);

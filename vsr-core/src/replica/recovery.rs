@@ -7,7 +7,7 @@
 
 use super::{
     Mode, Replica,
-    memory_loss::{RecoveringPeers, Report},
+    log_loss::{RecoveringPeers, Report},
 };
 use crate::{
     event::{Event, Ignored},
@@ -25,7 +25,7 @@ pub(crate) struct Recovering {
     /// Drawn for this round: answers to an earlier one say nothing about now.
     nonce: Nonce,
     /// The answers of this round, by sender.
-    answers: Vec<Option<Answer>>,
+    answers: Vec<Option<RecoveryAnswer>>,
     peers: RecoveringPeers,
     /// The own log is there as far as it was committed: only what follows it is missing. Else there is nothing.
     pub(super) keeps_committed: bool,
@@ -52,7 +52,7 @@ impl Recovering {
 
 /// What a replica that can answer says.
 #[derive(Clone, Copy, Debug, Hash)]
-struct Answer {
+struct RecoveryAnswer {
     view: ViewNumber,
     /// From the primary of the view: how far its log reaches.
     op: Option<OpNumber>,
@@ -94,7 +94,7 @@ impl Replica {
     pub(super) fn begin_round(&mut self) {
         let (nonce, replicas) = (self.draw_identity(), self.replicas());
         let nonce = if self.mutated(Mutation::ReuseNonce) { 1 } else { nonce };
-        self.give_up_transfer();
+        self.abort_transfer();
         let Mode::Recovering(recovering) = &mut self.mode else { return };
         recovering.nonce = Nonce(nonce);
         recovering.answers = vec![None; replicas];
@@ -156,7 +156,7 @@ impl Replica {
             return self.answer_recovering_peer(from, nonce);
         }
         self.votes.remove(from);
-        self.forget_what_it_held(from);
+        self.reset_progress(from);
         let ignore_view =
             self.mutated(Mutation::IgnoreRecoveryView) || self.mutated(Mutation::RecoverFromAnyPrimary);
         if view > self.view && !ignore_view {
@@ -209,7 +209,7 @@ impl Replica {
         if self.transfer.is_some() {
             return Err(Ignored::NothingNew);
         }
-        recovering.answers[from] = Some(Answer { view, op });
+        recovering.answers[from] = Some(RecoveryAnswer { view, op });
         self.observe(Event::RecoveryResponseReceived { from: sender, view, op });
         self.begin_recovery();
         Ok(())
@@ -262,7 +262,7 @@ impl Replica {
         if let Some(replicas) = recovering.peers.judge(me, needs, one_round) {
             self.observe(Event::MemoryLossProven { replicas });
         } else if count {
-            recovering.answers[from] = Some(Answer { view, op: None });
+            recovering.answers[from] = Some(RecoveryAnswer { view, op: None });
             self.begin_recovery();
         }
         Ok(())

@@ -2,7 +2,7 @@
 
 use super::{
     Mode, Replica,
-    queue::{Held, Queue, is_in_window},
+    queue::{HeldRequest, RequestQueue, is_in_window},
 };
 use crate::{
     answer::{Answer, Asked, Refusal},
@@ -45,8 +45,8 @@ impl Credits {
     }
 }
 
-/// Where a request belongs in the queue.
-enum Place {
+/// What the primary does with a request.
+enum Admission {
     /// It is the next one of its session, or a registration.
     Next,
     /// A lower number of its session is missing.
@@ -68,7 +68,7 @@ impl Replica {
     /// [`on_request`](Self::on_request) for each of them.
     pub(super) fn on_requests(&mut self, mut requests: &[Request]) {
         while let Some(first) = requests.first() {
-            self.rest_if_idle();
+            self.postpone_repeat_if_idle();
             let admitted = self.admit_consecutive(requests);
             if admitted == 0 {
                 self.on_request(first);
@@ -180,29 +180,29 @@ impl Replica {
 
     /// Admits a request, holds it, or says why not. A request that is under way already is dropped: its commit will answer it.
     fn enqueue(&mut self, request: &Request, from: usize) -> Result<(), Refusal> {
-        let place = self.place(request, from)?;
+        let admission = self.admission(request, from)?;
         let Mode::Primary(primary) = &mut self.mode else { return Err(Refusal::NoPrimary) };
         let queue = &mut primary.queue;
-        match (place, request.origin) {
-            (Place::Next, Origin::Request { session, request: number, .. }) => {
+        match (admission, request.origin) {
+            (Admission::Next, Origin::Request { session, request: number, .. }) => {
                 queue.admit_next(session, number, request, from);
             }
-            (Place::Next, Origin::Register { client }) => {
+            (Admission::Next, Origin::Register { client }) => {
                 queue.registering.insert(client);
                 queue.admit(request, from);
             }
-            (Place::Held, Origin::Request { session, request: number, .. }) => {
-                let held = Held { request: request.clone(), from, since: self.now.monotonic };
+            (Admission::Held, Origin::Request { session, request: number, .. }) => {
+                let held = HeldRequest { request: request.clone(), from, since: self.now.monotonic };
                 queue.hold(session, number, held);
                 self.observe_step(Event::Held { of: Asked::Request(session, number) });
             }
-            (Place::Next | Place::Held | Place::Nowhere, _) => {}
+            (Admission::Next | Admission::Held | Admission::Nowhere, _) => {}
         }
         Ok(())
     }
 
     /// Where a request belongs in the queue.
-    fn place(&self, asked: &Request, from: usize) -> Result<Place, Refusal> {
+    fn admission(&self, asked: &Request, from: usize) -> Result<Admission, Refusal> {
         let Mode::Primary(primary) = &self.mode else { return Err(Refusal::NoPrimary) };
         let (queue, own) = (&primary.queue, from == self.roles.me);
         let has_room = || {
@@ -213,11 +213,11 @@ impl Replica {
         let (session, request, acked_below) = match asked.origin {
             Origin::Request { session, request, acked_below, .. } => (session, request, acked_below),
             Origin::Register { client } if queue.registering.contains(&client) && !again => {
-                return Ok(Place::Nowhere);
+                return Ok(Admission::Nowhere);
             }
-            Origin::Register { .. } if has_room() => return Ok(Place::Next),
+            Origin::Register { .. } if has_room() => return Ok(Admission::Next),
             Origin::Register { .. } => return Err(Refusal::Overloaded),
-            Origin::Tick | Origin::Change => return Ok(Place::Nowhere),
+            Origin::Tick | Origin::Change => return Ok(Admission::Nowhere),
         };
         let any_window = self.mutated(Mutation::ExceedWindow);
         let window = if any_window { u64::MAX / 2 } else { u64::from(self.config.replicated.window) };
@@ -232,15 +232,15 @@ impl Replica {
         let too_early = request.0 > highest.0 + 1;
         let under_way = request <= highest || too_early && queue.held.contains_key(&(session, request));
         if under_way && !again {
-            Ok(Place::Nowhere)
+            Ok(Admission::Nowhere)
         } else if !has_room() {
             Err(Refusal::Overloaded)
         } else if request.0 > highest.0 + window {
             Err(Refusal::OutsideWindow)
         } else if too_early && !self.mutated(Mutation::AdmitGaps) {
-            Ok(Place::Held)
+            Ok(Admission::Held)
         } else {
-            Ok(Place::Next)
+            Ok(Admission::Next)
         }
     }
 
@@ -302,9 +302,9 @@ impl Replica {
     }
 
     /// The view is over: whatever waited here was never proposed.
-    pub(super) fn drop_requests(&mut self, queue: Option<Queue>) {
+    pub(super) fn drop_requests(&mut self, queue: Option<RequestQueue>) {
         let credits = core::mem::take(&mut self.credits);
-        for (origin, from) in queue.iter().flat_map(Queue::origins) {
+        for (origin, from) in queue.iter().flat_map(RequestQueue::origins) {
             if let Some(of) = asked(origin).filter(|_| from == self.roles.me) {
                 self.refuse(of, Refusal::NoPrimary);
             }
@@ -327,7 +327,7 @@ impl Replica {
         if primary.abdicated || self.config.mutated(Mutation::RefuseWaiting) {
             return Vec::new();
         }
-        core::mem::replace(&mut primary.queue, Queue::new(places)).requests_of(self.roles.me)
+        core::mem::replace(&mut primary.queue, RequestQueue::new(places)).requests_of(self.roles.me)
     }
 
     /// A request whose predecessors did not come within a time-out is given up: its client sends all of them again, in order.

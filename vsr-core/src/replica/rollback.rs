@@ -55,7 +55,7 @@ impl Replica {
     }
 
     /// A backup has lost its log, and knows.
-    pub(super) fn forget_what_it_held(&mut self, from: usize) {
+    pub(super) fn reset_progress(&mut self, from: usize) {
         if let Mode::Primary(primary) = &mut self.mode {
             primary.progress[from].must_hold = OpNumber(0);
         }

@@ -24,7 +24,7 @@ pub(crate) struct Incoming {
     header: SnapshotHeader,
     /// What the protocol keeps. Grows with what arrives, not with what is announced.
     protocol: Vec<u8>,
-    state: Progress,
+    state: Staging,
     /// Who sent the last piece.
     from: ReplicaId,
     /// When the last piece came.
@@ -33,7 +33,7 @@ pub(crate) struct Incoming {
 
 /// How far the host is with the state.
 #[derive(Clone, Debug)]
-enum Progress {
+enum Staging {
     /// It has so many bytes, and waits for more.
     Through(u64),
     /// It has so many, and is busy with those up to `end`.
@@ -42,7 +42,7 @@ enum Progress {
     Whole(State),
 }
 
-impl Progress {
+impl Staging {
     fn through(&self) -> u64 {
         match self {
             Self::Through(through) | Self::UnderWay { through, .. } => *through,
@@ -58,7 +58,7 @@ impl Incoming {
 
     /// Whether the host is busy with a part of it.
     fn is_under_way(&self) -> bool {
-        matches!(self.state, Progress::UnderWay { .. })
+        matches!(self.state, Staging::UnderWay { .. })
     }
 
     pub(crate) fn held(&self) -> u64 {
@@ -129,13 +129,13 @@ impl Replica {
     /// One snapshot at a time: what was begun goes only if nothing came of it for a while, for a source that still has it may answer yet.
     /// As long as the host is busy with a part of it nothing can come.
     fn make_room_for(&mut self, piece: &Piece) -> Result<(), Ignored> {
-        let (now, patience) = (self.now.monotonic, self.transfer_patience());
+        let (now, timeout) = (self.now.monotonic, self.transfer_timeout());
         let mixed = self.mutated(Mutation::MixSnapshots);
         let other = |incoming: &&Incoming| {
             incoming.header != piece.header && !(mixed && piece.offset == incoming.held())
         };
         if let Some(incoming) = self.incoming.as_ref().filter(other) {
-            if incoming.is_under_way() || now < incoming.since.after(patience) {
+            if incoming.is_under_way() || now < incoming.since.after(timeout) {
                 return Err(Ignored::OtherSnapshot);
             }
             self.forget_incoming(|_| true);
@@ -152,11 +152,11 @@ impl Replica {
         let incoming = self.incoming.get_or_insert_with(|| Incoming {
             header: piece.header,
             protocol: Vec::new(),
-            state: Progress::Through(0),
+            state: Staging::Through(0),
             from,
             since: now,
         });
-        let busy = !matches!(incoming.state, Progress::Through(_)) && !two_at_once;
+        let busy = !matches!(incoming.state, Staging::Through(_)) && !two_at_once;
         if piece.offset != incoming.held() || busy {
             return Err(Ignored::NothingNew);
         }
@@ -175,7 +175,7 @@ impl Replica {
         let Some(incoming) = &mut self.incoming else { return };
         self.staged.0 += 1;
         let (id, through) = (self.staged, incoming.state.through());
-        incoming.state = Progress::UnderWay { id, through, end: through + piece.bytes.len() };
+        incoming.state = Staging::UnderWay { id, through, end: through + piece.bytes.len() };
         let (header, bytes) = (piece.header, piece.bytes.clone());
         self.out.push(Effect::Stage(Box::new(StagePart { id, header, offset: through, bytes })));
     }
@@ -186,16 +186,16 @@ impl Replica {
         let keep = self.mutated(Mutation::KeepFailedStage);
         let now = self.now.monotonic;
         let Some(incoming) = &mut self.incoming else { return };
-        let Progress::UnderWay { id: asked, end, .. } = incoming.state else { return };
+        let Staging::UnderWay { id: asked, end, .. } = incoming.state else { return };
         if asked != id && !any {
             return;
         }
         match result {
-            Ok(Staged::Part) => incoming.state = Progress::Through(end),
-            Ok(Staged::Whole(state)) => incoming.state = Progress::Whole(state),
+            Ok(Staged::Part) => incoming.state = Staging::Through(end),
+            Ok(Staged::Whole(state)) => incoming.state = Staging::Whole(state),
             Err(reason) => {
                 let op = incoming.header.op;
-                incoming.state = Progress::Through(if keep { end } else { 0 });
+                incoming.state = Staging::Through(if keep { end } else { 0 });
                 self.incoming.take_if(|_| !keep);
                 // The source is asked again at the next interval, not at once: a full disk stays full for a while.
                 return self.observe(Event::StagingFailed { op, reason });
@@ -212,7 +212,7 @@ impl Replica {
     fn note_arrived(&mut self) {
         let Some(incoming) = &mut self.incoming else { return };
         if incoming.held() == incoming.header.protocol_bytes && incoming.header.state_bytes == 0 {
-            incoming.state = Progress::Whole(Bytes::new().into());
+            incoming.state = Staging::Whole(Bytes::new().into());
         }
         let (from, op, held, bytes) =
             (incoming.from, incoming.header.op, incoming.held(), incoming.header.bytes());
@@ -225,12 +225,12 @@ impl Replica {
         self.forget_incoming(|incoming| incoming.header.op <= reached);
         let partial = self.mutated(Mutation::InstallPartialSnapshot);
         let is_whole = |incoming: &mut Incoming| match incoming.state {
-            Progress::Whole(_) => true,
+            Staging::Whole(_) => true,
             _ => partial && incoming.held() >= incoming.header.protocol_bytes,
         };
         let Some(incoming) = self.incoming.take_if(is_whole) else { return false };
         let (from, op) = (incoming.from, incoming.header.op);
-        match self.put_together(incoming) {
+        match self.assemble_snapshot(incoming) {
             Ok(arrived) => self.use_arrived(arrived),
             // Somebody else is asked at the next interval.
             Err(reason) => self.observe(Event::PiecesDiscarded { from, op, reason }),
@@ -239,17 +239,17 @@ impl Replica {
     }
 
     /// All pieces are here: are they what was announced, and of this group?
-    fn put_together(&self, incoming: Incoming) -> Result<Arrived, Ignored> {
+    fn assemble_snapshot(&self, incoming: Incoming) -> Result<Arrived, Ignored> {
         let Incoming { header, protocol, state, .. } = incoming;
         let protocol = Bytes::from(protocol);
         #[cfg(feature = "inject")]
         if self.mutated(Mutation::SkipSnapshotDigest) || self.mutated(Mutation::InstallPartialSnapshot) {
-            let state = if let Progress::Whole(state) = state { state } else { Bytes::new().into() };
+            let state = if let Staging::Whole(state) = state { state } else { Bytes::new().into() };
             let snapshot = Snapshot::unchecked(header, protocol, state);
             let replicated = snapshot.replicated().ok_or(Ignored::Malformed)?;
             return Ok(Arrived { snapshot: Arc::new(snapshot), replicated });
         }
-        let Progress::Whole(state) = state else { return Err(Ignored::Malformed) };
+        let Staging::Whole(state) = state else { return Err(Ignored::Malformed) };
         let snapshot = Snapshot::assemble(header, protocol, state).ok_or(Ignored::Malformed)?;
         let replicated = snapshot.replicated().ok_or(Ignored::Malformed)?;
         if !self.may_install(&replicated.membership) {
@@ -291,9 +291,9 @@ impl Replica {
     fn forget_incoming(&mut self, useless: impl FnOnce(&Incoming) -> bool) {
         let gone = self.incoming.take_if(|incoming| useless(incoming));
         let is_kept = |incoming: &Incoming| match incoming.state {
-            Progress::Through(through) => through > 0,
-            Progress::UnderWay { .. } => true,
-            Progress::Whole(_) => false,
+            Staging::Through(through) => through > 0,
+            Staging::UnderWay { .. } => true,
+            Staging::Whole(_) => false,
         };
         if gone.as_ref().is_some_and(is_kept) {
             self.out.push(Effect::Unstage);
@@ -361,7 +361,7 @@ mod tests {
         assert!(part.is_last() && part.offset == 0);
         replica.on_staged(part.id, Ok(Staged::Whole(snapshot.state().clone())));
         let incoming = replica.incoming.take().expect("it waits for a transfer");
-        replica.put_together(incoming)
+        replica.assemble_snapshot(incoming)
     }
 
     #[test]
@@ -429,12 +429,12 @@ mod tests {
         assert_eq!(take(&mut replica, 1, &whole.piece(0, 1 << 20)), Ok(()));
         assert_eq!(take(&mut replica, 1, &whole.piece(whole.header().protocol_bytes, 2)), Ok(()));
         let part = part(&mut replica);
-        let much_later = replica.now.monotonic.after(replica.transfer_patience() * 10);
+        let much_later = replica.now.monotonic.after(replica.transfer_timeout() * 10);
         replica.now.monotonic = much_later;
         assert_eq!(take(&mut replica, 2, &other), Err(Ignored::OtherSnapshot));
         replica.on_staged(part.id, Ok(Staged::Part));
         assert_eq!(take(&mut replica, 2, &other), Err(Ignored::OtherSnapshot), "it was worked on just now");
-        replica.now.monotonic = much_later.after(replica.transfer_patience());
+        replica.now.monotonic = much_later.after(replica.transfer_timeout());
         assert_eq!(take(&mut replica, 2, &other), Ok(()));
     }
 

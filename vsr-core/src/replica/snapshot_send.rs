@@ -38,7 +38,7 @@ impl Served {
     }
 
     /// The log is trimmed through here: who needs more must begin again.
-    pub(crate) fn let_go(&mut self, through: OpNumber) {
+    pub(crate) fn release_through(&mut self, through: OpNumber) {
         self.0.retain(|(_, pin)| pin.from >= through);
     }
 
@@ -58,7 +58,7 @@ impl Hash for Pin {
 
 impl Replica {
     /// How long one side of a transfer waits for the other: questions go round all replicas, one each heartbeat interval.
-    pub(super) fn transfer_patience(&self) -> Duration {
+    pub(super) fn transfer_timeout(&self) -> Duration {
         let round = self.config.heartbeat_interval * 2 * self.replicas() as u32;
         self.config.heartbeat_timeout.max(round)
     }
@@ -86,7 +86,7 @@ impl Replica {
 
     /// What somebody fetches stays until it is done or gives up: a transfer slower than two snapshots would never end.
     pub(super) fn keep_for(&mut self, to: ReplicaId, from: OpNumber, snapshot: Option<Arc<Snapshot>>) {
-        let until = self.now.monotonic.after(self.transfer_patience());
+        let until = self.now.monotonic.after(self.transfer_timeout());
         let forgetful = self.mutated(Mutation::TrimWhatIsFetched);
         self.served.0.retain(|(of, _)| *of != to);
         if !forgetful && self.served.0.len() < SERVED_MAX {

@@ -60,7 +60,7 @@ impl Replica {
         {
             return transfer.view == view;
         }
-        self.give_up_transfer();
+        self.abort_transfer();
         let asked_last = self.asked_last.filter(|_| !self.mutated(Mutation::AskFromTheFirst));
         let mut transfer = Transfer {
             view,
@@ -68,7 +68,7 @@ impl Replica {
             source,
             other: asked_last.unwrap_or(source),
             asked_at: None,
-            in_vain: 0,
+            failed_attempts: 0,
             target: OpNumber(0),
             start_op: None,
             commit: OpNumber(0),
@@ -85,7 +85,7 @@ impl Replica {
     }
 
     /// Gives the transfer under way up. What it has brought may have taken longer than a view lasts: as far as it is committed it stays.
-    pub(super) fn give_up_transfer(&mut self) {
+    pub(super) fn abort_transfer(&mut self) {
         let chosen = match &self.mode {
             Mode::ViewChange(change) => change.chosen_suffix().map(|chosen| chosen.base),
             _ => None,
@@ -149,8 +149,8 @@ impl Replica {
         transfer.compares = doubtful && !transfer.compares && transfer.staged.entries.is_empty();
         let host_is_busy = self.host_is_busy() && !self.mutated(Mutation::GiveUpBusyHost);
         if transfer.view.epoch() > self.epoch() && !host_is_busy {
-            transfer.in_vain += 1;
-            if transfer.in_vain > 4 * self.places() {
+            transfer.failed_attempts += 1;
+            if transfer.failed_attempts > 4 * self.places() {
                 // Nobody may have the log of that view any more. What its epoch began with is somewhere.
                 return self.forget_what_was_fetched();
             }
@@ -312,7 +312,7 @@ impl Replica {
     /// (P4).
     pub(super) fn note_progress(&mut self, view: ViewNumber) {
         if let Some(transfer) = &mut self.transfer {
-            transfer.in_vain = 0;
+            transfer.failed_attempts = 0;
         }
         self.fetched_view = self.fetched_view.max(view);
         let waits_for_it = view == self.view || matches!(self.mode, Mode::Recovering(_));
@@ -434,7 +434,7 @@ impl Replica {
         let ops = transfer.reached().0 - self.log.base().0;
         let bytes = self.log.bytes() + transfer.bytes;
         let fits = ops / 2 <= limits.log_ops_max && bytes / 2 <= limits.log_bytes_max;
-        fits || !(self.snapshot_is_under_way() || self.snapshot_is_owed())
+        fits || !(self.snapshot_in_progress() || self.snapshot_is_owed())
     }
 
     /// The chosen log begins where its owner's commit-number was: what this replica lacks below that must come from others.

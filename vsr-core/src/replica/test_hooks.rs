@@ -45,7 +45,7 @@ impl Replica {
             commit,
             commits,
             digests: _,
-            news,
+            gossip,
             versions: _,
             ends_epoch,
             sessions,
@@ -53,7 +53,7 @@ impl Replica {
             votes,
             peers: _,
             links: _,
-            foreigners: _,
+            foreign_replicas: _,
             following: _,
             transfer,
             asked_last,
@@ -78,7 +78,7 @@ impl Replica {
             out: _,
             appended,
         } = self;
-        (roles, news, ends_epoch, incarnation, membership, mode, view, log_view, start_op).hash(hasher);
+        (roles, gossip, ends_epoch, incarnation, membership, mode, view, log_view, start_op).hash(hasher);
         (log, commit, commits, sessions, snapshot).hash(hasher);
         (votes, transfer, asked_last, fetched, fetched_view, incoming, arrived, served).hash(hasher);
         (durability, credits, reads).hash(hasher);

@@ -64,7 +64,7 @@ impl Replica {
     }
 
     /// While there is nothing to repeat the timer is not looked at: whatever comes then has a whole interval to be answered.
-    pub(super) fn rest_if_idle(&mut self) {
+    pub(super) fn postpone_repeat_if_idle(&mut self) {
         let now = self.now.monotonic;
         if now >= self.timers.repeat_at && !self.has_to_repeat() {
             self.timers.repeat_at = now.after(self.config.heartbeat_interval);
@@ -76,7 +76,7 @@ impl Replica {
         if now >= self.timers.repeat_at {
             self.timers.repeat_at = now.after(self.config.heartbeat_interval);
             self.forget_overtaken_snapshots();
-            self.repeat_news();
+            self.repeat_gossip();
             self.on_repeat();
         }
         if self.timers.snapshot_at.is_some_and(|snapshot_at| now >= snapshot_at) {
@@ -99,14 +99,14 @@ impl Replica {
                 self.on_heartbeat();
                 // The log of a newer view, if it has heard of one.
                 self.fetch_again();
-                self.tell_digests();
+                self.send_digests();
             }
             Mode::Backup(_) => {
                 self.expire_credits();
                 self.wake_again();
                 self.repeat_vote();
                 self.fetch_again();
-                self.tell_digests();
+                self.send_digests();
             }
             Mode::ViewChange(_) => {
                 if !self.mutated(Mutation::SendDoViewChangeOnce) {
@@ -122,7 +122,7 @@ impl Replica {
     }
 
     fn repeat_vote(&mut self) {
-        if self.stands_still() && !self.mutated(Mutation::KeepVainVote) {
+        if self.is_stalled() && !self.mutated(Mutation::KeepVainVote) {
             // It has voted before it knew: it can only stay, and the primary must hear that somebody does (rule C18).
             return self.cancel_vote();
         }
@@ -132,7 +132,7 @@ impl Replica {
     }
 
     fn on_failure_timeout(&mut self) {
-        self.give_up_the_silent();
+        self.mark_silent_peers_down();
         if matches!(self.mode, Mode::Recovering(_)) {
             if self.mutated(Mutation::NoRecoveryRetry) {
                 return self.restart_failure_timer();
@@ -142,19 +142,19 @@ impl Replica {
         if self.is_suspended() {
             return self.restart_failure_timer();
         }
-        if self.stands_still() {
+        if self.is_stalled() {
             // It votes as soon as it can: the next view needs a write.
             self.timers.failure_at = Some(self.now.monotonic.after(self.config.heartbeat_interval));
             return;
         }
         let waiting = matches!(self.mode, Mode::ViewChange(_));
-        let timeout = self.patience();
+        let timeout = self.primary_timeout();
         self.observe(Event::PrimaryTimedOut { view: self.view, timeout });
-        self.heed_promise(0);
+        self.note_promised_interval(0);
         self.restart_failure_timer();
         if !self.has_vote() && !self.mutated(Mutation::LearnersWait) {
             // It cannot leave the view; but the group may have left it (rule R6).
-            return self.tell_everybody();
+            return self.gossip_to_all();
         }
         if !(waiting && self.mutated(Mutation::NoViewChangeTimeout)) {
             self.cast_vote();
@@ -169,7 +169,7 @@ impl Replica {
     /// of a view begins when no lease withholds its logs any more (rule G3): else it is over before it can start, and with leases as long as a
     /// time-out that happens to the same primaries again and again.
     pub(super) fn restart_failure_timer(&mut self) {
-        let timeout = self.patience();
+        let timeout = self.primary_timeout();
         if matches!(self.mode, Mode::Backup(_)) && !self.mutated(Mutation::JitterAtOnce) {
             self.timers.failure_at = Some(self.now.monotonic.after(timeout));
             return;

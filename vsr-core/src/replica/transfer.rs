@@ -32,7 +32,7 @@ pub(crate) struct Transfer {
     pub(super) other: ReplicaId,
     pub(super) asked_at: Option<Time>,
     /// Questions for another epoch's log that brought nothing, since something came.
-    pub(super) in_vain: usize,
+    pub(super) failed_attempts: usize,
     /// How far the log must reach, for what is known of it.
     pub(crate) target: OpNumber,
     /// The op at which the view started, once known.

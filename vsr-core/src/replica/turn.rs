@@ -8,14 +8,14 @@ use crate::{
 use alloc::vec::Vec;
 
 impl Replica {
-    /// Ends a turn: all requests of the turn become one entry, all acknowledgements one message, all writes one write, and what is
-    /// committed goes to the state machine.
+    /// Ends a turn. Its requests become one entry, its acknowledgements one message and its changes one
+    /// write. Committed operations are then passed to the state machine.
     ///
     /// # Panics
     /// As [`step`](Self::step).
     pub fn end_turn(&mut self, now: Now, effects: &mut Vec<Effect>) {
         self.within(now, effects, |replica| {
-            replica.mind_the_pace();
+            replica.resume_heartbeats_if_busy();
             loop {
                 replica.advance_commit();
                 if replica.ends_epoch {
@@ -32,9 +32,9 @@ impl Replica {
                     replica.ask_for_reads();
                 }
                 replica.forward();
-                replica.tell_commit();
+                replica.notify_commit();
                 // What was proposed, or has to wait for that, may be the end of a quiet time.
-                replica.mind_the_pace();
+                replica.resume_heartbeats_if_busy();
                 if !replica.writes_at_once {
                     replica.flush();
                     break;

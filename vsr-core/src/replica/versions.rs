@@ -47,13 +47,13 @@ impl Replica {
     pub(super) fn on_build(&mut self, id: ReplicaId, said: Hash) {
         let (version, holds) = (said.0 as u32, said.0 & HOLDS != 0);
         let build = Build { id, version, holds, heard: self.now.monotonic };
-        let known = self.news.builds.iter_mut().find(|it| it.id == id);
+        let known = self.gossip.builds.iter_mut().find(|it| it.id == id);
         let is_news = known.as_ref().is_none_or(|known| known.version != version);
         match known {
             Some(known) => *known = build,
-            None => self.news.builds.push(build),
+            None => self.gossip.builds.push(build),
         }
-        self.news.version += u64::from(is_news);
+        self.gossip.version += u64::from(is_news);
         self.propose_common_version();
     }
 
@@ -61,7 +61,7 @@ impl Replica {
     #[must_use]
     pub fn builds(&self) -> Vec<(ReplicaId, u32)> {
         let own = (self.config.replica, self.config.version);
-        let others = self.news.builds.iter().map(|it| (it.id, it.version));
+        let others = self.gossip.builds.iter().map(|it| (it.id, it.version));
         let mut all: Vec<_> =
             others.chain([own]).filter(|(id, _)| self.config.members.contains(id)).collect();
         all.sort_unstable();
@@ -76,7 +76,7 @@ impl Replica {
     }
 
     /// What is handed out behind `since` is executed by this version.
-    pub(super) fn changes_over(&mut self, since: OpNumber, version: u32) {
+    pub(super) fn activate_version(&mut self, since: OpNumber, version: u32) {
         if self.versions.last().is_none_or(|last| last.1 != version) {
             self.versions.push((since, version));
         }
@@ -94,19 +94,19 @@ impl Replica {
 
     /// At a heartbeat of the primary, and while a new group waits for its version: proposes the version that everybody knows, or asks who has not said what
     /// it knows.
-    pub(super) fn mind_the_version(&mut self) {
+    pub(super) fn advance_version(&mut self) {
         let (now, interval) = (self.now.monotonic, self.config.heartbeat_interval);
-        let was_asked = self.news.asked_at.is_some_and(|at| now < at.after(interval));
+        let was_asked = self.gossip.asked_at.is_some_and(|at| now < at.after(interval));
         if self.config.version == 0 || !self.is_primary() || was_asked {
             return;
         }
-        self.news.asked_at = Some(now);
+        self.gossip.asked_at = Some(now);
         if self.propose_common_version() {
             return;
         }
         let wants_news = self.config.version > self.version();
         let knows = |id| {
-            let known = self.news.builds.iter().find(|it| it.id == id);
+            let known = self.gossip.builds.iter().find(|it| it.id == id);
             known.is_some_and(|it| !wants_news || !self.is_outdated(it))
         };
         let unknown: Vec<_> = self.others().map(|it| self.id_of(it)).filter(|id| !knows(*id)).collect();
@@ -138,14 +138,14 @@ impl Replica {
         }
         let Mode::Primary(primary) = &self.mode else { return None };
         let is_new = self.log.op() == OpNumber(0);
-        let patience = self.config.heartbeat_timeout * SILENT_TIMEOUTS;
-        let is_silent = self.now.monotonic >= primary.listening_since.after(patience);
+        let timeout = self.config.heartbeat_timeout * SILENT_TIMEOUTS;
+        let is_silent = self.now.monotonic >= primary.listening_since.after(timeout);
         let heeds = !is_new && !self.mutated(Mutation::IgnoreHold);
         let held = self.config.holds_version && heeds;
         let mut common = Some(self.config.version).filter(|_| !held)?;
         for place in self.others() {
             let id = self.id_of(place);
-            let said = self.news.builds.iter().find(|it| it.id == id && !self.is_outdated(it));
+            let said = self.gossip.builds.iter().find(|it| it.id == id && !self.is_outdated(it));
             let may_be_missing = (is_new || place >= self.roles.voters) && !self.is_awaited(place);
             common = match said {
                 Some(build) if build.holds && heeds => return None,
@@ -168,7 +168,7 @@ impl Replica {
 
     /// The version that a member has reported within the last `timeouts`. Its binary may have been replaced since an earlier report.
     pub(super) fn version_of(&self, id: ReplicaId, timeouts: u32) -> Option<u32> {
-        let build = self.news.builds.iter().find(|it| it.id == id)?;
+        let build = self.gossip.builds.iter().find(|it| it.id == id)?;
         let is_recent = self.now.monotonic < build.heard.after(self.config.heartbeat_timeout * timeouts);
         (is_recent || self.switched_off(RuleSwitch::TrustOldVersions)).then_some(build.version)
     }

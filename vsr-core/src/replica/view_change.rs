@@ -94,7 +94,7 @@ impl Replica {
     pub(super) fn cast_vote(&mut self) {
         let leads = matches!(self.mode, Mode::Primary(_));
         if !self.has_vote()
-            || self.stands_still() && !leads
+            || self.is_stalled() && !leads
             || self.transfer.is_some() && self.mutated(Mutation::NoVoteInTransfer)
         {
             return;
@@ -146,7 +146,7 @@ impl Replica {
         let hands_over = from == self.primary_of(view) && !self.mutated(Mutation::NoHandOver);
         if hands_over && !self.votes.has(self.roles.me) {
             self.cast_vote();
-            if self.stands_still() {
+            if self.is_stalled() {
                 // It cannot leave, and the primary may have to go on.
                 self.owe_acknowledgement();
             }
@@ -176,20 +176,20 @@ impl Replica {
 
     fn tally(&mut self) {
         let needed = if self.mutated(Mutation::EnterViewAlone) { 1 } else { self.quorum() };
-        if self.count_votes() >= needed && self.view.next().is_within_bounds() && !self.stands_still() {
+        if self.count_votes() >= needed && self.view.next().is_within_bounds() && !self.is_stalled() {
             self.enter_view(self.view.next());
         }
     }
 
     /// Whether this replica can enter no view, for its storage hangs and nobody names a view that is not durable (rule F1). So it stays where it
     /// is, and the reads of its view go on (rule C18).
-    pub(super) fn stands_still(&self) -> bool {
+    pub(super) fn is_stalled(&self) -> bool {
         self.storage_hangs() && !self.mutated(Mutation::LeaveWithoutStorage)
     }
 
     /// Somebody is in a higher view already: there is nothing to vote about.
     pub(super) fn follow_into(&mut self, view: ViewNumber) -> Result<(), Ignored> {
-        if self.stands_still() {
+        if self.is_stalled() {
             return Err(Ignored::NotDurable);
         }
         self.enter_view(view);
@@ -202,7 +202,7 @@ impl Replica {
         self.observe(Event::ViewEntered { from: self.view, to: view });
         let stale = self.transfer.as_ref().is_some_and(|transfer| transfer.view < view);
         if stale && !self.mutated(Mutation::KeepStaleTransfer) {
-            self.give_up_transfer();
+            self.abort_transfer();
         }
         let before = self.view;
         if matches!(self.mode, Mode::ViewChange(_)) && self.mutated(Mutation::LogViewWithoutLog) {

@@ -1,12 +1,12 @@
-//! Proof that too many replicas are without a log at one time (rule F11).
+//! Proves that too many replicas have lost their logs at the same time (rule F11).
 //!
-//! A replica that recovers counts no answer of another from which it has heard, since its own round began, that it recovers as
-//! well; and one that was recovering all the time cannot have answered a later round. So whoever still waits for answers, and has
-//! heard of so many peers that the rest is too few, has to wait for one of them to recover first. If all members of a set have
-//! heard of that many others in the set, and all were waiting at one moment, none of them can be the first: none ever recovers.
+//! A recovering replica ignores the response of a peer that has reported, since the current round began,
+//! that it is recovering too. A peer that was recovering all along cannot have answered a later round. So if
+//! too many peers are recovering to leave enough responses, the replica must wait until one of them has
+//! recovered. If that holds for every member of a set at the same moment, none of them can ever recover.
 //!
-//! The moment is the beginning of a round. Only who waits for answers says that it recovers; whoever says so in the round before and
-//! in the round after from the same boot has recovered at no time in between.
+//! That moment is the start of a round. A replica reports that it is recovering only while it waits for
+//! responses. If it does so in the rounds before and after, within one boot, it did not recover in between.
 
 use crate::quorum::ReplicaSet;
 use alloc::{vec, vec::Vec};

@@ -1,8 +1,8 @@
-//! What travels between epochs (rules R6, R7 and R8): which membership is the newest, and, for whoever belongs to it, the log that its epoch
-//! begins with. Both are final, so anybody may spread them.
+//! Spreads the newest membership, and to its members the log that its epoch starts with (rules R6, R7 and
+//! R8). Both are final, so any replica may pass them on.
 //!
-//! `Bootstrap` carries the news: "this is the group as I know it". Whoever knows less is told. A replica that lacks the log asks for it as it
-//! would ask for that of any later view, and stays what it is until it has all of it.
+//! A `Bootstrap` message carries the sender's membership, and a replica with a newer one replies with it. A
+//! replica that lacks the log fetches it like that of any later view, and keeps its role until it has it all.
 
 use super::{Mode, Replica, durability::Formation, histories::Relation, versions::Build};
 use crate::{
@@ -26,7 +26,7 @@ const TOLD_MAX: usize = 80;
 
 /// What a replica knows of memberships beside its own.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct News {
+pub(crate) struct Gossip {
     /// A newer one than the own. This replica lacks the log, or does not belong to it.
     newer: Option<Box<Membership>>,
     /// A quorum has entered the epoch of the newest membership known here. That never becomes untrue.
@@ -53,7 +53,7 @@ pub(crate) struct News {
 }
 
 /// When somebody was heard is a matter of clocks.
-impl Hash for News {
+impl Hash for Gossip {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let Self {
             newer,
@@ -74,7 +74,7 @@ impl Hash for News {
     }
 }
 
-impl News {
+impl Gossip {
     /// At a start. Whether an epoch is formed is asked anew; the first one is, or else the group does not exist.
     pub(super) fn of(epoch: EpochNumber, expected: Vec<ReplicaId>) -> Self {
         Self { formed: epoch == EpochNumber(0), expected, ..Self::default() }
@@ -112,7 +112,7 @@ impl News {
         self.newer.is_some()
     }
 
-    pub(super) fn has_told(&self) -> bool {
+    pub(super) fn has_gossiped(&self) -> bool {
         !self.told.is_empty()
     }
 }
@@ -124,7 +124,7 @@ impl Replica {
 
     /// The newest membership that this replica has heard of.
     pub(super) fn newest(&self) -> Option<&Membership> {
-        self.news.newer.as_deref().or(self.membership.as_ref())
+        self.gossip.newer.as_deref().or(self.membership.as_ref())
     }
 
     /// How much this replica knows: whoever knows less is told.
@@ -132,13 +132,13 @@ impl Replica {
         let newest = self.newest().map(|it| it.epoch);
         let formed = match newest {
             None | Some(EpochNumber(0)) => self.durability.formation() == Formation::Formed,
-            Some(_) => self.news.formed,
+            Some(_) => self.gossip.formed,
         };
         (newest, formed)
     }
 
     /// "This is the group as I know it." Who is in none asks for admission by that, whatever it has heard.
-    pub(super) fn news_body(&self) -> Body {
+    pub(super) fn gossip_body(&self) -> Body {
         let is_told = self.membership.is_some() && self.durability.formation() >= Formation::Bound;
         let membership = self.newest().filter(|_| is_told).cloned();
         let formed = membership.is_some() && self.knowledge().1;
@@ -146,10 +146,10 @@ impl Replica {
     }
 
     /// Whoever this replica knows of, itself left out.
-    fn everybody_known(&self) -> Vec<ReplicaId> {
-        let newer = self.news.newer.iter().flat_map(|it| it.everybody()).map(|it| it.id);
+    fn known_replicas(&self) -> Vec<ReplicaId> {
+        let newer = self.gossip.newer.iter().flat_map(|it| it.everybody()).map(|it| it.id);
         let all =
-            self.config.members[..self.roles.members].iter().chain(&self.news.former).copied().chain(newer);
+            self.config.members[..self.roles.members].iter().chain(&self.gossip.former).copied().chain(newer);
         let mut known: Vec<ReplicaId> = all.filter(|id| *id != self.config.replica).collect();
         known.sort_unstable();
         known.dedup();
@@ -164,25 +164,25 @@ impl Replica {
         }
         let voters = self.newest().map_or(&[][..], |it| &it.members);
         let primary = voters.get(view.in_epoch() as usize % voters.len().max(1)).map(|it| it.id);
-        (self.everybody_known(), primary.unwrap_or(self.config.replica))
+        (self.known_replicas(), primary.unwrap_or(self.config.replica))
     }
 
-    pub(super) fn may_tell(&self) -> bool {
+    pub(super) fn may_gossip(&self) -> bool {
         self.durability.view() >= self.view && self.durability.formation() > Formation::Unknown
     }
 
-    pub(super) fn tell_everybody(&mut self) {
-        if self.may_tell() {
-            let body = self.news_body();
-            self.everybody_known().into_iter().for_each(|to| self.send_to(to, body.clone()));
+    pub(super) fn gossip_to_all(&mut self) {
+        if self.may_gossip() {
+            let body = self.gossip_body();
+            self.known_replicas().into_iter().for_each(|to| self.send_to(to, body.clone()));
         }
     }
 
     /// Contacts the replicas outside the group that a new history must find. A group that an earlier release forced has only its places to go by.
-    pub(super) fn tell_former_members(&mut self) {
+    pub(super) fn gossip_to_previous_members(&mut self) {
         let Some(now) = self.membership.as_ref().filter(|it| it.epoch > EpochNumber(0)) else { return };
         let is_outside = |id: &ReplicaId| now.everybody().all(|it| it.id != *id);
-        let known = now.places.iter().map(|(id, _)| id).chain(&self.news.expected).copied();
+        let known = now.places.iter().map(|(id, _)| id).chain(&self.gossip.expected).copied();
         let mut outside: Vec<_> = known.filter(is_outside).collect();
         outside.sort_unstable();
         outside.dedup();
@@ -190,45 +190,45 @@ impl Replica {
             // Earlier releases can read this, and a replica answers any message of another epoch with its membership.
             outside.into_iter().for_each(|id| self.send_to(id, Body::Wake));
         } else {
-            outside.into_iter().for_each(|id| self.tell(id));
+            outside.into_iter().for_each(|id| self.gossip_to(id));
         }
     }
 
     /// An epoch was entered, and its record is durable: now the others may hear of it.
-    pub(super) fn tell_what_is_due(&mut self) {
-        if self.may_tell() {
-            self.news.due = false;
-            self.tell_everybody();
+    pub(super) fn send_due_gossip(&mut self) {
+        if self.may_gossip() {
+            self.gossip.due = false;
+            self.gossip_to_all();
         }
     }
 
     /// To each replica once in a heartbeat interval, however often it shows that it knows less.
-    pub(super) fn tell(&mut self, to: ReplicaId) {
+    pub(super) fn gossip_to(&mut self, to: ReplicaId) {
         let asks_for_admission = self.membership.is_none() && self.config.joins;
         if self.membership.is_none() && !asks_for_admission {
             return;
         }
-        let is_quiet = self.news.told.contains(&to) || self.news.told.len() >= TOLD_MAX;
-        if !self.may_tell() || is_quiet && !self.mutated(Mutation::NewsForEachMessage) {
+        let is_quiet = self.gossip.told.contains(&to) || self.gossip.told.len() >= TOLD_MAX;
+        if !self.may_gossip() || is_quiet && !self.mutated(Mutation::NewsForEachMessage) {
             return;
         }
         // Rivals answer each other, so they need the limit in any epoch.
-        let has_rivals = !self.foreigners.is_empty();
+        let has_rivals = !self.foreign_replicas.is_empty();
         if asks_for_admission || has_rivals || self.newest().is_some_and(|it| it.epoch > EpochNumber(0)) {
-            self.news.told.push(to);
+            self.gossip.told.push(to);
         }
-        let body = self.news_body();
+        let body = self.gossip_body();
         self.send_to(to, body);
     }
 
     /// A heartbeat interval has passed.
-    pub(super) fn repeat_news(&mut self) {
-        self.news.told.clear();
+    pub(super) fn repeat_gossip(&mut self) {
+        self.gossip.told.clear();
         self.watch_rivals();
-        let Some(newer) = self.news.newer.as_ref().map(|it| it.epoch) else { return };
+        let Some(newer) = self.gossip.newer.as_ref().map(|it| it.epoch) else { return };
         let asks = self.transfer.as_ref().is_some_and(|it| it.view.epoch() >= newer);
         if !asks && !self.mutated(Mutation::AskOnce) {
-            let known = self.everybody_known();
+            let known = self.known_replicas();
             let turn = self.rng.next() as usize % known.len().max(1);
             known.get(turn).into_iter().for_each(|source| self.consider(*source));
         }
@@ -253,7 +253,7 @@ impl Replica {
             return Err(reason);
         }
         match body {
-            Body::Bootstrap(body) => self.on_news(from, incarnation, *body),
+            Body::Bootstrap(body) => self.on_gossip(from, incarnation, *body),
             Body::NewState(body) if self.transfer.as_ref().is_some_and(|it| it.nonce == body.nonce) => {
                 self.on_new_state(from, view, *body)
             }
@@ -267,7 +267,7 @@ impl Replica {
                 let older = epoch < self.epoch() && self.mutated(Mutation::SilentToOlder);
                 // In epoch 0 only a sole voter answers: it may have founded a group that exists already.
                 if (epoch != self.epoch() || epoch > EpochNumber(0) || self.is_sole_voter()) && !older {
-                    self.tell(from);
+                    self.gossip_to(from);
                 }
                 Err(reason)
             }
@@ -275,7 +275,7 @@ impl Replica {
     }
 
     /// Somebody says which membership is the newest it knows of.
-    pub(super) fn on_news(
+    pub(super) fn on_gossip(
         &mut self,
         from: ReplicaId,
         incarnation: Incarnation,
@@ -304,7 +304,7 @@ impl Replica {
         }
         let (theirs, mine) = ((body.membership.as_ref().map(|it| it.epoch), body.formed), self.knowledge());
         if theirs < mine {
-            self.tell(from);
+            self.gossip_to(from);
         }
         let Some(membership) = body.membership.filter(|_| theirs > mine) else {
             return Err(Ignored::AlreadyFormed);
@@ -316,19 +316,19 @@ impl Replica {
             return Ok(());
         }
         if Some(membership.epoch) > mine.0 {
-            self.news.newer = Some(Box::new(membership));
-            self.news.formed = body.formed;
+            self.gossip.newer = Some(Box::new(membership));
+            self.gossip.formed = body.formed;
         } else {
-            self.news.formed |= body.formed;
+            self.gossip.formed |= body.formed;
         }
-        self.news.version += 1;
+        self.gossip.version += 1;
         self.consider(from);
         Ok(())
     }
 
     /// A replica that waits to join may hear from several histories, whose epochs cannot be compared. It follows the one that has added it.
     fn prefer_group_that_lists_it(&mut self, theirs: &Membership) -> Result<(), Ignored> {
-        let Some(known) = self.news.newer.as_ref().filter(|_| self.membership.is_none()) else {
+        let Some(known) = self.gossip.newer.as_ref().filter(|_| self.membership.is_none()) else {
             return Ok(());
         };
         if known.history() == theirs.history() {
@@ -337,7 +337,7 @@ impl Replica {
         if known.lists(self.own()) {
             return Err(Ignored::NotAMember);
         }
-        self.news.forget_newer();
+        self.gossip.forget_newer();
         Ok(())
     }
 
@@ -347,46 +347,46 @@ impl Replica {
             return;
         }
         let heard = self.now.monotonic;
-        if let Some(known) = self.news.outside.iter_mut().find(|it| it.member.id == member.id) {
+        if let Some(known) = self.gossip.outside.iter_mut().find(|it| it.member.id == member.id) {
             *known = Outsider { member, heard };
             return;
         }
-        if self.news.outside.len() == OUTSIDERS_MAX {
-            let longest = self.news.outside.iter().enumerate().min_by_key(|(_, it)| it.heard);
+        if self.gossip.outside.len() == OUTSIDERS_MAX {
+            let longest = self.gossip.outside.iter().enumerate().min_by_key(|(_, it)| it.heard);
             longest.map(|(place, _)| place).into_iter().for_each(|place| {
-                self.news.outside.remove(place);
+                self.gossip.outside.remove(place);
             });
         }
-        self.news.outside.push(Outsider { member, heard });
-        self.news.version += 1;
+        self.gossip.outside.push(Outsider { member, heard });
+        self.gossip.version += 1;
         self.observe(Event::Outside { replica: member.id });
     }
 
     /// Changes with all that a host may want to tell of the members: who they are, whether a quorum is in their epoch, who asks to be one.
     #[must_use]
     pub fn members_version(&self) -> u64 {
-        self.news.version
+        self.gossip.version
     }
 
     /// Whether a quorum is in this replica's epoch, as far as it has heard: then the change before it is done, and whoever it left out may be
     /// switched off.
     #[must_use]
     pub fn epoch_is_formed(&self) -> bool {
-        self.news.newer.is_none() && self.knowledge().1
+        self.gossip.newer.is_none() && self.knowledge().1
     }
 
     /// Returns a membership that this replica has heard of but not entered. Its transport must be able to reach those members.
     #[must_use]
     pub fn newer_membership(&self) -> Option<&Membership> {
-        self.news.newer.as_deref()
+        self.gossip.newer.as_deref()
     }
 
     /// Those who ask for admission, and were heard within the last time-outs.
     #[must_use]
     pub fn outsiders(&self) -> Vec<Outsider> {
-        let patience = self.config.heartbeat_timeout * 4;
-        let is_here = |it: &&Outsider| self.now.monotonic < it.heard.after(patience);
-        self.news.outside.iter().filter(is_here).copied().collect()
+        let timeout = self.config.heartbeat_timeout * 4;
+        let is_here = |it: &&Outsider| self.now.monotonic < it.heard.after(timeout);
+        self.gossip.outside.iter().filter(is_here).copied().collect()
     }
 
     /// What follows from the newest membership known: nothing, its epoch, a question for its log, or the end.
@@ -399,17 +399,17 @@ impl Replica {
         if was_member && epoch > self.epoch() && self.has_forked_from(newest) {
             return self.stop_forked(newest.clone());
         }
-        if !belongs && was_member && self.news.formed {
-            return self.leave_for_good(epoch);
+        if !belongs && was_member && self.gossip.formed {
+            return self.leave_permanently(epoch);
         }
         if !belongs && !was_member {
             return self.refuse_to_found(source, epoch);
         }
         if !was_member && epoch == EpochNumber(0) && !self.mutated(Mutation::MemberById) {
             // Wiped founders have taken this replica for one of them. Only a membership change admits a replica that joins.
-            return self.news.forget_newer();
+            return self.gossip.forget_newer();
         }
-        let Some(newer) = &self.news.newer else { return };
+        let Some(newer) = &self.gossip.newer else { return };
         let recovers = matches!(self.mode, Mode::Recovering(_));
         let has_boundary = match self.log.hash_at(newer.since) {
             Some(hash) => hash == newer.since_hash || self.mutated(Mutation::BoundaryByNumber),
@@ -438,9 +438,9 @@ impl Replica {
         }
         let replica = self.config.replica;
         let seat = self.newest().and_then(|it| it.everybody().find(|it| it.id == replica));
-        if epoch == EpochNumber(0) && !(seat.is_some() && self.news.formed) {
+        if epoch == EpochNumber(0) && !(seat.is_some() && self.gossip.formed) {
             // The membership belongs to an unrelated group, so it is no later state of the group that this replica is founding.
-            return self.news.forget_newer();
+            return self.gossip.forget_newer();
         }
         self.stop(match seat {
             Some(Member { incarnation: expected, .. }) => {
@@ -451,7 +451,7 @@ impl Replica {
     }
 
     /// The group does without this replica (rule R7). The record says so, for good.
-    pub(super) fn leave_for_good(&mut self, epoch: EpochNumber) {
+    pub(super) fn leave_permanently(&mut self, epoch: EpochNumber) {
         let newest = self.newest().cloned().unwrap_or_default();
         self.stop_permanently(newest, StopReason::Removed { replica: self.config.replica, epoch });
     }
@@ -503,13 +503,13 @@ impl Replica {
 
     /// The membership of an epoch whose log is here now, if it is the newest one known.
     pub(super) fn take_newer(&mut self, epoch: EpochNumber) -> Option<Membership> {
-        self.news.newer.as_ref().filter(|it| it.epoch == epoch).map(|it| (**it).clone())
+        self.gossip.newer.as_ref().filter(|it| it.epoch == epoch).map(|it| (**it).clone())
     }
 
     /// Whether a snapshot may be of this membership: of the own epoch it is the own one, and older ones are what the log began with. Those of a newer
     /// epoch come with its news.
     pub(super) fn may_install(&self, theirs: &Membership) -> bool {
-        let known = [self.news.newer.as_deref(), self.membership.as_ref()];
+        let known = [self.gossip.newer.as_deref(), self.membership.as_ref()];
         let same = known.into_iter().flatten().any(|it| it == theirs);
         same || theirs.epoch < self.newest().map_or(EpochNumber(0), |it| it.epoch)
     }

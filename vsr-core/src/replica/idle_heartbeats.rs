@@ -1,7 +1,8 @@
-//! An idle group speaks less and less often, and whoever wants something brings back the usual pace (rule B14).
+//! Slows down the heartbeats of an idle group, and restores the normal interval on any activity (rule B14).
 //!
-//! Each heartbeat promises when the next one comes at the latest, and backups wait accordingly longer for it. The interval doubles
-//! one step at a time, and what is promised is one step ahead: a heartbeat that gets lost is no reason to vote.
+//! Each heartbeat announces when the next one is due at the latest, and backups extend their timeout to
+//! match. The interval doubles one step at a time, and the announcement is one step ahead, so that a lost
+//! heartbeat does not cause a view change.
 
 use super::{Mode, Replica};
 use crate::{
@@ -62,7 +63,7 @@ impl Replica {
     /// Returns to the usual pace, so that the primary soon knows which members are running.
     pub(super) fn wake_up(&mut self) {
         if matches!(&self.mode, Mode::Primary(primary) if primary.pace.doublings > 0) {
-            self.speak_up();
+            self.resume_heartbeats();
         }
         self.note_work();
     }
@@ -94,35 +95,35 @@ impl Replica {
             && !primary.abdicated
             && !votes
             && self.commit == op
-            && primary.commit_told == op
+            && primary.commit_sent == op
             && primary.queue.len() == 0
             && self.reads.is_empty()
             && self.transfer.is_none()
-            && !self.digests.are_to_be_told()
+            && !self.digests.are_unsent()
             && self.durability.waiting_since().is_none()
     }
 
     /// At the end of a turn: what came in it may be a reason to go back to the usual pace at once.
-    pub(super) fn mind_the_pace(&mut self) {
+    pub(super) fn resume_heartbeats_if_busy(&mut self) {
         let wakes = match &self.mode {
             Mode::Primary(primary) => primary.pace.doublings > 0 && !self.is_idle(),
-            Mode::Backup(backup) => backup.pace > 0 && self.wants_something(),
+            Mode::Backup(backup) => backup.pace > 0 && self.has_pending_work(),
             _ => false,
         };
         if !wakes {
             return;
         }
         if matches!(self.mode, Mode::Primary(_)) {
-            return self.speak_up();
+            return self.resume_heartbeats();
         }
-        self.expect_the_usual_pace();
+        self.expect_normal_interval();
         if self.durability.view() >= self.view && !self.mutated(Mutation::WakeNobody) {
             self.broadcast(|| Body::Wake);
         }
     }
 
     /// A primary that was silent for long begins anew to wait for answers.
-    fn speak_up(&mut self) {
+    fn resume_heartbeats(&mut self) {
         let now = self.now.monotonic;
         let Mode::Primary(primary) = &mut self.mode else { return };
         if primary.pace.doublings > 0 {
@@ -134,7 +135,7 @@ impl Replica {
     }
 
     /// Whether this backup waits for anything of which its primary may not know.
-    fn wants_something(&self) -> bool {
+    fn has_pending_work(&self) -> bool {
         let wants = self.credits.are_used()
             || !self.reads.is_empty()
             || self.transfer.is_some()
@@ -143,7 +144,7 @@ impl Replica {
     }
 
     /// A primary that is gone is found within the usual time-out from now on.
-    fn expect_the_usual_pace(&mut self) {
+    fn expect_normal_interval(&mut self) {
         let Mode::Backup(backup) = &mut self.mode else { return };
         backup.pace = 0;
         backup.waking = true;
@@ -163,7 +164,7 @@ impl Replica {
     /// A backup that starts does not know what its primary has promised.
     pub(super) fn wake_after_start(&mut self) {
         if self.config.pace_max() > 0 {
-            self.expect_the_usual_pace();
+            self.expect_normal_interval();
             self.wake_again();
         }
     }
@@ -177,15 +178,15 @@ impl Replica {
             return Err(Ignored::NewerView);
         }
         match &self.mode {
-            Mode::Primary(primary) if primary.announced && !primary.abdicated => self.speak_up(),
-            Mode::Backup(backup) if backup.pace > 0 => self.expect_the_usual_pace(),
+            Mode::Primary(primary) if primary.announced && !primary.abdicated => self.resume_heartbeats(),
+            Mode::Backup(backup) if backup.pace > 0 => self.expect_normal_interval(),
             _ => {}
         }
         Ok(())
     }
 
     /// What was promised in a heartbeat. No promise silences the detection of failures: it is bounded.
-    pub(super) fn heed_promise(&mut self, pace: u8) {
+    pub(super) fn note_promised_interval(&mut self, pace: u8) {
         let bound = if self.mutated(Mutation::BelieveAnyPromise) { 30 } else { PACE_MAX };
         let ignored = self.mutated(Mutation::ExpectTheUsualPace);
         if let Mode::Backup(backup) = &mut self.mode {
@@ -195,7 +196,7 @@ impl Replica {
     }
 
     /// How long this replica waits for its primary, without jitter.
-    pub(super) fn patience(&self) -> Duration {
+    pub(super) fn primary_timeout(&self) -> Duration {
         match &self.mode {
             Mode::Backup(backup) if backup.pace > 0 => self.config.heartbeat_timeout * (1 << backup.pace),
             _ => self.config.heartbeat_timeout,
@@ -213,9 +214,9 @@ impl Replica {
                     || self.incoming.is_some()
                     || self.arrived.is_some()
                     || self.votes.has(self.roles.me)
-                    || self.digests.are_to_be_told()
-                    || self.news.is_behind()
-                    || self.news.has_told()
+                    || self.digests.are_unsent()
+                    || self.gossip.is_behind()
+                    || self.gossip.has_gossiped()
             }
             _ => true,
         }

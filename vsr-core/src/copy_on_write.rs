@@ -1,4 +1,4 @@
-//! A value that can be given away for nothing, and is copied when it changes while somebody else has it.
+//! A value that is shared without copying, and copied only if it is modified while shared.
 
 use alloc::sync::Arc;
 use core::{
@@ -11,12 +11,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// Behaves and is written like its value. One that nobody shares costs no count of references when it changes.
 #[derive(Clone)]
-pub(crate) enum Shared<T> {
+pub(crate) enum CopyOnWrite<T> {
     Own(T),
     Lent(Arc<T>),
 }
 
-impl<T: Clone + Default> Shared<T> {
+impl<T: Clone + Default> CopyOnWrite<T> {
     /// The value as it is now, without a copy.
     pub(crate) fn share(&mut self) -> Self {
         let shared = match mem::replace(self, Self::Own(T::default())) {
@@ -39,13 +39,13 @@ impl<T: Clone + Default> Shared<T> {
     }
 }
 
-impl<T> From<T> for Shared<T> {
+impl<T> From<T> for CopyOnWrite<T> {
     fn from(value: T) -> Self {
         Self::Own(value)
     }
 }
 
-impl<T> Deref for Shared<T> {
+impl<T> Deref for CopyOnWrite<T> {
     type Target = T;
 
     #[inline]
@@ -57,33 +57,33 @@ impl<T> Deref for Shared<T> {
     }
 }
 
-impl<T: fmt::Debug> fmt::Debug for Shared<T> {
+impl<T: fmt::Debug> fmt::Debug for CopyOnWrite<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         (**self).fmt(f)
     }
 }
 
-impl<T: PartialEq> PartialEq for Shared<T> {
+impl<T: PartialEq> PartialEq for CopyOnWrite<T> {
     fn eq(&self, other: &Self) -> bool {
         **self == **other
     }
 }
 
-impl<T: Eq> Eq for Shared<T> {}
+impl<T: Eq> Eq for CopyOnWrite<T> {}
 
-impl<T: Hash> Hash for Shared<T> {
+impl<T: Hash> Hash for CopyOnWrite<T> {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         (**self).hash(hasher);
     }
 }
 
-impl<T: Serialize> Serialize for Shared<T> {
+impl<T: Serialize> Serialize for CopyOnWrite<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         (**self).serialize(serializer)
     }
 }
 
-impl<'de, T: Deserialize<'de>> Deserialize<'de> for Shared<T> {
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for CopyOnWrite<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         T::deserialize(deserializer).map(Self::Own)
     }
@@ -96,7 +96,7 @@ mod tests {
 
     #[test]
     fn it_is_copied_only_when_it_changes_while_somebody_has_it() {
-        let mut own: Shared<Vec<u8>> = vec![1, 2, 3].into();
+        let mut own: CopyOnWrite<Vec<u8>> = vec![1, 2, 3].into();
         let place = own.as_ptr();
         let given = own.share();
         assert_eq!((own.as_ptr(), given.as_ptr()), (place, place));
