@@ -62,7 +62,7 @@ pub const RULES: &[Rule] = &[
     rule("D5", "A newer view's prepare is no reason to append, gap or not."),
     rule("D6", "A snapshot takes the place of log, sessions and commit-number at once, and lowers nothing."),
     rule("D7", "Who asks names the hash where the answer must begin.")
-        .also(&["vsr-core/src/message.rs: a_suffix_is_a_chain_from_its_base"]),
+        .also(&["vsr-core/src/suffix.rs: a_suffix_is_a_chain_from_its_base"]),
     // Snapshots.
     rule("E1", "The log is trimmed behind a durable snapshot, which holds state, sessions and place in the chain."),
     rule("E2", "A replica a little behind finds what it lacks in the log, and one that fetches what it began with, while there is room.")
