@@ -17,7 +17,8 @@ pub(crate) struct Options {
 }
 
 /// A subcommand, and what it is told when there is no time.
-const BENCHES: [(&str, &str); 10] = [
+const BENCHES: [(&str, &str); 11] = [
+    ("deployed", "--rounds 1 --seconds 0.2"),
     ("memory", "--rounds 1 --seconds 0.2"),
     ("durable", "--rounds 1 --seconds 1"),
     ("resp", "--rounds 1 --requests 5000"),

@@ -3,12 +3,14 @@
 use crate::{
     options::{Build, Places},
     processes,
-    report::Table,
     servers::{self, Running, System},
 };
 use std::collections::BTreeMap;
 use tokio::process::Command;
-use vsr_benches::results::{Machine, Measured, Results};
+use vsr_benches::{
+    report::Table,
+    results::{Machine, Measured, Results},
+};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {

@@ -1,13 +1,10 @@
 //! Workload: 64-byte values, closed loop, every write flushed by a quorum before it is acknowledged; all on one disk, in one run.
 
-mod goals;
-
 use crate::{
     disk,
     load::{Load, Work},
     machine::Watch,
     options::{Loads, Places},
-    report::Table,
     servers::{self, Absent, System},
 };
 use std::{
@@ -15,7 +12,10 @@ use std::{
     path::{Path, PathBuf},
     time::Duration,
 };
-use vsr_benches::results::{Machine, Measured, Results};
+use vsr_benches::{
+    report::Table,
+    results::{Machine, Measured, Results},
+};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
@@ -70,7 +70,7 @@ fn print(results: &Results, options: &Options, absent: &[Absent]) {
     absent.iter().for_each(|absent| println!("{absent}"));
     let load = |it: &Measured| format!("{} clients", it.parameters["clients"]);
     let (table, said) = Table::new(&results.measured, load).without_throttled();
-    print!("{said}{}\n{}", table.text(), goals::judged(&table));
+    print!("{said}{}", table.text());
 }
 
 /// All loads on one start of a system.

@@ -1,5 +1,10 @@
-//! What the programs of this package share.
+//! The benchmarks of the library, and the code that the two binaries of this package share.
 
+mod callers;
+pub mod deployed;
 pub mod memory;
 pub mod openraft;
+pub mod report;
 pub mod results;
+mod rounds;
+mod workload;

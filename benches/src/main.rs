@@ -18,13 +18,12 @@ mod options;
 mod plot;
 mod processes;
 mod reads;
-mod report;
 mod servers;
 mod view_change;
 
 use clap::{Parser, Subcommand};
 use std::process::ExitCode;
-use vsr_benches::{memory, openraft::node};
+use vsr_benches::{deployed, memory, openraft::node};
 
 #[derive(Debug, Parser)]
 #[command(name = "vsr-benches")]
@@ -35,6 +34,14 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// The library as it is deployed: three processes, TCP, a log on disk, default settings.
+    Deployed(deployed::Options),
+    /// The primary and the callers of one `deployed` measurement.
+    #[command(hide = true)]
+    DeployedPrimary(deployed::Primary),
+    /// A backup of one `deployed` measurement.
+    #[command(hide = true)]
+    DeployedBackup(deployed::Backup),
     /// Three processes on loopback, every write flushed before it is acknowledged: vsr-kv beside etcd, one Redis, and the durable floor.
     Durable(durable::Options),
     /// Three replicas and their clients in one process, in memory: this project beside other crates.
@@ -80,6 +87,9 @@ enum Command {
 
 fn main() -> ExitCode {
     let result = match Arguments::parse().command {
+        Command::Deployed(options) => deployed::run(&options),
+        Command::DeployedPrimary(options) => deployed::primary(&options).map_err(|error| error.to_string()),
+        Command::DeployedBackup(options) => deployed::backup(&options).map_err(|error| error.to_string()),
         Command::Durable(options) => on_runtime(durable::run(options)),
         Command::Memory(options) => memory::run(&options),
         Command::MemoryOnce(options) => return memory::once::run(&options, None),

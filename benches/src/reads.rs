@@ -4,11 +4,13 @@
 use crate::{
     load::{Load, Work},
     options::{Build, Loads, Places},
-    report::Table,
     servers::{self, System},
 };
 use std::{collections::BTreeMap, time::Duration};
-use vsr_benches::results::{Machine, Measured, Results};
+use vsr_benches::{
+    report::Table,
+    results::{Machine, Measured, Results},
+};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {

@@ -1,26 +1,26 @@
 //! Medians, spreads and ratios, as tables for people.
 
+use crate::results::{Measured, median, spread};
 use std::{collections::BTreeMap, fmt::Write};
-use vsr_benches::results::{Measured, median, spread};
 
 /// A flush this much slower than those of the faster quarter of the run says that the disk was throttled.
 const THROTTLED: f64 = 3.0;
 
 /// All systems under all loads; the first system beside each of the others.
 #[derive(Debug)]
-pub(crate) struct Table {
+pub struct Table {
     measured: Vec<Measured>,
     /// What the systems are compared under, in the words of its parameters.
     load: fn(&Measured) -> String,
 }
 
 impl Table {
-    pub(crate) fn new(measured: &[Measured], load: fn(&Measured) -> String) -> Self {
+    pub fn new(measured: &[Measured], load: fn(&Measured) -> String) -> Self {
         Self { measured: measured.to_vec(), load }
     }
 
     /// Leaves out what was measured while the disk was throttled, and says so.
-    pub(crate) fn without_throttled(mut self) -> (Self, String) {
+    pub fn without_throttled(mut self) -> (Self, String) {
         let flushes = |it: &Measured| [it.figure("flush_before_us"), it.figure("flush_after_us")];
         let mut all: Vec<f64> = self.measured.iter().flat_map(flushes).collect();
         all.sort_by(f64::total_cmp);
@@ -37,36 +37,41 @@ impl Table {
         (self, said)
     }
 
-    pub(crate) fn measured(&self) -> &[Measured] {
+    pub fn measured(&self) -> &[Measured] {
         &self.measured
     }
 
-    pub(crate) fn systems(&self) -> Vec<String> {
+    pub fn systems(&self) -> Vec<String> {
         names(self.measured.iter().map(|it| it.system.clone()))
     }
 
-    pub(crate) fn loads(&self) -> Vec<String> {
+    pub fn loads(&self) -> Vec<String> {
         names(self.measured.iter().map(self.load))
     }
 
     /// A figure by rounds.
-    fn rounds(&self, system: &str, load: &str, figure: &str) -> BTreeMap<usize, f64> {
+    pub(crate) fn rounds(&self, system: &str, load: &str, figure: &str) -> BTreeMap<usize, f64> {
         let of_both = self.measured.iter().filter(|it| it.system == system && (self.load)(it) == load);
         of_both.map(|it| (it.round, it.figure(figure))).filter(|(_, value)| value.is_finite()).collect()
     }
 
-    pub(crate) fn middle(&self, system: &str, load: &str, figure: &str) -> f64 {
+    pub fn middle(&self, system: &str, load: &str, figure: &str) -> f64 {
         median(self.rounds(system, load, figure).into_values().collect())
     }
 
-    /// One system's figure to that of another: the median of the rounds' ratios, for a machine is as busy for both within a round.
-    pub(crate) fn ratio(&self, ours: &str, theirs: &str, load: &str, figure: &str) -> f64 {
+    /// Returns the ratio of two systems' figures in each round. Within a round the machine is about equally
+    /// busy for both.
+    pub(crate) fn ratios(&self, ours: &str, theirs: &str, load: &str, figure: &str) -> Vec<f64> {
         let theirs = self.rounds(theirs, load, figure);
         let ours = self.rounds(ours, load, figure);
-        median(ours.iter().filter_map(|(round, value)| Some(value / theirs.get(round)?)).collect())
+        ours.iter().filter_map(|(round, value)| Some(value / theirs.get(round)?)).collect()
     }
 
-    pub(crate) fn text(&self) -> String {
+    pub(crate) fn ratio(&self, ours: &str, theirs: &str, load: &str, figure: &str) -> f64 {
+        median(self.ratios(ours, theirs, load, figure))
+    }
+
+    pub fn text(&self) -> String {
         let mut text = String::new();
         let systems = self.systems();
         let Some(first) = systems.first() else { return text };
@@ -101,9 +106,9 @@ impl Table {
                     of("p50_ms"),
                     of("p99_ms"),
                     of("cpu_us_per_operation"),
-                    told(of("load_cpu_us_per_operation"), 1),
-                    told(of("flushes_per_operation"), 4),
-                    told(of("stood_still_percent"), 1),
+                    cell(of("load_cpu_us_per_operation"), 1),
+                    cell(of("flushes_per_operation"), 4),
+                    cell(of("stood_still_percent"), 1),
                     self.ratio(first, system, &load, "operations_per_second"),
                     self.ratio(first, system, &load, "p50_ms"),
                     width = first.chars().count() + 13,
@@ -114,12 +119,13 @@ impl Table {
     }
 }
 
-/// Not all is known of all.
-fn told(value: f64, decimals: usize) -> String {
+/// Formats a figure, or a dash if it was not measured.
+pub(crate) fn cell(value: f64, decimals: usize) -> String {
     if value.is_finite() { format!("{value:.decimals$}") } else { "–".to_owned() }
 }
 
-fn names(all: impl Iterator<Item = String>) -> Vec<String> {
+/// Returns the distinct names in the order of their first appearance.
+pub fn names(all: impl Iterator<Item = String>) -> Vec<String> {
     let mut names = Vec::new();
     for name in all {
         if !names.contains(&name) {

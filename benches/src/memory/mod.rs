@@ -1,95 +1,69 @@
-//! Workload: three replicas and their clients in one process, in memory; this project beside others, and beside what limits them all.
+//! Three replicas and their callers in one process, in memory: this project and other crates.
 
-mod goals;
-mod load;
 pub mod once;
-mod report;
 mod systems;
-pub(crate) mod workload;
 
-use crate::results::{Machine, Measured, Results};
-use once::Figures;
+use crate::{
+    results::Measured,
+    rounds::{Rounds, Subject, current_binary},
+};
 use std::{
-    collections::BTreeMap,
+    ffi::OsString,
     path::{Path, PathBuf},
     process::Command,
 };
 use systems::System;
 
-/// How long allocations are counted: their number does not depend on it.
+/// How long allocations are counted. Their number per operation does not depend on it.
 const COUNTED_SECONDS: f64 = 0.5;
-
-/// As it is called in results.
-const BENCH: &str = "memory";
 
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// How often everything is measured.
-    #[arg(long, default_value_t = 5)]
-    rounds: usize,
-    /// How long each load is measured, after a warm-up of 0.4 s.
-    #[arg(long, default_value_t = 1.5)]
-    seconds: f64,
-    /// Numbers of clients.
-    #[arg(long, value_delimiter = ',', default_values_t = [1, 64, 256, 1024])]
-    clients: Vec<usize>,
-    /// Leave out all systems but these.
-    #[arg(long, value_delimiter = ',', value_enum, default_values_t = System::DEFAULT)]
+    #[command(flatten)]
+    rounds: Rounds,
+    /// Measure only these systems.
+    #[arg(long, value_delimiter = ',', value_enum, default_values_t = System::DEFAULT, conflicts_with = "against")]
     only: Vec<System>,
-    /// Worker threads of the one runtime that all replicas and clients share.
+    /// Worker threads of the runtime that all replicas and callers share.
     #[arg(long, default_value_t = 2)]
     workers: usize,
-    /// Where the figures go, as JSON.
-    #[arg(long)]
-    json: Option<PathBuf>,
 }
 
-/// Measures all systems in turn, each load in a process of its own, and prints what they came to.
+/// Measures all systems in interleaved rounds and prints the results.
 ///
 /// # Errors
-/// A system that fails; a file that cannot be written.
+/// A system failed, or the results cannot be written.
 pub fn run(options: &Options) -> Result<(), String> {
-    let machine = Machine::this();
-    println!("{machine}");
-    println!(
-        "3 replicas and the clients on one runtime with {} workers; Put {{ 16-byte key, 64-byte value }} over 16 384 keys, in memory;",
-        options.workers
-    );
-    println!("closed loop, {} s each, {} rounds, interleaved", options.seconds, options.rounds);
-    let timed = std::env::current_exe().map_err(|error| format!("where is this program? {error}"))?;
-    let counting = build_counting(&timed)?;
-    let mut measured = Vec::new();
-    for round in 1..=options.rounds {
-        for clients in &options.clients {
-            eprintln!("round {round} of {}: {clients} clients", options.rounds);
-            for system in &options.only {
-                let figures =
-                    measure(&mut timed_command(&timed), *system, *clients, options.seconds, options)?;
-                measured.push(result(options, *system, *clients, round, figures));
-            }
+    let Options { rounds, only, workers } = options;
+    println!("3 replicas and their callers on one runtime with {workers} workers, in memory");
+    println!("Put {{ 16-byte key, 64-byte value }} over 16 384 keys");
+    // The other build has no binary that counts allocations.
+    let (systems, counting) = match rounds.against {
+        Some(_) => (&[System::Vsr][..], None),
+        None => (&only[..], Some(build_counting()?)),
+    };
+    let subject = |system: &System| {
+        let arguments = ["memory-once", "--system", system.name(), "--workers", &workers.to_string()];
+        Subject::new(system.name(), arguments.map(OsString::from).into())
+    };
+    let subjects = systems.iter().map(subject).collect::<Result<Vec<_>, _>>()?;
+    let parameters = [("workers", workers.to_string()), ("window", "1024".to_owned())];
+    let mut measured = rounds.measure("memory", subjects.clone(), &parameters)?;
+    if let Some(program) = counting {
+        for mut subject in subjects {
+            // The counting binary has no subcommands.
+            subject.arguments.remove(0);
+            subject.program.clone_from(&program);
+            add_allocations(&mut measured, &subject, &rounds.clients)?;
         }
     }
-    for clients in &options.clients {
-        eprintln!("allocations: {clients} clients");
-        for system in &options.only {
-            let figures = measure(&mut Command::new(&counting), *system, *clients, COUNTED_SECONDS, options)?;
-            add_allocations(&mut measured, *system, *clients, &figures);
-        }
-    }
-    print!("{}", report::tables(&measured, &options.only, &options.clients));
-    print!("{}", goals::table(&measured, &options.only, &options.clients));
-    options.json.as_ref().map_or(Ok(()), |path| Results { machine, measured }.write(path))
+    rounds.report(measured)
 }
 
-fn timed_command(program: &Path) -> Command {
-    let mut command = Command::new(program);
-    command.arg("memory-once");
-    command
-}
-
-/// The program that counts allocations, beside this one: built when it is out of date.
-fn build_counting(timed: &Path) -> Result<PathBuf, String> {
+/// Builds the binary that counts allocations, next to the current one.
+fn build_counting() -> Result<PathBuf, String> {
     const NAME: &str = "vsr-benches-counting";
+    let timed = current_binary()?;
     let manifest = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut build = Command::new(cargo);
@@ -105,56 +79,14 @@ fn build_counting(timed: &Path) -> Result<PathBuf, String> {
     Ok(timed.with_file_name(NAME))
 }
 
-fn measure(
-    command: &mut Command,
-    system: System,
-    clients: usize,
-    seconds: f64,
-    options: &Options,
-) -> Result<Figures, String> {
-    let arguments = [
-        ("--system", system.name().to_owned()),
-        ("--clients", clients.to_string()),
-        ("--seconds", seconds.to_string()),
-        ("--workers", options.workers.to_string()),
-    ];
-    for (name, value) in arguments {
-        command.arg(name).arg(value);
+/// Counts allocations once, and adds the count to every round.
+fn add_allocations(measured: &mut [Measured], subject: &Subject, clients: &[usize]) -> Result<(), String> {
+    eprintln!("allocations: {}", subject.name);
+    for &clients in clients {
+        let count = subject.measure(clients, COUNTED_SECONDS)?.allocations_per_operation.unwrap_or(f64::NAN);
+        for it in measured.iter_mut().filter(|it| it.system == subject.name && it.with("clients", clients)) {
+            it.figures.insert("allocations_per_operation".to_owned(), count);
+        }
     }
-    let output = command.stderr(std::process::Stdio::inherit()).output();
-    let output = output.map_err(|error| format!("cannot run {command:?}: {error}"))?;
-    if !output.status.success() {
-        return Err(format!("{} with {clients} clients failed: {}", system.name(), output.status));
-    }
-    serde_json::from_slice(&output.stdout).map_err(|error| format!("{command:?} printed no figures: {error}"))
-}
-
-fn result(options: &Options, system: System, clients: usize, round: usize, figures: Figures) -> Measured {
-    let parameters = [
-        ("clients", clients.to_string()),
-        ("workers", options.workers.to_string()),
-        ("seconds", options.seconds.to_string()),
-        ("window", "1024".to_owned()),
-    ];
-    let figures = [
-        ("operations_per_second", figures.operations as f64 / figures.seconds),
-        ("p50_us", figures.p50_us),
-        ("p99_us", figures.p99_us),
-        ("cpu_ns_per_operation", figures.cpu_ns_per_operation),
-    ];
-    Measured {
-        bench: BENCH.to_owned(),
-        system: system.name().to_owned(),
-        parameters: parameters.map(|(name, value)| (name.to_owned(), value)).into(),
-        figures: BTreeMap::from(figures.map(|(name, value)| (name.to_owned(), value))),
-        round,
-    }
-}
-
-/// Counted once, and the same in all rounds.
-fn add_allocations(measured: &mut [Measured], system: System, clients: usize, figures: &Figures) {
-    for it in measured.iter_mut().filter(|it| it.system == system.name() && it.with("clients", clients)) {
-        let count = figures.allocations_per_operation.unwrap_or(f64::NAN);
-        it.figures.insert("allocations_per_operation".to_owned(), count);
-    }
+    Ok(())
 }

@@ -1,7 +1,7 @@
 //! One system, one number of clients, once: a process of its own, so that nobody inherits another's heap.
 
 use super::systems::System;
-use serde::{Deserialize, Serialize};
+use crate::callers::Figures;
 use std::{process::ExitCode, time::Duration};
 
 #[derive(Clone, Copy, Debug, clap::Args)]
@@ -14,17 +14,6 @@ pub struct Options {
     seconds: f64,
     #[arg(long)]
     workers: usize,
-}
-
-/// What the process prints, as one line of JSON.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Figures {
-    pub operations: u64,
-    pub seconds: f64,
-    pub p50_us: f64,
-    pub p99_us: f64,
-    pub cpu_ns_per_operation: f64,
-    pub allocations_per_operation: Option<f64>,
 }
 
 /// Measures, and prints. `allocations` is how many there were in this process, if it counts them.
@@ -50,17 +39,5 @@ fn measure(options: &Options, allocations: Option<fn() -> u64>) -> Result<Figure
     let runtime = runtime.map_err(|error| format!("no runtime: {error}"))?;
     // Spawned: what drives the load runs on a worker, like everything else.
     let load = runtime.block_on(runtime.spawn(system.measure(clients, time, allocations)));
-    let load = load.map_err(|error| error.to_string())??;
-    if load.operations == 0 {
-        return Err("not one operation was committed".to_owned());
-    }
-    let each = |total: f64| total / load.operations as f64;
-    Ok(Figures {
-        operations: load.operations,
-        seconds: load.took.as_secs_f64(),
-        p50_us: load.p50.as_secs_f64() * 1e6,
-        p99_us: load.p99.as_secs_f64() * 1e6,
-        cpu_ns_per_operation: each(load.processor.as_nanos() as f64),
-        allocations_per_operation: load.allocations.map(|count| each(count as f64)),
-    })
+    load.map_err(|error| error.to_string())?
 }

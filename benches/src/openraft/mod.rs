@@ -8,7 +8,7 @@ pub mod node;
 pub(crate) mod v0_10;
 pub(crate) mod v0_9;
 
-use crate::memory::workload::Table;
+use crate::workload::Table;
 use entries::Entries;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

@@ -1,7 +1,7 @@
 //! Log and state machine for openraft 0.10: entries are applied as a stream, and replies are sent from within the state machine.
 
 use super::{Kept, Shared, State};
-use crate::memory::workload::{Put, Table};
+use crate::workload::{Put, Table};
 use openraft_0_10::{
     EntryPayload, LogState, OptionalSend, RaftLogReader, RaftSnapshotBuilder, RaftTypeConfig,
     alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf},

@@ -1,7 +1,7 @@
 //! Log and state machine for openraft 0.9.
 
 use super::{Kept, Shared, State};
-use crate::memory::workload::{Put, Table};
+use crate::workload::{Put, Table};
 use openraft_0_9::{
     Entry, EntryPayload, LogId, LogState, OptionalSend, RaftLogId, RaftLogReader, RaftSnapshotBuilder,
     Snapshot, SnapshotMeta, StorageError, StoredMembership, Vote,

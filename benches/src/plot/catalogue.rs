@@ -7,8 +7,10 @@ use super::{
     series::{axis, lines, rounds, rows, system},
     style,
 };
-use crate::report::Table;
-use vsr_benches::results::{Measured, Results};
+use vsr_benches::{
+    report::Table,
+    results::{Measured, Results},
+};
 
 /// A file to be drawn: panels side by side, rows below each other.
 #[derive(Clone, Debug)]
@@ -28,6 +30,7 @@ const CLIENTS: &str = "clients";
 pub(super) fn pictures(results: &Results) -> Vec<Picture> {
     let all = &results.measured;
     match all.first().map(|it| it.bench.as_str()) {
+        Some("deployed") => deployed(all),
         Some("memory") => memory(all),
         Some("durable") => durable(Table::new(all, system).without_throttled().0.measured()),
         Some("reads") => reads(all),
@@ -96,6 +99,23 @@ fn memory(all: &[Measured]) -> Vec<Picture> {
         });
     }
     pictures
+}
+
+fn deployed(all: &[Measured]) -> Vec<Picture> {
+    let panel = |title: &str, label: &str, figure| Panel {
+        title: title.to_owned(),
+        x: axis("concurrent callers", Scale::Log),
+        y: axis(label, Scale::Log),
+        series: lines(all, CLIENTS, figure, system),
+    };
+    vec![Picture {
+        name: "deployed",
+        title: "The library in three processes, with TCP and a log on disk".to_owned(),
+        note: format!("64-byte values; median and spread of {}", rounds(all)),
+        columns: 2,
+        panels: vec![panel("Throughput", "operations/s", PER_SECOND), panel("p99 latency", "µs", "p99_us")],
+        rows: Vec::new(),
+    }]
 }
 
 fn durable(all: &[Measured]) -> Vec<Picture> {

@@ -5,7 +5,7 @@ use super::{
     DRAIN_MAX, Running,
     inbox::{Request, Submit},
 };
-use crate::memory::workload::{Put, Table};
+use crate::workload::{Put, Table};
 use std::{collections::VecDeque, sync::Arc};
 use tokio::{
     sync::{mpsc, oneshot},

@@ -1,6 +1,6 @@
 //! The way to a replica that is a task with a channel, for every system that leaves this to its user.
 
-use crate::memory::workload::{Client, Put};
+use crate::workload::{Client, Put};
 use tokio::sync::{mpsc, oneshot};
 
 /// An operation, and where its reply goes.

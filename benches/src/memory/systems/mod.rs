@@ -5,7 +5,6 @@
 mod floor;
 mod inbox;
 mod omnipaxos;
-mod one_task;
 mod openraft;
 mod openraft_0_10;
 mod openraft_0_9;
@@ -13,8 +12,8 @@ mod raft_rs;
 mod viewstamped;
 mod vsr;
 
-use super::{
-    load::{self, Load},
+use crate::{
+    callers::{self, Figures},
     workload::Client,
 };
 use std::{future::Future, time::Duration};
@@ -28,7 +27,6 @@ const DRAIN_MAX: usize = 4096;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum System {
     Vsr,
-    OneTask,
     Floor,
     ViewstampedReplication,
     #[value(name = "openraft-0.9")]
@@ -39,20 +37,10 @@ pub(crate) enum System {
     Raft,
 }
 
-/// What limits everyone here, or is compared with it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
-    Ours,
-    /// No protocol: as fast as it could possibly be.
-    Limit,
-    Peer,
-}
-
 impl System {
     /// Those that are measured unless `--only` names others.
-    pub(crate) const DEFAULT: [Self; 8] = [
+    pub(crate) const DEFAULT: [Self; 7] = [
         Self::Vsr,
-        Self::OneTask,
         Self::Floor,
         Self::ViewstampedReplication,
         Self::OpenraftNine,
@@ -64,25 +52,12 @@ impl System {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Vsr => "vsr",
-            Self::OneTask => "one-task",
             Self::Floor => "floor",
             Self::ViewstampedReplication => "viewstamped-replication",
             Self::OpenraftNine => "openraft-0.9",
             Self::OpenraftTen => "openraft-0.10",
             Self::Omnipaxos => "omnipaxos",
             Self::Raft => "raft",
-        }
-    }
-
-    pub(crate) fn kind(self) -> Kind {
-        match self {
-            Self::Vsr => Kind::Ours,
-            Self::OneTask | Self::Floor => Kind::Limit,
-            Self::ViewstampedReplication
-            | Self::OpenraftNine
-            | Self::OpenraftTen
-            | Self::Omnipaxos
-            | Self::Raft => Kind::Peer,
         }
     }
 
@@ -95,10 +70,9 @@ impl System {
         clients: usize,
         time: Duration,
         allocations: Option<fn() -> u64>,
-    ) -> Result<Load, String> {
+    ) -> Result<Figures, String> {
         match self {
             Self::Vsr => measure::<vsr::Group>(clients, time, allocations).await,
-            Self::OneTask => measure::<one_task::Task>(clients, time, allocations).await,
             Self::Floor => measure::<floor::Group>(clients, time, allocations).await,
             Self::ViewstampedReplication => measure::<viewstamped::Group>(clients, time, allocations).await,
             Self::OpenraftNine => measure::<openraft_0_9::Group>(clients, time, allocations).await,
@@ -122,7 +96,8 @@ async fn measure<R: Running>(
     clients: usize,
     time: Duration,
     allocations: Option<fn() -> u64>,
-) -> Result<Load, String> {
+) -> Result<Figures, String> {
     let running = R::start().await?;
-    load::run((0..clients).map(|_| running.client()).collect(), time, allocations).await
+    let clients = (0..clients).map(|_| running.client()).collect();
+    Ok(callers::run(clients, time, allocations).await?.0)
 }

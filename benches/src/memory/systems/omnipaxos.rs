@@ -10,7 +10,7 @@ use super::{
     DRAIN_MAX, LOG_MAX, Running,
     inbox::{Company, Request, Submit},
 };
-use crate::memory::workload::{Put, Table};
+use crate::workload::{Put, Table};
 use omnipaxos::{
     ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig,
     messages::{Message as Protocol, sequence_paxos::PaxosMsg},

@@ -54,8 +54,8 @@ macro_rules! group {
 
         pub(super) struct OneClient($replica);
 
-        impl crate::memory::workload::Client for OneClient {
-            async fn put(&mut self, put: crate::memory::workload::Put) -> Result<u64, String> {
+        impl crate::workload::Client for OneClient {
+            async fn put(&mut self, put: crate::workload::Put) -> Result<u64, String> {
                 self.0.client_write(put).await.map(|written| written.data).map_err(said)
             }
         }

@@ -6,8 +6,8 @@
 
 use super::openraft::group;
 use crate::{
-    memory::workload::Table,
     openraft::v0_10::{Log, Machine, Types},
+    workload::Table,
 };
 use openraft_0_10::{
     OptionalSend, Raft, RaftNetworkV2,

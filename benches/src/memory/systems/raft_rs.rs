@@ -12,7 +12,7 @@ use super::{
     DRAIN_MAX, LOG_MAX, Running,
     inbox::{Company, Request, Submit},
 };
-use crate::memory::workload::{Put, Table};
+use crate::workload::{Put, Table};
 use raft::{
     Config, RawNode, StateRole,
     eraftpb::{ConfState, Entry, Message as Protocol, MessageType},

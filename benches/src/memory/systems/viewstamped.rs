@@ -6,7 +6,7 @@
 //! the log; the crate makes one by copying the table.
 
 use super::{DRAIN_MAX, LOG_MAX, Running, inbox::Company};
-use crate::memory::workload::{self, Put, Table};
+use crate::workload::{self, Put, Table};
 use std::collections::HashMap;
 use tokio::{
     sync::{mpsc, oneshot},

@@ -3,7 +3,7 @@
 //! the free form.
 
 use super::Running;
-use crate::memory::workload::{Client, Put, Table};
+use crate::workload::{Client, Put, Table};
 use bytes::Bytes;
 use std::ops::Range;
 use vsr_actor::{Cluster, Commit, Payload, PayloadError, StateMachine};

@@ -3,7 +3,7 @@
 //! Whoever does not lead says who does, if it knows: `-LEADER 2`.
 
 use super::Types;
-use crate::memory::workload::Put;
+use crate::workload::Put;
 use openraft_0_9::{
     Raft,
     error::{ClientWriteError, ForwardToLeader, RaftError},

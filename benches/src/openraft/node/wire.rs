@@ -12,7 +12,7 @@ use tokio::{
     net::TcpStream,
 };
 
-use crate::memory::workload::Table;
+use crate::workload::Table;
 
 const FORM: bincode::config::Configuration = bincode::config::standard();
 

@@ -1,8 +1,9 @@
-//! Closed loop: each client sends its next operation when the reply to the one before has come.
+//! Callers in a closed loop: each sends its next operation when it has the reply to the previous one.
 
-use super::workload::{Client, Puts};
+use crate::workload::{Client, Puts};
 use hdrhistogram::Histogram;
 use rustix::time::{ClockId, clock_gettime};
+use serde::{Deserialize, Serialize};
 use std::{
     sync::{
         Arc,
@@ -19,28 +20,29 @@ const WARMING: u8 = 0;
 const MEASURING: u8 = 1;
 const OVER: u8 = 2;
 
-/// What a load came to.
-#[derive(Clone, Debug)]
-pub(crate) struct Load {
+/// The result of one measurement. Builds exchange it as JSON, so the field names must not change.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Figures {
     pub(crate) operations: u64,
-    pub(crate) took: Duration,
-    pub(crate) p50: Duration,
-    pub(crate) p99: Duration,
-    /// User and system time of the whole process: replicas, clients and runtime.
-    pub(crate) processor: Duration,
-    /// Allocations of the whole process, if this program counts them.
-    pub(crate) allocations: Option<u64>,
+    pub(crate) seconds: f64,
+    pub(crate) p50_us: f64,
+    pub(crate) p99_us: f64,
+    /// User and system time of the whole process.
+    pub(crate) cpu_ns_per_operation: f64,
+    /// `None` unless this binary counts allocations.
+    pub(crate) allocations_per_operation: Option<f64>,
 }
 
-/// Lets all clients run, and measures for `time` after the warm-up.
+/// Runs the callers and measures for `time` after the warm-up. Also returns the number of all acknowledged
+/// operations, including those outside the measurement.
 ///
 /// # Errors
-/// The first that a client met: a system that fails under this load is not worth a figure.
+/// An operation failed, or none completed.
 pub(crate) async fn run<C: Client>(
     clients: Vec<C>,
     time: Duration,
     allocations: Option<fn() -> u64>,
-) -> Result<Load, String> {
+) -> Result<(Figures, u64), String> {
     let phase = Arc::new(AtomicU8::new(WARMING));
     let mut tasks = JoinSet::new();
     for (number, client) in (1..).zip(clients) {
@@ -53,24 +55,38 @@ pub(crate) async fn run<C: Client>(
     phase.store(OVER, Ordering::Relaxed);
     let (took, processor) = (begun.elapsed(), processor_time() - processor);
     let allocations = allocations.map(|count| count()).zip(allocated).map(|(after, before)| after - before);
-    let mut all = histogram()?;
+    let (mut all, mut acknowledged) = (histogram()?, 0);
     while let Some(ended) = tasks.join_next().await {
-        all.add(ended.map_err(|error| error.to_string())??).map_err(|error| error.to_string())?;
+        let (latencies, count) = ended.map_err(|error| error.to_string())??;
+        all.add(latencies).map_err(|error| error.to_string())?;
+        acknowledged += count;
     }
-    let quantile = |quantile| Duration::from_nanos(all.value_at_quantile(quantile));
-    Ok(Load { operations: all.len(), took, p50: quantile(0.5), p99: quantile(0.99), processor, allocations })
+    if all.is_empty() {
+        return Err("no operation was committed".to_owned());
+    }
+    let each = |total: f64| total / all.len() as f64;
+    let figures = Figures {
+        operations: all.len(),
+        seconds: took.as_secs_f64(),
+        p50_us: all.value_at_quantile(0.5) as f64 / 1e3,
+        p99_us: all.value_at_quantile(0.99) as f64 / 1e3,
+        cpu_ns_per_operation: each(processor.as_nanos() as f64),
+        allocations_per_operation: allocations.map(|count| each(count as f64)),
+    };
+    Ok((figures, acknowledged))
 }
 
-/// One reading of the clock an operation: the end of one is the beginning of the next.
+/// Reads the clock once per operation: the end of one is the start of the next.
 async fn put<C: Client>(
     mut client: C,
     puts: Puts,
     mut histogram: Histogram<u32>,
     phase: Arc<AtomicU8>,
-) -> Result<Histogram<u32>, String> {
-    let mut begun = Instant::now();
+) -> Result<(Histogram<u32>, u64), String> {
+    let (mut begun, mut acknowledged) = (Instant::now(), 0);
     for put in puts {
         client.put(put).await?;
+        acknowledged += 1;
         let ended = Instant::now();
         match phase.load(Ordering::Relaxed) {
             WARMING => {}
@@ -79,7 +95,7 @@ async fn put<C: Client>(
         }
         begun = ended;
     }
-    Ok(histogram)
+    Ok((histogram, acknowledged))
 }
 
 /// Of nanoseconds, up to ten seconds, to one in a hundred: small, for a thousand of them must not fill the caches.

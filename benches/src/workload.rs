@@ -17,7 +17,7 @@ pub(crate) struct Put {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Table {
     rows: HashMap<[u8; 16], ([u8; 32], [u8; 32])>,
-    puts: u64,
+    pub(crate) puts: u64,
 }
 
 impl Table {
