@@ -2,7 +2,7 @@
 
 use crate::{
     Snapshot,
-    codec::{self, StoredType},
+    codec::{self, PayloadError, StoredType},
     random::mix,
 };
 use bytes::Bytes;
@@ -365,16 +365,6 @@ pub trait Payload: Sized + Send + 'static {
     fn unfit<const HAS_NAMES: bool>() -> Option<String> {
         None
     }
-}
-
-/// Bytes that are no value of the type they were decoded as.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("these bytes are no {wanted}: {why}")]
-pub struct PayloadError {
-    /// The type that was wanted.
-    pub wanted: &'static str,
-    /// What is wrong.
-    pub why: String,
 }
 
 impl<T: Serialize + DeserializeOwned + Send + 'static> Payload for T {

@@ -51,10 +51,11 @@ pub use backup::{Backup, BackupError};
 #[expect(deprecated, reason = "programs that use the former name go on working")]
 pub use builder::Builder;
 pub use builder::ReplicaBuilder;
-pub use callbacks::{Commit, Payload, PayloadError, Raw, StateMachine};
+pub use callbacks::{Commit, Payload, Raw, StateMachine};
 pub use client::read_job::{Stale, Token};
 pub use client::{Client, PrimaryChanges, PrimaryHint, RequestId, Ticket};
 pub use cluster::{Cluster, ClusterBuilder};
+pub use codec::PayloadError;
 pub use config::{ClientConfig, Config, ConfigError, Mailboxes};
 pub use error::{ClusterError, ErrorChain, Outcome, ReplicaError, RequestError};
 pub use groups::{Node, NodeError, NodeNetwork, NodeTransport, Registry, RegistryError, Routed};

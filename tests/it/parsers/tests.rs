@@ -10,7 +10,7 @@ use std::{
     fs, iter,
     sync::{Mutex, MutexGuard, PoisonError},
 };
-use vsr_actor::{FileLog, LogStorage, Persisted, Snapshot};
+use vsr_actor::{FileLog, LogStorage, Payload, Persisted, Snapshot};
 use vsr_core::{
     ClusterId, EpochNumber, GroupId, Incarnation, Membership, OpNumber, Record, ReplicaId, ViewNumber,
 };
@@ -119,6 +119,15 @@ fn the_announced_length_of_a_key_allocates_little() {
     let snapshot =
         [&[3][..], &[0; 24], &1_u64.to_le_bytes(), &[0; 9], &(16_u32 << 20).to_le_bytes()].concat();
     assert!(!with_bounded_memory(|mut bytes| Store::default().restore(&mut bytes).is_ok(), &snapshot, 1));
+}
+
+#[test]
+fn the_announced_length_of_a_string_in_an_operation_allocates_nothing() {
+    let _turn = alone();
+    // Below the size limit of an operation, which would otherwise refuse it.
+    let length = (32_u64 << 20).to_le_bytes();
+    assert!(!with_bounded_memory(|bytes| String::decode(bytes.to_vec().into()).is_ok(), &length, 1));
+    assert!(!with_bounded_memory(|bytes| bytes::Bytes::decode(bytes.to_vec().into()).is_ok(), &length, 1));
 }
 
 #[test]

@@ -1,72 +1,51 @@
-//! The form that names fields and variants, for types that change: MessagePack. Of the well-kept formats with names it writes the fewest bytes, about
-//! twice as many as bincode, and takes two to three times as long.
+//! Encodes and decodes values with field and variant names, for types that change between versions.
 //!
-//! Each value begins with a mark. What has none was written before its state machine wanted names, by bincode.
+//! The format is MessagePack, which takes about twice the bytes of bincode and two to three times as long.
+//! Each value starts with a mark. A value without it was written by bincode, before names were enabled.
 
 use super::{
-    Form, UnreadableState, WrittenState, decode, examine, nesting, reading, restore, writing, wrong,
+    error::{PayloadError, UnreadableState, invalid_snapshot},
+    formats::{Format, Named},
+    layout::probe::samples,
+    nesting::{DepthLimit, NAMED_MAX, on_large_stack, read_nested, with_remedy, write_nested},
+    round_trip::check_named,
+    serializer::{Observed, WriteObserver},
+    unnamed::{WrittenState, decode, restore},
+    verified::Unverified,
 };
-use crate::PayloadError;
 use serde::{
     Serialize,
-    de::{DeserializeOwned, DeserializeSeed, IgnoredAny},
+    de::{DeserializeOwned, IgnoredAny},
 };
 use std::{
-    any::type_name,
     cell::Cell,
-    io::{self, Cursor, Read, Write},
-    marker::PhantomData,
+    io::{self, Read, Write},
 };
 
-/// Nothing of bincode begins like this that begins with a variant, a length, a text or, in a state, a number of more than a byte. Another operation may by
-/// chance, so one that is not MessagePack is read without names.
+/// In bincode, no variant, length or string starts with these bytes, nor does a multi-byte number in a state.
+/// Other operations may by chance, so one that is not valid MessagePack is decoded without names.
 const MARK: [u8; MARK_BYTES] = [0xff, 0xc1, 0xc1, 0xff];
 
 pub(crate) const MARK_BYTES: usize = 4;
 
-/// Whether a value was written with names.
+/// Returns whether a value was written with names.
 pub(crate) fn is_named(bytes: &[u8]) -> bool {
     bytes.starts_with(&MARK)
 }
 
-/// What MessagePack writes where there is nothing.
+/// MessagePack's encoding of `None` and `()`.
 const NIL: u8 = 0xc0;
 
 const REMEDY: &str = "Give fields that are not always written `#[serde(default)]`, write all that is read, and keep \
      no `Option` in an `Option`; or give the type a form of its own";
 
-pub(super) struct Named;
-
-impl Form for Named {
-    const NAME: u64 = 0x27d4_eb2f_1656_67c5;
-
-    fn write(value: &impl Serialize, into: &mut Vec<u8>) -> Result<(), String> {
-        write_named(value, into)
-    }
-
-    fn read<T: DeserializeOwned>(from: &[u8], notes: &reading::Notes) -> Result<T, String> {
-        let mut decoder = rmp_serde::Deserializer::new(Cursor::new(from));
-        decoder.set_max_depth(nesting::READ_MAX as usize);
-        let seed = reading::Noted::new(PhantomData::<T>, notes);
-        let value = seed.deserialize(&mut decoder).map_err(|error| error.to_string())?;
-        match from.len() as u64 - decoder.position() {
-            0 => Ok(value),
-            more => Err(format!("{more} bytes follow it")),
-        }
-    }
-}
-
-fn write_named(value: &impl Serialize, into: &mut impl Write) -> Result<(), String> {
-    rmp_serde::encode::write_named(into, value).map_err(|error| error.to_string())
-}
-
-/// Shows the watcher how much is written, and how it ends.
-struct Seen<'a, W> {
+/// Tracks the number of bytes written, and the last of them.
+struct TrackingWriter<'a, W> {
     into: &'a mut W,
     written: &'a Cell<(usize, u8)>,
 }
 
-impl<W: Write> Write for Seen<'_, W> {
+impl<W: Write> Write for TrackingWriter<'_, W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let count = self.into.write(bytes)?;
         if let Some(last) = bytes[..count].last() {
@@ -80,18 +59,18 @@ impl<W: Write> Write for Seen<'_, W> {
     }
 }
 
-/// Looks out for what `super::writing::Scout` does, and for an `Option` that holds nothing: that is read as `None`.
-struct NamedScout<'a> {
-    scout: writing::Scout,
-    written: &'a Cell<(usize, u8)>,
-    holds_nothing: Cell<bool>,
+/// Collects unverified cases, and detects a `Some` whose content is nil, which would be decoded as `None`.
+struct NamedObserver {
+    unverified: Unverified,
+    written: Cell<(usize, u8)>,
+    has_nil_in_some: Cell<bool>,
 }
 
-impl writing::Watch for NamedScout<'_> {
+impl WriteObserver for NamedObserver {
     type Fields = ();
 
-    fn form(&self, of: fn() -> u64, form: u64) {
-        self.scout.form(of, form);
+    fn case(&self, type_number: fn() -> u64, case: u64) {
+        self.unverified.case(type_number, case);
     }
 
     fn some_begins(&self) -> usize {
@@ -100,114 +79,97 @@ impl writing::Watch for NamedScout<'_> {
 
     fn some_ends(&self, begun: usize) {
         if self.written.get() == (begun + 1, NIL) {
-            self.holds_nothing.set(true);
+            self.has_nil_in_some.set(true);
         }
     }
 
-    /// Whether it may be left out is a matter of its type.
-    fn skipped(&self, of: fn() -> u64, field: &'static str) {
+    /// With names, only the type decides whether a field may be missing, so this is a case like any other.
+    fn skipped(&self, type_number: fn() -> u64, field: &'static str) {
         let field = field.bytes().fold(0, |hash: u64, byte| hash.rotate_left(5) ^ u64::from(byte));
-        self.scout.form(of, field | 1 << 63);
+        self.case(type_number, field | 1 << 63);
     }
 }
 
-/// Appends a value, mark first, and what is not known yet about its type.
-fn write<T: Serialize>(value: &T, into: &mut Vec<u8>) -> Result<super::Doubts, String> {
+/// Appends the mark and a value, and returns the value's unverified cases.
+fn write<T: Serialize>(value: &T, into: &mut Vec<u8>) -> Result<Unverified, String> {
     into.extend_from_slice(&MARK);
-    let written = Cell::new((0, 0));
-    let holds_nothing = Cell::new(false);
-    let scout = NamedScout { scout: writing::Scout::new(Named::NAME), written: &written, holds_nothing };
-    scout.scout.begin::<T>();
-    super::write_nested(nesting::NAMED_MAX, into, |levels, into| {
-        write_named(
-            &writing::Watched::new(value, &scout).within(levels),
-            &mut Seen { into, written: &written },
-        )
+    let unverified = Unverified::new::<T>(Named::ID);
+    let observer = NamedObserver { unverified, written: Cell::default(), has_nil_in_some: Cell::new(false) };
+    write_nested(NAMED_MAX, into, |levels, into| {
+        let mut into = TrackingWriter { into, written: &observer.written };
+        Named::write_stream(&Observed::new(value, &observer).within(levels), &mut into)
     })?;
-    if scout.holds_nothing.get() {
+    if observer.has_nil_in_some.get() {
         return Err(
             "an `Option` in it holds nothing, as `Some(None)` does, and would be read as `None`".into()
         );
     }
-    Ok(scout.scout.doubts())
+    Ok(observer.unverified)
 }
 
-/// Looks at what was written, if its type took forms that are new.
-fn settle<T: Serialize + DeserializeOwned>(doubts: super::Doubts, bytes: &[u8]) -> Result<(), String> {
-    if !doubts.forms.is_empty() && examine::by_name::<Named, T>(&bytes[MARK.len()..])? {
-        doubts.forms.into_iter().for_each(super::Known::remember);
-    }
-    Ok(())
+fn verify<T: Serialize + DeserializeOwned>(unverified: Unverified, bytes: &[u8]) -> Result<(), String> {
+    unverified.verify(|_| check_named::<T>(&bytes[MARK_BYTES..]))
 }
 
-/// Appends an operation or a reply, if it can be read back.
+/// Appends an operation or a reply if it can be decoded again.
 pub(crate) fn encode_named<T: Serialize + DeserializeOwned>(
     value: &T,
     into: &mut Vec<u8>,
 ) -> Result<(), PayloadError> {
     let before = into.len();
-    let written = write(value, into).and_then(|doubts| settle::<T>(doubts, &into[before..]));
+    let written = write(value, into).and_then(|unverified| verify::<T>(unverified, &into[before..]));
     written.map_err(|why| {
         into.truncate(before);
-        wrong::<T>(nesting::with_remedy(&why, REMEDY))
+        PayloadError::of::<T>(with_remedy(&why, REMEDY))
     })
 }
 
-/// Reads an operation or a reply, in whichever form it was written.
+/// Decodes an operation or a reply that was written with or without names.
 pub(crate) fn decode_named<T: DeserializeOwned>(from: &[u8]) -> Result<T, PayloadError> {
     let Some(named) = from.strip_prefix(&MARK) else { return decode(from) };
-    let notes = reading::Notes::off();
-    notes.at_any_depth(|| Named::read(named, &notes)).or_else(|why| {
-        // An unnamed value may begin with the mark by chance, but is then hardly well-formed MessagePack as well.
-        let is_named = nesting::on_large_stack(|| Named::read::<IgnoredAny>(named, &notes).is_ok());
-        Some(from).filter(|_| !is_named).and_then(|from| decode(from).ok()).ok_or_else(|| wrong::<T>(why))
+    read_nested(|depth| Named::read(named, depth, ())).or_else(|why| {
+        // An unnamed value may start with the mark by chance, but is then hardly valid MessagePack as well.
+        let is_named = read_nested(|depth| Named::read::<IgnoredAny>(named, depth, ())).is_ok();
+        let unnamed = if is_named { None } else { decode(from).ok() };
+        unnamed.ok_or_else(|| PayloadError::of::<T>(why))
     })
 }
 
-/// Returns a checksum of how generated values of a type are encoded with names. It shows attributes that only affect writing.
+/// Returns a checksum of how generated values of a type are encoded with names. It reveals attributes that
+/// only affect encoding.
 pub(crate) fn named_schema<T: Serialize + DeserializeOwned>() -> u64 {
     let (mut schema, mut bytes) = (0_u64, Vec::new());
-    super::layout::probe::samples::<T>(|value| {
+    samples::<T>(|value| {
         bytes.clear();
-        drop(write_named(&value, &mut bytes));
+        drop(Named::write(&value, &mut bytes));
         schema = crate::random::mix(schema ^ vsr_core::checksum(&bytes));
     });
     schema
 }
 
 impl WrittenState {
-    /// The same with names.
+    /// Like [`of`](Self::of), with names.
     pub(crate) fn named<T: Serialize + DeserializeOwned>(state: &T) -> Result<Self, UnreadableState> {
         let mut bytes = Vec::new();
-        match write(state, &mut bytes) {
-            Ok(doubts) => Ok(Self { bytes, doubts }),
-            Err(why) => Err(UnreadableState { state: type_name::<T>(), why, remedy: REMEDY }),
-        }
+        let unverified = write(state, &mut bytes).map_err(|why| UnreadableState::of::<T>(why, REMEDY))?;
+        Ok(Self { bytes, unverified })
     }
 
-    /// The bytes of one with names, if they can be read back.
+    /// Like [`into_bytes`](Self::into_bytes), with names.
     pub(crate) fn into_named_bytes<T: Serialize + DeserializeOwned>(
         self,
     ) -> Result<Vec<u8>, UnreadableState> {
-        let settled = settle::<T>(self.doubts, &self.bytes);
-        settled.map_err(|why| UnreadableState { state: type_name::<T>(), why, remedy: REMEDY })?;
+        verify::<T>(self.unverified, &self.bytes).map_err(|why| UnreadableState::of::<T>(why, REMEDY))?;
         Ok(self.bytes)
     }
 }
 
-/// Takes over a state, in whichever form it was written.
+/// Decodes a state that was written with or without names.
 pub(crate) fn restore_named<T: DeserializeOwned + 'static>(from: &mut dyn Read) -> io::Result<T> {
     let mut first = Vec::new();
-    from.take(MARK.len() as u64).read_to_end(&mut first)?;
+    from.take(MARK_BYTES as u64).read_to_end(&mut first)?;
     if first != MARK {
         return restore(&mut first.as_slice().chain(from));
     }
-    let mut decoder = rmp_serde::Deserializer::new(io::BufReader::new(from));
-    decoder.set_max_depth(nesting::READ_MAX as usize);
-    let notes = reading::Notes::off();
-    let seed = reading::Noted::new(PhantomData::<T>, &notes);
-    nesting::on_large_stack(|| seed.deserialize(&mut decoder)).map_err(|error| {
-        let why = format!("these bytes are no {}: {error}", type_name::<T>());
-        io::Error::new(io::ErrorKind::InvalidData, why)
-    })
+    on_large_stack(|| Named::read_stream(from, DepthLimit::LARGE_STACK)).map_err(invalid_snapshot::<T>)
 }

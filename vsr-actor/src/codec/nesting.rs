@@ -1,7 +1,10 @@
 //! Limits how deeply values are nested, and provides the stack for that depth.
 //!
-//! serde recurses once per level. A debug build needs up to 8 KiB for each, so the 2 MiB of a tokio worker end long before the limit. A value
-//! is therefore first processed with the limit [`SHALLOW`], and again on a large stack if it is deeper.
+//! serde recurses once per level. A debug build needs up to 8 KiB for each, so the 2 MiB of a tokio worker
+//! run out long before the limit. A value is therefore first processed with the limit [`SHALLOW`], and again
+//! on a large stack if it is deeper.
+
+use std::cell::Cell;
 
 /// The deepest nesting of a named value. The MessagePack decoder of release `ba03735` reads 1023 levels.
 pub(super) const NAMED_MAX: u32 = 1000;
@@ -13,24 +16,75 @@ pub(super) const UNNAMED_MAX: u32 = 4000;
 pub(super) const READ_MAX: u32 = 8192;
 
 /// The depth for which the caller's stack is enough.
-pub(super) const SHALLOW: u32 = 32;
+const SHALLOW: u32 = 32;
 
 const TOO_DEEP: &str = "it is nested more than";
 
+/// The number of levels that a decoder may still enter.
+#[derive(Clone, Copy)]
+pub(super) struct DepthLimit<'a> {
+    /// Includes one level for the outermost value.
+    levels: u32,
+    /// An error alone would not show that the limit was exceeded, because a type may catch errors.
+    exceeded: Option<&'a Cell<bool>>,
+}
+
+impl DepthLimit<'_> {
+    /// The limit inside [`on_large_stack`].
+    pub(super) const LARGE_STACK: Self = Self { levels: READ_MAX + 1, exceeded: None };
+
+    /// Returns the limit for the next level.
+    #[inline]
+    pub(super) fn descend<E: serde::de::Error>(self) -> Result<Self, E> {
+        match self.levels.checked_sub(1) {
+            Some(levels) => Ok(Self { levels, ..self }),
+            None => Err(self.error()),
+        }
+    }
+
+    // Kept out of `descend`, which runs for every byte of a `Vec<u8>` and must be small enough to inline.
+    #[inline(never)]
+    fn error<E: serde::de::Error>(self) -> E {
+        self.exceeded.inspect(|exceeded| exceeded.set(true));
+        E::custom(too_deep(READ_MAX))
+    }
+}
+
+/// Calls `read` on the current stack, and again on a large stack if the value is deep.
+#[inline]
+pub(super) fn read_nested<T>(read: impl Fn(DepthLimit<'_>) -> T) -> T {
+    let exceeded = Cell::new(false);
+    let value = read(DepthLimit { levels: SHALLOW + 1, exceeded: Some(&exceeded) });
+    if exceeded.get() { on_large_stack(|| read(DepthLimit::LARGE_STACK)) } else { value }
+}
+
+/// Calls `write` with the number of levels that the current stack allows. If the value is deeper, calls it
+/// again on a large stack with `limit`.
+#[inline]
+pub(super) fn write_nested(
+    limit: u32,
+    into: &mut Vec<u8>,
+    write: impl Fn(u32, &mut Vec<u8>) -> Result<(), String>,
+) -> Result<(), String> {
+    let before = into.len();
+    match write(SHALLOW, into) {
+        Err(why) if is_too_deep(&why) => on_large_stack(|| {
+            into.truncate(before);
+            write(limit, into).map_err(|why| if is_too_deep(&why) { too_deep(limit) } else { why })
+        }),
+        written => written,
+    }
+}
+
 /// Runs `work` on a stack that is large enough for the limits. Only the pages that it touches take memory.
-#[cold]
-#[inline(never)]
 pub(super) fn on_large_stack<T>(work: impl FnOnce() -> T) -> T {
     stacker::grow(96 << 20, work)
 }
 
-/// Returns whether a reason says that a limit was exceeded.
-#[cold]
-pub(super) fn is_too_deep(why: &str) -> bool {
+fn is_too_deep(why: &str) -> bool {
     why.contains(TOO_DEEP)
 }
 
-#[cold]
 pub(super) fn too_deep(limit: u32) -> String {
     format!(
         "{TOO_DEEP} {limit} levels deep, which is the limit. Keep the nodes in a `Vec` or a map, and link them by index"

@@ -1,6 +1,11 @@
 //! Gives the replica access to the layout of a serde type, which it only knows as a `Payload` or a `Snapshot`.
 
-use super::{Form, Layout, Operation, State, layout::probe::probe, reading::Notes};
+use super::{
+    formats::{Format, Operation, State},
+    layout::{Layout, probe::probe},
+    nesting::{DepthLimit, read_nested},
+    read_trace::{ReadTrace, Recorder},
+};
 use crate::panics::caught;
 use serde::de::DeserializeOwned;
 use std::{
@@ -16,7 +21,7 @@ use std::{
 pub struct StoredType {
     id: TypeId,
     probe: fn() -> Layout,
-    read: fn(&[u8], &Notes) -> Result<(), String>,
+    read: fn(&[u8], DepthLimit<'_>, Recorder<'_>) -> Result<(), String>,
 }
 
 /// Probing runs once per type, because a process may start thousands of replicas.
@@ -54,11 +59,11 @@ impl StoredType {
         Self::of::<State, T>()
     }
 
-    fn of<F: Form, T: DeserializeOwned + 'static>() -> Self {
+    fn of<F: Format, T: DeserializeOwned + 'static>() -> Self {
         Self {
             id: TypeId::of::<T>(),
             probe: || probe::<T>(drop).layout,
-            read: |bytes, notes| F::read::<T>(bytes, notes).map(drop),
+            read: |bytes, depth, recorder| F::read::<T>(bytes, depth, recorder).map(drop),
         }
     }
 
@@ -78,6 +83,8 @@ impl StoredType {
     /// # Errors
     /// The bytes are not a value of the type.
     pub(crate) fn record(self, bytes: &[u8], layout: &mut Layout) -> Result<(), String> {
-        Notes::recording(layout, |notes| caught(|| notes.at_any_depth(|| (self.read)(bytes, notes)))?)
+        ReadTrace::fill_layout(layout, |recorder| {
+            caught(|| read_nested(|depth| (self.read)(bytes, depth, recorder)))?
+        })
     }
 }

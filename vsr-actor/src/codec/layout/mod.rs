@@ -2,7 +2,7 @@
 //!
 //! Unnamed bytes do not show that a field has moved, so replicas store the layout with the data and [compare] it with that of the running
 //! binary. serde has no reflection: a layout is filled in by watching `Deserialize`, either on generated values ([`probe`]) or on stored
-//! bytes ([`super::reading`]). A part that neither has reached stays [`Part::Unknown`], which never counts as equal.
+//! bytes ([`super::read_trace`]). A part that neither has reached stays [`Part::Unknown`], which never counts as equal.
 
 mod compare;
 mod format_1;

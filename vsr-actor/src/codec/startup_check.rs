@@ -1,23 +1,29 @@
-//! Types that their form cannot carry, found before anything is stored. serde has no description of types, so values are [made up](super::layout::probe) and go through
-//! their form and back. A type that accepts few of them may still hide something: each real value that takes a new form is looked at, too.
+//! Finds types that their encoding cannot represent, before any value is stored.
 //!
-//! Whether there are names is a constant, which keeps the compiler from the code of the other form.
+//! serde has no reflection, so [generated values](super::layout::probe) make a round trip. A type that rejects
+//! most of them can still hide a problem, which the round trip of the first real value then finds.
+//!
+//! `HAS_NAMES` is a constant so that the compiler generates no code for the other encoding.
 
-use super::{REMEDY, WrittenState, encode_checked, encode_named, layout::probe::probe};
+use super::{
+    layout::probe::probe,
+    named::encode_named,
+    unnamed::{REMEDY, WrittenState, encode_checked},
+};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     any::{TypeId, type_name},
-    collections::HashMap,
+    collections::BTreeMap,
     sync::{Mutex, PoisonError},
 };
 
-/// What a type is used for, the type, and whether it is written with names.
-type Asked = (&'static str, TypeId, bool);
+/// The role of a type, the type, and whether it is written with names.
+type Key = (&'static str, TypeId, bool);
 
-/// What was found: a process may start a thousand replicas of one type.
-static FOUND: Mutex<Option<HashMap<Asked, Option<String>>>> = Mutex::new(None);
+/// Each type is checked once, because a process may start thousands of replicas.
+static RESULTS: Mutex<BTreeMap<Key, Option<String>>> = Mutex::new(BTreeMap::new());
 
-/// Why an operation could not be read back.
+/// Returns why operations of this type could not be decoded, or `None` if no problem is found.
 pub(crate) fn unfit_operation<T, const HAS_NAMES: bool>() -> Option<String>
 where
     T: Serialize + DeserializeOwned + 'static,
@@ -30,7 +36,7 @@ where
     })
 }
 
-/// Why a state could not be restored.
+/// Returns why a state of this type could not be restored, or `None` if no problem is found.
 pub(crate) fn unfit_state<T, const HAS_NAMES: bool>() -> Option<String>
 where
     T: Serialize + DeserializeOwned + 'static,
@@ -49,9 +55,10 @@ fn unfit<T: DeserializeOwned + 'static, const HAS_NAMES: bool>(
     what: &'static str,
     check: impl Fn(&T) -> Result<(), String>,
 ) -> Option<String> {
-    let asked = (what, TypeId::of::<T>(), HAS_NAMES);
-    if let Some(known) = found(|found| found.get(&asked).cloned()) {
-        return known;
+    let key = (what, TypeId::of::<T>(), HAS_NAMES);
+    let results = || RESULTS.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(known) = results().get(&key) {
+        return known.clone();
     }
     let mut why = None;
     let explored = probe::<T>(|value| {
@@ -65,10 +72,6 @@ fn unfit<T: DeserializeOwned + 'static, const HAS_NAMES: bool>(
         ));
     }
     let why = why.map(|why| format!("{}: {why}", type_name::<T>()));
-    found(|found| found.insert(asked, why.clone()));
+    results().insert(key, why.clone());
     why
-}
-
-fn found<T>(look: impl FnOnce(&mut HashMap<Asked, Option<String>>) -> T) -> T {
-    look(FOUND.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_default())
 }

@@ -1,0 +1,206 @@
+//! The three binary formats. Logs and snapshots contain them, so none may ever change.
+
+use super::{
+    deserializer::{Guarded, ReadObserver},
+    nesting::{DepthLimit, READ_MAX},
+    strings::{Borrowed, Forwarded, Stream, TRUNCATED, describe_io},
+};
+use bincode::{
+    config::{self, Config},
+    enc::write::Writer,
+    error::{DecodeError, EncodeError},
+    serde::{DecodeError as SerdeDecodeError, EncodeError as SerdeEncodeError, OwnedSerdeDecoder},
+};
+use serde::{
+    Serialize,
+    de::{DeserializeOwned, DeserializeSeed},
+};
+use std::{
+    cell::RefCell,
+    io::{BufReader, Read, Write},
+};
+
+/// A binary format. Its errors are texts that describe the cause.
+pub(super) trait Format {
+    /// Separates the verified cases of this format from those of others. Any number far from theirs will do.
+    const ID: u64;
+
+    /// Appends a value. After an error, a part of it may remain.
+    fn write(value: &impl Serialize, into: &mut Vec<u8>) -> Result<(), String>;
+
+    fn read<T: DeserializeOwned>(
+        from: &[u8],
+        depth: DepthLimit<'_>,
+        observer: impl ReadObserver,
+    ) -> Result<T, String>;
+}
+
+/// Operations and replies: bincode with integers of fixed width. Trailing bytes are an error.
+pub(super) struct Operation;
+
+/// States: bincode with integers of variable width, read from a stream.
+pub(super) struct State;
+
+/// Values with field and variant names: MessagePack.
+pub(super) struct Named;
+
+pub(super) const OPERATION_BYTES_MAX: usize = 64 << 20;
+
+impl Operation {
+    pub(super) fn config() -> impl Config {
+        config::standard().with_fixed_int_encoding().with_limit::<OPERATION_BYTES_MAX>()
+    }
+
+    /// Returns the value at the start of `from`, and its length in bytes.
+    #[inline]
+    pub(super) fn read_prefix<T: DeserializeOwned>(
+        from: &[u8],
+        depth: DepthLimit<'_>,
+        observer: impl ReadObserver,
+    ) -> Result<(T, usize), DecodeError> {
+        bincode::serde::seed_decode_from_slice(Guarded::seed(depth, Borrowed, observer), from, Self::config())
+    }
+}
+
+impl Format for Operation {
+    const ID: u64 = 0x5bd1_e995_9d1f_4a3b;
+
+    #[inline]
+    fn write(value: &impl Serialize, into: &mut Vec<u8>) -> Result<(), String> {
+        write_bincode(value, into, Self::config()).map_err(describe_encode)
+    }
+
+    #[inline]
+    fn read<T: DeserializeOwned>(
+        from: &[u8],
+        depth: DepthLimit<'_>,
+        observer: impl ReadObserver,
+    ) -> Result<T, String> {
+        let (value, length) = Self::read_prefix(from, depth, observer).map_err(describe_decode)?;
+        refuse_trailing(from.len() - length).map(|()| value)
+    }
+}
+
+impl State {
+    /// Reads one value, and no byte after it.
+    pub(super) fn read_stream<T: DeserializeOwned>(
+        from: &mut dyn Read,
+        depth: DepthLimit<'_>,
+        observer: impl ReadObserver,
+    ) -> Result<T, String> {
+        let stream = Stream(&RefCell::new(from));
+        let mut decoder = OwnedSerdeDecoder::from_reader(stream, config::standard());
+        Guarded::seed(depth, stream, observer).deserialize(decoder.as_deserializer()).map_err(describe_decode)
+    }
+}
+
+impl Format for State {
+    const ID: u64 = 0xc2b2_ae3d_27d4_eb4f;
+
+    fn write(value: &impl Serialize, into: &mut Vec<u8>) -> Result<(), String> {
+        write_bincode(value, into, config::standard()).map_err(describe_encode)
+    }
+
+    fn read<T: DeserializeOwned>(
+        mut from: &[u8],
+        depth: DepthLimit<'_>,
+        observer: impl ReadObserver,
+    ) -> Result<T, String> {
+        Self::read_stream(&mut from, depth, observer)
+    }
+}
+
+impl Named {
+    pub(super) fn write_stream(value: &impl Serialize, into: &mut impl Write) -> Result<(), String> {
+        rmp_serde::encode::write_named(into, value).map_err(|error| error.to_string())
+    }
+
+    /// Reads one value, and possibly bytes after it.
+    pub(super) fn read_stream<T: DeserializeOwned>(
+        from: &mut dyn Read,
+        depth: DepthLimit<'_>,
+    ) -> Result<T, String> {
+        Self::read_from(BufReader::new(from), depth, ())
+    }
+
+    fn read_from<T: DeserializeOwned>(
+        from: impl Read,
+        depth: DepthLimit<'_>,
+        observer: impl ReadObserver,
+    ) -> Result<T, String> {
+        let mut decoder = rmp_serde::Deserializer::new(from);
+        decoder.set_max_depth(READ_MAX as usize);
+        Guarded::seed(depth, Forwarded, observer).deserialize(&mut decoder).map_err(|error| error.to_string())
+    }
+}
+
+impl Format for Named {
+    const ID: u64 = 0x27d4_eb2f_1656_67c5;
+
+    fn write(value: &impl Serialize, into: &mut Vec<u8>) -> Result<(), String> {
+        Self::write_stream(value, into)
+    }
+
+    fn read<T: DeserializeOwned>(
+        mut from: &[u8],
+        depth: DepthLimit<'_>,
+        observer: impl ReadObserver,
+    ) -> Result<T, String> {
+        let value = Self::read_from(&mut from, depth, observer)?;
+        refuse_trailing(from.len()).map(|()| value)
+    }
+}
+
+#[inline]
+fn refuse_trailing(bytes: usize) -> Result<(), String> {
+    if bytes == 0 { Ok(()) } else { Err(format!("{bytes} bytes follow it")) }
+}
+
+#[inline]
+pub(super) fn write_bincode(
+    value: &impl Serialize,
+    into: &mut Vec<u8>,
+    config: impl Config,
+) -> Result<(), EncodeError> {
+    struct Append<'a>(&'a mut Vec<u8>);
+
+    impl Writer for Append<'_> {
+        #[inline]
+        fn write(&mut self, bytes: &[u8]) -> Result<(), EncodeError> {
+            // serde writes a `Vec<u8>` byte by byte, and `push` is inlined in builds where the copy is not.
+            match bytes {
+                [byte] => self.0.push(*byte),
+                _ => self.0.extend_from_slice(bytes),
+            }
+            Ok(())
+        }
+    }
+
+    bincode::serde::encode_into_writer(value, Append(into), config)
+}
+
+fn describe_encode(error: EncodeError) -> String {
+    match error {
+        EncodeError::Serde(SerdeEncodeError::SequenceMustHaveLength) => {
+            "a part of it does not say how long it is, as with `#[serde(flatten)]`".into()
+        }
+        EncodeError::OtherString(why) => why,
+        EncodeError::Other(why) => why.into(),
+        error => format!("{error:?}"),
+    }
+}
+
+fn describe_decode(error: DecodeError) -> String {
+    match error {
+        DecodeError::Serde(
+            SerdeDecodeError::AnyNotSupported
+            | SerdeDecodeError::IdentifierNotSupported
+            | SerdeDecodeError::IgnoredAnyNotSupported,
+        ) => "a part of it can only be read where names are written, too, as in JSON".into(),
+        DecodeError::Io { inner, .. } => describe_io(&inner),
+        DecodeError::UnexpectedEnd { .. } => TRUNCATED.into(),
+        DecodeError::OtherString(why) => why,
+        DecodeError::Other(why) => why.into(),
+        error => format!("{error:?}"),
+    }
+}
