@@ -1,16 +1,17 @@
 //! How replicas prove to each other who they are, and keep to themselves what they say: TLS 1.3 with a key on both sides.
 
 mod certified;
+mod files;
 mod keys;
+mod proof;
 mod reasons;
 mod verifiers;
 
+pub use files::CertificateFiles;
+pub use proof::PeerProof;
 pub(crate) use reasons::explain;
 
-use crate::{
-    PeerRefusal,
-    pki::{FileError, Version},
-};
+use crate::pki::FileError;
 use certified::Certified;
 use keys::Keys;
 use std::{
@@ -24,10 +25,7 @@ use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     sync::watch,
 };
-use tokio_rustls::{
-    TlsAcceptor, TlsConnector, TlsStream,
-    rustls::pki_types::{CertificateDer, ServerName},
-};
+use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream, rustls::pki_types::ServerName};
 use vsr_core::{ClusterId, ReplicaId};
 
 /// What a peer must prove before it is listened to. Clones are the same.
@@ -64,32 +62,6 @@ pub struct PeerSecurity {
     keys: watch::Sender<Arc<Keys>>,
     files: Option<Arc<CertificateFiles>>,
     is_optional: bool,
-}
-
-/// Where a replica's certificate is, and what those of others must be signed by. All are PEM.
-///
-/// ```
-/// use vsr_actor::{CertificateFiles, PeerSecurity, SecurityError};
-///
-/// let files = CertificateFiles {
-///     certificate: "no-such-directory/r0.pem".into(),
-///     key: "no-such-directory/r0.key".into(),
-///     authorities: "no-such-directory/ca.pem".into(),
-///     revoked: None,
-/// };
-/// let error: SecurityError = PeerSecurity::certificates(files).expect_err("there is no such file");
-/// assert!(error.to_string().starts_with("no-such-directory/r0.pem: it cannot be read"));
-/// ```
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CertificateFiles {
-    /// The own certificate, and those between it and the authority.
-    pub certificate: PathBuf,
-    /// The key of the own certificate.
-    pub key: PathBuf,
-    /// The authorities of the cluster. One may also sign for others: a member's certificate has the name of the cluster.
-    pub authorities: PathBuf,
-    /// Certificate revocation lists (CRLs). Every CRL in this file and in `authorities` is enforced.
-    pub revoked: Option<PathBuf>,
 }
 
 /// Why there is no [`PeerSecurity`].
@@ -314,34 +286,6 @@ impl<S> Secured<S> {
     }
 }
 
-/// What a peer has proved about itself.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PeerProof {
-    /// The DNS names of its certificate; nothing with a shared secret, which lets everybody speak for all.
-    names: Option<Vec<String>>,
-}
-
-impl PeerProof {
-    fn of(certificate: Option<&CertificateDer<'_>>) -> Self {
-        let parsed = certificate.and_then(|it| webpki::EndEntityCert::try_from(it).ok());
-        let names = parsed.map(|it| it.valid_dns_names().map(str::to_owned).collect());
-        Self { names: Some(names.unwrap_or_default()) }
-    }
-
-    /// Whether it may say that it is this replica.
-    ///
-    /// # Errors
-    /// It has a certificate for somebody else.
-    pub fn check(&self, cluster: ClusterId, id: ReplicaId) -> Result<(), PeerRefusal> {
-        let Some(names) = &self.names else { return Ok(()) };
-        let (all, one) = (cluster.to_string(), format!("r{}.{cluster}", id.0));
-        if names.iter().any(|name| name.eq_ignore_ascii_case(&all) || name.eq_ignore_ascii_case(&one)) {
-            return Ok(());
-        }
-        Err(PeerRefusal::Certificate { cluster, id, names: names.join(", ") })
-    }
-}
-
 impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Secured<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
@@ -367,12 +311,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Secured<S> {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_shutdown(context)
-    }
-}
-
-impl CertificateFiles {
-    fn version(&self) -> Version {
-        Version::of([&self.certificate, &self.key, &self.authorities].into_iter().chain(&self.revoked))
     }
 }
 
