@@ -21,9 +21,9 @@ mod coarse_clock;
 mod codec;
 mod config;
 mod control;
-mod error;
 #[doc(hidden)]
-pub mod forms;
+pub mod encoding;
+mod error;
 mod groups;
 mod handle;
 mod hint;
@@ -102,6 +102,12 @@ pub mod prelude {
     };
     pub use serde::{Deserialize, Serialize};
     pub use tokio;
+}
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `encoding`")]
+pub mod forms {
+    pub use crate::encoding::*;
 }
 
 /// The state machine of the examples in this documentation.

@@ -241,12 +241,12 @@ macro_rules! delegate_snapshot {
             $crate::Snapshot::digest(&self.$field)
         }
 
-        fn state_type() -> ::std::option::Option<$crate::forms::StoredType> {
-            $crate::forms::state_type_of(|this: &Self| &this.$field)
+        fn state_type() -> ::std::option::Option<$crate::encoding::StoredType> {
+            $crate::encoding::state_type_of(|this: &Self| &this.$field)
         }
 
         fn unfit_state<const HAS_NAMES: bool>() -> ::std::option::Option<::std::string::String> {
-            $crate::forms::unfit_state_of::<HAS_NAMES, _, _>(|this: &Self| &this.$field)
+            $crate::encoding::unfit_state_of::<HAS_NAMES, _, _>(|this: &Self| &this.$field)
         }
     };
 }

@@ -9,7 +9,7 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     rc::Rc,
 };
-use vsr_actor::{Commit, Frozen, PayloadError, StateMachine, forms};
+use vsr_actor::{Commit, Frozen, PayloadError, StateMachine, encoding};
 use vsr_core::Entry;
 
 pub(super) struct Actor<M: StateMachine> {
@@ -49,14 +49,14 @@ impl<M: StateMachine> Actor<M> {
 
     /// A view of the state at some moment.
     pub(super) fn freeze(&self, when: &str) -> Result<Frozen, Violation> {
-        called(|| forms::freeze(&self.machine, self.version), || format!("snapshot, {when}"))
+        called(|| encoding::freeze(&self.machine, self.version), || format!("snapshot, {when}"))
     }
 
     /// Takes over the bytes of a snapshot.
     pub(super) fn restore_at(&mut self, mut state: &[u8], when: &str) -> Result<(), Violation> {
         self.restored = true;
         let machine = &mut self.machine;
-        let restored = called(|| forms::restore(machine, &mut state), || format!("restore, {when}"))?;
+        let restored = called(|| encoding::restore(machine, &mut state), || format!("restore, {when}"))?;
         restored
             .map_err(|error| Violation::new("snapshot", format!("it cannot be restored, {when}: {error}")))?;
         self.check_invariants(|| format!("after restore, {when}"))
@@ -76,14 +76,14 @@ impl<M: StateMachine> Hosted for Actor<M> {
                 let what = format!("its operation {} cannot be sent: {}", error.wanted, error.why);
                 return Err(Violation::new("round trip", what));
             }
-            let read = || forms::read_operation::<M>(entry.run().body(), entry.run().part(index));
+            let read = || encoding::read_operation::<M>(entry.run().body(), entry.run().part(index));
             let operation = decoded(read, "operation", &what)?;
             let replied = called(
                 || machine.handle_commit(&commit, operation),
                 || format!("handle_commit, {}", what()),
             )?;
             called(
-                || forms::write_reply::<M>(&replied, version, &mut reply),
+                || encoding::write_reply::<M>(&replied, version, &mut reply),
                 || format!("Payload::encode of the reply, {}", what()),
             )?;
         } else {

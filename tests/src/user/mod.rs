@@ -21,7 +21,7 @@ use bytes::Bytes;
 use outcome::{PICTURE_VARIABLE, SEED_VARIABLE};
 use parts::{Former, Own, Parts, Workload, debug};
 use std::{env, fmt, fs, path::PathBuf, rc::Rc};
-use vsr_actor::{Commit, Payload, StateMachine, forms, linearizability::Model};
+use vsr_actor::{Commit, Payload, StateMachine, encoding, linearizability::Model};
 
 /// A replicated state machine under a seed: replicas, their disks, the network between them and the clients are simulated, and
 /// what happens to them is drawn from the seed. The same seed gives the same run.
@@ -320,8 +320,8 @@ impl<M: StateMachine> Simulation<M> {
         M::Operation: fmt::Debug,
         M::Reply: fmt::Debug,
     {
-        let operation = |bytes: Bytes| debug(|| forms::read_operation::<M>(&bytes, 0..bytes.len()));
-        let reply = |bytes| debug(|| forms::read_reply::<M>(bytes));
+        let operation = |bytes: Bytes| debug(|| encoding::read_operation::<M>(&bytes, 0..bytes.len()));
+        let reply = |bytes| debug(|| encoding::read_reply::<M>(bytes));
         self.parts.text = Some((Box::new(operation), Box::new(reply)));
         self
     }

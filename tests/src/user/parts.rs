@@ -16,7 +16,7 @@ use std::{
     fmt,
     rc::Rc,
 };
-use vsr_actor::{Commit, PayloadError, StateMachine, forms};
+use vsr_actor::{Commit, PayloadError, StateMachine, encoding};
 use vsr_core::{Entry, Origin};
 
 /// Compares a reply with that of the sequential model; the error is what the model replies.
@@ -145,8 +145,9 @@ impl<M: StateMachine> Subject for Own<M> {
     fn next_operation(&self, prng: &mut Prng, client: usize, answered: &[(Bytes, Bytes)]) -> Bytes {
         let mut bytes = Vec::new();
         let drawn = self.0.draw(prng, &Answered::new(client, answered));
-        let written = drawn
-            .and_then(|operation| forms::write_operation::<M>(&operation, self.0.version.get(), &mut bytes));
+        let written = drawn.and_then(|operation| {
+            encoding::write_operation::<M>(&operation, self.0.version.get(), &mut bytes)
+        });
         if let Err(error) = written {
             // Told when it is executed: a client has no other way to complain.
             self.0.unreadable.replace(Some(error));

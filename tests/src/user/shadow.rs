@@ -9,7 +9,7 @@ use super::{
 use crate::{checkers::Violation, subject::Hosted};
 use bytes::Bytes;
 use std::{any::type_name, fmt, rc::Rc};
-use vsr_actor::{Commit, Frozen, StateMachine, forms};
+use vsr_actor::{Commit, Frozen, StateMachine, encoding};
 use vsr_core::{Entry, OpNumber};
 
 /// A snapshot is taken after so many operations, and written out when the next is taken.
@@ -60,13 +60,13 @@ impl<M: StateMachine> Shadow<M> {
         let parts = Rc::clone(&self.parts);
         let what = || format!("{} {}", Commit::of(entry, index).op, parts.describe(entry, index));
         let bytes = entry.operation(index);
-        let read = || forms::read_operation::<M>(&bytes, 0..bytes.len());
+        let read = || encoding::read_operation::<M>(&bytes, 0..bytes.len());
         let operation = decoded(read, "operation", &what)?;
         let mut again = Vec::new();
         // It may have been sent before the version came into force.
         for version in [self.version, 0] {
             again.clear();
-            let written = forms::write_operation::<M>(&operation, version, &mut again);
+            let written = encoding::write_operation::<M>(&operation, version, &mut again);
             written.map_err(|error| {
                 Violation::new("round trip", format!("{}, its operation: {error}", what()))
             })?;
@@ -79,9 +79,9 @@ impl<M: StateMachine> Shadow<M> {
             let change = format!("{bytes:?} is read, and written again as {:?}", Bytes::from(again));
             return Err(Violation::new("round trip", format!("{}, its operation: {change}", what())));
         }
-        let value = decoded(|| forms::read_reply::<M>(reply.clone()), "reply", &what)?;
+        let value = decoded(|| encoding::read_reply::<M>(reply.clone()), "reply", &what)?;
         let mut again = Vec::new();
-        forms::write_reply::<M>(&value, self.version, &mut again);
+        encoding::write_reply::<M>(&value, self.version, &mut again);
         if again != *reply {
             let change = format!("{reply:?} is read, and written again as {:?}", Bytes::from(again));
             return Err(Violation::new("round trip", format!("{}, its reply: {change}", what())));

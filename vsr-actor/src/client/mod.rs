@@ -36,7 +36,7 @@ use crate::{
     client::endpoints::{EndpointsView, version},
     coarse_clock::{TICKS_APART_MAX, lately},
     control::Control,
-    forms,
+    encoding,
     hint::{seldom, unlikely},
     observe::RequestSpan,
     replica::inbox::to_the_end_of_the_queue,
@@ -428,7 +428,7 @@ impl<M: StateMachine> Client<M> {
         into: &mut Vec<u8>,
     ) -> Result<(), RequestError> {
         let in_force = self.usable_version(M::introduced_in(operation))?;
-        let mut write = || forms::write_operation::<M>(operation, in_force, into);
+        let mut write = || encoding::write_operation::<M>(operation, in_force, into);
         let encoded = match span {
             None => write(),
             Some(span) => seldom(|| span.in_scope(write)),

@@ -3,7 +3,7 @@
 use crate::{
     InProcessReplies, ReplicaError, Replies, ReplyTo, RequestError, StateMachine,
     client::{Deferred, SessionRef},
-    forms,
+    encoding,
     hint::{seldom, unlikely},
     panics::{called, caught},
     replica::inbox::CLIENTS_MAX,
@@ -345,7 +345,7 @@ fn send<M: StateMachine>(
 
 /// A stored reply as a value. A reply that cannot be read is the client's error; a panic is this replica's end.
 fn decode<M: StateMachine>(bytes: bytes::Bytes) -> Result<Result<M::Reply, RequestError>, ReplicaError> {
-    let decoded = called("decode", || forms::read_reply::<M>(bytes))?;
+    let decoded = called("decode", || encoding::read_reply::<M>(bytes))?;
     Ok(decoded.map_err(RequestError::Reply))
 }
 

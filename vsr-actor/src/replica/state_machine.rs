@@ -3,7 +3,7 @@
 use crate::{
     Commit, Frozen, PayloadError, ReplicaError, StateMachine, StorageError,
     codec::StoredType,
-    forms,
+    encoding,
     hint::seldom,
     panics::{called, caught},
     replica::{
@@ -180,8 +180,8 @@ impl<M: StateMachine> Machine<M> {
     }
 
     pub(crate) fn freeze(&self) -> Result<Frozen, ReplicaError> {
-        let frozen = called("snapshot", || forms::freeze(self.state(), self.version))?;
-        if frozen.stored_type.is_some() && forms::has_names::<M>(self.version) {
+        let frozen = called("snapshot", || encoding::freeze(self.state(), self.version))?;
+        if frozen.stored_type.is_some() && encoding::has_names::<M>(self.version) {
             self.types.warn(format!(
                 "{} sets `NAMED_SINCE`, but writes its snapshots without names, so its state type cannot change. Implement `Snapshot` with `delegate_snapshot!`",
                 std::any::type_name::<M>()
@@ -203,7 +203,7 @@ pub(crate) fn restore(
 ) -> Result<(), ReplicaError> {
     types.check_state(reader.state)?;
     let (restored, read) =
-        StoredType::restored_in(|| called("restore", || forms::restore(machine, &mut reader)));
+        StoredType::restored_in(|| called("restore", || encoding::restore(machine, &mut reader)));
     let (restored, consumed) = (restored?, reader.consumed());
     if let Some(reason) = reader.failed {
         let what = format!("cannot read the state of a snapshot: {reason}");
@@ -250,7 +250,7 @@ fn read_ahead<M: StateMachine>(run: &Run, range: Range<usize>, ahead: &mut VecDe
 /// waits long for such pieces.
 #[inline(never)]
 fn read<M: StateMachine>(body: &Bytes, part: Range<usize>) -> Result<M::Operation, PayloadError> {
-    forms::read_operation::<M>(body, part)
+    encoding::read_operation::<M>(body, part)
 }
 
 #[inline]
@@ -276,7 +276,7 @@ fn apply_one<M: StateMachine>(
             Err(ref error) => return Err(seldom(|| error.to_string())),
         },
     };
-    forms::write_reply::<M>(&reply, version, &mut applied.bytes);
+    encoding::write_reply::<M>(&reply, version, &mut applied.bytes);
     applied.push(Some(reply));
     Ok(())
 }

@@ -1,33 +1,33 @@
-//! In which form the values of a state machine are written: with the names of fields and variants, where it wants that and its group is in a version that
-//! has it. Reading knows both. For the runtime, and for whoever drives state machines without it.
+//! Selects the encoding of a state machine's values. They are written with field and variant names once the
+//! group's version reaches `NAMED_SINCE`, and both encodings are read. Used by the runtime and the simulator.
 //!
 //! ```
-//! use vsr_actor::{doc_example::Counter, forms, prelude::*};
+//! use vsr_actor::{doc_example::Counter, encoding, prelude::*};
 //!
 //! let (mut bytes, version) = (Vec::new(), 0);
-//! forms::write_operation::<Counter>(&5, version, &mut bytes)?;
+//! encoding::write_operation::<Counter>(&5, version, &mut bytes)?;
 //! let body = bytes::Bytes::from(bytes);
-//! assert_eq!(forms::read_operation::<Counter>(&body, 0..body.len())?, 5);
+//! assert_eq!(encoding::read_operation::<Counter>(&body, 0..body.len())?, 5);
 //!
 //! let mut reply = Vec::new();
-//! forms::write_reply::<Counter>(&7, version, &mut reply);
-//! assert_eq!(forms::read_reply::<Counter>(reply.into())?, 7);
+//! encoding::write_reply::<Counter>(&7, version, &mut reply);
+//! assert_eq!(encoding::read_reply::<Counter>(reply.into())?, 7);
 //!
 //! let (mut state, mut other) = (Vec::new(), Counter::default());
-//! forms::freeze(&Counter { total: 7 }, version).write(&mut state)?;
-//! forms::restore(&mut other, &mut state.as_slice())?;
+//! encoding::freeze(&Counter { total: 7 }, version).write(&mut state)?;
+//! encoding::restore(&mut other, &mut state.as_slice())?;
 //! assert_eq!(other.total, 7);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! The constant conditions keep the compiler from code that a state machine does not need.
+//! The `const` conditions avoid generating code for an encoding that a state machine never uses.
 
 pub use crate::codec::StoredType;
 use crate::{Frozen, Payload, PayloadError, Snapshot, StateMachine};
 use bytes::Bytes;
 use std::{io, ops::Range};
 
-/// Whether values are written with names in a group in which `version` is in force.
+/// Returns whether values are written with names while `version` is active.
 #[inline]
 pub(crate) fn has_names<M: StateMachine>(version: u32) -> bool {
     M::NAMED_SINCE.is_some_and(|since| version >= since)
@@ -60,18 +60,18 @@ pub fn read_operation<M: StateMachine>(
     }
 }
 
-/// Appends a reply: nothing, if it cannot be written.
+/// Appends a reply, or nothing if it cannot be encoded.
 #[inline]
 pub fn write_reply<M: StateMachine>(reply: &M::Reply, version: u32, into: &mut Vec<u8>) {
     if const { M::NAMED_SINCE.is_some() } && has_names::<M>(version) {
-        // What cannot be written leaves nothing.
+        // The operation was executed, so the error only shows when the empty reply is read.
         let _ = reply.encode_named(into);
     } else {
         reply.encode(into);
     }
 }
 
-/// Reads a reply that was kept.
+/// Reads a stored reply.
 pub fn read_reply<M: StateMachine>(from: Bytes) -> Result<M::Reply, PayloadError> {
     if const { M::NAMED_SINCE.is_some() } {
         let all = 0..from.len();
@@ -81,7 +81,7 @@ pub fn read_reply<M: StateMachine>(from: Bytes) -> Result<M::Reply, PayloadError
     }
 }
 
-/// A view of the state as it is now.
+/// Captures the current state for a snapshot.
 pub fn freeze<M: StateMachine>(machine: &M, version: u32) -> Frozen {
     if const { M::NAMED_SINCE.is_some() } && has_names::<M>(version) {
         machine.snapshot_named()
@@ -90,10 +90,10 @@ pub fn freeze<M: StateMachine>(machine: &M, version: u32) -> Frozen {
     }
 }
 
-/// Takes over a state, in whichever form it was written.
+/// Restores a state that was written with or without names.
 ///
 /// # Errors
-/// When the bytes are not such a state.
+/// The bytes are not a state of this type.
 pub fn restore<M: StateMachine>(machine: &mut M, from: &mut dyn io::Read) -> io::Result<()> {
     if const { M::NAMED_SINCE.is_some() } { machine.restore_named(from) } else { machine.restore(from) }
 }
