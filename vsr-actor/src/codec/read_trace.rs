@@ -159,9 +159,9 @@ impl ReadObserver for Recorder<'_> {
     }
 }
 
-/// Returns whether a visitor is neither derived nor one of serde's own. It may then choose the type of a field
-/// by an earlier one, so one value says nothing about the next. If the compiler changes how it names types,
-/// the result is a warning instead of a comparison.
+/// Returns whether a visitor is neither derived nor one of serde's own. It may then choose the type of a
+/// field by an earlier one, so one value says nothing about the next. If the compiler changes how it names
+/// types, the result is a warning instead of a comparison.
 fn is_hand_written<V>() -> bool {
     let name = std::any::type_name::<V>();
     !name.starts_with("serde") && !name.contains("::__Visitor")

@@ -51,7 +51,8 @@ pub(super) fn check_unnamed<F: Format, T: Serialize + DeserializeOwned>(
     })
 }
 
-/// Like [`check_unnamed`], for a named value: fields may have any order, and be missing if the type allows it.
+/// Like [`check_unnamed`], for a named value: fields may have any order, and be missing if the type allows
+/// it.
 pub(super) fn check_named<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<bool, String> {
     let round_trip = |bytes: &[u8]| {
         let trace = ReadTrace::default();

@@ -1,7 +1,7 @@
 //! Finds types that their encoding cannot represent, before any value is stored.
 //!
-//! serde has no reflection, so [generated values](super::layout::probe) make a round trip. A type that rejects
-//! most of them can still hide a problem, which the round trip of the first real value then finds.
+//! serde has no reflection, so [generated values](super::layout::probe) make a round trip. A type that
+//! rejects most of them can still hide a problem, which the round trip of the first real value then finds.
 //!
 //! `HAS_NAMES` is a constant so that the compiler generates no code for the other encoding.
 

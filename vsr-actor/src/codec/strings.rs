@@ -1,7 +1,8 @@
 //! Reads strings and byte buffers without trusting their announced length.
 //!
 //! bincode allocates an owned string at its announced length before it reads it. In damaged bytes, or in
-//! those of another type, any number can be taken for that length, and a failed allocation aborts the process.
+//! those of another type, any number can be taken for that length, and a failed allocation aborts the
+//! process.
 
 use bincode::{de::read::Reader, error::DecodeError};
 use serde::de::{Deserialize, Deserializer, Error, Visitor};

@@ -1,8 +1,9 @@
 //! Describes how a type reads its unnamed encoding, as a graph with one node per Rust type.
 //!
-//! Unnamed bytes do not show that a field has moved, so replicas store the layout with the data and [compare] it with that of the running
-//! binary. serde has no reflection: a layout is filled in by watching `Deserialize`, either on generated values ([`probe`]) or on stored
-//! bytes ([`super::read_trace`]). A part that neither has reached stays [`Part::Unknown`], which never counts as equal.
+//! Unnamed bytes do not show that a field has moved, so replicas store the layout with the data and [compare]
+//! it with that of the running binary. serde has no reflection: a layout is filled in by watching
+//! `Deserialize`, either on generated values ([`probe`]) or on stored bytes ([`super::read_trace`]). A part
+//! that neither has reached stays [`Part::Unknown`], which never counts as equal.
 
 mod compare;
 mod format_1;
@@ -48,7 +49,8 @@ enum Part {
     Node(usize),
     /// No value has reached it yet.
     Unknown,
-    /// There is no such field or variant. serde lists aliases among the names, so there can be more names than parts.
+    /// There is no such field or variant. serde lists aliases among the names, so there can be more names
+    /// than parts.
     Absent,
     /// The type decides at run time what it reads here, so it has no fixed layout.
     Dynamic,
@@ -111,8 +113,8 @@ impl Default for Layout {
 }
 
 impl Layout {
-    /// Records that the value at `slot` is read as a `kind` with `len` parts, by the visitor with the type number `visitor`. Returns the
-    /// node, or `None` if the slot has no fixed layout.
+    /// Records that the value at `slot` is read as a `kind` with `len` parts, by the visitor with the type
+    /// number `visitor`. Returns the node, or `None` if the slot has no fixed layout.
     pub(super) fn record(&mut self, slot: Slot, (visitor, kind, len): Key, names: &[&str]) -> Option<usize> {
         let key = (if len == 0 { 0 } else { visitor }, kind, len);
         match self.part(slot) {
