@@ -4,7 +4,7 @@ use crate::{
     Handle, ReplicaError, RequestError, StateMachine, StorageError,
     control::{Control, Copy},
     replica::{
-        background::Job, remains::check_version, state_machine::restore, state_reader::StateReader,
+        background::Job, force_new_group::check_version, state_machine::restore, state_reader::StateReader,
         types::TypeCheck,
     },
     storage::{read_whole, write_alone},
@@ -14,7 +14,6 @@ use std::{
     sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
-use tokio::time::sleep;
 use vsr_core::{ClusterId, OpNumber, Snapshot};
 
 /// What is in a backup: the state of a group after one of its operations.
@@ -124,7 +123,7 @@ impl<M: StateMachine> Handle<M> {
             match self.ask(Control::Copy).await? {
                 Some(copy) => break copy,
                 // It is between two epochs, or takes over a snapshot.
-                None => sleep(self.heartbeat_timeout() / 10).await,
+                None => self.timers().sleep(self.heartbeat_timeout() / 10).await,
             }
         };
         let cluster = record.cluster;

@@ -1,8 +1,8 @@
 //! Starting one replica.
 
 use crate::{
-    Config, FileLog, Handle, Health, LogStorage, MemoryStorage, ReplicaError, Replies, ServerRef,
-    StateMachine, Transport, VsrServer,
+    Config, FileLog, Handle, Health, InProcessReplies, LogStorage, MemoryStorage, ReplicaError, Replies,
+    ServerRef, StateMachine, Transport, VsrServer,
     client::endpoints::{Endpoints, endpoints},
     client::local_client::LocalClient,
     clock::Clock,
@@ -10,10 +10,10 @@ use crate::{
     control::Pause,
     handle::Inner,
     observe::{Listeners, Observer},
-    replica::inline::Spawned,
     replica::joining::JoiningReplica,
     replica::state_machine::Machine,
-    replica::task::{Mailbox, Run, run},
+    replica::task::{Mailbox, ReadyToRun, run},
+    replica::user_code::UserCode,
     server::{Context, Hooks, Host, Joining, Parts, hooks_of, init},
     status::Publisher,
     tasks::Work,
@@ -304,7 +304,7 @@ impl<M: StateMachine> ReplicaBuilder<M> {
         let local_client =
             Arc::new(LocalClient::new(config.clone(), place.endpoints.subscribe(), place.index, control));
         let (machine, host, server) = match hooks {
-            None => (machine, None, ServerRef::new(None, config.client.deadline)),
+            None => (machine, None, ServerRef::new(None, config.client.deadline, local_client.timers())),
             Some(hooks) => {
                 let (machine, host, server, joining) =
                     host(hooks, machine, id, place.clock, &local_client).await?;
@@ -318,10 +318,12 @@ impl<M: StateMachine> ReplicaBuilder<M> {
         let joining = JoiningReplica {
             config,
             formed_with: local_client.formed_with.clone(),
-            machine: Machine::new(machine),
-            host,
-            transport: transport.unwrap_or_else(|| Box::new(Nowhere)),
-            replies,
+            user: UserCode {
+                machine: Machine::new(machine),
+                host,
+                transport: transport.unwrap_or_else(|| Box::new(Nowhere)),
+                replies: replies.unwrap_or_else(|| Box::new(InProcessReplies)),
+            },
             storage,
             mailbox: Mailbox {
                 control: control_receiver,
@@ -345,10 +347,9 @@ impl<M: StateMachine> ReplicaBuilder<M> {
         } else {
             let task = joining.join(id, members).await?;
             let (publisher, status, members) = Publisher::new(Health::Running, task.core.status());
-            (status, members, Box::pin(run(Run { task, publisher })))
+            (status, members, Box::pin(run(ReadyToRun { task, publisher })))
         };
-        let runtime = &local_client.runtime;
-        let task = runtime.spawn(Spawned::new(work, runtime)).abort_handle();
+        let task = local_client.runtime.spawn(work).abort_handle();
         Ok(Handle::new(Inner {
             peers,
             local_client,
@@ -372,7 +373,7 @@ async fn host<M: StateMachine>(
 ) -> Result<(M, Host<M>, ServerRef<M>, Joining), ReplicaError> {
     let config = &local_client.config;
     let (queue, mailbox) = mpsc::channel(config.mailboxes.calls);
-    let server = ServerRef::<M>::new(Some(queue), config.client.deadline);
+    let server = ServerRef::<M>::new(Some(queue), config.client.deadline, local_client.timers());
     let context = Context::new(Status::not_joined(id), clock, server.clone(), local_client.clone());
     let parts = Parts {
         hooks,

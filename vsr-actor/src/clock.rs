@@ -1,6 +1,6 @@
 //! The clocks a replica is given.
 
-use crate::{Config, hint::unlikely};
+use crate::Config;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
 use vsr_core::{Now, Time};
@@ -62,6 +62,7 @@ pub(crate) struct TurnClock {
     asked: Instant,
     /// The time of day as it was read last.
     read: Now,
+    sleep: SleepWatch,
 }
 
 impl TurnClock {
@@ -69,12 +70,17 @@ impl TurnClock {
     const READ_AGAIN: u64 = 1_000_000;
 
     pub(crate) fn new(clock: Clock) -> Self {
-        Self { clock, asked: Instant::now(), read: clock.now() }
+        Self { clock, asked: Instant::now(), read: clock.now(), sleep: SleepWatch::new(clock.now()) }
     }
 
-    /// How far it has moved since it was asked last. One that is paused, for tests, stands still however long that is ago.
-    pub(crate) fn passed(&self) -> Option<Duration> {
-        Some(self.asked.elapsed()).filter(|passed| !passed.is_zero())
+    /// Returns whether the clock has moved since the last reading. A paused clock does not.
+    pub(crate) fn has_advanced(&self) -> bool {
+        !self.asked.elapsed().is_zero()
+    }
+
+    /// Returns whether the machine was suspended since the last call.
+    pub(crate) fn has_slept(&mut self, now: Now) -> bool {
+        self.sleep.has_slept(now)
     }
 
     #[inline]
@@ -83,7 +89,6 @@ impl TurnClock {
         let monotonic = self.clock.since_epoch(self.asked);
         let passed = monotonic.0.saturating_sub(self.read.monotonic.0);
         if passed >= Self::READ_AGAIN {
-            unlikely();
             self.read = self.clock.now();
             return self.read;
         }
@@ -106,7 +111,7 @@ fn time_of_day(at: Instant) -> u64 {
 
 /// Notices that the machine has slept, without a further look at a clock as long as it has not.
 #[derive(Debug)]
-pub(crate) struct SleepWatch {
+struct SleepWatch {
     sleep: Sleep,
     slept: Duration,
     /// How far the time of day was ahead of the steady clock, or behind if that wraps around: sleep makes it more.
@@ -116,17 +121,16 @@ pub(crate) struct SleepWatch {
 impl SleepWatch {
     const NOTICED: Duration = Duration::from_secs(1);
 
-    pub(crate) fn new(now: Now) -> Self {
+    fn new(now: Now) -> Self {
         Self { sleep: Sleep::watch(), slept: Duration::ZERO, ahead: Self::ahead(now) }
     }
 
     /// Whether it has slept since the last call, and the steady clock has not counted that.
-    pub(crate) fn has_slept(&mut self, now: Now) -> bool {
+    fn has_slept(&mut self, now: Now) -> bool {
         let before = std::mem::replace(&mut self.ahead, Self::ahead(now));
         if self.ahead.wrapping_sub(before).cast_signed() < Self::NOTICED.as_nanos() as i64 {
             return false;
         }
-        unlikely();
         // Or somebody has set the clock.
         let before = std::mem::replace(&mut self.slept, self.sleep.so_far());
         self.slept > before + Self::NOTICED / 2

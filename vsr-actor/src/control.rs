@@ -1,6 +1,6 @@
 //! What the owner of a replica tells its task.
 
-use crate::{Dump, Frozen, LogStorage, ReplicaError, ReplyTo, RequestError, hint::unlikely};
+use crate::{Dump, Frozen, LogStorage, ReplicaError, ReplyTo, RequestError};
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::{Notify, oneshot};
 use vsr_core::{Change, ChangeError, HandOverError, Membership, ProtocolPart, Record, ReplicaId};
@@ -71,7 +71,6 @@ impl Pause {
     pub(crate) async fn passed(&self) -> bool {
         let mut waited = false;
         while self.paused.load(Ordering::Acquire) {
-            unlikely();
             self.resumed.notified().await;
             waited = true;
         }

@@ -7,7 +7,6 @@ use crate::{
     clock::Clock,
     control::{Control, Done, Pause},
     members::MembersCell,
-    replica::dump::gone,
     watch_cell::WatchCell,
 };
 use std::{
@@ -86,9 +85,8 @@ impl<M: StateMachine> Handle<M> {
         self.inner.status.see(|status| status.protocol.replica)
     }
 
-    /// What the replica knew of itself at the end of its last turn: a copy, never a lock. `protocol.primary` is the primary of
-    /// the view that the replica is in, or changes to. Turns in which a lone client has the replica propose or acknowledge are left out: a backup's status
-    /// may be 20 ms behind for that, and that of a primary without a quorum one heartbeat.
+    /// Returns the replica's status at the end of its last turn. `protocol.primary` is the primary of the view
+    /// that the replica is in, or is changing to.
     #[must_use]
     pub fn status(&self) -> Status {
         self.inner.status.see(Status::clone)
@@ -249,6 +247,10 @@ impl<M: StateMachine> Handle<M> {
         self.ask(Control::Dump).await
     }
 
+    pub(crate) fn timers(&self) -> crate::timers::Timers {
+        self.inner.local_client.timers()
+    }
+
     pub(crate) fn members_cell(&self) -> &MembersCell {
         &self.inner.members
     }
@@ -275,7 +277,7 @@ impl<M: StateMachine> Handle<M> {
         let _ = self.inner.local_client.control.send(order(tell)).await;
         match told.await {
             Ok(told) => Ok(told),
-            Err(_) => Err(gone(self.join().await)),
+            Err(_) => Err(self.join().await.err().unwrap_or(ReplicaError::Aborted)),
         }
     }
 

@@ -6,10 +6,7 @@ use crate::{
     watch_cell::{WatchCell, Watcher},
 };
 use std::{sync::Arc, time::Duration};
-use tokio::{
-    sync::oneshot,
-    time::{Instant, sleep, timeout_at},
-};
+use tokio::sync::oneshot;
 use vsr_core::{
     Change, ChangeError, FaultTolerance, HandOverError, Membership, Outsider, Replica, ReplicaId,
 };
@@ -139,7 +136,6 @@ impl<M: StateMachine> Handle<M> {
         }
         let intended = proposed?;
         let epoch = intended.epoch;
-        let until = Instant::now() + timeout * PATIENCE_TIMEOUTS;
         let mut watch = self.watch_members();
         let arrived = async {
             let mut members = watch.latest();
@@ -157,7 +153,7 @@ impl<M: StateMachine> Handle<M> {
             // In a later epoch the change may have been made and then undone.
             Err(if members.now.epoch == epoch { ChangeError::Dropped } else { ChangeError::Unknown })
         };
-        timeout_at(until, arrived).await.unwrap_or(Err(ChangeError::Unknown))
+        self.timers().timeout(timeout * PATIENCE_TIMEOUTS, arrived).await.unwrap_or(Err(ChangeError::Unknown))
     }
 
     /// Some answers are true only now: who was asked a moment ago may have answered by then.
@@ -184,7 +180,7 @@ impl<M: StateMachine> Handle<M> {
             if !may_pass || retries.next().is_none() {
                 return answer;
             }
-            sleep(pause).await;
+            self.timers().sleep(pause).await;
             pause = (pause * 2).min(timeout / 5);
         }
     }
@@ -222,8 +218,8 @@ impl<M: StateMachine> Handle<M> {
             }
             Some(())
         };
-        match timeout_at(Instant::now() + self.heartbeat_timeout() * 4, led).await {
-            Ok(Some(())) => Ok(successor),
+        match self.timers().timeout(self.heartbeat_timeout() * 4, led).await {
+            Some(Some(())) => Ok(successor),
             _ => Err(HandOverError::NotHere { id: successor }),
         }
     }

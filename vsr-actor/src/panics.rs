@@ -38,7 +38,6 @@ pub(crate) async fn caught_future<F: Future>(future: F) -> Result<F::Output, Str
 }
 
 /// What a panic said.
-#[cold]
 pub(crate) fn message(panic: Box<dyn Any + Send>) -> String {
     match panic.downcast::<String>() {
         Ok(text) => *text,

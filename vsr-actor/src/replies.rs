@@ -1,10 +1,6 @@
 //! How clients get their replies.
 
-use crate::{
-    Outcome, RequestError,
-    client::{SlotSender, SlotSenders, Wakers},
-    hint::seldom,
-};
+use crate::{Outcome, RequestError};
 use bytes::Bytes;
 use std::{
     fmt,
@@ -29,7 +25,6 @@ impl<R> ReplyTo<R> {
     pub(crate) fn is_awaited(&self) -> bool {
         match self {
             Self::Waiter(Waiting(Who::Caller(caller))) => !caller.is_closed(),
-            Self::Waiter(Waiting(Who::Batched(caller))) => !caller.is_closed(),
             Self::Waiter(Waiting(Who::Callback(_))) | Self::Custom(_) => true,
             Self::Nobody => false,
         }
@@ -37,7 +32,7 @@ impl<R> ReplyTo<R> {
 
     /// Whether it is a caller of a client that can resolve the request later.
     pub(crate) fn is_caller(&self) -> bool {
-        matches!(self, Self::Waiter(Waiting(Who::Caller(_) | Who::Batched(_))))
+        matches!(self, Self::Waiter(Waiting(Who::Caller(_))))
     }
 
     /// Answers a waiter; does nothing for the others. A caller that is gone is no error.
@@ -48,46 +43,11 @@ impl<R> ReplyTo<R> {
     }
 }
 
-/// Who waits for the next replies of a list.
-pub(crate) enum Callers<R> {
-    /// Nothing: another copy of the request has brought the reply, or its caller was told something else.
-    One(Option<ReplyTo<R>>),
-    Batched(SlotSenders<R>),
-}
-
-impl<R> Callers<R> {
-    /// Gives each the next of `replies`. Those of a batch are added to `to_wake`.
-    #[inline]
-    pub(crate) fn send(self, replies: &mut impl Iterator<Item = Compact<R>>, to_wake: &mut Wakers) {
-        match self {
-            Self::Batched(callers) => callers.send(replies, to_wake),
-            Self::One(to) => match (to, replies.next()) {
-                (Some(ReplyTo::Waiter(Waiting(Who::Caller(caller)))), Some(reply)) => {
-                    drop(caller.send(reply))
-                }
-                (Some(other), Some(reply)) => seldom(|| other.send(reply.map_err(|error| *error))),
-                _ => {}
-            },
-        }
-    }
-
-    /// Whom each of the replies goes to.
-    pub(crate) fn each(self) -> impl Iterator<Item = Option<ReplyTo<R>>> {
-        let (one, batched) = match self {
-            Self::One(to) => (Some(to), None),
-            Self::Batched(callers) => (None, Some(callers)),
-        };
-        one.into_iter().chain(batched.into_iter().flatten().map(|caller| Some(caller.into())))
-    }
-}
-
 /// Somebody of this process that waits.
 pub struct Waiting<R>(Who<R>);
 
 enum Who<R> {
     Caller(oneshot::Sender<Compact<R>>),
-    /// A caller in a busy session.
-    Batched(SlotSender<R>),
     Callback(Box<dyn FnOnce(Result<R, RequestError>) + Send>),
 }
 
@@ -107,32 +67,20 @@ impl<R> Waiting<R> {
     pub fn send(self, reply: Result<R, RequestError>) {
         match self.0 {
             Who::Caller(caller) => drop(caller.send(reply.map_err(Box::new))),
-            Who::Batched(caller) => caller.send(reply.map_err(Box::new)),
             Who::Callback(told) => told(reply),
         }
     }
 }
 
 /// A reply on its way between threads. An error is rare, and would make each a cache line longer.
-pub(crate) type Compact<R> = Result<R, Box<RequestError>>;
-
-impl<R> From<SlotSender<R>> for ReplyTo<R> {
-    #[inline]
-    fn from(caller: SlotSender<R>) -> Self {
-        Self::Waiter(Waiting(Who::Batched(caller)))
-    }
-}
+type Compact<R> = Result<R, Box<RequestError>>;
 
 /// The caller's end of a [`Waiting`].
 #[derive(Debug)]
 pub(crate) struct ReplyReceiver<R>(oneshot::Receiver<Compact<R>>);
 
+#[cfg(test)]
 impl<R> ReplyReceiver<R> {
-    pub(crate) fn has_reply(&self) -> bool {
-        !self.0.is_empty()
-    }
-
-    #[cfg(test)]
     pub(crate) fn try_recv(&mut self) -> Result<Result<R, RequestError>, oneshot::error::TryRecvError> {
         Ok(self.0.try_recv()?.map_err(|error| *error))
     }

@@ -1,6 +1,5 @@
 //! A value that changes all the time and is seldom looked at: changing it wakes nobody who does not wait.
 
-use crate::hint::unlikely;
 use std::{
     pin::pin,
     sync::{
@@ -56,7 +55,6 @@ impl<T: Clone> WatchCell<T> {
         };
         // Whoever has looked before the change has said before that it waits.
         if changed && self.awaited.load(Ordering::Acquire) && self.awaited.swap(false, Ordering::AcqRel) {
-            unlikely();
             self.changed.notify_waiters();
         }
         changed

@@ -2,14 +2,15 @@
 
 use super::{
     PrimaryHint,
-    queue::{Deferred, after},
-    session::{Notifications, Pumped, Session, SessionReady},
+    queue::{Released, earlier},
+    session::{Notifications, Notified, Session, SessionReady},
 };
 use crate::{
     ClientConfig, ReplyTo,
     backoff::Backoff,
-    client::endpoints::{EndpointsView, failure, latest},
+    client::endpoints::{EndpointsView, failure, latest, next_open},
     control::Control,
+    timers::after,
 };
 use std::{future::pending, sync::Arc, time::Duration};
 use tokio::{
@@ -42,16 +43,17 @@ pub(super) struct Driver<R> {
     session: Arc<Session<R>>,
     endpoints: EndpointsView<R>,
     preference: Preference,
-    home: usize,
+    /// The index of the replica that requests go to.
+    current: usize,
     /// The replica that the client likes best, as far as it knows.
     best: Option<usize>,
     /// The view it was in when its endpoint was read last; nothing while it was down, or coming up.
     best_seen: Option<ViewNumber>,
-    /// When it is tried again, while another one is the home.
+    /// When it is tried again, while another one is the current replica.
     return_at: Option<Instant>,
     return_after: Duration,
-    /// The view in which the home was when everything was sent to it; a later one is a reason to send again.
-    home_view: Option<ViewNumber>,
+    /// The view in which the current replica was when everything was sent to it; a later one is a reason to send again.
+    current_view: Option<ViewNumber>,
     /// The latest view whose primary was followed.
     followed: Option<ViewNumber>,
     backoff: Backoff,
@@ -64,7 +66,7 @@ pub(super) struct Driver<R> {
 }
 
 /// After how many fruitless attempts another replica is tried.
-const ATTEMPTS_AT_HOME: u32 = 2;
+const ATTEMPTS_PER_REPLICA: u32 = 2;
 
 /// No endpoint tells that a network has healed, so the best replica is tried again after this many `retry_max`. In vain, that costs the requests
 /// of that moment one attempt; two, if an earlier one was answered from elsewhere meanwhile.
@@ -73,7 +75,7 @@ const RETURN_AFTER: u32 = 10;
 /// Whatever ends the driver ends the session: nobody would keep its deadlines.
 impl<R> Drop for Driver<R> {
     fn drop(&mut self) {
-        for (to, error) in self.session.close().told {
+        for (to, error) in self.session.close().errors {
             to.send(Err(error));
         }
     }
@@ -95,12 +97,12 @@ impl<R> Driver<R> {
             session,
             endpoints,
             preference,
-            home: best.unwrap_or(0),
+            current: best.unwrap_or(0),
             best,
             best_seen: None,
             return_at: None,
             return_after: config.retry_max.saturating_mul(RETURN_AFTER),
-            home_view: None,
+            current_view: None,
             followed: None,
             backoff: config.backoff(),
             fruitless: 0,
@@ -108,26 +110,29 @@ impl<R> Driver<R> {
             custom,
         };
         // The first request need not wait for the task to be scheduled.
-        driver.look_at_endpoints();
+        driver.read_endpoints();
         driver
     }
 
     pub(super) async fn run(mut self) {
         let mut permit = None;
         loop {
-            let (pumped, deferred) = self.attend(permit.take());
-            self.tell(deferred).await;
+            let (notified, released) = self.attend(permit.take());
+            self.deliver_errors(released).await;
             let (wake_at, queue) = {
                 let state = self.session.state();
-                (state.wake_at, (pumped == Pumped::Full).then(|| state.notifications().cloned()).flatten())
+                (
+                    state.wake_at,
+                    (notified == Notified::Full).then(|| state.notifications().cloned()).flatten(),
+                )
             };
             tokio::select! {
                 biased;
                 changed = self.endpoints.changed() => {
                     if changed.is_err() {
-                        return self.tell(self.session.close()).await;
+                        return self.deliver_errors(self.session.close()).await;
                     }
-                    self.look_at_endpoints();
+                    self.read_endpoints();
                 }
                 () = self.session.nudge.notified() => {}
                 reserved = reserve(queue) => permit = reserved,
@@ -138,7 +143,7 @@ impl<R> Driver<R> {
     }
 
     /// Does what is due.
-    fn attend(&mut self, permit: Option<mpsc::OwnedPermit<SessionReady<R>>>) -> (Pumped, Deferred<R>) {
+    fn attend(&mut self, permit: Option<mpsc::OwnedPermit<SessionReady<R>>>) -> (Notified, Released<R>) {
         let session = self.session.clone();
         let now = Instant::now();
         let dead = session.state().notifications().is_none_or(mpsc::Sender::is_closed);
@@ -156,13 +161,13 @@ impl<R> Driver<R> {
             self.go_back(now);
             state = session.state();
         }
-        let deferred = if state.queue.earliest_deadline().is_some_and(|at| at <= now) {
+        let released = if state.queue.earliest_deadline().is_some_and(|at| at <= now) {
             drop(state);
             let (hint, failure) = (self.hint(), self.failure());
             state = session.state();
             state.expire(now, hint, failure)
         } else {
-            Deferred::default()
+            Released::default()
         };
         let mut due = None;
         if let Some(oldest) = state.queue.oldest() {
@@ -173,7 +178,7 @@ impl<R> Driver<R> {
                 self.backoff.grow();
                 self.last_sign = now;
                 due = Some(after(now, self.backoff.wait()));
-                if self.fruitless >= ATTEMPTS_AT_HOME {
+                if self.fruitless >= ATTEMPTS_PER_REPLICA {
                     drop(state);
                     self.rotate();
                     state = session.state();
@@ -181,17 +186,17 @@ impl<R> Driver<R> {
                 state.resend();
             }
         }
-        // The queue of the permit may not be the home's any more.
+        // The queue of the permit may not be the current replica's any more.
         let fits = permit
             .as_ref()
             .zip(state.notifications())
             .is_some_and(|(permit, queue)| permit.same_channel_as_sender(queue));
         let (permit, stale) = if fits { (permit, None) } else { (None, permit) };
-        let pumped = state.pump(&session, permit);
+        let notified = state.notify(&session, permit);
         state.wake_at = earlier(due, state.queue.earliest_deadline());
         drop(state);
         drop(stale);
-        (pumped, session.make_room(deferred))
+        (notified, released)
     }
 
     fn hint(&self) -> Option<PrimaryHint> {
@@ -205,11 +210,11 @@ impl<R> Driver<R> {
     }
 
     /// An endpoint has changed: a replica started, ended, or saw a view start.
-    fn look_at_endpoints(&mut self) {
-        let (home, queue, view) = {
+    fn read_endpoints(&mut self) {
+        let (index, queue, view) = {
             let endpoints = self.endpoints.borrow_and_update();
             let open = |index: usize| endpoints[index].queue.is_some();
-            let mut home = self.home;
+            let mut index = self.current;
             let mut news = false;
             if self.preference == Preference::Primary
                 && let Some((view, primary)) =
@@ -225,29 +230,29 @@ impl<R> Driver<R> {
                 news |= seen > self.best_seen;
                 self.best_seen = seen;
                 if news && open(best) {
-                    home = best;
+                    index = best;
                 }
             }
-            if !open(home) && !matches!(self.preference, Preference::Only(_)) {
-                home = next_open(home, endpoints.len(), open).unwrap_or(home);
+            if !open(index) && !matches!(self.preference, Preference::Only(_)) {
+                index = next_open(index, endpoints.len(), open).unwrap_or(index);
             }
-            (home, endpoints[home].queue.clone(), endpoints[home].started.map(|(view, _)| view))
+            (index, endpoints[index].queue.clone(), endpoints[index].started.map(|(view, _)| view))
         };
-        self.settle(home, queue, view);
+        self.settle(index, queue, view);
     }
 
     /// Tries the next replica that is open.
     fn rotate(&mut self) {
-        let (home, queue, view) = {
+        let (index, queue, view) = {
             let endpoints = self.endpoints.borrow();
             let other = match self.preference {
                 Preference::Only(_) => None,
-                _ => next_open(self.home, endpoints.len(), |index| endpoints[index].queue.is_some()),
+                _ => next_open(self.current, endpoints.len(), |index| endpoints[index].queue.is_some()),
             };
-            let home = other.unwrap_or(self.home);
-            (home, endpoints[home].queue.clone(), endpoints[home].started.map(|(view, _)| view))
+            let index = other.unwrap_or(self.current);
+            (index, endpoints[index].queue.clone(), endpoints[index].started.map(|(view, _)| view))
         };
-        self.settle(home, queue, view);
+        self.settle(index, queue, view);
     }
 
     /// Tries the best replica again, unless it is known to lag behind.
@@ -271,11 +276,11 @@ impl<R> Driver<R> {
         self.settle(index, queue, view);
         self.last_sign = now;
         // One attempt is enough to see that nothing has changed.
-        self.fruitless = ATTEMPTS_AT_HOME - 1;
+        self.fruitless = ATTEMPTS_PER_REPLICA - 1;
     }
 
-    /// Makes a replica the home; sends everything again if it is another one, or saw a view start.
-    fn settle(&mut self, home: usize, queue: Option<Notifications<R>>, view: Option<ViewNumber>) {
+    /// Makes a replica the current replica; sends everything again if it is another one, or saw a view start.
+    fn settle(&mut self, index: usize, queue: Option<Notifications<R>>, view: Option<ViewNumber>) {
         let _old = {
             let mut state = self.session.state();
             let same_queue = match (state.notifications(), &queue) {
@@ -283,23 +288,23 @@ impl<R> Driver<R> {
                 (None, None) => true,
                 _ => false,
             };
-            if !same_queue || (view.is_some() && view != self.home_view) {
+            if !same_queue || (view.is_some() && view != self.current_view) {
                 state.resend();
             }
             if same_queue { None } else { state.set_notifications(queue) }
         };
-        self.home = home;
-        self.session.set_home(home);
-        self.home_view = view;
-        if self.best.is_none_or(|best| best == home) {
+        self.current = index;
+        self.session.set_replica(index);
+        self.current_view = view;
+        if self.best.is_none_or(|best| best == index) {
             self.return_at = None;
         } else if self.return_at.is_none() {
             self.return_at = Some(after(Instant::now(), self.return_after));
         }
     }
 
-    async fn tell(&self, deferred: Deferred<R>) {
-        for (to, error) in deferred.told {
+    async fn deliver_errors(&self, released: Released<R>) {
+        for (to, error) in released.errors {
             match (to, &self.custom) {
                 // A replica that is gone has nobody left to answer.
                 (to @ ReplyTo::Custom(_), Some(control)) => {
@@ -308,18 +313,6 @@ impl<R> Driver<R> {
                 (to, _) => to.send(Err(error)),
             }
         }
-    }
-}
-
-/// The next replica after `home` that is open; itself, if it is the only one.
-pub(super) fn next_open(home: usize, replicas: usize, open: impl Fn(usize) -> bool) -> Option<usize> {
-    (1..=replicas).map(|step| (home + step) % replicas).find(|index| open(*index))
-}
-
-fn earlier(a: Option<Instant>, b: Option<Instant>) -> Option<Instant> {
-    match (a, b) {
-        (Some(a), Some(b)) => Some(a.min(b)),
-        (a, b) => a.or(b),
     }
 }
 

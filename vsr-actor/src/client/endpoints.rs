@@ -1,6 +1,6 @@
 //! Where clients find replicas: shared by the replicas of a group that live in this process and the clients that know them.
 
-use crate::{ReplicaError, client::SessionReady, client::read_job::ReadJob, hint::unlikely};
+use crate::{ReplicaError, client::SessionReady, client::read_job::ReadJob};
 use std::{fmt, sync::Arc};
 use tokio::sync::{mpsc, watch};
 use vsr_core::{ReplicaId, ViewNumber};
@@ -44,6 +44,11 @@ pub(crate) fn version<R>(endpoints: &[Endpoint<R>]) -> Option<u32> {
     endpoints.iter().filter_map(|endpoint| endpoint.version).max()
 }
 
+/// Returns the next open replica after `current`, which is `current` itself if no other one is open.
+pub(crate) fn next_open(current: usize, replicas: usize, open: impl Fn(usize) -> bool) -> Option<usize> {
+    (1..=replicas).map(|step| (current + step) % replicas).find(|index| open(*index))
+}
+
 /// A replica that a client knows, and that has stopped by itself; and why.
 pub(crate) fn failure<R>(endpoints: &[Endpoint<R>]) -> Option<(ReplicaId, Arc<str>)> {
     endpoints.iter().find_map(|endpoint| Some((endpoint.id, endpoint.failed.clone()?)))
@@ -76,20 +81,14 @@ impl<R> EndpointGuard<R> {
     /// Tells clients that a view has started.
     pub(crate) fn announce(&mut self, view: ViewNumber, primary: ReplicaId) {
         if self.started != Some((view, primary)) {
-            unlikely();
             self.started = Some((view, primary));
             self.endpoints.send_modify(|endpoints| endpoints[self.index].started = Some((view, primary)));
         }
     }
 
-    pub(crate) fn has_announced(&self, view: ViewNumber) -> bool {
-        self.started.is_some_and(|(started, _)| started == view)
-    }
-
     /// Tells clients which version of the state machine is in force.
     pub(crate) fn announce_version(&mut self, version: Option<u32>) {
         if self.version < version {
-            unlikely();
             self.version = version;
             self.endpoints.send_modify(|endpoints| endpoints[self.index].version = version);
         }

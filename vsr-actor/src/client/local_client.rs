@@ -2,7 +2,7 @@
 
 use crate::{
     Client, Config, ReplyTo, RequestError, StateMachine, client::Preference,
-    client::endpoints::EndpointsView, control::Control,
+    client::endpoints::EndpointsView, control::Control, timers::Timers,
 };
 use std::sync::{Arc, OnceLock};
 use tokio::{runtime::Handle as Runtime, sync::mpsc};
@@ -39,6 +39,10 @@ impl<M: StateMachine> LocalClient<M> {
         }
     }
 
+    pub(crate) fn timers(&self) -> Timers {
+        Timers(self.runtime.clone())
+    }
+
     pub(crate) fn limits(&self) -> ReplicatedLimits {
         self.formed_with.get().copied().unwrap_or(self.config.replicated)
     }
@@ -55,7 +59,7 @@ impl<M: StateMachine> LocalClient<M> {
         to: ReplyTo<M::Reply>,
     ) -> Result<(), (ReplyTo<M::Reply>, RequestError)> {
         let own = self.own.get_or_init(|| self.start(Some(self.control.clone())));
-        own.try_submit_to(operation, to).map(drop)
+        own.try_submit_to(operation, to)
     }
 
     fn start(&self, custom: Option<mpsc::Sender<Control<M::Reply>>>) -> Client<M> {

@@ -59,7 +59,7 @@ impl<M: StateMachine> Client<M> {
     /// ```
     #[must_use]
     pub fn primary_hint(&self) -> Option<PrimaryHint> {
-        PrimaryHint::from_endpoints(&self.way.endpoints.borrow(), self.way.only)
+        PrimaryHint::from_endpoints(&self.route.endpoints.borrow(), self.route.only)
     }
 
     /// The primaries of the views that start: first that of [`primary_hint`](Self::primary_hint), then each later one that this client
@@ -83,7 +83,7 @@ impl<M: StateMachine> Client<M> {
     /// ```
     #[must_use]
     pub fn primary_changes(&self) -> PrimaryChanges {
-        PrimaryChanges::new(self.way.endpoints.clone(), self.way.only)
+        PrimaryChanges::new(self.route.endpoints.clone(), self.route.only)
     }
 }
 

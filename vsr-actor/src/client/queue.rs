@@ -1,119 +1,136 @@
-//! The requests of one session that are not answered: numbers, copies on their way, deadlines.
+//! The unanswered requests of one session: their order, their numbers and their deadlines.
+//!
+//! The first `window` requests have numbers and may be sent. Later ones wait in a backlog, and the queue
+//! itself moves them up. So a caller whose future is not polled holds up no other caller.
 
-use super::{RequestId, late_replies::Kept, scratch::SHARED_BYTES_MAX};
+use super::{late_replies::Kept, queued_request::QueuedRequest};
 use crate::{
-    Outcome, PrimaryHint, ReplyTo, RequestError,
+    Outcome, PrimaryHint, ReplyTo, RequestError, RequestId,
     replies::{ReplyReceiver, Waiting},
 };
-use bytes::Bytes;
-use std::{collections::VecDeque, sync::Arc, time::Duration};
-use tokio::time::Instant;
-use vsr_core::{Refusal, ReplicaId, TraceContext};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    mem::{replace, take},
+    sync::Arc,
+    time::Duration,
+};
+use tokio::{sync::oneshot, time::Instant};
+use vsr_core::{Refusal, ReplicaId};
 
-/// In order of their numbers, without a gap; the first has number `base`.
-pub(super) struct Queue<R> {
-    /// In whose name the requests' ids are given.
+pub(super) struct RequestQueue<R> {
+    /// The client part of request ids.
     client: u64,
-    /// Counts requests from 1; unlike their numbers it never starts over.
+    /// Counts entries from 1. Unlike request numbers, it does not start over in a new session.
     last_serial: u64,
-    /// The operations of requests up to this serial have memory of their own.
+    /// Operations up to this serial no longer share memory with others.
     unshared_through: u64,
+    /// The number of the first request in `window`.
     base: u64,
-    items: VecDeque<Item<R>>,
-    /// What those are told who ask when it is over.
+    /// Requests with consecutive numbers, at most `window_max`.
+    window: VecDeque<QueuedRequest<R>>,
+    window_max: usize,
+    /// By serial. Empty unless the window is full.
+    backlog: BTreeMap<u64, Waiter<R>>,
+    /// Outcomes that `resolve` may still ask for.
     pub(super) kept: Kept<R>,
-    /// No deadline of anyone who waits is before this.
+    /// No deadline in the queue is earlier.
     earliest_deadline: Option<Instant>,
 }
 
-/// One request.
-pub(super) struct Item<R> {
-    serial: u64,
-    operation: Bytes,
-    checksum: u64,
-    trace: Option<Arc<TraceContext>>,
-    /// Who waits; nobody any more after an answer. After a deadline it is the place where the reply is kept.
-    to: Option<ReplyTo<R>>,
-    answered: bool,
-    submitted: Instant,
-    /// Nothing after it has passed.
-    deadline: Option<Instant>,
-    /// Copies that replicas hold.
-    copies: u32,
-    /// A copy that a replica had taken is gone without an answer: it may be proposed.
-    maybe_proposed: bool,
-    given_to: GivenTo,
-    refusal: Option<Refusal>,
+/// An entry of the backlog.
+pub(super) enum Waiter<R> {
+    Request(QueuedRequest<R>),
+    /// A call of `submit`. It has not queued its request yet, so that it can still be cancelled. Dropping
+    /// `wake` wakes it.
+    Submit {
+        deadline: Instant,
+        wake: oneshot::Sender<()>,
+    },
 }
 
-/// To whom copies of a request were given, by the numbers of the client's homes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum GivenTo {
-    Nobody,
-    One(u32),
-    Several,
-}
-
-/// What a change of the queue leads to when its session's lock is released.
+/// What has left the queue. It is handled after the session's lock is released, because that may run user
+/// code.
 #[must_use]
-pub(crate) struct Deferred<R> {
-    /// Errors, and who must hear of each.
-    pub(crate) told: Vec<(ReplyTo<R>, RequestError)>,
-    /// How many requests left, and make room for others.
-    pub(super) freed: usize,
-    /// Replies that are not kept any more: dropped with this.
+pub(crate) struct Released<R> {
+    /// Errors that are still to be delivered.
+    pub(crate) errors: Vec<(ReplyTo<R>, RequestError)>,
+    /// Calls of `submit` that wake up when this is dropped.
+    woken: Vec<oneshot::Sender<()>>,
+    /// Replies that are no longer kept.
     outdated: Vec<ReplyReceiver<R>>,
 }
 
-/// What those are told whose deadline has passed, beside how long they waited.
+/// What the error of an expired request reports, besides the time waited.
 #[derive(Clone, Debug, Default)]
 pub(super) struct TimeoutContext {
     pub(super) register_refusal: Option<Refusal>,
     pub(super) hint: Option<PrimaryHint>,
-    /// A replica that has stopped by itself, and why.
+    /// A replica that has failed, and the reason.
     pub(super) failure: Option<(ReplicaId, Arc<str>)>,
 }
 
 impl TimeoutContext {
-    /// The error of a request that may have been executed.
+    /// Returns the error for a request that may have been executed.
     fn unknown(&self, waited: Duration, request: RequestId) -> RequestError {
         match self.failure.clone() {
             Some((replica, reason)) => RequestError::ReplicaFailed { waited, request, replica, reason },
             None => RequestError::Deadline { waited, request },
         }
     }
-}
 
-/// `now` plus `wait`, or so late that nobody will see it.
-pub(super) fn after(now: Instant, wait: Duration) -> Instant {
-    const NEVER: Duration = Duration::from_secs(30 * 365 * 86_400);
-    now + wait.min(NEVER)
-}
-
-impl<R> Default for Deferred<R> {
-    fn default() -> Self {
-        Self { told: Vec::new(), freed: 0, outdated: Vec::new() }
+    /// Returns the error for a request that no replica can have proposed.
+    fn not_executed(&self, waited: Duration, refusal: Option<Refusal>) -> RequestError {
+        match refusal.or(self.register_refusal) {
+            Some(Refusal::Overloaded | Refusal::OutsideWindow) => RequestError::Overloaded { waited },
+            Some(Refusal::NoPrimary | Refusal::TooLarge | Refusal::Behind) | None => {
+                RequestError::NoPrimary { waited, hint: self.hint }
+            }
+        }
     }
 }
 
-impl<R> Deferred<R> {
+impl<R> Default for Released<R> {
+    fn default() -> Self {
+        Self { errors: Vec::new(), woken: Vec::new(), outdated: Vec::new() }
+    }
+}
+
+impl<R> Released<R> {
     pub(super) fn and(mut self, more: Self) -> Self {
-        self.freed += more.freed;
-        self.told.extend(more.told);
+        self.errors.extend(more.errors);
+        self.woken.extend(more.woken);
         self.outdated.extend(more.outdated);
         self
     }
 }
 
-impl<R> Queue<R> {
-    pub(super) fn new(client: u64, window: usize) -> Self {
+impl<R> Waiter<R> {
+    fn deadline(&self) -> Option<Instant> {
+        match self {
+            Self::Request(request) => request.deadline,
+            Self::Submit { deadline, .. } => Some(*deadline),
+        }
+    }
+
+    fn request(&mut self) -> Option<&mut QueuedRequest<R>> {
+        match self {
+            Self::Request(request) => Some(request),
+            Self::Submit { .. } => None,
+        }
+    }
+}
+
+impl<R> RequestQueue<R> {
+    pub(super) fn new(client: u64, window_max: usize) -> Self {
         Self {
             client,
             last_serial: 0,
             unshared_through: 0,
             base: 1,
-            items: VecDeque::new(),
-            kept: Kept::new(window),
+            window: VecDeque::new(),
+            window_max,
+            backlog: BTreeMap::new(),
+            kept: Kept::new(window_max),
             earliest_deadline: None,
         }
     }
@@ -122,297 +139,289 @@ impl<R> Queue<R> {
         self.client
     }
 
-    /// The lowest number that is not answered.
+    /// Returns the lowest number that is not answered.
     pub(super) fn base(&self) -> u64 {
         self.base
     }
 
-    /// The number behind the last one.
-    pub(super) fn end(&self) -> u64 {
-        self.base + self.items.len() as u64
-    }
-
+    /// Returns the number of requests in the window.
     pub(super) fn len(&self) -> usize {
-        self.items.len()
+        self.window.len()
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.items.is_empty()
+        self.window.is_empty()
     }
 
-    pub(super) fn at(&mut self, index: usize) -> &mut Item<R> {
-        &mut self.items[index]
+    pub(super) fn is_full(&self) -> bool {
+        self.window.len() >= self.window_max
     }
 
-    /// When the oldest unanswered request came.
+    pub(super) fn at(&mut self, index: usize) -> &mut QueuedRequest<R> {
+        &mut self.window[index]
+    }
+
+    /// Returns when the oldest unanswered request was made.
     pub(super) fn oldest(&self) -> Option<Instant> {
-        self.items.front().map(|item| item.submitted)
+        self.window.front().map(|request| request.submitted)
     }
 
     pub(super) fn earliest_deadline(&self) -> Option<Instant> {
         self.earliest_deadline
     }
 
-    /// Adds a request; returns its name.
+    /// Adds a request to the window, or to the backlog if the window is full. Returns its serial.
     #[inline]
-    pub(super) fn push(
-        &mut self,
-        operation: Bytes,
-        checksum: u64,
-        to: ReplyTo<R>,
-        now: Instant,
-        deadline: Instant,
-        trace: Option<Arc<TraceContext>>,
-    ) -> RequestId {
-        if self.earliest_deadline.is_none_or(|earliest| deadline < earliest) {
-            self.earliest_deadline = Some(deadline);
+    pub(super) fn push(&mut self, mut request: QueuedRequest<R>) -> u64 {
+        request.serial = self.next_serial(request.deadline);
+        if self.is_full() {
+            self.backlog.insert(request.serial, Waiter::Request(request));
+        } else {
+            self.window.push_back(request);
         }
-        self.last_serial += 1;
-        self.items.push_back(Item {
-            serial: self.last_serial,
-            operation,
-            checksum,
-            trace,
-            to: Some(to),
-            answered: false,
-            submitted: now,
-            deadline: Some(deadline),
-            copies: 0,
-            maybe_proposed: false,
-            given_to: GivenTo::Nobody,
-            refusal: None,
-        });
-        RequestId::new(self.client, self.last_serial)
+        self.last_serial
     }
 
-    /// The requests may wait for long: they must not keep blocks that requests of other sessions have filled.
-    pub(super) fn unshare(&mut self) {
-        let through = std::mem::replace(&mut self.unshared_through, self.last_serial);
-        for item in self.items.iter_mut().rev().take_while(|item| item.serial > through) {
-            if item.operation.len() <= SHARED_BYTES_MAX {
-                item.operation = Bytes::copy_from_slice(&item.operation);
+    /// Adds a call of `submit` to the backlog of a full window. Returns its serial.
+    pub(super) fn push_submit(&mut self, deadline: Instant, wake: oneshot::Sender<()>) -> u64 {
+        let serial = self.next_serial(Some(deadline));
+        self.backlog.insert(serial, Waiter::Submit { deadline, wake });
+        serial
+    }
+
+    fn next_serial(&mut self, deadline: Option<Instant>) -> u64 {
+        self.earliest_deadline = earlier(self.earliest_deadline, deadline);
+        self.last_serial += 1;
+        self.last_serial
+    }
+
+    /// Removes an entry, if it is still in the backlog.
+    pub(super) fn cancel(&mut self, serial: u64) -> Option<Waiter<R>> {
+        self.backlog.remove(&serial)
+    }
+
+    /// Fills the window from the backlog. Every method that shrinks the window ends with this.
+    fn refill(&mut self, mut released: Released<R>) -> Released<R> {
+        while !self.is_full()
+            && let Some((_, waiter)) = self.backlog.pop_first()
+        {
+            match waiter {
+                Waiter::Request(request) => self.window.push_back(request),
+                // No place is reserved for it, since its future may never be polled again.
+                Waiter::Submit { wake, .. } => released.woken.push(wake),
             }
         }
+        if self.window.is_empty() {
+            self.earliest_deadline = None;
+        }
+        released
+    }
+
+    /// Gives each operation its own memory. Requests that may wait for long must not keep blocks alive
+    /// that other sessions have filled.
+    pub(super) fn unshare(&mut self) {
+        let through = replace(&mut self.unshared_through, self.last_serial);
+        let backlog = self.backlog.values_mut().rev().filter_map(Waiter::request);
+        let newest_first = backlog.chain(self.window.iter_mut().rev());
+        newest_first.take_while(|request| request.serial > through).for_each(QueuedRequest::unshare);
     }
 
     fn index(&self, number: u64) -> Option<usize> {
         let index = usize::try_from(number.checked_sub(self.base)?).ok()?;
-        (index < self.items.len()).then_some(index)
+        (index < self.window.len()).then_some(index)
     }
 
-    fn item(&mut self, number: u64) -> Option<&mut Item<R>> {
+    fn request(&mut self, number: u64) -> Option<&mut QueuedRequest<R>> {
         let index = self.index(number)?;
-        self.items.get_mut(index)
+        self.window.get_mut(index)
     }
 
-    /// The request is answered; who waits for it.
+    /// Marks a request as answered, and returns where its reply goes.
     pub(super) fn answer(&mut self, number: u64) -> Option<ReplyTo<R>> {
-        let item = self.item(number)?;
-        item.copies = item.copies.saturating_sub(1);
-        item.answered = true;
-        item.deadline = None;
-        item.to.take()
+        let request = self.request(number)?;
+        request.copies = request.copies.saturating_sub(1);
+        request.answered = true;
+        request.deadline = None;
+        request.to.take()
     }
 
-    /// What is answered leaves, as far as nothing unanswered is before it. How many that were.
-    pub(super) fn let_go(&mut self) -> usize {
-        let mut freed = 0;
-        while self.items.front().is_some_and(|item| item.answered) {
-            self.items.pop_front();
-            freed += 1;
-        }
-        self.base += freed as u64;
-        if self.items.is_empty() {
-            self.earliest_deadline = None;
-        }
-        freed
-    }
-
-    /// So many requests were answered that were never here. The queue is empty.
-    pub(super) fn skip(&mut self, count: usize) {
+    /// Removes the answered requests at the front, and lowers `sent` by their count.
+    pub(super) fn remove_answered(&mut self, sent: &mut usize) -> Released<R> {
+        let count = self.window.iter().take_while(|request| request.answered).count();
+        self.window.drain(..count);
         self.base += count as u64;
+        *sent = sent.saturating_sub(count);
+        self.refill(Released::default())
     }
 
-    /// A copy was given back: whoever held it did not propose it.
-    pub(super) fn came_back(&mut self, number: u64, refusal: Option<Refusal>) {
-        if let Some(item) = self.item(number) {
-            item.copies = item.copies.saturating_sub(1);
-            item.refusal = refusal.or(item.refusal);
+    /// Records that a replica returned a copy without proposing it.
+    pub(super) fn copy_returned(&mut self, number: u64, refusal: Option<Refusal>) {
+        if let Some(request) = self.request(number) {
+            request.copies = request.copies.saturating_sub(1);
+            request.refusal = refusal.or(request.refusal);
         }
     }
 
-    /// A copy is gone that may have been proposed.
-    pub(super) fn vanished(&mut self, number: u64) {
-        if let Some(item) = self.item(number) {
-            item.copies = item.copies.saturating_sub(1);
-            item.maybe_proposed = true;
+    /// Records that a replica lost a copy that it may have proposed.
+    pub(super) fn copy_lost(&mut self, number: u64) {
+        if let Some(request) = self.request(number) {
+            request.copies = request.copies.saturating_sub(1);
+            request.maybe_proposed = true;
         }
     }
 
-    /// Index of the first request of those at the end that nobody can have proposed: they can be numbered anew.
+    /// Returns the index from which no request can have been proposed. Those requests can be renumbered.
     fn first_unsent(&self) -> usize {
-        self.items.iter().rposition(Item::may_be_proposed).map_or(0, |index| index + 1)
+        self.window.iter().rposition(QueuedRequest::may_be_proposed).map_or(0, |index| index + 1)
     }
 
-    /// Takes a request out that is too large for the home, unless somebody can have proposed it. `sent` goes down if it was among the
-    /// first `sent`. Also whether the numbers from its own on may be used anew: nobody can have proposed any of them.
+    /// Removes a request that is too large for its replica, unless it may have been proposed, and lowers
+    /// `sent` if the request was among the first `sent`. Also returns whether its number may be used again.
     pub(super) fn withdraw(
         &mut self,
         number: u64,
         bytes_max: usize,
         sent: &mut usize,
-    ) -> (Deferred<R>, bool) {
-        let mut left = Deferred::default();
-        let index = self.index(number).filter(|index| !self.items[*index].may_be_proposed());
-        let Some(index) = index else { return (left, false) };
+    ) -> (Released<R>, bool) {
+        let mut released = Released::default();
+        let index = self.index(number).filter(|index| !self.window[*index].may_be_proposed());
+        let Some(index) = index else { return (released, false) };
         let number_is_free = index >= self.first_unsent();
-        if let Some(Item { serial, operation, to, .. }) = self.items.remove(index) {
+        if let Some(mut request) = self.window.remove(index) {
             *sent -= usize::from(index < *sent);
-            left.freed = 1;
-            let error = RequestError::TooLarge { bytes: operation.len(), bytes_max };
-            left.outdated.extend(self.kept.keep_error(serial, error.clone()));
-            left.told.extend(to.map(|to| (to, error)));
+            let error = RequestError::TooLarge { bytes: request.operation.len(), bytes_max };
+            fail(&mut request, error, &mut self.kept, &mut released);
         }
-        (left, number_is_free)
+        (self.refill(released), number_is_free)
     }
 
-    /// Tells those whose deadline has passed. A request that nobody can have proposed, nor any after it, is withdrawn: it was not
-    /// executed and its number is free again. All others stay and are sent until they are answered; their callers are told that the
-    /// outcome is unknown, and the reply is kept. `sent` goes down by those that were withdrawn and among the first `sent`.
-    pub(super) fn expire(&mut self, now: Instant, context: &TimeoutContext, sent: &mut usize) -> Deferred<R> {
-        let mut left = Deferred::default();
-        if self.earliest_deadline.is_none_or(|earliest| now < earliest) {
-            return left;
-        }
-        let unsent = self.first_unsent();
-        let mut withdrawn_sent = 0;
-        self.earliest_deadline = None;
-        for index in (0..self.items.len()).rev() {
-            let item = &mut self.items[index];
-            let Some(deadline) = item.deadline else { continue };
-            if now < deadline {
-                self.earliest_deadline = Some(self.earliest_deadline.map_or(deadline, |e| e.min(deadline)));
-                continue;
-            }
-            let (serial, waited) = (item.serial, now - item.submitted);
-            item.deadline = None;
-            if index < unsent {
-                let request = RequestId::new(self.client, serial);
-                let Some(to) = item.to.take() else { continue };
-                if to.is_caller() {
-                    let (waiting, late) = Waiting::caller();
-                    item.to = Some(ReplyTo::Waiter(waiting));
-                    left.outdated.extend(self.kept.keep_reply(serial, late));
-                }
-                left.told.push((to, context.unknown(waited, request)));
-            } else {
-                let error = item.not_executed(waited, context);
-                left.outdated.extend(self.kept.keep_error(serial, error.clone()));
-                left.told.extend(item.to.take().map(|to| (to, error)));
-                self.items.remove(index);
-                left.freed += 1;
-                withdrawn_sent += usize::from(index < *sent);
-            }
-        }
-        *sent -= withdrawn_sent;
-        left.told.reverse();
-        left
-    }
-
-    /// The session is gone. What may have been executed in it is unknown and leaves; the rest stays, with numbers from 1.
+    /// Fails the requests whose deadline has passed.
     ///
-    /// `witness` is the home that says so, if it has applied every operation up to the eviction since it became the home. It would have
-    /// answered what was executed: a request that was given to it alone was not, and never will be, for the session does not come back.
-    pub(super) fn evict(&mut self, witness: Option<u32>) -> Deferred<R> {
-        let mut left = Deferred::default();
-        let kept = &mut self.kept;
-        // What is before an answered request was executed, too.
-        let mut executed = self.items.iter().rposition(|item| item.answered).map_or(0, |index| index + 1);
-        // Requests of a session are executed in their order: behind one that was not, none was.
-        let mut was_not_executed = false;
-        self.items.retain_mut(|item| {
-            let is_open = executed == 0;
-            executed = executed.saturating_sub(1);
-            let witnessed = witness.is_some_and(|home| item.given_to == GivenTo::One(home));
-            was_not_executed |= is_open && (witnessed || !item.may_be_proposed());
-            if was_not_executed {
-                item.start_over();
+    /// If neither a request nor any later one can have been proposed, it is removed: it was not executed,
+    /// and its number is free again. Any other request is still sent until it is answered. Its caller
+    /// learns that the outcome is unknown, and its reply is kept. `sent` is lowered by the removed
+    /// requests that were among the first `sent`.
+    pub(super) fn expire(&mut self, now: Instant, context: &TimeoutContext, sent: &mut usize) -> Released<R> {
+        let mut released = Released::default();
+        if self.earliest_deadline.is_none_or(|earliest| now < earliest) {
+            return released;
+        }
+        let (unsent, was_sent) = (self.first_unsent(), *sent);
+        let Self { client, window, backlog, kept, .. } = self;
+        let (mut earliest, mut indices) = (None, 0..);
+        let mut has_passed = |deadline: Option<Instant>| {
+            earliest = earlier(earliest, deadline.filter(|deadline| now < *deadline));
+            deadline.is_some_and(|deadline| deadline <= now)
+        };
+        window.retain_mut(|request| {
+            let index = indices.next().unwrap_or(usize::MAX);
+            if !has_passed(request.deadline) {
                 return true;
             }
-            left.freed += 1;
-            if !item.answered {
-                left.outdated.extend(kept.keep_error(item.serial, RequestError::SessionEvicted));
+            request.deadline = None;
+            let waited = now - request.submitted;
+            if index >= unsent {
+                fail(request, context.not_executed(waited, request.refusal), kept, &mut released);
+                *sent -= usize::from(index < was_sent);
+                return false;
             }
-            left.told.extend(item.to.take().map(|to| (to, RequestError::SessionEvicted)));
-            false
+            if let Some(to) = request.to.take() {
+                if to.is_caller() {
+                    let (waiting, late) = Waiting::caller();
+                    request.to = Some(ReplyTo::Waiter(waiting));
+                    released.outdated.extend(kept.keep_reply(request.serial, late));
+                }
+                released.errors.push((to, context.unknown(waited, RequestId::new(*client, request.serial))));
+            }
+            true
+        });
+        let expired = backlog.iter().filter(|(_, waiter)| has_passed(waiter.deadline()));
+        for serial in expired.map(|(serial, _)| *serial).collect::<Vec<_>>() {
+            match backlog.remove(&serial) {
+                Some(Waiter::Request(mut request)) => {
+                    let error = RequestError::Overloaded { waited: now - request.submitted };
+                    fail(&mut request, error, kept, &mut released);
+                }
+                Some(Waiter::Submit { wake, .. }) => released.woken.push(wake),
+                None => {}
+            }
+        }
+        self.earliest_deadline = earliest;
+        self.refill(released)
+    }
+
+    /// Handles the eviction of the session. Requests that may have been executed in it fail with an
+    /// unknown outcome. The others stay, and are numbered from 1.
+    ///
+    /// `witness` is the connection that reports the eviction, if its replica has applied every operation
+    /// from the start of that connection up to the eviction. That replica would have answered every
+    /// executed request. So a request that was sent only to it was not executed, and never will be.
+    pub(super) fn evict(&mut self, witness: Option<u32>) -> Released<R> {
+        let mut released = Released::default();
+        let kept = &mut self.kept;
+        // A session's requests are executed in order. All before an answered one were executed, and none
+        // after one that was not.
+        let mut executed = self.window.iter().rposition(|it| it.answered).map_or(0, |index| index + 1);
+        let mut was_not_executed = false;
+        self.window.retain_mut(|request| {
+            let is_open = executed == 0;
+            executed = executed.saturating_sub(1);
+            let witnessed = witness.is_some_and(|connection| request.was_sent_only_on(connection));
+            was_not_executed |= is_open && (witnessed || !request.may_be_proposed());
+            if was_not_executed {
+                request.start_over();
+            } else if !request.answered {
+                fail(request, RequestError::SessionEvicted, kept, &mut released);
+            }
+            was_not_executed
         });
         self.base = 1;
-        left
+        self.refill(released)
     }
 
-    /// Who waits for a request that is under way.
+    /// Returns where the reply to an unanswered request goes.
     pub(super) fn caller_of(&mut self, serial: u64) -> Option<&mut Option<ReplyTo<R>>> {
-        let index = self.items.binary_search_by_key(&serial, |item| item.serial).ok()?;
-        let item = &mut self.items[index];
-        (!item.answered).then_some(&mut item.to)
+        let request = match self.window.binary_search_by_key(&serial, |request| request.serial) {
+            Ok(index) => &mut self.window[index],
+            Err(_) => self.backlog.get_mut(&serial)?.request()?,
+        };
+        (!request.answered).then_some(&mut request.to)
     }
 
-    /// Everything leaves.
-    pub(super) fn close(&mut self) -> Deferred<R> {
-        let items = std::mem::take(&mut self.items);
+    /// Removes everything.
+    pub(super) fn close(&mut self) -> Released<R> {
+        let mut released = Released::default();
         self.earliest_deadline = None;
-        let tell = |item: Item<R>| {
-            let unknown = item.may_be_proposed();
-            let outcome = if unknown { Outcome::Unknown } else { Outcome::NotExecuted };
-            item.to.map(|to| (to, RequestError::Stopped { outcome }))
-        };
-        Deferred { told: items.into_iter().filter_map(tell).collect(), ..Deferred::default() }
+        let window = take(&mut self.window).into_iter().map(Waiter::Request);
+        for waiter in window.chain(take(&mut self.backlog).into_values()) {
+            match waiter {
+                Waiter::Request(request) => {
+                    let outcome =
+                        if request.may_be_proposed() { Outcome::Unknown } else { Outcome::NotExecuted };
+                    released.errors.extend(request.to.map(|to| (to, RequestError::Stopped { outcome })));
+                }
+                Waiter::Submit { wake, .. } => released.woken.push(wake),
+            }
+        }
+        released
     }
 }
 
-impl<R> Item<R> {
-    pub(super) fn is_answered(&self) -> bool {
-        self.answered
-    }
+/// Gives a request that leaves the queue its error, and keeps the error for `resolve`.
+fn fail<R>(
+    request: &mut QueuedRequest<R>,
+    error: RequestError,
+    kept: &mut Kept<R>,
+    released: &mut Released<R>,
+) {
+    released.outdated.extend(kept.keep_error(request.serial, error.clone()));
+    released.errors.extend(request.to.take().map(|to| (to, error)));
+}
 
-    pub(super) fn operation(&self) -> Bytes {
-        self.operation.clone()
-    }
-
-    pub(super) fn checksum(&self) -> u64 {
-        self.checksum
-    }
-
-    pub(super) fn trace(&self) -> Option<Arc<TraceContext>> {
-        self.trace.clone()
-    }
-
-    pub(super) fn went_out(&mut self, home: u32) {
-        self.copies += 1;
-        self.given_to = match self.given_to {
-            GivenTo::Nobody => GivenTo::One(home),
-            GivenTo::One(before) if before == home => GivenTo::One(home),
-            GivenTo::One(_) | GivenTo::Several => GivenTo::Several,
-        };
-    }
-
-    /// Nobody has it, and nobody ever had.
-    fn start_over(&mut self) {
-        (self.copies, self.maybe_proposed) = (0, false);
-        (self.given_to, self.refusal) = (GivenTo::Nobody, None);
-    }
-
-    /// The error of one that is withdrawn.
-    fn not_executed(&self, waited: Duration, context: &TimeoutContext) -> RequestError {
-        match self.refusal.or(context.register_refusal) {
-            Some(Refusal::Overloaded | Refusal::OutsideWindow) => RequestError::Overloaded { waited },
-            Some(Refusal::NoPrimary | Refusal::TooLarge | Refusal::Behind) | None => {
-                RequestError::NoPrimary { waited, hint: context.hint }
-            }
-        }
-    }
-
-    fn may_be_proposed(&self) -> bool {
-        self.answered || self.copies > 0 || self.maybe_proposed
+/// Returns the earlier of two times. `None` means never.
+pub(super) fn earlier(a: Option<Instant>, b: Option<Instant>) -> Option<Instant> {
+    match (a, b) {
+        (Some(a), Some(b)) => Some(a.min(b)),
+        (a, b) => a.or(b),
     }
 }

@@ -2,9 +2,9 @@
 
 use crate::panics::caught;
 use serde::{Deserialize, Serialize};
-use std::{any::Any, collections::HashMap, marker::PhantomData, sync::Arc};
+use std::{any::Any, marker::PhantomData, sync::Arc};
 use tokio::sync::oneshot;
-use vsr_core::{OpNumber, ReadId, ReadKind, Refusal};
+use vsr_core::{OpNumber, ReadKind, Refusal};
 
 /// What a client knows to have happened, to be handed to whoever must not know less: see
 /// [`Client::read_after`](crate::Client::read_after). Means something to the group it came from only.
@@ -148,29 +148,5 @@ impl ReadJob {
 
     pub(crate) fn refuse(self, reason: Refusal) {
         self.work.refuse(reason);
-    }
-}
-
-/// The reads that a replica's protocol has not answered yet: bounded by its `reads_max`.
-#[derive(Default)]
-pub(crate) struct Readers {
-    waiting: HashMap<ReadId, ReadJob>,
-    last: ReadId,
-}
-
-impl Readers {
-    /// Gives a read a name that was never used.
-    pub(crate) fn insert(&mut self, job: ReadJob) -> ReadId {
-        self.last.0 += 1;
-        self.waiting.insert(self.last, job);
-        self.last
-    }
-
-    pub(crate) fn len(&self) -> usize {
-        self.waiting.len()
-    }
-
-    pub(crate) fn take(&mut self, id: ReadId) -> Option<ReadJob> {
-        self.waiting.remove(&id)
     }
 }

@@ -1,25 +1,14 @@
-//! Reads: run at one replica after the other until one has served them. They change nothing, so they are simply run again.
+//! Reads. A read changes nothing, so the client tries one replica after the other until one serves it.
 
-use super::{Client, driver::next_open, queue::after};
+use super::Client;
 use crate::{
-    ClientConfig, Outcome, RequestError, Stale, StateMachine, Token,
-    client::endpoints::{Endpoint, EndpointsView},
+    Outcome, RequestError, Stale, StateMachine, Token,
     client::read_job::{Attempt, ReadJob},
+    timers::after,
 };
-use std::{future::Future, sync::Arc};
-use tokio::{
-    sync::mpsc,
-    time::{Instant, timeout_at},
-};
+use std::sync::Arc;
+use tokio::{sync::mpsc, time::Instant};
 use vsr_core::{OpNumber, ReadKind, Refusal};
-
-/// How reads get to replicas.
-pub(super) struct Way<M: StateMachine> {
-    pub(super) endpoints: EndpointsView<M::Reply>,
-    /// The only replica that may be asked.
-    pub(super) only: Option<usize>,
-    pub(super) config: ClientConfig,
-}
 
 impl<M: StateMachine> Client<M> {
     /// Reads the state as of now: the read reflects every operation and every read, of whatever client, that was answered before
@@ -85,8 +74,11 @@ impl<M: StateMachine> Client<M> {
         self.read(Some(ReadKind::Leased), read).await.map(|(value, _)| value)
     }
 
-    /// Reads a state that reflects at least what `token` stands for, at any replica that has it or gets it in time. No quorum is asked:
-    /// it may miss what other clients did since. With a token of this client it reads its own writes.
+    /// Reads a state that reflects at least the writes and reads that `token` stands for.
+    ///
+    /// With this client's own token, it reads its own writes. It may miss later writes of other clients.
+    /// A replica that has the state answers without asking the others. A backup that is behind asks the
+    /// primary for the commit number first.
     ///
     /// ```
     /// # use vsr_actor::prelude::*;
@@ -141,7 +133,7 @@ impl<M: StateMachine> Client<M> {
     /// Stands for all that this client and its clones were told: every reply, and every read.
     #[must_use]
     pub fn token(&self) -> Token {
-        Token::new(self.shared.session.seen())
+        Token::new(self.owner.session.seen())
     }
 
     async fn read<T: Send + 'static>(
@@ -151,20 +143,20 @@ impl<M: StateMachine> Client<M> {
     ) -> Result<(T, OpNumber), RequestError> {
         let (read, begun) = (Arc::new(read), Instant::now());
         let deadline = after(begun, self.deadline);
-        let session = &self.shared.session;
-        let mut endpoints = self.way.endpoints.clone();
-        let mut backoff = self.way.config.backoff();
+        let (session, timers) = (&self.owner.session, &self.owner.timers);
+        let mut endpoints = self.route.endpoints.clone();
+        let mut backoff = self.route.config.backoff();
         let (mut last, mut refusal) = (None, None);
         loop {
-            let found = self.way.choose(&endpoints.borrow_and_update(), session.home(), last);
+            let found = self.route.choose(&endpoints.borrow_and_update(), session.replica(), last);
             let retry_at = after(Instant::now(), backoff.wait()).min(deadline);
             if let Some((index, queue)) = found {
                 last = Some(index);
                 let (job, outcome) = ReadJob::new(kind, read.clone());
-                match within(retry_at, attempt(queue, job, outcome)).await {
+                match timers.timeout_at(retry_at, attempt(queue, job, outcome)).await {
                     Some(Some(Attempt::Seen(value, op))) => {
                         session.saw(op);
-                        session.set_home(index);
+                        session.set_replica(index);
                         return Ok((value, op));
                     }
                     Some(Some(Attempt::Panicked(reason))) => {
@@ -175,7 +167,11 @@ impl<M: StateMachine> Client<M> {
                     Some(None) | None => {}
                 }
             }
-            if within(retry_at, endpoints.changed()).await.is_some_and(|changed| changed.is_err()) {
+            // The session is closed if its runtime has shut down, and then there are no timers.
+            let is_closed = session.state().is_closed();
+            if is_closed
+                || timers.timeout_at(retry_at, endpoints.changed()).await.is_some_and(|it| it.is_err())
+            {
                 return Err(RequestError::Stopped { outcome: Outcome::NotExecuted });
             }
             backoff.grow();
@@ -191,24 +187,6 @@ impl<M: StateMachine> Client<M> {
     }
 }
 
-impl<M: StateMachine> Way<M> {
-    /// The home first, then one replica after the other.
-    fn choose(
-        &self,
-        endpoints: &[Endpoint<M::Reply>],
-        home: usize,
-        last: Option<usize>,
-    ) -> Option<(usize, mpsc::Sender<ReadJob>)> {
-        let open = |index: usize| endpoints[index].reads.is_some();
-        let index = match (self.only, last) {
-            (Some(only), _) => only,
-            (None, None) if open(home) => home,
-            (None, last) => next_open(last.unwrap_or(home), endpoints.len(), open)?,
-        };
-        endpoints[index].reads.clone().map(|queue| (index, queue))
-    }
-}
-
 /// Hands a read in, and waits for what becomes of it. Nothing: the replica is gone.
 async fn attempt<T>(
     queue: mpsc::Sender<ReadJob>,
@@ -219,8 +197,4 @@ async fn attempt<T>(
     // The queue is the replica's as long as an endpoint has it, not as long as somebody waits.
     drop(queue);
     outcome.await.ok()
-}
-
-async fn within<T>(until: Instant, future: impl Future<Output = T>) -> Option<T> {
-    timeout_at(until, future).await.ok()
 }

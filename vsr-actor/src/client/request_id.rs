@@ -14,12 +14,12 @@ pub struct RequestId {
 }
 
 impl RequestId {
-    pub(super) fn new(client: u64, serial: u64) -> Self {
+    pub(crate) fn new(client: u64, serial: u64) -> Self {
         Self { client, serial }
     }
 
     /// The serial number, if it is one of this client's.
-    pub(super) fn serial_at(self, client: u64) -> Option<u64> {
+    pub(crate) fn serial_at(self, client: u64) -> Option<u64> {
         (self.client == client).then_some(self.serial)
     }
 }

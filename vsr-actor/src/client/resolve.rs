@@ -1,9 +1,8 @@
 //! Finding out what became of a request whose outcome is unknown.
 
-use super::{Client, RequestId, Shared, Ticket, late_replies::Found, queue::after};
+use super::{Client, RequestId, Ticket, late_replies::Found, owner::SessionOwner};
 use crate::{Outcome, ReplyTo, RequestError, StateMachine, replies::Waiting};
 use std::sync::Arc;
-use tokio::time::{Instant, timeout_at};
 
 impl<M: StateMachine> Client<M> {
     /// What became of a request of this client, or of a clone, that ended with [`Deadline`](RequestError::Deadline), or whose
@@ -40,16 +39,15 @@ impl<M: StateMachine> Client<M> {
     /// too old; [`Awaited`](RequestError::Awaited): somebody else waits for the reply; [`Forgotten`](RequestError::Forgotten), for old
     /// requests; [`Foreign`](RequestError::Foreign): another client's.
     pub async fn resolve(&self, request: RequestId) -> Result<M::Reply, RequestError> {
-        let until = after(Instant::now(), self.deadline);
-        let mut ticket = self.shared.reclaim(request)?;
+        let mut ticket = self.owner.reclaim(request)?;
         // A ticket that is dropped leaves its reply for the next one who asks.
-        let told = timeout_at(until, &mut ticket).await;
+        let told = self.owner.timers.timeout(self.deadline, &mut ticket).await;
         told.unwrap_or(Err(RequestError::Deadline { waited: self.deadline, request }))
     }
 }
 
-impl<R> Shared<R> {
-    /// A ticket again.
+impl<R> SessionOwner<R> {
+    /// Returns a new ticket for a request whose reply no caller is waiting for.
     fn reclaim(self: &Arc<Self>, request: RequestId) -> Result<Ticket<R>, RequestError> {
         let reply = {
             let mut state = self.session.state();

@@ -2,24 +2,22 @@
 //! own making has one.
 
 use super::{
-    COARSE_FROM, Client, Preference,
-    endpoints::endpoints,
-    queue::{Deferred, after},
-    session::{Pumped, Session, SessionReady, SessionRef},
+    queue::Released,
+    queued_request::QueuedRequest,
+    scratch::store,
+    session::{Notified, Session, SessionReady, SessionRef},
 };
 use crate::{
-    ClientConfig, Config, Outcome, ReplyTo, RequestError,
-    coarse_clock::{TICKS_APART_MAX, lately},
-    doc_example::Counter,
+    ClientConfig, Outcome, ReplyTo, RequestError,
     replies::{ReplyReceiver, Waiting},
+    timers::after,
 };
 use std::{sync::Arc, time::Duration};
 use tokio::{
-    runtime::Handle,
     sync::mpsc,
     time::{Instant, timeout},
 };
-use vsr_core::{OpNumber, Origin, Refusal, ReplicaId, SessionId};
+use vsr_core::{OpNumber, Origin, Refusal, SessionId};
 
 const WINDOW: usize = 5;
 const BYTES_MAX: usize = 10;
@@ -42,24 +40,25 @@ impl Fixture {
 
     pub(crate) fn submit(&self, bytes: usize) -> Reply {
         let (waiting, reply) = Waiting::caller();
-        self.session.room.try_acquire().expect("room in the window").forget();
-        let to = ReplyTo::Waiter(waiting);
-        let taken = self.session.submit(&vec![0; bytes], to, Instant::now(), Duration::from_secs(1), None);
-        taken.expect("the session is open");
+        let now = Instant::now();
+        let (operation, deadline) = (store(&vec![0; bytes]), now + Duration::from_secs(1));
+        let request = QueuedRequest::new(operation, ReplyTo::Waiter(waiting), now, deadline, None);
+        let (_, guard) = self.session.push(request).expect("the session is open");
+        guard.into_iter().for_each(|guard| guard.keep());
         reply
     }
 
     /// Sends what may be sent, and takes it out of the mailbox: the requests' numbers (0 registers), and whose they are.
     fn sent(&mut self) -> (Vec<u64>, Option<SessionRef<u64>>) {
-        let pumped = self.session.state().pump(&self.session, None);
-        assert_ne!(pumped, Pumped::Full);
+        let notified = self.session.state().notify(&self.session, None);
+        assert_ne!(notified, Notified::Full);
         let number = |origin| match origin {
             Origin::Request { request, .. } => request.0,
             _ => 0,
         };
         let (mut requests, mut of) = (Vec::new(), None);
         while let Ok(mut ready) = self.mailbox.try_recv() {
-            of = ready.take(16, &mut requests).map(|(of, _)| of);
+            of = ready.take(16, &mut requests);
             assert!(!ready.has_more(), "all of it");
         }
         (requests.iter().map(|request| number(request.origin)).collect(), of)
@@ -83,15 +82,11 @@ impl Fixture {
 
     /// In the name of its session, as long as nothing was sent.
     pub(crate) fn session_ref(&self) -> SessionRef<u64> {
-        SessionReady::new(&self.session, 0).take(0, &mut Vec::new()).expect("the first time").0
+        SessionReady::new(&self.session, 0).take(0, &mut Vec::new()).expect("the first time")
     }
 
     pub(crate) fn close(&self) {
         drop(self.session.close());
-    }
-
-    pub(crate) fn is_alone(&self) -> bool {
-        self.session.is_alone()
     }
 
     /// Whether the driver was woken since the last call.
@@ -100,8 +95,8 @@ impl Fixture {
     }
 }
 
-fn tell(deferred: Deferred<u64>) {
-    for (to, error) in deferred.told {
+fn tell(released: Released<u64>) {
+    for (to, error) in released.errors {
         to.send(Err(error));
     }
 }
@@ -109,8 +104,8 @@ fn tell(deferred: Deferred<u64>) {
 /// A request was executed at `op`, and this is the reply.
 fn complete(of: &SessionRef<u64>, number: u64, op: u64, reply: u64) {
     let mut callers = Vec::new();
-    of.complete(number..number + 1, OpNumber(op), false, &mut callers);
-    callers.remove(0).each().flatten().next().expect("somebody waits").send(Ok(reply));
+    of.complete(number..number + 1, OpNumber(op), &mut callers);
+    callers.remove(0).expect("somebody waits").send(Ok(reply));
 }
 
 #[test]
@@ -120,7 +115,7 @@ fn a_request_that_is_too_large_for_the_home_leaves_and_the_session_goes_on() {
     home.register(1);
     tell(home.home_has(&[1]).too_large(1, BYTES_MAX));
     assert_eq!(large.try_recv(), Ok(Err(RequestError::TooLarge { bytes: 20, bytes_max: BYTES_MAX })));
-    assert_eq!(home.session.room.available_permits(), WINDOW);
+    assert!(home.session.state().queue.is_empty());
     let mut small = home.submit(5);
     // In the same session: nobody saw the number before.
     complete(&home.home_has(&[1]), 1, 3, 7);
@@ -135,7 +130,7 @@ fn a_number_that_cannot_be_skipped_ends_the_session_but_its_request_is_not_sent_
     tell(home.home_has(&[1, 2]).too_large(1, BYTES_MAX));
     assert_eq!(large.try_recv(), Ok(Err(RequestError::TooLarge { bytes: 20, bytes_max: BYTES_MAX })));
     assert_eq!(after_it.try_recv(), Ok(Err(RequestError::SessionEvicted)), "it may be proposed");
-    assert_eq!(home.session.room.available_permits(), WINDOW);
+    assert!(home.session.state().queue.is_empty());
     assert!(home.sent().0.is_empty(), "nobody needs a session");
     let mut next = home.submit(5);
     home.register(2);
@@ -152,7 +147,7 @@ fn what_another_replica_may_have_taken_is_unknown() {
     home.session.state().resend();
     tell(home.home_has(&[1]).too_large(1, BYTES_MAX));
     assert_eq!(large.try_recv(), Ok(Err(RequestError::SessionEvicted)));
-    assert_eq!(home.session.room.available_permits(), WINDOW);
+    assert!(home.session.state().queue.is_empty());
     assert!(home.sent().0.is_empty());
 }
 
@@ -187,8 +182,8 @@ fn a_session_notifies_once_and_gives_out_what_there_is_room_for() {
     let _replies = [home.submit(1), home.submit(1), home.submit(1)];
     home.register(1);
     for _ in 0..2 {
-        let pumped = home.session.state().pump(&home.session, None);
-        assert_eq!(pumped, Pumped::All);
+        let notified = home.session.state().notify(&home.session, None);
+        assert_eq!(notified, Notified::Done);
     }
     let mut notification = home.mailbox.try_recv().expect("it notifies");
     assert!(home.mailbox.try_recv().is_err(), "once");
@@ -209,13 +204,13 @@ fn a_notification_that_nobody_heard_is_repeated_and_one_at_an_old_endpoint_means
     let mut home = Fixture::new();
     let _reply = home.submit(1);
     drop(home.mailbox.try_recv().expect("it notifies"));
-    assert_eq!(home.session.state().pump(&home.session, None), Pumped::All);
+    assert_eq!(home.session.state().notify(&home.session, None), Notified::Done);
     let mut old = home.mailbox.try_recv().expect("it notifies again");
     let (queue, mut moved) = mpsc::channel(16);
     drop(home.session.state().set_notifications(Some(queue)));
     let mut requests = Vec::new();
     assert!(old.take(16, &mut requests).is_some() && !old.has_more() && requests.is_empty());
-    assert_eq!(home.session.state().pump(&home.session, None), Pumped::All);
+    assert_eq!(home.session.state().notify(&home.session, None), Notified::Done);
     let mut notification = moved.try_recv().expect("it notifies the new endpoint");
     assert!(notification.take(16, &mut requests).is_some() && requests.len() == 1);
 }
@@ -236,7 +231,7 @@ fn what_only_the_home_had_and_did_not_execute_goes_to_the_next_session() {
     home.session.state().resend();
     let copies = home.home_has(&[1, 2]);
     of.lose([1, 2].into_iter());
-    assert!(copies.evict(true, [].into_iter()).told.is_empty(), "nobody is told");
+    assert!(copies.evict(true, [].into_iter()).errors.is_empty(), "nobody is told");
     home.register(2);
     let of = home.home_has(&[1, 2]);
     copies.lose([1, 2].into_iter());
@@ -244,7 +239,7 @@ fn what_only_the_home_had_and_did_not_execute_goes_to_the_next_session() {
         complete(&of, number, number, number);
         assert_eq!(reply.try_recv(), Ok(Ok(number)));
     }
-    assert_eq!(home.session.room.available_permits(), WINDOW);
+    assert!(home.session.state().queue.is_empty());
 }
 
 #[test]
@@ -252,7 +247,7 @@ fn what_the_home_may_have_missed_is_unknown() {
     let (home, mut replies, of) = two_under_way();
     tell(of.evict(false, [].into_iter()));
     assert!(replies.iter_mut().all(|reply| reply.try_recv() == Ok(Err(RequestError::SessionEvicted))));
-    assert_eq!(home.session.room.available_permits(), WINDOW);
+    assert!(home.session.state().queue.is_empty());
 }
 
 #[test]
@@ -305,38 +300,7 @@ fn a_request_that_is_sent_again_shares_no_memory_with_others() {
     home.register(1);
     home.home_has(&[1]);
     home.session.state().resend();
-    let operation = home.session.state().queue.at(0).operation();
+    let operation = home.session.state().queue.at(0).operation.clone();
     home.close();
     assert_eq!(operation.try_into_mut().map(|own| own.capacity()), Ok(20));
-}
-
-/// By how much the deadline of a call that is meant for a batch comes late, at least and at most. It must not come early.
-fn lateness_in_a_batch(deadline: Duration) -> (Duration, Duration) {
-    let endpoints = endpoints([ReplicaId(0)]);
-    let (config, runtime) = (Config::default(), Handle::current());
-    let client =
-        Client::<Counter>::start(&config, endpoints.subscribe(), Preference::Primary, &runtime, None);
-    let client = client.with_deadline(deadline);
-    // What the coarse clock says is older than the call then.
-    lately();
-    let before = Instant::now();
-    let _reply = client.try_enter_batch(&1, std::task::Waker::noop().clone()).expect("the window has room");
-    let due = client.shared.session.state().queue.earliest_deadline().expect("the request waits") - deadline;
-    (
-        due.saturating_duration_since(Instant::now()),
-        due.checked_duration_since(before).expect("it is not early"),
-    )
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn with_real_time_a_long_deadline_in_a_batch_is_a_little_late_and_a_short_one_is_not() {
-    let (at_least, _) = lateness_in_a_batch(Duration::from_secs(3600));
-    assert!(at_least <= TICKS_APART_MAX, "{at_least:?}");
-    assert_eq!(lateness_in_a_batch(COARSE_FROM - Duration::from_millis(1)).0, Duration::ZERO);
-}
-
-#[tokio::test(start_paused = true)]
-async fn with_virtual_time_a_deadline_in_a_batch_is_exact() {
-    tokio::time::advance(Duration::from_secs(1000)).await;
-    assert_eq!(lateness_in_a_batch(Duration::from_secs(3600)), (Duration::ZERO, Duration::ZERO));
 }

@@ -1,6 +1,6 @@
 //! A request that was submitted, in the hands of whoever waits for its reply.
 
-use super::{RequestId, Shared};
+use super::{RequestId, owner::SessionOwner};
 use crate::{RequestError, observe::RequestSpan, replies::ReplyReceiver};
 use std::{
     fmt,
@@ -40,14 +40,19 @@ pub struct Ticket<R> {
     id: RequestId,
     /// Somebody knows the id, and may ask for the reply when the ticket is gone.
     named: AtomicBool,
-    shared: Arc<Shared<R>>,
+    owner: Arc<SessionOwner<R>>,
     /// The request's: it ends with the reply.
     span: Option<Box<RequestSpan>>,
 }
 
 impl<R> Ticket<R> {
-    pub(super) fn new(reply: ReplyReceiver<R>, id: RequestId, named: bool, shared: Arc<Shared<R>>) -> Self {
-        Self { reply: Some(reply), id, named: AtomicBool::new(named), shared, span: None }
+    pub(super) fn new(
+        reply: ReplyReceiver<R>,
+        id: RequestId,
+        named: bool,
+        owner: Arc<SessionOwner<R>>,
+    ) -> Self {
+        Self { reply: Some(reply), id, named: AtomicBool::new(named), owner, span: None }
     }
 
     pub(super) fn within(mut self, span: Option<Box<RequestSpan>>) -> Self {
@@ -80,7 +85,7 @@ impl<R> Future for Ticket<R> {
 impl<R> Drop for Ticket<R> {
     fn drop(&mut self) {
         if let Some(reply) = self.reply.take().filter(|_| *self.named.get_mut()) {
-            self.shared.session.keep(self.id, reply);
+            self.owner.session.keep(self.id, reply);
         }
     }
 }

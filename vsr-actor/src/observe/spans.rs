@@ -21,13 +21,11 @@ impl RequestSpan {
         Self::is_wanted().then(|| Box::new(Self::begin(trace)))
     }
 
-    #[inline(always)]
+    #[inline]
     pub(crate) fn is_wanted() -> bool {
         tracing::enabled!(target: "vsr::request", Level::DEBUG)
     }
 
-    #[cold]
-    #[inline(never)]
     fn begin(trace: Option<&Arc<TraceContext>>) -> Self {
         let trace = trace.cloned().or_else(fresh);
         let ids = trace.as_ref().map(|trace| (TraceId(trace.trace_id()), SpanId(trace.span_id())));

@@ -7,7 +7,7 @@ use super::{
     record::{Lazy, Source},
     value::status_name,
 };
-use crate::{ErrorChain, Members, ReplicaError, clock::Clock, hint::unlikely, storage::News};
+use crate::{ErrorChain, Members, ReplicaError, clock::Clock, storage::News};
 use std::time::Duration;
 use tracing::{Level, Span, level_filters::LevelFilter};
 use vsr_core::{
@@ -82,7 +82,6 @@ impl Telemetry {
     }
 
     /// The only way to tell anything.
-    #[cold]
     fn tell(&mut self, source: Source<'_>, event: &Event<'_>) {
         if self.off {
             return;
@@ -109,7 +108,6 @@ impl Telemetry {
     /// counts does not: what happens together is counted together.
     #[inline]
     pub(crate) fn is_watched(&self) -> bool {
-        #[cold]
         fn is_traced() -> bool {
             tracing::enabled!(target: "vsr::state_machine", Level::TRACE)
                 || tracing::enabled!(target: "vsr::protocol", Level::TRACE)
@@ -154,7 +152,6 @@ impl Telemetry {
             return;
         }
         if self.status.status != status.status {
-            unlikely();
             self.meters.status.take(status_name(self.status.status), 0.0);
             self.meters.status.take(status_name(status.status), 1.0);
         }
@@ -164,7 +161,6 @@ impl Telemetry {
         }
     }
 
-    #[inline(never)]
     fn meter(&self, status: &Status) {
         let meters = &self.meters;
         meters.view.take(status.view.0 as f64);
@@ -327,7 +323,6 @@ impl Telemetry {
     /// Clients of this replica asked so many times, and nobody hears of each.
     pub(crate) fn requests_started(&self, count: usize) {
         if self.is_metered() {
-            unlikely();
             self.meters.requests_total.take(count as u64);
         }
     }
@@ -348,7 +343,6 @@ impl Telemetry {
         if let Some((since, count)) = self.answered.take()
             && self.is_metered()
         {
-            unlikely();
             self.meters.request_duration_seconds.take_many(self.since(since), count);
         }
     }
@@ -368,7 +362,6 @@ impl Telemetry {
     /// A message came: requests of a backup's clients, perhaps, of which some belong to traces.
     pub(crate) fn message(&mut self, core: &Replica, message: &Message) {
         let Body::Request(run) = &message.body else { return };
-        unlikely();
         for (_, trace) in run.traces() {
             self.traced_forward(core, message.from, trace);
         }
@@ -412,7 +405,6 @@ impl Telemetry {
     /// It got so many, and is done with the first ones: all, or all but the last.
     pub(crate) fn operations_stopped(&self, begun: Option<Time>, got: usize, done: usize) {
         let Some(begun) = begun else { return };
-        unlikely();
         self.meters.operations_started_total.take(got as u64);
         let each = self.since(begun) / u32::try_from(done).unwrap_or(u32::MAX).max(1);
         self.meters.operation_duration_seconds.take_many(each, done);
@@ -474,7 +466,6 @@ impl Telemetry {
     #[inline]
     pub(crate) fn turn_ended(&mut self, began: Time) {
         if self.is_metered() {
-            unlikely();
             let took = self.since(began);
             if took >= LONG_TURN {
                 self.meters.long_turn_duration_seconds.take(took);
@@ -492,7 +483,6 @@ impl Telemetry {
         requests_waiting: impl FnOnce() -> usize,
     ) {
         if messages + requests + reads > 0 && (self.is_metered() || self.is_watched()) {
-            unlikely();
             let requests_waiting = requests_waiting();
             let event = Event::MailboxTaken { messages, requests, reads, requests_waiting };
             self.tell(Source::Now(core), &event);

@@ -1,10 +1,5 @@
 //! Everything a replica can tell about itself, for tests and for people who look for a fault.
 
-use crate::{
-    ErrorChain, ReplicaError, StateMachine,
-    replica::task::{Mailbox, ReplicaTask},
-    server::Host,
-};
 use serde::Serialize;
 use vsr_core::{ClusterId, GroupId, ReplicaId, Status};
 
@@ -81,40 +76,4 @@ pub struct Callbacks {
     pub timers: usize,
     /// Asynchronous work that has not come back.
     pub spawned: usize,
-}
-
-/// What asks for a dump gets if the replica is gone.
-pub(crate) fn gone(ended: Result<(), ReplicaError>) -> ReplicaError {
-    ended.err().unwrap_or(ReplicaError::Aborted)
-}
-
-pub(crate) fn depths<M: StateMachine>(mailbox: &Mailbox<M::Reply>, host: Option<&Host<M>>) -> Depths {
-    Depths {
-        control: mailbox.control.len(),
-        peers: mailbox.peers.len(),
-        clients: mailbox.clients.len(),
-        reads: mailbox.reads.len(),
-        calls: host.map_or(0, Host::waiting),
-    }
-}
-
-impl<M: StateMachine> ReplicaTask<M> {
-    pub(crate) fn dump(&self) -> Dump {
-        Dump {
-            cluster: self.config.cluster,
-            group: self.config.group,
-            members: self.members.clone(),
-            protocol: self.core.status(),
-            behind: self.core.behind(),
-            mailboxes: depths(&self.inbox.mailbox, self.host.as_ref()),
-            waiting_requests: self.pending.len(),
-            waiting_registrations: self.pending.registrations().len(),
-            waiting_reads: self.readers.len(),
-            pending_writes: self.writes.pending(),
-            storage_stalled: self.writes.persisted.why_stalled().map(|error| ErrorChain(&error).to_string()),
-            writing_snapshot: self.background.snapshots.is_writing(),
-            snapshot_failed: self.background.snapshots.failed.as_ref().map(ToString::to_string),
-            callbacks: self.host.as_ref().map(Host::dump),
-        }
-    }
 }

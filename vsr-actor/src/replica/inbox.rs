@@ -1,16 +1,13 @@
 //! What comes into a replica's task, and how the task waits for it. Knows neither the protocol nor the state machine.
 
-use crate::{
-    Persisted, clock::Clock, hint::unlikely, replica::inline::is_inline, replica::wake_flag::WakeFlags,
-};
+use super::wake_flag::WakeFlags;
+use crate::{Persisted, clock::Clock};
 use std::{
     future::{Future, poll_fn},
     pin::Pin,
     task::{Context, Poll, Waker},
-    time::Duration,
 };
 use tokio::{
-    runtime::Handle as Runtime,
     sync::{futures::OwnedNotified, mpsc},
     task::yield_now,
     time::{Sleep, sleep_until},
@@ -31,13 +28,6 @@ const CONTROL_MAX: usize = 16;
 const PEERS_MAX: usize = 256;
 pub(crate) const CLIENTS_MAX: usize = 1024;
 const READS_MAX: usize = 1024;
-/// How long others go first, however many they are: they need not have to do with this replica.
-const OTHERS_FIRST_MAX: Duration = Duration::from_millis(4);
-/// After a turn with more requests nobody is waited for: the batch is large enough, and the sooner it is committed the sooner all workers have work.
-const CROWD_MAX: usize = 256;
-/// So many messages in one turn show that a backup is spare. It stays so for some turns: short ones follow each long one.
-const SPARE_FROM: usize = 32;
-const SPARE_TURNS: u8 = 8;
 
 /// The queues, and what was taken from them and waits for its step: never more than the bound of each queue.
 pub(crate) struct Inbox<C, S, J> {
@@ -57,17 +47,8 @@ pub(crate) struct Inbox<C, S, J> {
     clock: Clock,
     /// When the last turn began. A deadline that is not after it is due.
     pub(crate) now: Time,
-    /// The last turn that took requests took several, and not many: others are likely to be on their way.
-    crowded: bool,
-    /// The last turn of this backup that took messages took more than one: the others did without it, and may again. Only where one
-    /// worker runs them all: there it saves every other turn.
-    behind: bool,
-    /// For so many more turns this backup counts as one that the quorum does without.
-    spare_turns: u8,
-    /// It was a backup with a log in memory when it took messages last, and there are other workers.
-    may_be_spare: bool,
-    /// The runtime has several workers: to yield may let another one go on with this task.
-    pub(crate) has_other_workers: bool,
+    /// The last turn that took requests took more than one, so more are likely to follow.
+    expects_requests: bool,
 }
 
 impl<C, S, J> Inbox<C, S, J> {
@@ -85,12 +66,7 @@ impl<C, S, J> Inbox<C, S, J> {
             timer: None,
             clock,
             now: Time(0),
-            crowded: false,
-            behind: false,
-            spare_turns: 0,
-            may_be_spare: false,
-            has_other_workers: Runtime::try_current()
-                .is_ok_and(|runtime| runtime.metrics().num_workers() > 1),
+            expects_requests: false,
         }
     }
 
@@ -103,57 +79,24 @@ impl<C, S, J> Inbox<C, S, J> {
         mut others: impl FnMut(&mut Context<'_>) -> bool,
     ) {
         if deadline <= self.now || (has_room && !self.clients.is_empty()) {
-            unlikely();
             // There is work already; everybody else gets a chance in between.
             yield_now().await;
             return self.top_up();
         }
         self.arm(deadline);
         poll_fn(|context| self.poll(context, has_room, &mut others)).await;
-        let is_spare = self.spare_turns > 0 || self.may_be_spare && self.peers.len() >= SPARE_FROM;
-        if is_spare && !self.crowded && !is_inline() {
-            unlikely();
-            // Behind a lone client that has yielded, too: that one keeps its worker, and another worker takes this replica.
-            yield_now().await;
-            self.top_up();
-        } else if self.crowded || self.behind {
-            unlikely();
-            to_the_end_of_the_queue().await;
-            if self.crowded {
-                let_others_go_first(self.clock).await;
-            }
+        if self.expects_requests {
+            // The callers that the last replies have woken are about to send their next requests. One yield
+            // lets those join this turn's batch.
+            yield_once().await;
             self.top_up();
         }
     }
 
-    /// In place of [`ready`](Self::ready) where the replica has work left: takes what is there once the worker's other tasks have run.
-    pub(crate) async fn look_after_others(
-        &mut self,
-        has_room: bool,
-        mut others: impl FnMut(&mut Context<'_>) -> bool,
-    ) {
-        to_the_end_of_the_queue().await;
-        let has_room = has_room && self.clients.is_empty();
-        let _anything = poll_fn(|context| Poll::Ready(self.poll(context, has_room, &mut others))).await;
-        self.top_up();
-    }
-
-    /// A turn took so many requests.
     pub(crate) fn took_requests(&mut self, count: usize) {
-        self.crowded = (2..=CROWD_MAX).contains(&count);
-    }
-
-    /// A turn took so many messages. With a log `in_memory` few proposals are under way, so a backup that finds many was not needed for them.
-    pub(crate) fn took_messages(&mut self, count: usize, is_backup: bool, in_memory: bool) {
-        self.behind = is_backup && count > 1 && !self.has_other_workers;
-        self.may_be_spare = is_backup && in_memory && self.has_other_workers;
-        self.spare_turns = if !self.may_be_spare {
-            0
-        } else if count >= SPARE_FROM {
-            SPARE_TURNS
-        } else {
-            self.spare_turns.saturating_sub(1)
-        };
+        if count > 0 {
+            self.expects_requests = count > 1;
+        }
     }
 
     #[inline]
@@ -163,8 +106,6 @@ impl<C, S, J> Inbox<C, S, J> {
         }
     }
 
-    #[cold]
-    #[inline(never)]
     fn arm_anew(&mut self, deadline: Time) {
         match &mut self.timer {
             Some((armed, sleep)) => {
@@ -173,14 +114,13 @@ impl<C, S, J> Inbox<C, S, J> {
             }
             None => self.timer = Some((deadline, Box::pin(sleep_until(self.clock.instant(deadline))))),
         }
-        self.wake_flags.seldom.set();
+        self.wake_flags.rest.set();
     }
 
     /// Adds what has come since the queues were polled.
-    #[inline(never)]
     pub(crate) fn top_up(&mut self) {
         let Self { mailbox, wake_flags, .. } = self;
-        if wake_flags.seldom.is_set() {
+        if wake_flags.rest.is_set() {
             top_up(&mut mailbox.control, &mut self.control, CONTROL_MAX);
             top_up(&mut mailbox.reads, &mut self.reads, READS_MAX);
         }
@@ -193,7 +133,7 @@ impl<C, S, J> Inbox<C, S, J> {
     }
 
     /// Polls the queues whose flag is set.
-    #[inline(always)]
+    #[inline]
     fn poll(
         &mut self,
         context: &mut Context<'_>,
@@ -201,7 +141,7 @@ impl<C, S, J> Inbox<C, S, J> {
         others: &mut impl FnMut(&mut Context<'_>) -> bool,
     ) -> Poll<()> {
         self.wake_flags.belong_to(context);
-        let mut ready = self.wake_flags.seldom.take() && self.poll_seldom();
+        let mut ready = self.wake_flags.rest.take() && self.poll_rest();
         ready |= others(context);
         let Self { mailbox, wake_flags, .. } = self;
         ready |= wake_flags.peers.poll_queue(&mut mailbox.peers, &mut self.peers, PEERS_MAX).is_ready();
@@ -212,11 +152,9 @@ impl<C, S, J> Inbox<C, S, J> {
         if ready { Poll::Ready(()) } else { Poll::Pending }
     }
 
-    #[cold]
-    #[inline(never)]
-    fn poll_seldom(&mut self) -> bool {
+    fn poll_rest(&mut self) -> bool {
         let Self { mailbox, wake_flags, storage, timer, .. } = self;
-        let context = &mut Context::from_waker(wake_flags.seldom.waker());
+        let context = &mut Context::from_waker(wake_flags.rest.waker());
         let mut ready = mailbox.control.poll_recv_many(context, &mut self.control, CONTROL_MAX).is_ready();
         if storage.as_mut().poll(context).is_ready() {
             *storage = Box::pin(self.persisted.next_change());
@@ -226,31 +164,18 @@ impl<C, S, J> Inbox<C, S, J> {
         ready |= mailbox.reads.poll_recv_many(context, &mut self.reads, READS_MAX).is_ready();
         if ready {
             // What was ready has not taken the waker, and perhaps it has more.
-            wake_flags.seldom.set();
+            wake_flags.rest.set();
         }
         ready
     }
 }
 
-/// Those whom the last replies woke, most of all: they are about to ask again. A worker's own queue holds 256 tasks. Whoever finds it
-/// full waits in the runtime's global queue, where a worker seldom looks as long as its own has something: tasks that keep waking each
-/// other would be served again and again, and the others a hundred times later.
-async fn let_others_go_first(clock: Clock) {
-    let metrics = Runtime::current().metrics();
-    if metrics.global_queue_depth() > 0 {
-        let until = clock.monotonic().after(OTHERS_FIRST_MAX);
-        while metrics.global_queue_depth() > 0 && clock.monotonic() < until {
-            yield_now().await;
-        }
-    }
-}
-
-/// Goes to the end of the worker's queue: whoever is in it already may have something for this turn. Tokio's own yield comes back
-/// after its next look at timers and sockets, which may be sooner.
-pub(crate) async fn to_the_end_of_the_queue() {
-    let mut gone = false;
+/// Lets other ready tasks run. Unlike tokio's `yield_now`, it does not make the runtime poll for I/O, which
+/// costs a system call.
+pub(crate) async fn yield_once() {
+    let mut has_yielded = false;
     poll_fn(|context| {
-        if std::mem::replace(&mut gone, true) {
+        if std::mem::replace(&mut has_yielded, true) {
             return Poll::Ready(());
         }
         context.waker().wake_by_ref();
@@ -347,28 +272,11 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn more_requests_are_waited_for_after_several_but_not_after_many() {
+    async fn more_requests_are_waited_for_after_several() {
         let (senders, mut inbox) = inbox();
-        for (count, waits) in [(1, false), (2, true), (CROWD_MAX, true), (CROWD_MAX + 1, false)] {
+        for (count, waits) in [(1, false), (2, true), (0, true), (1, false)] {
             inbox.took_requests(count);
             assert_eq!(yields(&senders, &mut inbox), waits, "{count}");
-        }
-    }
-
-    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn only_a_backup_that_the_quorum_does_without_steps_aside_and_not_for_long() {
-        let (senders, mut inbox) = inbox();
-        for (count, is_backup, in_memory, turns) in [
-            (SPARE_FROM, true, true, SPARE_TURNS - 1),
-            (4, true, true, 0),
-            (SPARE_FROM, false, true, 0),
-            (SPARE_FROM, true, false, 0),
-        ] {
-            inbox.took_messages(count, is_backup, in_memory);
-            for turn in 0..=turns {
-                inbox.took_messages(1, is_backup, in_memory);
-                assert_eq!(yields(&senders, &mut inbox), turn < turns, "{count} messages, turn {turn}");
-            }
         }
     }
 
@@ -423,7 +331,7 @@ mod tests {
         repeat_n(7, CLIENTS_MAX)
             .for_each(|session| senders.clients.try_send(session).expect("there is room"));
         inbox.clients.push(1);
-        inbox.look_after_others(true, |_| false).await;
+        inbox.ready(FAR, true, |_| false).await;
         assert_eq!(inbox.clients.len(), CLIENTS_MAX);
     }
 
@@ -431,7 +339,7 @@ mod tests {
     async fn a_crowded_turn_takes_what_comes_while_others_go_first() {
         let (senders, mut inbox) = inbox();
         for crowded in [false, true] {
-            inbox.crowded = crowded;
+            inbox.expects_requests = crowded;
             senders.control.try_send(1).expect("the queue has room");
             let reads = senders.reads.clone();
             let other = tokio::spawn(async move { reads.send(2).await });

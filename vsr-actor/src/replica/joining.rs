@@ -1,44 +1,39 @@
 //! A replica that has not joined its group: all that it is made of, and the wait for its name and its members.
 
+use super::{
+    background::Job,
+    outbox::Outbox,
+    task::{Joined, Mailbox, ReadyToRun, ReplicaTask, depths, run},
+    types::{self, Description, exchange::Exchange},
+    user_code::UserCode,
+    writes::Writes,
+};
 use crate::{
-    Config, Dump, Health, LogStorage, Persisted, ReplicaError, Replies, StateMachine, StorageError,
-    Transport,
-    client::SessionReady,
-    client::Wakers,
-    client::endpoints::{EndpointGuard, Endpoints},
-    client::read_job::{ReadJob, Readers},
-    clock::{Clock, SleepWatch, TurnClock},
+    Config, Dump, Health, LogStorage, Persisted, ReplicaError, StateMachine, StorageError,
+    client::{
+        SessionReady,
+        endpoints::{EndpointGuard, Endpoints},
+        read_job::ReadJob,
+    },
+    clock::Clock,
     control::{Control, Done, Pause},
     observe::{Listeners, Telemetry},
     panics::called,
-    replica::background::{Background, Job},
-    replica::dump::depths,
-    replica::inbox::Inbox,
-    replica::pending_requests::PendingRequests,
-    replica::state_machine::Machine,
-    replica::stopwatch::Stopwatch,
-    replica::task::{Mailbox, ReplicaTask, Run, run},
-    replica::types::{self, Description, exchange::Exchange},
-    replica::writes::Writes,
     server::Host,
     status::Publisher,
 };
 use std::{
     future::pending,
     sync::{Arc, OnceLock},
-    time::Duration,
 };
 use tokio::{sync::mpsc, time::sleep_until};
-use vsr_core::{Effect, LogState, Replica, ReplicaId, ReplicatedLimits, Restored, Status, Time};
+use vsr_core::{Effect, LogState, Replica, ReplicaId, ReplicatedLimits, Restored, Status};
 
 pub(crate) struct JoiningReplica<M: StateMachine> {
     pub(crate) config: Config,
     /// For the clients of this replica.
     pub(crate) formed_with: Arc<OnceLock<ReplicatedLimits>>,
-    pub(crate) machine: Machine<M>,
-    pub(crate) host: Option<Host<M>>,
-    pub(crate) transport: Box<dyn Transport>,
-    pub(crate) replies: Option<Box<dyn Replies<M::Reply>>>,
+    pub(crate) user: UserCode<M>,
     pub(crate) storage: Box<dyn LogStorage>,
     pub(crate) mailbox: Mailbox<M::Reply>,
     pub(crate) endpoints: Endpoints<M::Reply>,
@@ -80,7 +75,7 @@ impl<M: StateMachine> JoiningReplica<M> {
             Ok(opened) => Ok(self.into_task(id, members, opened)),
             Err(error) => {
                 let mut telemetry = self.telemetry(id);
-                self.terminate(Some(&error), &mut telemetry).await;
+                self.user.terminate(Some(&error), &mut telemetry).await;
                 Err(error)
             }
         }
@@ -94,7 +89,10 @@ impl<M: StateMachine> JoiningReplica<M> {
         }
         self.check_types(&restored, &persisted).await?;
         let has_data = restored.snapshot.is_some() || !restored.entries.is_empty();
-        let exchange = Exchange::new(has_data || self.machine.types().description().is_empty());
+        let exchange = Exchange::new(
+            (self.config.cluster, self.config.group),
+            has_data || self.user.machine.types().description().is_empty(),
+        );
         if let Some(reason) = types::unfit::<M>() {
             // A group that has lived with it may never come to the values that do harm, and must be able to replace its replicas.
             if restored.record.is_none() && !self.joins {
@@ -114,7 +112,7 @@ impl<M: StateMachine> JoiningReplica<M> {
 
     /// Refuses stored data that was written with other types, and stores the description of the present ones.
     async fn check_types(&mut self, restored: &Restored, persisted: &Persisted) -> Result<(), StorageError> {
-        let types = self.machine.types().clone();
+        let types = self.user.machine.types().clone();
         types.warn_through(persisted.clone());
         let (snapshot, entries) = (restored.snapshot.clone(), restored.entries.clone());
         let is_new = snapshot.is_none() && entries.is_empty() && restored.log != LogState::Lost;
@@ -147,57 +145,32 @@ impl<M: StateMachine> JoiningReplica<M> {
 
     fn into_task(self, id: ReplicaId, members: Vec<ReplicaId>, opened: Opened) -> ReplicaTask<M> {
         let Opened { core, persisted, effects, exchange } = opened;
-        let Self { config, machine, host, transport, replies, storage, mailbox, .. } = self;
+        let Self { config, user, storage, mailbox, .. } = self;
         let Self { endpoints, index, clients, reads, clock, pause, listeners, joins, .. } = self;
         let telemetry = Telemetry::new(config.group, core.status(), clock, listeners);
         // Clients choose the encoding by the version, so they must have it before the task first runs.
         let mut endpoint = EndpointGuard::open(endpoints, index, id, clients, reads);
         endpoint
             .announce_version(Some(core.status().version).filter(|_| !joins || core.membership().is_some()));
-        ReplicaTask {
+        let writes = Writes::new(storage, persisted);
+        ReplicaTask::new(Joined {
             core,
-            machine,
-            host,
-            background: Background::default(),
+            effects,
+            user,
             exchange,
-            transport,
-            replies,
-            inbox: Inbox::new(mailbox, &persisted, clock),
-            writes: Writes::new(storage, persisted),
-            requests: Vec::new(),
-            to_wake: Wakers::default(),
-            pending: PendingRequests::new(config.replicated.sessions_max),
-            readers: Readers::default(),
-            stale: Vec::new(),
+            writes,
+            mailbox,
             endpoint,
             telemetry,
+            config,
             clock,
-            stopwatch: Stopwatch::new(config.slow_callback.min(config.heartbeat_interval)),
-            turn_clock: TurnClock::new(clock),
-            sleep: SleepWatch::new(clock.now()),
             pause,
             members,
-            members_seen: None,
-            shutdown: None,
-            taken_at: Time(0),
-            held: Duration::ZERO,
-            effects,
-            follow_ups: Vec::new(),
-            restoring: None,
-            commits_are_slow: false,
-            deferred_since: None,
-            config,
-        }
+        })
     }
 
     fn telemetry(&self, id: ReplicaId) -> Telemetry {
         Telemetry::new(self.config.group, Status::not_joined(id), self.clock, self.listeners.clone())
-    }
-
-    async fn terminate(&mut self, error: Option<&ReplicaError>, telemetry: &mut Telemetry) {
-        if let Some(host) = &mut self.host {
-            host.terminate(self.machine.state_mut(), error, telemetry).await;
-        }
     }
 
     /// Runs the callbacks until the replica is told its group; then it joins and runs.
@@ -207,7 +180,7 @@ impl<M: StateMachine> JoiningReplica<M> {
             Ok(JoinRequest::Join(id, members, done)) => (id, members, done),
             ended => {
                 let ended = ended.map(|_| ());
-                self.terminate(ended.as_ref().err(), &mut telemetry).await;
+                self.user.terminate(ended.as_ref().err(), &mut telemetry).await;
                 let dropped = called("drop", || drop(self));
                 publisher.end(ended.and(dropped).map_or_else(Health::Failed, |()| Health::Stopped));
                 return;
@@ -219,7 +192,7 @@ impl<M: StateMachine> JoiningReplica<M> {
             Ok(task) => {
                 publisher.joined(task.core.status());
                 let _ = done.send(Ok(()));
-                run(Run { task, publisher }).await;
+                run(ReadyToRun { task, publisher }).await;
             }
             Err(error) => {
                 publisher.end(Health::Failed(error.clone()));
@@ -231,8 +204,8 @@ impl<M: StateMachine> JoiningReplica<M> {
     async fn wait(&mut self, id: ReplicaId, telemetry: &mut Telemetry) -> Result<JoinRequest, ReplicaError> {
         let status = Status::not_joined(id);
         loop {
-            let deadline = self.host.as_ref().and_then(Host::deadline).map(|at| self.clock.instant(at));
-            let host = &mut self.host;
+            let deadline = self.user.host.as_ref().and_then(Host::deadline).map(|at| self.clock.instant(at));
+            let host = &mut self.user.host;
             let due = async {
                 match deadline {
                     Some(at) => sleep_until(at).await,
@@ -250,23 +223,24 @@ impl<M: StateMachine> JoiningReplica<M> {
                 // The senders are gone only with the last handle, which aborts this task.
                 Some(None) => return Ok(JoinRequest::Leave),
                 Some(Some(order)) => {
-                    if let Some(called) = self.obey(id, order)? {
+                    if let Some(called) = self.handle_control(id, order)? {
                         return Ok(called);
                     }
                 }
             }
-            if let Some(host) = &mut self.host {
-                let now = self.clock.monotonic();
-                host.run(self.machine.state_mut(), now, status, telemetry)?;
-                telemetry.check()?;
-                if host.wants_to_stop() {
-                    return Ok(JoinRequest::Leave);
-                }
+            let wants_to_stop = self.user.run_callbacks(self.clock.monotonic(), || status, telemetry)?;
+            telemetry.check()?;
+            if wants_to_stop {
+                return Ok(JoinRequest::Leave);
             }
         }
     }
 
-    fn obey(&mut self, id: ReplicaId, order: Control<M::Reply>) -> Result<Option<JoinRequest>, ReplicaError> {
+    fn handle_control(
+        &mut self,
+        id: ReplicaId,
+        order: Control<M::Reply>,
+    ) -> Result<Option<JoinRequest>, ReplicaError> {
         match order {
             Control::Shutdown { .. } => return Ok(Some(JoinRequest::Leave)),
             Control::SetCluster(id, members, done) => {
@@ -289,10 +263,11 @@ impl<M: StateMachine> JoiningReplica<M> {
             Control::Dump(tell) => {
                 let _ = tell.send(self.dump(id));
             }
-            Control::Reply(to, reply) => called("send_reply", || match &mut self.replies {
-                Some(replies) => replies.send_reply(to, reply),
-                None => to.send(reply),
-            })?,
+            Control::Reply(to, reply) => {
+                let mut outbox = Outbox::new();
+                outbox.push(to, reply);
+                self.user.send_replies(&mut outbox)?;
+            }
         }
         Ok(None)
     }
@@ -304,7 +279,7 @@ impl<M: StateMachine> JoiningReplica<M> {
             members: Vec::new(),
             protocol: Status::not_joined(id),
             behind: Vec::new(),
-            mailboxes: depths(&self.mailbox, self.host.as_ref()),
+            mailboxes: depths(&self.mailbox, self.user.host.as_ref()),
             waiting_requests: 0,
             waiting_registrations: 0,
             waiting_reads: 0,
@@ -312,7 +287,7 @@ impl<M: StateMachine> JoiningReplica<M> {
             storage_stalled: None,
             writing_snapshot: false,
             snapshot_failed: None,
-            callbacks: self.host.as_ref().map(Host::dump),
+            callbacks: self.user.host.as_ref().map(Host::dump),
         }
     }
 }

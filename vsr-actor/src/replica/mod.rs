@@ -1,25 +1,24 @@
-//! One replica as a tokio task: `joining` until it knows its group, then `task`, which steps the protocol with what is in its `inbox`,
-//! carries the effects out, and answers the requests that are `pending_requests`.
+//! One replica as a tokio task. `joining` runs until the replica knows its group. Then `task` steps the
+//! protocol with the inputs from `inbox`, `effects` carries out the results, and `requests` answers clients.
 
 pub(crate) mod background;
-mod changes;
-mod due_replies;
 pub(crate) mod dump;
 mod effects;
-mod freeze;
+pub(crate) mod force_new_group;
 pub(crate) mod inbox;
-pub(crate) mod inline;
 pub(crate) mod joining;
+mod membership;
+mod outbox;
 mod pending_requests;
-pub(crate) mod remains;
+mod reads;
 mod reply_digest;
 mod requests;
-mod restore;
 mod shutdown;
+mod snapshots;
 pub(crate) mod state_machine;
 pub(crate) mod state_reader;
-mod stopwatch;
 pub(crate) mod task;
 pub(crate) mod types;
+pub(crate) mod user_code;
 mod wake_flag;
 mod writes;

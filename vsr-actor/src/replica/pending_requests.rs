@@ -1,18 +1,11 @@
-//! Who waits at this replica for which request, and the replies that are on their way there. Knows neither the protocol nor the state
-//! machine.
+//! The requests that wait at this replica for their commit, by session.
 
-use crate::{
-    RequestError,
-    client::SessionRef,
-    hint::{seldom, unlikely},
-    replica::due_replies::DueReplies,
-    replies::{Callers, Compact},
-};
+use crate::client::SessionRef;
 use std::{
     collections::{HashMap, VecDeque},
     mem::take,
 };
-use vsr_core::{ClientId, Consecutive, OpNumber, RequestNumber, Run, SessionId, Time};
+use vsr_core::{ClientId, OpNumber, RequestNumber, SessionId, Time};
 
 pub(crate) struct PendingRequests<R> {
     /// By session slot, so that a request is found without hashing. Never more than `sessions_max`.
@@ -20,18 +13,7 @@ pub(crate) struct PendingRequests<R> {
     /// Never more than `sessions_max`.
     registrations: HashMap<ClientId, SessionRef<R>>,
     sessions_max: usize,
-    /// Each of a session that has its slot: all are sent before a client hears of an eviction, or its slot is used again.
-    pub(super) due: DueReplies<R>,
-    /// Whom they go to; kept for its capacity.
-    callers: Vec<Callers<R>>,
-    /// Who sent the latest requests.
-    latest: SessionId,
-    /// How many replies have since gone out one by one.
-    in_a_row: u32,
 }
-
-/// After so many requests that were answered one by one, a client is taken to be the only one.
-const ALONE_FROM: u32 = 3;
 
 struct Slot<R> {
     /// The latest session of this slot that has sent something here.
@@ -73,31 +55,16 @@ impl<R> Drop for PendingRequests<R> {
                 session_ref.lose(waiting.iter().map(|waiting| waiting.request.0));
             }
         }
-        for (session, numbers) in self.due.requests() {
-            if let Some(session_ref) = self.session_ref(session) {
-                session_ref.lose(numbers);
-            }
-        }
         self.registrations.values().for_each(|session_ref| session_ref.lose([].into_iter()));
     }
 }
 
 impl<R> PendingRequests<R> {
     pub(crate) fn new(sessions_max: u32) -> Self {
-        Self {
-            slots: Vec::new(),
-            registrations: HashMap::new(),
-            sessions_max: sessions_max as usize,
-            due: DueReplies::new(),
-            callers: Vec::new(),
-            latest: SessionId { slot: 0, number: OpNumber(0) },
-            in_a_row: 0,
-        }
+        Self { slots: Vec::new(), registrations: HashMap::new(), sessions_max: sessions_max as usize }
     }
 
     /// A client waits here for its session. Comes back if there is no room.
-    #[cold]
-    #[inline(never)]
     pub(crate) fn register(
         &mut self,
         client: ClientId,
@@ -119,7 +86,7 @@ impl<R> PendingRequests<R> {
     }
 
     /// Requests of a session are about to [wait](Self::insert) here.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn open(&mut self, session: SessionId, session_ref: SessionRef<R>) -> Opened<R> {
         let index = session.slot as usize;
         if index >= self.sessions_max {
@@ -127,10 +94,7 @@ impl<R> PendingRequests<R> {
         }
         if index >= self.slots.len() {
             let empty = || Slot { session: OpNumber(0), session_ref: None, waiting: VecDeque::new() };
-            seldom(|| self.slots.resize_with(index + 1, empty));
-        }
-        if self.latest != session {
-            (self.latest, self.in_a_row) = (session, 0);
+            self.slots.resize_with(index + 1, empty);
         }
         let slot = &mut self.slots[index];
         if slot.session > session.number {
@@ -141,7 +105,6 @@ impl<R> PendingRequests<R> {
         if slot.session == session.number {
             return Opened::Ready;
         }
-        unlikely();
         let outdated = SessionId { number: std::mem::replace(&mut slot.session, session.number), ..session };
         match before.filter(|_| !slot.waiting.is_empty()) {
             Some(session_ref) => Opened::Evicted(outdated, session_ref, take(&mut slot.waiting)),
@@ -151,14 +114,13 @@ impl<R> PendingRequests<R> {
     }
 
     /// One more waits in a session that is [open](Self::open). Another copy of the same request is replaced.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn insert(&mut self, session: SessionId, waiting: PendingRequest) {
         let Some(slot) = self.slot(session) else { return };
         if slot.waiting.back().is_none_or(|last| last.request < waiting.request) {
             slot.waiting.push_back(waiting);
             return;
         }
-        unlikely();
         match slot.waiting.binary_search_by_key(&waiting.request, |old| old.request) {
             Ok(at) => {
                 slot.waiting[at] = waiting;
@@ -170,24 +132,8 @@ impl<R> PendingRequests<R> {
         }
     }
 
-    /// [`insert`](Self::insert) for each of them.
-    pub(crate) fn insert_all(&mut self, requests: &Consecutive<'_>, since: Time) {
-        let Consecutive { session, first, .. } = *requests;
-        let requests = requests.checksums().enumerate().map(|(index, checksum)| PendingRequest {
-            request: RequestNumber(first.0 + index as u64),
-            checksum,
-            since,
-        });
-        let Some(slot) = self.slot(session) else { return };
-        if slot.waiting.back().is_none_or(|last| last.request < first) {
-            slot.waiting.extend(requests);
-        } else {
-            requests.for_each(|waiting| self.insert(session, waiting));
-        }
-    }
-
     /// The one who waits for a request, if there is one here. To be answered by the session's [`session_ref`](Self::session_ref).
-    #[inline(always)]
+    #[inline]
     pub(crate) fn take(&mut self, session: SessionId, request: RequestNumber) -> Option<PendingRequest> {
         let slot = self.slot(session)?;
         let front = slot.waiting.front()?;
@@ -197,81 +143,14 @@ impl<R> PendingRequests<R> {
         if front.request == request {
             return slot.waiting.pop_front();
         }
-        unlikely();
         let at = slot.waiting.binary_search_by_key(&request, |waiting| waiting.request).ok()?;
         slot.waiting.remove(at)
     }
 
     /// Whose session it is, if any of its requests ever waited here.
     pub(crate) fn session_ref(&self, session: SessionId) -> Option<&SessionRef<R>> {
-        session_ref(&self.slots, session)
-    }
-
-    /// A request that was [taken](Self::take) has its reply, which is due with the others of its run.
-    #[inline(always)]
-    pub(crate) fn reply_is_due(
-        &mut self,
-        session: SessionId,
-        request: RequestNumber,
-        reply: Result<R, RequestError>,
-    ) {
-        self.due.push(session, request.0, reply.map_err(Box::new));
-    }
-
-    /// [`take`](Self::take) and [`reply_is_due`](Self::reply_is_due) for all `replies`, which are those to the operations from `start` on, if these are the
-    /// oldest that wait in one session and came together. When that was; otherwise nothing has changed.
-    #[inline(never)] // A turn with one request pays nothing for it.
-    pub(crate) fn answer_all(
-        &mut self,
-        run: &Run,
-        start: usize,
-        replies: &mut Vec<Option<R>>,
-    ) -> Option<Time> {
-        let count = replies.len();
-        let requests = run.consecutive(start..start + count).filter(|requests| requests.len() == count)?;
-        let Consecutive { session: id, first, .. } = requests;
-        let waiting = &mut self.slot(id)?.waiting;
-        let last = *waiting.get(count - 1)?;
-        // Numbers rise, so those between the two are the right ones.
-        let are_the_oldest = waiting[0].request == first && last.request.0 - first.0 == count as u64 - 1;
-        let is_meant =
-            |(checksum, it): (u64, &PendingRequest)| checksum == it.checksum && it.since == last.since;
-        if !(are_the_oldest && requests.checksums().zip(&*waiting).all(is_meant)) {
-            return None;
-        }
-        waiting.drain(..count);
-        self.due.extend(
-            id,
-            first.0,
-            replies.drain(..).map(|reply| Ok(reply.expect("only a tick has no reply"))),
-        );
-        Some(last.since)
-    }
-
-    /// The state machine takes its time: see [`Inline`](crate::replica::inline::Inline).
-    pub(crate) fn may_not_wait_inline(&mut self) {
-        self.in_a_row = 0;
-    }
-
-    /// Whether there are some to be [taken](Self::take_replies).
-    pub(crate) fn has_replies(&self) -> bool {
-        self.due.ready() > 0
-    }
-
-    /// The replies that may be sent now, and whom they go to. Their requests were executed by `op`. Each client is asked once, however
-    /// many replies it gets.
-    pub(crate) fn take_replies(
-        &mut self,
-        op: OpNumber,
-    ) -> (impl Iterator<Item = Compact<R>>, impl Iterator<Item = Callers<R>>) {
-        self.in_a_row = if self.due.ready() == 1 { self.in_a_row.saturating_add(1) } else { 0 };
-        let is_alone = self.in_a_row >= ALONE_FROM;
-        let Self { slots, due, callers, .. } = self;
-        let replies = due.take(|session, numbers| match session_ref(slots, session) {
-            Some(session_ref) => session_ref.complete(numbers, op, is_alone, callers),
-            None => seldom(|| callers.extend(numbers.map(|_| Callers::One(None)))),
-        });
-        (replies, callers.drain(..))
+        let slot = self.slots.get(session.slot as usize)?;
+        slot.session_ref.as_ref().filter(|_| slot.session == session.number)
     }
 
     /// Nobody waits in a session any more: it was evicted, and its client knows.
@@ -311,15 +190,10 @@ impl<R> PendingRequests<R> {
     }
 }
 
-fn session_ref<R>(slots: &[Slot<R>], session: SessionId) -> Option<&SessionRef<R>> {
-    let slot = slots.get(session.slot as usize)?;
-    slot.session_ref.as_ref().filter(|_| slot.session == session.number)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::{Wakers, tests::Fixture};
+    use crate::{client::tests::Fixture, replica::outbox::Outbox};
 
     const CHECKSUM: u64 = 7;
 
@@ -335,11 +209,6 @@ mod tests {
     fn insert(table: &mut PendingRequests<u64>, client: &mut Fixture, of: SessionId, requests: &[u64]) {
         assert!(matches!(table.open(of, client.taken()), Opened::Ready));
         requests.iter().for_each(|request| table.insert(of, waiting(*request)));
-    }
-
-    fn send(table: &mut PendingRequests<u64>, op: OpNumber) {
-        let (mut replies, callers) = table.take_replies(op);
-        callers.for_each(|to| to.send(&mut replies, &mut Wakers::default()));
     }
 
     fn client() -> (Fixture, [crate::client::tests::Reply; 3]) {
@@ -412,33 +281,15 @@ mod tests {
         insert(&mut table, &mut first, session(0, 1), &[1, 2]);
         insert(&mut table, &mut second, session(1, 2), &[1]);
         let due = [(session(0, 1), 1), (session(0, 1), 2), (session(1, 2), 1), (session(1, 3), 1)];
+        let mut outbox = Outbox::new();
         for (number, (session, request)) in (10..).zip(due) {
             table.take(session, RequestNumber(request));
-            table.reply_is_due(session, RequestNumber(request), Ok(number));
+            outbox.push_unaddressed(Ok(number));
+            outbox.address(table.session_ref(session), request..request + 1, OpNumber(9));
         }
-        assert!(table.has_replies());
-        send(&mut table, OpNumber(9));
+        outbox.drain().for_each(|(to, reply)| to.send(reply));
         assert_eq!((replies[0].try_recv(), replies[1].try_recv()), (Ok(Ok(10)), Ok(Ok(11))));
         assert_eq!(others[0].try_recv(), Ok(Ok(12)), "and nobody waits in a session that is not here");
-        assert!(!table.has_replies());
-    }
-
-    #[test]
-    fn a_client_is_alone_after_some_replies_one_by_one_that_were_quick() {
-        for is_slow in [false, true] {
-            let mut table = PendingRequests::new(1);
-            let (mut client, _replies) = client();
-            insert(&mut table, &mut client, session(0, 1), &[1, 2, 3]);
-            for request in 1..=3 {
-                assert!(!client.is_alone());
-                if is_slow {
-                    table.may_not_wait_inline();
-                }
-                table.take(session(0, 1), RequestNumber(request));
-                table.reply_is_due(session(0, 1), RequestNumber(request), Ok(request));
-                send(&mut table, OpNumber(request));
-            }
-            assert_eq!(client.is_alone(), !is_slow);
-        }
+        assert!(outbox.is_empty());
     }
 }

@@ -1,355 +1,275 @@
-//! The way of a request through a replica: taken from its client's session, handed to the protocol, and answered.
+//! Takes requests from client sessions, passes them to the protocol, and matches replies with callers.
 
-use crate::{
-    InProcessReplies, ReplicaError, Replies, ReplyTo, RequestError, StateMachine,
-    client::{Deferred, SessionRef},
-    encoding,
-    hint::{seldom, unlikely},
-    panics::{called, caught},
-    replica::inbox::CLIENTS_MAX,
-    replica::pending_requests::{Opened, PendingRequest},
-    replica::state_machine::Machine,
-    replica::task::ReplicaTask,
-    replies::Callers,
-    server::Host,
+use super::{
+    inbox::CLIENTS_MAX,
+    outbox::Outbox,
+    pending_requests::{Opened, PendingRequest, PendingRequests},
 };
-use vsr_core::{Answer, Asked, Entry, Now, OpNumber, Origin, Refusal, Request, Run, SessionId};
+use crate::{
+    Config, PayloadError, ReplicaError, RequestError,
+    client::{SessionReady, SessionRef},
+    observe::Telemetry,
+    panics::called,
+};
+use bytes::Bytes;
+use std::{mem::take, ops::Range, time::Duration};
+use vsr_core::{
+    Answer, Asked, Effect, Entry, Now, OpNumber, Origin, Refusal, Replica, Request, SessionId, Time,
+};
 
-impl<M: StateMachine> ReplicaTask<M> {
-    /// Takes requests from the sessions that have some, as many as the protocol has room for. How many there were.
-    pub(crate) fn take_requests(&mut self, now: Now) -> Result<usize, ReplicaError> {
-        if self.inbox.clients.is_empty() {
-            return Ok(0);
+/// With a log in memory, at most this many proposals are in flight, and the requests that arrive meanwhile
+/// become one batch. Otherwise most requests would get a proposal of their own, which costs as much as a
+/// large one. A log on disk needs no such limit, because it batches writes during each fsync.
+const PROPOSALS_MAX: usize = 2;
+/// How long requests wait for those proposals at most, since the network may be slow.
+const HELD_BACK_MAX: Duration = Duration::from_millis(4);
+
+pub(super) struct Requests<R> {
+    pub(super) pending: PendingRequests<R>,
+    pub(super) outbox: Outbox<R>,
+    /// The requests of one session on their way to the protocol. Kept for its capacity.
+    batch: Vec<Request>,
+    /// When requests were last taken.
+    taken_at: Time,
+    operation_bytes_max: usize,
+    /// Decodes a reply from the session table.
+    decode: fn(Bytes) -> Result<R, PayloadError>,
+}
+
+impl<R> Requests<R> {
+    pub(super) fn new(config: &Config, decode: fn(Bytes) -> Result<R, PayloadError>) -> Self {
+        Self {
+            pending: PendingRequests::new(config.replicated.sessions_max),
+            outbox: Outbox::new(),
+            batch: Vec::new(),
+            taken_at: Time(0),
+            operation_bytes_max: config.limits.operation_bytes_max,
+            decode,
         }
-        let mut ready = std::mem::take(&mut self.inbox.clients);
-        let most = if self.held_back_until().is_some() { 0 } else { self.core.room().min(CLIENTS_MAX) };
-        let (mut room, mut result) = (most, Ok(()));
+    }
+
+    /// Returns until when new requests wait for the proposals in flight, if the log is in memory.
+    pub(super) fn held_back_until(&self, core: &Replica, now: Time) -> Option<Time> {
+        let until = self.taken_at.after(HELD_BACK_MAX);
+        (now < until && core.proposals_in_flight() >= PROPOSALS_MAX).then_some(until)
+    }
+
+    /// Passes as many requests of the `ready` sessions to the protocol as it has capacity for. Returns
+    /// their count.
+    pub(super) fn take(
+        &mut self,
+        ready: &mut Vec<SessionReady<R>>,
+        now: Now,
+        core: &mut Replica,
+        effects: &mut Vec<Effect>,
+        telemetry: &mut Telemetry,
+    ) -> usize {
+        let (mut batch, mut count, max) = (take(&mut self.batch), 0, core.room().min(CLIENTS_MAX));
         ready.retain_mut(|session| {
-            if room == 0 || result.is_err() {
+            if count == max {
                 return true;
             }
-            let mut requests = std::mem::take(&mut self.requests);
-            let Some((session_ref, run)) = session.take(room, &mut requests) else { return false };
-            room -= run.as_ref().map_or(requests.len(), Run::len);
-            result = match run {
-                Some(run) => self.hand_in_run(now, session_ref, run),
-                None => self.hand_in(now, session_ref, &requests),
-            };
-            requests.clear();
-            self.requests = requests;
+            let Some(session_ref) = session.take(max - count, &mut batch) else { return false };
+            count += batch.len();
+            if self.admit(session_ref, &batch, now.monotonic, core, telemetry) {
+                core.step_requests(now, &batch, effects);
+            }
+            batch.clear();
             session.has_more()
         });
-        // Whoever could not be served whole is not the first next time.
+        // The session that was cut short goes last, so that a busy one cannot starve the others.
         if ready.len() > 1 {
             ready.rotate_left(1);
         }
-        self.inbox.clients = ready;
-        result.map(|()| most - room)
+        self.batch = batch;
+        if count > 0 {
+            self.taken_at = now.monotonic;
+        }
+        count
     }
 
-    /// Hands requests of one client to the protocol.
-    #[inline(always)]
-    fn hand_in(
+    /// Records the requests of one session as pending. Returns false if they were rejected instead.
+    fn admit(
         &mut self,
-        now: Now,
-        session_ref: SessionRef<M::Reply>,
+        session_ref: SessionRef<R>,
         requests: &[Request],
-    ) -> Result<(), ReplicaError> {
-        match requests.first().map(|request| request.origin) {
+        since: Time,
+        core: &Replica,
+        telemetry: &mut Telemetry,
+    ) -> bool {
+        let session = match requests.first().map(|request| request.origin) {
+            Some(Origin::Request { session, .. }) => session,
             Some(Origin::Register { client }) => {
-                unlikely();
-                if let Err(session_ref) = self.pending.register(client, session_ref) {
-                    session_ref.refuse_registration(Refusal::Overloaded);
-                    return Ok(());
-                }
+                let registered = self.pending.register(client, session_ref);
+                return registered.map_err(|it| it.refuse_registration(Refusal::Overloaded)).is_ok();
             }
-            Some(Origin::Request { session, .. }) => {
-                if !self.open(session, session_ref, requests.iter().map(|request| request.origin))? {
-                    return Ok(());
-                }
-            }
-            Some(Origin::Tick | Origin::Change) | None => return Ok(()),
-        }
-        let watched = self.telemetry.is_watched();
-        let mut count = 0;
-        for request in requests {
-            let Origin::Request { session, request: number, checksum, .. } = request.origin else { continue };
-            self.pending.insert(session, PendingRequest { request: number, checksum, since: now.monotonic });
-            count += 1;
-            if watched {
-                unlikely();
-                self.telemetry.request_started(&self.core, session, number);
-            }
-            if let Some(trace) = &request.trace {
-                unlikely();
-                self.telemetry.traced_request(&self.core, session, number, trace);
-            }
-        }
-        if !watched {
-            self.telemetry.requests_started(count);
-        }
-        self.core.step_requests(now, requests, &mut self.effects);
-        Ok(())
-    }
-
-    /// The same for a batch: requests of one session that follow each other, were never sent before, and have no traces.
-    #[inline(never)] // A turn with one request pays nothing for it.
-    fn hand_in_run(
-        &mut self,
-        now: Now,
-        session_ref: SessionRef<M::Reply>,
-        run: Run,
-    ) -> Result<(), ReplicaError> {
-        let whole = run.consecutive(0..run.len()).filter(|requests| requests.len() == run.len());
-        let Some(requests) = whole.filter(|_| !self.telemetry.is_watched()) else {
-            return self.hand_in(now, session_ref, &run.requests().collect::<Vec<_>>());
+            Some(Origin::Tick | Origin::Change) | None => return false,
         };
-        if self.open(requests.session, session_ref, (0..run.len()).map(|index| run.origin(index)))? {
-            self.pending.insert_all(&requests, now.monotonic);
-            self.telemetry.requests_started(run.len());
-            self.core.step_run(now, run, &mut self.effects);
-        }
-        Ok(())
-    }
-
-    /// Whether `requests` of a session may wait here. If not, their client was told.
-    #[inline]
-    fn open(
-        &mut self,
-        session: SessionId,
-        session_ref: SessionRef<M::Reply>,
-        requests: impl Iterator<Item = Origin>,
-    ) -> Result<bool, ReplicaError> {
-        if !self.pending.due.is_empty() && self.pending.session_ref(session).is_none() {
-            unlikely();
-            // It may take the slot of a session that they belong to.
-            self.send_all_replies()?;
-        }
+        let numbers = requests.iter().filter_map(|request| number(request.origin));
         match self.pending.open(session, session_ref) {
-            Opened::Ready => Ok(true),
-            other => self.open_anew(other, requests.filter_map(number)),
-        }
-    }
-
-    #[cold]
-    #[inline(never)]
-    fn open_anew(
-        &mut self,
-        opened: Opened<M::Reply>,
-        numbers: impl Iterator<Item = u64>,
-    ) -> Result<bool, ReplicaError> {
-        match opened {
-            Opened::Ready => Ok(true),
-            Opened::Evicted(before, session_ref, waiting) => {
+            Opened::Ready => {}
+            Opened::Evicted(previous, session_ref, waiting) => {
                 for waiting in waiting {
-                    let what = (before, waiting.request, waiting.since);
-                    self.telemetry.request_answered(&self.core, what, Some("Evicted"));
+                    telemetry.request_answered(
+                        core,
+                        (previous, waiting.request, waiting.since),
+                        Some("Evicted"),
+                    );
                 }
-                self.tell(session_ref.evict(false, [].into_iter())).map(|()| true)
+                self.outbox.push_errors(session_ref.evict(false, [].into_iter()));
             }
-            Opened::Outdated(session_ref) => self.tell(session_ref.evict(false, numbers)).map(|()| false),
+            Opened::Outdated(session_ref) => {
+                self.outbox.push_errors(session_ref.evict(false, numbers));
+                return false;
+            }
             Opened::Unknown(session_ref) => {
                 session_ref.lose(numbers);
-                Ok(false)
+                return false;
             }
         }
+        let is_watched = telemetry.is_watched();
+        for request in requests {
+            let Origin::Request { request: number, checksum, .. } = request.origin else { continue };
+            self.pending.insert(session, PendingRequest { request: number, checksum, since });
+            if is_watched {
+                telemetry.request_started(core, session, number);
+            }
+            if let Some(trace) = &request.trace {
+                telemetry.traced_request(core, session, number, trace);
+            }
+        }
+        if !is_watched {
+            telemetry.requests_started(requests.len());
+        }
+        true
     }
 
-    /// What the operations from `start` on came to goes to the protocol, and becomes due to those who wait here.
-    pub(crate) fn hand_in_replies(&mut self, entry: &Entry, start: usize) {
-        let Self { core, machine, pending, telemetry, .. } = self;
-        let applied = machine.applied();
-        core.applied_packed(entry.op(start), &applied.bytes, &applied.ends);
-        if pending.are_unused() {
-            // A backup without clients need not look for each of them.
-            applied.replies.clear();
-            return;
+    /// Moves the `replies` to the operations from `start` on into the outbox, if they were requested here.
+    pub(super) fn executed(
+        &mut self,
+        entry: &Entry,
+        start: usize,
+        replies: &mut Vec<Option<R>>,
+        core: &Replica,
+        telemetry: &mut Telemetry,
+    ) {
+        if self.pending.are_unused() || replies.is_empty() {
+            return replies.clear();
         }
-        let watched = telemetry.is_watched();
-        let count = applied.replies.len();
-        if count > 1
-            && !watched
-            && let Some(since) = pending.answer_all(entry.run(), start, &mut applied.replies)
-        {
-            telemetry.requests_stopped(since, count);
-        }
-        for (index, reply) in (start..).zip(applied.replies.drain(..)) {
+        let (last, is_watched) = (entry.op(start + replies.len() - 1), telemetry.is_watched());
+        // Consecutive requests of a session are completed together, with one lock of that session.
+        let mut run: Option<(SessionId, Range<u64>)> = None;
+        for (index, reply) in (start..).zip(replies.drain(..)) {
             let (Some(reply), Origin::Request { session, request, checksum, .. }) =
                 (reply, entry.origin(index))
             else {
                 continue;
             };
-            let Some(waiting) = pending.take(session, request) else { continue };
-            let same = waiting.checksum == checksum;
-            if watched || !same {
-                unlikely();
-                let what = (session, request, waiting.since);
-                telemetry.request_answered(core, what, (!same).then_some("Conflict"));
+            let Some(waiting) = self.pending.take(session, request) else { continue };
+            let is_same = waiting.checksum == checksum;
+            if is_watched || !is_same {
+                let error = (!is_same).then_some("Conflict");
+                telemetry.request_answered(core, (session, request, waiting.since), error);
             } else {
                 telemetry.requests_stopped(waiting.since, 1);
             }
-            let reply = if same { Ok(reply) } else { Err(RequestError::Conflict) };
-            pending.reply_is_due(session, request, reply);
+            match &mut run {
+                Some((of, numbers)) if *of == session && numbers.end == request.0 => numbers.end += 1,
+                _ => self.complete(run.replace((session, request.0..request.0 + 1)), last),
+            }
+            self.outbox.push_unaddressed(if is_same { Ok(reply) } else { Err(RequestError::Conflict) });
         }
+        self.complete(run, last);
         telemetry.count_answered();
     }
 
-    /// The protocol answers without the state machine. `saw_all`: every operation up to here was applied here, and its reply given to whoever
-    /// waited for it.
-    pub(crate) fn answer(&mut self, of: Asked, answer: Answer, saw_all: bool) -> Result<(), ReplicaError> {
-        match of {
+    fn complete(&mut self, run: Option<(SessionId, Range<u64>)>, op: OpNumber) {
+        if let Some((session, numbers)) = run {
+            self.outbox.address(self.pending.session_ref(session), numbers, op);
+        }
+    }
+
+    /// Handles an answer that the protocol gives without the state machine. `saw_all` says that this
+    /// replica has applied every operation up to here itself, instead of installing a snapshot.
+    pub(super) fn answer(
+        &mut self,
+        of: Asked,
+        answer: Answer,
+        saw_all: bool,
+        core: &Replica,
+        telemetry: &mut Telemetry,
+    ) -> Result<(), ReplicaError> {
+        let (session, request) = match of {
+            Asked::Request(session, request) => (session, request),
             Asked::Register(client) => {
                 let Some(session_ref) = self.pending.take_registration(client) else { return Ok(()) };
                 match answer {
                     Answer::Registered(session) => session_ref.registered(session),
                     Answer::Refused(refusal) => session_ref.refuse_registration(refusal),
-                    // Nonsense for a registration: the client tries again.
+                    // These do not apply to a registration. The client retries.
                     Answer::Reply(_) | Answer::ReplyGone | Answer::Evicted | Answer::Conflict => {}
                 }
-                Ok(())
+                return Ok(());
             }
-            Asked::Request(session, request) => {
-                let Some(PendingRequest { since, .. }) = self.pending.take(session, request) else {
-                    return Ok(());
-                };
-                // A client whose session has ended concludes from a missing reply that its request was not executed (P7).
-                self.send_all_replies()?;
-                let Some(session_ref) = self.pending.session_ref(session) else { return Ok(()) };
-                let stored = match &answer {
-                    Answer::Reply(bytes) => decode::<M>(bytes.clone())?,
-                    _ => Err(RequestError::ReplyGone),
-                };
-                let failed = match &answer {
-                    Answer::Reply(_) => stored.is_err().then_some("unreadable_reply"),
-                    Answer::Refused(refusal) => Some(refusal.name()),
-                    answer => Some(answer.name()),
-                };
-                self.telemetry.request_answered(&self.core, (session, request, since), failed);
-                let reply = match answer {
-                    Answer::Reply(_) | Answer::ReplyGone => stored,
-                    Answer::Conflict => Err(RequestError::Conflict),
-                    Answer::Refused(Refusal::TooLarge) => {
-                        let bytes_max = self.config.limits.operation_bytes_max;
-                        return self.tell(session_ref.too_large(request.0, bytes_max));
-                    }
-                    Answer::Refused(refusal) => {
-                        session_ref.refuse(request.0, refusal);
-                        return Ok(());
-                    }
-                    Answer::Evicted => {
-                        let deferred = session_ref.evict(saw_all, [].into_iter());
-                        self.pending.forget(session);
-                        return self.tell(deferred);
-                    }
-                    // Nonsense for a request: the client tries again.
-                    Answer::Registered(_) => {
-                        session_ref.lose([request.0].into_iter());
-                        return Ok(());
-                    }
-                };
-                self.pending.reply_is_due(session, request, reply);
-                self.send_replies(self.core.status().applied)
+        };
+        let Some(PendingRequest { since, .. }) = self.pending.take(session, request) else { return Ok(()) };
+        let Some(session_ref) = self.pending.session_ref(session) else { return Ok(()) };
+        let reply = match &answer {
+            // An unreadable reply is the client's error, but a panic stops the replica.
+            Answer::Reply(bytes) => {
+                called("decode", || (self.decode)(bytes.clone()))?.map_err(RequestError::Reply)
             }
+            Answer::Conflict => Err(RequestError::Conflict),
+            _ => Err(RequestError::ReplyGone),
+        };
+        let failed = match &answer {
+            Answer::Reply(_) => reply.is_err().then_some("unreadable_reply"),
+            Answer::Refused(refusal) => Some(refusal.name()),
+            answer => Some(answer.name()),
+        };
+        telemetry.request_answered(core, (session, request, since), failed);
+        match answer {
+            Answer::Reply(_) | Answer::ReplyGone | Answer::Conflict => {
+                self.outbox.push_unaddressed(reply);
+                self.outbox.address(Some(session_ref), request.0..request.0 + 1, core.status().applied);
+            }
+            Answer::Refused(Refusal::TooLarge) => {
+                self.outbox.push_errors(session_ref.too_large(request.0, self.operation_bytes_max));
+            }
+            Answer::Refused(refusal) => session_ref.refuse(request.0, refusal),
+            Answer::Evicted => {
+                self.outbox.push_errors(session_ref.evict(saw_all, [].into_iter()));
+                self.pending.forget(session);
+            }
+            // This does not apply to a request. The client retries.
+            Answer::Registered(_) => session_ref.lose([request.0].into_iter()),
         }
+        Ok(())
     }
 
-    /// The state machine's state was replaced; whatever that covers will not be seen as a commit here.
-    pub(crate) fn installed(&mut self) -> Result<(), ReplicaError> {
+    /// Answers the pending requests that an installed snapshot covers, since no commit will.
+    pub(super) fn snapshot_installed(
+        &mut self,
+        core: &Replica,
+        telemetry: &mut Telemetry,
+    ) -> Result<(), ReplicaError> {
         for client in self.pending.registrations() {
-            if let Some(session) = self.core.session_of(client)
+            if let Some(session) = core.session_of(client)
                 && let Some(session_ref) = self.pending.take_registration(client)
             {
                 session_ref.registered(session);
             }
         }
         for (session, request, checksum) in self.pending.requests() {
-            if let Some(answer) = self.core.answer_for(session, request, checksum) {
-                // What the snapshot covers was not seen here: the execution of a request perhaps, as well as the eviction of its session.
-                self.answer(Asked::Request(session, request), answer, false)?;
+            if let Some(answer) = core.answer_for(session, request, checksum) {
+                // The snapshot may cover both the execution of a request and the eviction of its session.
+                self.answer(Asked::Request(session, request), answer, false, core, telemetry)?;
             }
         }
         Ok(())
     }
-
-    /// No code of the user sends them, which might rely on the state being that right after their operations.
-    pub(crate) fn replies_are_plain(&self) -> bool {
-        self.host.is_none() && self.replies.is_none()
-    }
-
-    /// Sends replies that earlier turns have left.
-    #[inline]
-    pub(crate) fn send_left_replies(&mut self) -> Result<(), ReplicaError> {
-        if self.pending.has_replies() { self.send_replies(self.core.status().applied) } else { Ok(()) }
-    }
-
-    /// Before something that takes long, or that must not overtake them.
-    pub(crate) fn send_all_replies(&mut self) -> Result<(), ReplicaError> {
-        self.pending.due.lift_limit();
-        self.send_left_replies()
-    }
-
-    /// Answers those whose requests were executed by `op`, as many as the turn may.
-    pub(crate) fn send_replies(&mut self, op: OpNumber) -> Result<(), ReplicaError> {
-        let are_plain = self.replies_are_plain();
-        let Self { host, machine, replies, pending, to_wake, inbox, .. } = self;
-        let (mut due, mut callers) = pending.take_replies(op);
-        if are_plain {
-            let sent = caught(|| callers.by_ref().for_each(|to| to.send(&mut due, to_wake)));
-            let woken = to_wake.wake(inbox.has_other_workers);
-            return sent
-                .and(woken)
-                .map_err(|reason| ReplicaError::Callback { callback: "send_reply", reason });
-        }
-        seldom(|| {
-            let due = callers.flat_map(Callers::each).zip(due);
-            send(
-                host,
-                machine,
-                replies,
-                due.filter_map(|(to, reply)| Some((to?, reply.map_err(|error| *error)))),
-            )
-        })
-    }
-
-    fn tell(&mut self, deferred: Deferred<M::Reply>) -> Result<(), ReplicaError> {
-        self.reply(deferred.told.into_iter().map(|(to, error)| (to, Err(error))))
-    }
-
-    pub(crate) fn reply(
-        &mut self,
-        replies: impl IntoIterator<Item = (ReplyTo<M::Reply>, Result<M::Reply, RequestError>)>,
-    ) -> Result<(), ReplicaError> {
-        send(&self.host, &mut self.machine, &mut self.replies, replies)
-    }
 }
 
-/// Gives replies to whoever sends them. None is sent after a panic: the replica has come to its end.
-fn send<M: StateMachine>(
-    host: &Option<Host<M>>,
-    machine: &mut Machine<M>,
-    answering: &mut Option<Box<dyn Replies<M::Reply>>>,
-    replies: impl IntoIterator<Item = (ReplyTo<M::Reply>, Result<M::Reply, RequestError>)>,
-) -> Result<(), ReplicaError> {
-    let (mut replies, mut default) = (replies.into_iter(), InProcessReplies);
-    let answering = answering.as_deref_mut().unwrap_or(&mut default);
-    // By reference: values of the user that are left after a panic are not dropped while it unwinds.
-    called("send_reply", || {
-        for (to, reply) in replies.by_ref() {
-            match host {
-                None => answering.send_reply(to, reply),
-                Some(host) => host.hooks().send_reply(machine.state_mut(), to, reply, answering),
-            }
-        }
-    })
-}
-
-/// A stored reply as a value. A reply that cannot be read is the client's error; a panic is this replica's end.
-fn decode<M: StateMachine>(bytes: bytes::Bytes) -> Result<Result<M::Reply, RequestError>, ReplicaError> {
-    let decoded = called("decode", || encoding::read_reply::<M>(bytes))?;
-    Ok(decoded.map_err(RequestError::Reply))
-}
-
-/// The number of a session's request.
 fn number(origin: Origin) -> Option<u64> {
     match origin {
         Origin::Request { request, .. } => Some(request.0),

@@ -4,7 +4,6 @@ use crate::{
     Commit, Frozen, PayloadError, ReplicaError, StateMachine, StorageError,
     codec::StoredType,
     encoding,
-    hint::seldom,
     panics::{called, caught},
     replica::{
         reply_digest::Replies,
@@ -99,7 +98,6 @@ impl<M: StateMachine> Machine<M> {
         Ok(())
     }
 
-    #[cold]
     fn check_operations(&mut self, entry: &Entry, range: Range<usize>) -> Result<(), StorageError> {
         let last = entry.op(range.end - 1);
         // A range with large replies is applied in several calls.
@@ -273,7 +271,7 @@ fn apply_one<M: StateMachine>(
         Some(operation) => machine.handle_commit(&commit, operation),
         None => match read::<M>(run.body(), run.part(index)) {
             Ok(operation) => machine.handle_commit(&commit, operation),
-            Err(ref error) => return Err(seldom(|| error.to_string())),
+            Err(ref error) => return Err(error.to_string()),
         },
     };
     encoding::write_reply::<M>(&reply, version, &mut applied.bytes);

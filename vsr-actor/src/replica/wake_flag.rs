@@ -21,23 +21,22 @@ struct Shared {
     task: Waker,
 }
 
-/// The flags of a replica's task: one for each queue that is used with every operation, and one for all sources that seldom have something.
+/// The flags of a replica's task: one for each queue that is used with every operation, and one for all other sources.
 pub(crate) struct WakeFlags {
     pub(crate) peers: WakeFlag,
     pub(crate) clients: WakeFlag,
-    pub(crate) seldom: WakeFlag,
+    pub(crate) rest: WakeFlag,
 }
 
 impl WakeFlags {
-    #[cold]
     pub(crate) fn new(task: &Waker) -> Self {
-        Self { peers: WakeFlag::new(task), clients: WakeFlag::new(task), seldom: WakeFlag::new(task) }
+        Self { peers: WakeFlag::new(task), clients: WakeFlag::new(task), rest: WakeFlag::new(task) }
     }
 
     /// From now on they wake the task that polls now.
     #[inline]
     pub(crate) fn belong_to(&mut self, context: &Context<'_>) {
-        if !self.seldom.shared.task.will_wake(context.waker()) {
+        if !self.rest.shared.task.will_wake(context.waker()) {
             *self = Self::new(context.waker());
         }
     }
@@ -71,7 +70,7 @@ impl WakeFlag {
     }
 
     /// Takes up to `max` messages from a queue, if this flag is set.
-    #[inline(always)]
+    #[inline]
     pub(crate) fn poll_queue<T>(
         &self,
         queue: &mut mpsc::Receiver<T>,
@@ -132,18 +131,18 @@ mod tests {
         let (one, other) = (Arc::new(Woken::default()), Arc::new(Woken::default()));
         let (first, second) = (Waker::from(one.clone()), Waker::from(other));
         let mut wake_flags = WakeFlags::new(&first);
-        let WakeFlags { peers, clients, seldom } = &wake_flags;
-        for wake_flag in [peers, clients, seldom] {
+        let WakeFlags { peers, clients, rest } = &wake_flags;
+        for wake_flag in [peers, clients, rest] {
             assert!(wake_flag.take() && !wake_flag.take(), "at first every source is polled");
         }
         peers.waker().wake_by_ref();
         assert_eq!(one.times(), 1);
-        assert!(!clients.is_set() && !seldom.is_set(), "each has a flag of its own");
+        assert!(!clients.is_set() && !rest.is_set(), "each has a flag of its own");
         wake_flags.belong_to(&Context::from_waker(&first));
         assert!(wake_flags.peers.take() && !wake_flags.clients.take(), "they are the same");
         wake_flags.belong_to(&Context::from_waker(&second));
-        let WakeFlags { peers, clients, seldom } = &wake_flags;
-        assert!([peers, clients, seldom].into_iter().all(WakeFlag::take));
+        let WakeFlags { peers, clients, rest } = &wake_flags;
+        assert!([peers, clients, rest].into_iter().all(WakeFlag::take));
     }
 
     #[test]

@@ -1,14 +1,11 @@
 //! Sending to an actor.
 
 use super::{CallError, HandleCall, HandleCast, HandleInfo, Turn};
-use crate::StateMachine;
-use std::{fmt, future::Future, marker::PhantomData, time::Duration};
-use tokio::{
-    sync::{
-        mpsc::{self, error::TrySendError},
-        oneshot,
-    },
-    time::timeout,
+use crate::{StateMachine, timers::Timers};
+use std::{fmt, marker::PhantomData, time::Duration};
+use tokio::sync::{
+    mpsc::{self, error::TrySendError},
+    oneshot,
 };
 
 /// The mailbox of one replica's [`VsrServer`](super::VsrServer). Clone it freely; it does not keep the replica alive.
@@ -64,12 +61,13 @@ pub struct ServerRef<S: StateMachine> {
     /// None: a plain state machine.
     queue: Option<mpsc::Sender<Turn>>,
     deadline: Duration,
+    timers: Timers,
     actor: PhantomData<fn(&mut S)>,
 }
 
 impl<S: StateMachine> ServerRef<S> {
-    pub(crate) fn new(queue: Option<mpsc::Sender<Turn>>, deadline: Duration) -> Self {
-        Self { queue, deadline, actor: PhantomData }
+    pub(crate) fn new(queue: Option<mpsc::Sender<Turn>>, deadline: Duration, timers: Timers) -> Self {
+        Self { queue, deadline, timers, actor: PhantomData }
     }
 
     /// Calls the actor and waits for the answer, for at most [`ClientConfig::deadline`](crate::ClientConfig::deadline).
@@ -95,7 +93,10 @@ impl<S: StateMachine> ServerRef<S> {
     {
         let (turn, answer) = call_turn::<C, S>(call);
         self.try_push(turn)?;
-        within(self.deadline, answer).await
+        match self.timers.timeout(self.deadline, answer).await {
+            Some(answer) => answer.unwrap_or(Err(CallError::Stopped)),
+            None => Err(CallError::Timeout { waited: self.deadline }),
+        }
     }
 
     /// [`call`](Self::call) with a time of its own, for room and answer together.
@@ -117,10 +118,10 @@ impl<S: StateMachine> ServerRef<S> {
             sent = true;
             answer.await.unwrap_or(Err(CallError::Stopped))
         };
-        match timeout(time, whole).await {
-            Ok(answer) => answer,
-            Err(_elapsed) if sent => Err(CallError::Timeout { waited: time }),
-            Err(_elapsed) => Err(CallError::NoRoom { waited: time }),
+        match self.timers.timeout(time, whole).await {
+            Some(answer) => answer,
+            None if sent => Err(CallError::Timeout { waited: time }),
+            None => Err(CallError::NoRoom { waited: time }),
         }
     }
 
@@ -199,7 +200,7 @@ impl<S: StateMachine> ServerRef<S> {
     }
 
     async fn push_within(&self, turn: Turn, time: Duration) -> Result<(), CallError> {
-        timeout(time, self.push(turn)).await.unwrap_or(Err(CallError::NoRoom { waited: time }))
+        self.timers.timeout(time, self.push(turn)).await.unwrap_or(Err(CallError::NoRoom { waited: time }))
     }
 
     fn try_push(&self, turn: Turn) -> Result<(), CallError> {
@@ -211,16 +212,6 @@ impl<S: StateMachine> ServerRef<S> {
 }
 
 type Answer<A> = oneshot::Receiver<Result<A, CallError>>;
-
-async fn within<A>(
-    time: Duration,
-    answer: impl Future<Output = Result<Result<A, CallError>, oneshot::error::RecvError>>,
-) -> Result<A, CallError> {
-    match timeout(time, answer).await {
-        Ok(answer) => answer.unwrap_or(Err(CallError::Stopped)),
-        Err(_elapsed) => Err(CallError::Timeout { waited: time }),
-    }
-}
 
 /// The token is made when the call is handled: a caller whose call was never looked at is told so.
 fn call_turn<C: Send + 'static, S: HandleCall<C>>(call: C) -> (Turn, Answer<S::Answer>) {
@@ -241,7 +232,12 @@ pub(super) fn info_turn<I: Send + 'static, S: HandleInfo<I>>(info: I) -> Turn {
 
 impl<S: StateMachine> Clone for ServerRef<S> {
     fn clone(&self) -> Self {
-        Self { queue: self.queue.clone(), deadline: self.deadline, actor: PhantomData }
+        Self {
+            queue: self.queue.clone(),
+            deadline: self.deadline,
+            timers: self.timers.clone(),
+            actor: PhantomData,
+        }
     }
 }
 

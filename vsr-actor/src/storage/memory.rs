@@ -45,8 +45,6 @@ struct Kept {
 
 impl Kept {
     /// What a write changes before it adds entries.
-    #[cold]
-    #[inline(never)]
     fn replace(
         &mut self,
         reset: bool,
@@ -70,8 +68,6 @@ impl Kept {
         }
     }
 
-    #[cold]
-    #[inline(never)]
     fn trim(&mut self, through: OpNumber) {
         let count = self.entries.partition_point(|entry| entry.last() <= through);
         self.entries.drain(..count);

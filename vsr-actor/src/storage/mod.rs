@@ -9,7 +9,6 @@ pub(crate) use file_log::{note_other_work, read_whole, write_alone};
 pub use memory::MemoryStorage;
 pub use stage::{MemoryStage, Stage};
 
-use crate::hint::unlikely;
 use std::{
     error::Error,
     fmt,
@@ -254,7 +253,6 @@ impl Persisted {
         if !self.0.has_news.load(Ordering::Acquire) {
             return None;
         }
-        unlikely();
         let mut news = self.news();
         self.0.has_news.store(false, Ordering::Release);
         let stalled = news.stalled.clone();

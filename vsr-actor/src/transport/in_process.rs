@@ -1,7 +1,6 @@
 //! The network between the replicas of one process, and what tests may do to it.
 
 use super::Transport;
-use crate::hint::seldom;
 use std::{
     collections::BTreeMap,
     fmt,
@@ -150,7 +149,7 @@ struct Route {
 
 impl Route {
     /// A full mailbox loses messages, like any network.
-    #[inline(always)]
+    #[inline]
     fn send(&self, message: Message) {
         if let Ok(place) = self.sender.try_reserve() {
             place.send(message);
@@ -172,8 +171,6 @@ impl InProcess {
         Self { from, network, version: u64::MAX, routes: Vec::new(), rules: Vec::new() }
     }
 
-    #[cold]
-    #[inline(never)]
     fn send_by_rules(&self, route: Option<&Route>, to: ReplicaId, message: Message) {
         let verdict = self.verdict(to, &message);
         let Some(route) = route else { return };
@@ -206,7 +203,7 @@ impl Transport for InProcess {
         let version = self.network.version.load(Ordering::Acquire);
         if version != self.version {
             self.version = version;
-            seldom(|| (self.routes, self.rules) = self.network.routes_of(self.from));
+            (self.routes, self.rules) = self.network.routes_of(self.from);
         }
         let route = self.routes.iter().find(|route| route.to == to);
         if !self.rules.is_empty() {

@@ -1,4 +1,4 @@
-//! Hundreds of tasks share a client, on real threads: their requests travel in batches, and their replies over several turns.
+//! Hundreds of tasks share a client on real threads.
 
 use crate::common::{Journal, add, cluster_with, is_pending, read};
 use std::{pin::pin, time::Duration};

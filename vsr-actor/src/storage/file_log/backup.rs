@@ -11,7 +11,7 @@ use crate::{
     Config, Frozen, ReplicaError, Stage, StateMachine, StorageError,
     replica::{
         background::write_state,
-        remains::Source,
+        force_new_group::Source,
         types::{Description, TypeCheck},
     },
 };

@@ -11,7 +11,7 @@ use super::{
 use crate::{
     ReplicaError, StateMachine, StorageError,
     replica::{
-        remains::{Source, found},
+        force_new_group::{Source, found},
         types::Description,
     },
 };

@@ -1,0 +1,92 @@
+//! One unanswered request of a session, and what is known about its copies at replicas.
+
+use super::scratch::SHARED_BYTES_MAX;
+use crate::ReplyTo;
+use bytes::Bytes;
+use std::sync::Arc;
+use tokio::time::Instant;
+use vsr_core::{Refusal, TraceContext};
+
+pub(super) struct QueuedRequest<R> {
+    /// Part of the request's id. The queue assigns it.
+    pub(super) serial: u64,
+    pub(super) operation: Bytes,
+    pub(super) checksum: u64,
+    pub(super) trace: Option<Arc<TraceContext>>,
+    /// Where the reply goes. After the deadline, this is the place that keeps it for `resolve`.
+    pub(super) to: Option<ReplyTo<R>>,
+    pub(super) answered: bool,
+    pub(super) submitted: Instant,
+    /// `None` once it has passed, or the request is answered.
+    pub(super) deadline: Option<Instant>,
+    /// How many copies replicas hold.
+    pub(super) copies: u32,
+    /// A replica lost a copy without answering, so the request may have been proposed.
+    pub(super) maybe_proposed: bool,
+    given_to: GivenTo,
+    pub(super) refusal: Option<Refusal>,
+}
+
+/// Which replicas received copies, by the session's connection numbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum GivenTo {
+    Nobody,
+    One(u32),
+    Several,
+}
+
+impl<R> QueuedRequest<R> {
+    pub(super) fn new(
+        operation: Bytes,
+        to: ReplyTo<R>,
+        submitted: Instant,
+        deadline: Instant,
+        trace: Option<Arc<TraceContext>>,
+    ) -> Self {
+        Self {
+            serial: 0,
+            checksum: vsr_core::checksum(&operation),
+            operation,
+            trace,
+            to: Some(to),
+            answered: false,
+            submitted,
+            deadline: Some(deadline),
+            copies: 0,
+            maybe_proposed: false,
+            given_to: GivenTo::Nobody,
+            refusal: None,
+        }
+    }
+
+    /// Records that a replica took a copy.
+    pub(super) fn was_sent(&mut self, connection: u32) {
+        self.copies += 1;
+        self.given_to = match self.given_to {
+            GivenTo::Nobody => GivenTo::One(connection),
+            GivenTo::One(before) if before == connection => GivenTo::One(connection),
+            GivenTo::One(_) | GivenTo::Several => GivenTo::Several,
+        };
+    }
+
+    pub(super) fn was_sent_only_on(&self, connection: u32) -> bool {
+        self.given_to == GivenTo::One(connection)
+    }
+
+    /// Forgets all copies, because the request moves to a new session.
+    pub(super) fn start_over(&mut self) {
+        (self.copies, self.maybe_proposed) = (0, false);
+        (self.given_to, self.refusal) = (GivenTo::Nobody, None);
+    }
+
+    pub(super) fn may_be_proposed(&self) -> bool {
+        self.answered || self.copies > 0 || self.maybe_proposed
+    }
+
+    /// Copies the operation out of the block that it shares with other requests.
+    pub(super) fn unshare(&mut self) {
+        if self.operation.len() <= SHARED_BYTES_MAX {
+            self.operation = Bytes::copy_from_slice(&self.operation);
+        }
+    }
+}

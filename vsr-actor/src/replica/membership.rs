@@ -1,0 +1,105 @@
+//! Membership changes on the replica's task: proposes them, and publishes the result.
+
+use crate::{
+    ReplicaError, Transport, members::Members, observe::Telemetry, panics::called, status::Publisher,
+};
+use vsr_core::{Change, ChangeError, Effect, Membership, Now, Place, Replica, ReplicaId};
+
+/// Keeps the transport and the replica's watchers informed about the members.
+pub(super) struct MemberTracker {
+    ids: Vec<ReplicaId>,
+    /// The protocol's `members_version` when they were last informed.
+    published: Option<u64>,
+}
+
+impl MemberTracker {
+    pub(super) fn new(founders: Vec<ReplicaId>) -> Self {
+        Self { ids: founders, published: None }
+    }
+
+    pub(super) fn ids(&self) -> &[ReplicaId] {
+        &self.ids
+    }
+
+    pub(super) fn publish_again(&mut self) {
+        self.published = None;
+    }
+
+    /// Publishes the members if they have changed.
+    pub(super) fn publish(
+        &mut self,
+        core: &Replica,
+        transport: &mut dyn Transport,
+        telemetry: &mut Telemetry,
+        publisher: &Publisher,
+    ) -> Result<(), ReplicaError> {
+        if self.published.replace(core.members_version()) == self.published {
+            return Ok(());
+        }
+        let members = Members::of(core);
+        let has_changed = members.now.epoch.0 > 0;
+        if has_changed {
+            self.ids = members.now.everybody().map(|it| it.id).collect();
+        }
+        // A replica that missed a change may have to fetch the log from members that only the newer
+        // membership lists.
+        if let Some(newest) = core.newer_membership().or(has_changed.then_some(&members.now)) {
+            called("members", || transport.members(newest))?;
+        }
+        telemetry.members(core, &members);
+        publisher.members(members);
+        Ok(())
+    }
+}
+
+/// Proposes a change. Returns the membership that it leads to, unless a view change drops it.
+pub(super) fn propose_change(
+    core: &mut Replica,
+    transport: &mut dyn Transport,
+    now: Now,
+    change: &Change,
+    effects: &mut Vec<Effect>,
+) -> Result<Result<Membership, ChangeError>, ReplicaError> {
+    let before = core.membership().cloned().unwrap_or_default();
+    let completed = called("address_of", || with_addresses(core, transport, change, &before))?;
+    let proposed = core.change(now, &completed, effects);
+    if let Err(ChangeError::NotHeard { id }) = proposed {
+        // The core is calling this replica, whose address only the change may have.
+        let mut hint = change.places();
+        hint.places.retain(|(of, _)| *of == id);
+        called("members", || transport.members(&hint))?;
+    }
+    Ok(proposed.and_then(|epoch| {
+        let mut next = completed.apply(&before, &core.outsiders())?;
+        next.epoch = epoch;
+        Ok(next)
+    }))
+}
+
+/// Adds the address of each replica that is added or promoted without one. Two such voters could never connect to each other.
+fn with_addresses(
+    core: &Replica,
+    transport: &mut dyn Transport,
+    change: &Change,
+    now: &Membership,
+) -> Change {
+    let mut change = change.clone();
+    let Ok(next) = change.apply(now, &core.outsiders()) else { return change };
+    let given = change.places();
+    let new_voters = next.members.iter().filter(|it| !now.members.contains(it));
+    for new in new_voters.chain(next.learners.iter().filter(|it| !now.learners.contains(it))) {
+        // A forced group still has the addresses of its former members, whose ids may be used again.
+        let is_member = now.everybody().any(|it| it.id == new.id);
+        if !has_address(if is_member { &next } else { &given }, new.id)
+            && let Some(replicas) = transport.address_of(new.id)
+        {
+            let clients = next.place(new.id).map(|it| it.clients.clone()).unwrap_or_default();
+            change = change.at(new.id, Place { replicas, clients });
+        }
+    }
+    change
+}
+
+fn has_address(membership: &Membership, id: ReplicaId) -> bool {
+    membership.place(id).is_some_and(|place| !place.replicas.is_empty())
+}

@@ -1,0 +1,115 @@
+//! Takes and restores snapshots. The task only freezes the state; other threads write and read it.
+
+use super::{background::Job, state_machine::restore, state_reader::StateReader, task::ReplicaTask};
+use crate::{ReplicaError, StateMachine, control::Copy, panics::called};
+use std::{any::type_name, future::pending, sync::Arc, time::Instant};
+use vsr_core::{Incarnation, Input, Now, OpNumber, Record, Snapshot};
+
+/// A smaller state is restored on the task, because that is faster than waking a thread.
+const SMALL_BYTES: u64 = 64 << 10;
+
+impl<M: StateMachine> ReplicaTask<M> {
+    /// Freezes the state and the protocol's part of a snapshot, and starts writing them.
+    pub(super) fn take_snapshot(&mut self, op: OpNumber) -> Result<(), ReplicaError> {
+        // A snapshot that was installed in the meantime makes this one unnecessary.
+        let Some(part) = self.core.protocol_part(op) else { return Ok(()) };
+        self.user.machine.version = self.core.version_at(op.next());
+        let frozen = self.timed("snapshot", type_name::<M>(), |task| task.user.machine.freeze())?;
+        self.telemetry.snapshot_begun(&self.core, op);
+        let stage = called("stage", || self.writes.storage.stage())?;
+        self.background.snapshots.write(part, frozen, stage, self.user.machine.types().clone());
+        Ok(())
+    }
+
+    /// Freezes the state for a backup. Returns `None` if there is no state yet.
+    pub(super) fn copy_state(&mut self) -> Result<Option<Copy>, ReplicaError> {
+        let part = self.core.part_of_copy().filter(|_| self.restoring.is_none());
+        let (Some(part), Some(membership)) = (part, self.core.membership()) else { return Ok(None) };
+        let status = self.core.status();
+        let own = membership.everybody().find(|it| it.id == status.replica);
+        let record = Record {
+            cluster: self.config.cluster,
+            group: self.config.group,
+            replica: status.replica,
+            incarnation: own.map_or(Incarnation(0), |it| it.incarnation),
+            membership: Some(membership.clone()),
+            formed: true,
+            view: status.view,
+            log_view: status.log_view,
+            start_op: part.op(),
+        };
+        self.user.machine.version = membership.version;
+        let frozen = self.timed("snapshot", type_name::<M>(), |task| task.user.machine.freeze())?;
+        Ok(Some(Copy { record, part, frozen, types: self.user.machine.types().clone() }))
+    }
+
+    /// Steps the protocol with the background work that has finished since the last turn.
+    pub(super) fn take_background_results(&mut self, now: Now) -> Result<(), ReplicaError> {
+        if let Some((op, written)) = self.background.snapshots.take() {
+            let state = written?.map(|snapshot| {
+                let state = snapshot.state().clone();
+                self.core.snapshot_written(snapshot);
+                state
+            });
+            self.core.step(now, Input::SnapshotTaken { op, state }, &mut self.effects);
+        }
+        if let Some(staged) = self.background.staging.take() {
+            self.core.step(now, staged, &mut self.effects);
+        }
+        while let Some((to, message)) = self.background.pieces.take() {
+            match message {
+                Ok(message) => self.send(to, message)?,
+                Err(reason) => self.telemetry.piece_unreadable(&self.core, to, &reason),
+            }
+        }
+        Ok(())
+    }
+
+    /// Installs a snapshot. A large one is left to [`restore`](Self::restore), and later effects wait for it.
+    pub(super) fn install(&mut self, snapshot: Arc<Snapshot>) -> Result<(), ReplicaError> {
+        self.user.machine.version = self.core.version_at(snapshot.op().next());
+        self.user.machine.reply_digest.iter_mut().for_each(|digest| digest.skip_interval());
+        if snapshot.state().len() > SMALL_BYTES {
+            // The state machine is taken away now, so that nothing mistakes the old state for the new one.
+            self.restoring = Some((self.user.machine.lend(), snapshot));
+            return Ok(());
+        }
+        let (state, types) = (StateReader::new(snapshot.state()), self.user.machine.types().clone());
+        self.timed("restore", type_name::<M>(), |task| {
+            restore(task.user.machine.state_mut(), &types, state)
+        })?;
+        self.installed()
+    }
+
+    /// Restores a large snapshot on a blocking thread, so that other tasks keep running. If the future is
+    /// dropped, the thread stops reading and drops the state machine.
+    pub(super) async fn restore(
+        &mut self,
+        (mut machine, snapshot): (M, Arc<Snapshot>),
+    ) -> Result<(), ReplicaError> {
+        let wanted = Arc::new(());
+        let is_wanted = Arc::downgrade(&wanted);
+        let types = self.user.machine.types().clone();
+        let mut job = Job::start(move || {
+            let began = Instant::now();
+            let restored =
+                restore(&mut machine, &types, StateReader::new(snapshot.state()).while_wanted(is_wanted));
+            (machine, restored, began.elapsed())
+        });
+        job.done().await;
+        drop(wanted);
+        let Some(Some((machine, restored, took))) = job.take() else {
+            // The runtime is shutting down, and will drop this task.
+            return pending().await;
+        };
+        self.user.machine.give_back(machine);
+        self.callback_took("restore", type_name::<M>(), took);
+        restored?;
+        self.installed()
+    }
+
+    fn installed(&mut self) -> Result<(), ReplicaError> {
+        let answered = self.requests.snapshot_installed(&self.core, &mut self.telemetry);
+        answered.and(self.send_replies())
+    }
+}

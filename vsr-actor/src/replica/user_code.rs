@@ -1,0 +1,59 @@
+//! The code that the user gives a replica. Only the replica's task calls it.
+
+use super::{outbox::Outbox, state_machine::Machine};
+use crate::{
+    ReplicaError, Replies, StateMachine, Transport, observe::Telemetry, panics::called, server::Host,
+};
+use vsr_core::{Message, ReplicaId, Status, Time};
+
+pub(crate) struct UserCode<M: StateMachine> {
+    pub(crate) machine: Machine<M>,
+    /// The callbacks of a [`VsrServer`](crate::VsrServer). A plain state machine has none.
+    pub(crate) host: Option<Host<M>>,
+    pub(crate) transport: Box<dyn Transport>,
+    pub(crate) replies: Box<dyn Replies<M::Reply>>,
+}
+
+impl<M: StateMachine> UserCode<M> {
+    pub(super) fn send_vsr(&mut self, to: ReplicaId, message: Message) -> Result<(), ReplicaError> {
+        let Self { machine, host, transport, .. } = self;
+        called("send_vsr", || match host {
+            None => transport.send_vsr(to, message),
+            Some(host) => host.hooks().send_vsr(machine.state_mut(), to, message, &mut **transport),
+        })
+    }
+
+    /// Empties the outbox. Every reply leaves the replica here. A panic stops the replica, and the
+    /// remaining replies are not sent.
+    pub(super) fn send_replies(&mut self, outbox: &mut Outbox<M::Reply>) -> Result<(), ReplicaError> {
+        let Self { machine, host, replies, .. } = self;
+        let mut outgoing = outbox.drain();
+        // By reference, so that the user's values are not dropped while a panic unwinds.
+        called("send_reply", || {
+            for (to, reply) in outgoing.by_ref() {
+                match host {
+                    None => replies.send_reply(to, reply),
+                    Some(host) => host.hooks().send_reply(machine.state_mut(), to, reply, &mut **replies),
+                }
+            }
+        })
+    }
+
+    /// Runs the server's callbacks that are due. Returns whether the server asks to stop.
+    pub(super) fn run_callbacks(
+        &mut self,
+        now: Time,
+        status: impl FnOnce() -> Status,
+        telemetry: &mut Telemetry,
+    ) -> Result<bool, ReplicaError> {
+        let Some(host) = &mut self.host else { return Ok(false) };
+        host.run(self.machine.state_mut(), now, status(), telemetry)?;
+        Ok(host.wants_to_stop())
+    }
+
+    pub(super) async fn terminate(&mut self, error: Option<&ReplicaError>, telemetry: &mut Telemetry) {
+        if let Some(host) = &mut self.host {
+            host.terminate(self.machine.state_mut(), error, telemetry).await;
+        }
+    }
+}
