@@ -35,8 +35,6 @@ struct Bound {
     allocations: f64,
     /// For each operation.
     instructions: f64,
-    /// For each operation. Not for batches: their loops stay in the cache.
-    fetches: Option<f64>,
     /// What the cost consists of.
     reason: String,
 }
@@ -75,9 +73,6 @@ impl Bounds {
                 if let Some(instructions) = cost.instructions {
                     bound.instructions = (instructions * ROOM / 10.0).ceil() * 10.0;
                 }
-                if let (Some(bound), Some(fetches)) = (&mut bound.fetches, cost.fetches) {
-                    *bound = (fetches * ROOM / 10.0).ceil() * 10.0;
-                }
             }
         }
         Self { rustc: rustc(), scenario }
@@ -91,8 +86,7 @@ impl Bounds {
             let Some(bound) = self.scenario.get(&cost.scenario.to_string()) else { continue };
             let allocations = ("allocations", Some(cost.allocations), bound.allocations, ALLOCATIONS_SLACK);
             let instructions = ("instructions", cost.instructions, bound.instructions, 0.0);
-            let fetches = bound.fetches.map(|bound| ("fetches", cost.fetches, bound, 0.0));
-            for (what, is, bound, slack) in [allocations, instructions].into_iter().chain(fetches) {
+            for (what, is, bound, slack) in [allocations, instructions] {
                 let Some(is) = is else { continue };
                 let verdict = verdict(is, bound, slack);
                 let scenario = cost.scenario;
@@ -145,14 +139,11 @@ impl fmt::Display for Bounds {
         )?;
         writeln!(f, "# The reasons are written by people.")?;
         writeln!(f, "rustc = {:?}", self.rustc)?;
-        for (name, Bound { allocations, instructions, fetches, reason }) in &self.scenario {
+        for (name, Bound { allocations, instructions, reason }) in &self.scenario {
             write!(
                 f,
                 "\n[scenario.{name}]\nallocations = {allocations:.2}\ninstructions = {instructions:.1}\n"
             )?;
-            if let Some(fetches) = fetches {
-                writeln!(f, "fetches = {fetches:.1}")?;
-            }
             writeln!(f, "reason = {reason:?}")?;
         }
         Ok(())

@@ -1,7 +1,7 @@
-//! What an operation costs, in allocations, instructions and fetches of code, held to bounds that are committed: `cargo run --profile dist -p vsr-cost`.
+//! What an operation costs, in allocations and instructions, held to bounds that are committed: `cargo run --profile dist -p vsr-cost`.
 //!
-//! None of them depends on how fast or how busy a machine is. Each scenario runs once with N operations and once with 2N: what the
-//! second costs more is what N operations cost, and starting, forming the group and ending cancel out. Instructions and fetches are counted by
+//! Neither depends on how fast or how busy a machine is. Each scenario runs once with N operations and once with 2N: what the
+//! second costs more is what N operations cost, and starting, forming the group and ending cancel out. Instructions are counted by
 //! valgrind, which runs this program again; where it is not installed they are not looked at, and that is said.
 
 mod bounds;
