@@ -71,7 +71,7 @@ pub use snapshot::{Frozen, Snapshot};
 pub use status::{Health, NotReady, Status, StatusStream, WatchStatus};
 pub use storage::{
     Appended, Durability, FileLog, Inspection, LogStorage, MemoryStage, MemoryStorage, Persisted, Stage,
-    StorageError, remove_large_file, with_inline_flushes,
+    StorageError, remove_large_file,
 };
 pub use supervisor::{
     Child, Handles, Restart, Supervisor, SupervisorBuilder, SupervisorConfig, SupervisorError,
@@ -92,6 +92,20 @@ pub use vsr_core::{
     Change, ChangeError, FaultTolerance, HandOverError, Limits, Membership, Message, OpNumber, Place,
     ReplicaId, ReplicatedLimits, StatusName, TraceContext, ViewNumber,
 };
+
+/// Spawns `future` on `runtime` and blocks until it has finished.
+///
+/// # Panics
+/// If `future` panics, or if this is called from within a runtime.
+#[deprecated(note = "the log's own thread does all flushes; use `Runtime::block_on`")]
+pub fn with_inline_flushes<F>(runtime: &tokio::runtime::Runtime, future: F) -> F::Output
+where
+    F: Future<Output: Send> + Send + 'static,
+{
+    runtime
+        .block_on(runtime.spawn(future))
+        .unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
+}
 
 /// What most programs need. With it `#[tokio::main]` works without a dependency on tokio; serde's derives need one on serde.
 pub mod prelude {

@@ -21,7 +21,7 @@ use tracing_subscriber::{
     filter::{LevelFilter, ParseError, Targets},
     prelude::*,
 };
-use vsr_actor::{Config, observe::prometheus, with_inline_flushes};
+use vsr_actor::{Config, observe::prometheus};
 
 /// A replicated key-value server that speaks the Redis protocol.
 #[derive(Debug, Parser)]
@@ -282,9 +282,9 @@ fn serve(ServeFlags { flags, no_new_group, maxmemory }: ServeFlags) -> ExitCode 
         options.no_new_group |= no_new_group;
         options.maxmemory = maxmemory.map(|bytes| bytes.0).or(options.maxmemory);
         let runtime = options.runtime().map_err(ServeError::Threads)?;
-        with_inline_flushes(&runtime, async {
+        runtime.block_on(async {
             if let Err(error) = serve_until_told(options).await {
-                // Not by returning: the main thread may wait for a disk.
+                // Exits at once, because other threads may be waiting for a disk that hangs.
                 std::process::exit(explain(&error).into());
             }
         });

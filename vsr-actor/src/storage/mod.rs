@@ -4,8 +4,8 @@ mod file_log;
 mod memory;
 mod stage;
 
-pub use file_log::{Durability, FileLog, Inspection, remove_large_file, with_inline_flushes};
-pub(crate) use file_log::{note_other_work, read_whole, write_alone};
+pub use file_log::{Durability, FileLog, Inspection, remove_large_file};
+pub(crate) use file_log::{read_whole, write_alone};
 pub use memory::MemoryStorage;
 pub use stage::{MemoryStage, Stage};
 

@@ -22,6 +22,7 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("Snapshot::layout", "the same"),
     ("Payload::unfit", "the same"),
     ("Snapshot::unfit_state", "the same"),
+    ("::with_inline_flushes", "deprecated"),
     ("Builder", "a former name"),
     ("Handle::submit", "a former name"),
     ("Node::strays", "a former name"),

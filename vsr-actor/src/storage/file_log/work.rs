@@ -1,4 +1,4 @@
-//! A batch is written, tried again while there is no room for it, and reported.
+//! The writer thread's loop. All queued writes become one frame with one fsync.
 
 use super::{
     Durability,
@@ -7,19 +7,19 @@ use super::{
 };
 use crate::{Persisted, StorageError};
 use std::{
-    sync::{Arc, Condvar, Mutex, PoisonError, Weak, mpsc::Sender},
+    sync::{
+        Arc, Condvar, Mutex, PoisonError,
+        mpsc::{Receiver, RecvTimeoutError},
+    },
     time::{Duration, Instant},
 };
-use vsr_core::{Write, WriteId};
+use vsr_core::{Entry, Write, WriteId};
 
 /// How long to wait for what is missing before the next attempt.
 pub(super) const LACK_RETRY: Duration = Duration::from_millis(200);
 
-/// After a slower write the next one is not deferred: other tasks would wait long for it, and the wake-ups are little beside it.
-const QUICK: Duration = Duration::from_millis(1);
-
-/// A write for the writer's thread. Nothing: it is to look for one that was deferred.
-pub(super) type Order = Option<Write>;
+/// A frame takes no more writes once it has this many bytes.
+const BATCH_BYTES: usize = 4 << 20;
 
 /// Whether the owner is gone.
 #[derive(Default)]
@@ -41,18 +41,10 @@ impl Abandoned {
     }
 }
 
-/// What is done with writes, on whichever thread.
+/// The state of the writer thread.
 pub(super) struct Work {
     engine: Engine,
     pub(super) persisted: Persisted,
-    /// Left for the replica's thread, when all before it were reported. The thread that writes next writes this first.
-    pub(super) deferred: Option<Write>,
-    /// Wakes the writer's thread.
-    pub(super) thread: Weak<Sender<Order>>,
-    /// How long the last batch took.
-    took: Duration,
-    /// [`QUICK`], but in tests.
-    pub(super) quick: Duration,
     pub(super) abandoned: Arc<Abandoned>,
     /// When the log is flushed, if it is neither at once nor never.
     pub(super) flush_at: Option<Instant>,
@@ -70,24 +62,26 @@ impl Drop for Work {
 
 impl Work {
     pub(super) fn new(engine: Engine, persisted: Persisted, hold: Option<Hold>) -> Self {
-        let (took, abandoned) = (Duration::ZERO, Arc::default());
-        Self {
-            engine,
-            persisted,
-            deferred: None,
-            thread: Weak::new(),
-            took,
-            quick: QUICK,
-            abandoned,
-            flush_at: None,
-            last: None,
-            hold,
-        }
+        Self { engine, persisted, abandoned: Arc::default(), flush_at: None, last: None, hold }
     }
 
-    /// Not with a paused clock: what happens then must not depend on the speed of the disk.
-    pub(super) fn may_defer(&self) -> bool {
-        self.took < self.quick && self.engine.options.durability == Durability::Sync && self.hold.is_none()
+    /// Writes what arrives, and flushes when the interval is over, until the channel is closed.
+    pub(super) fn run(&mut self, waiting: &Receiver<Write>) -> Result<(), StorageError> {
+        loop {
+            let next = match self.flush_at {
+                Some(at) => waiting.recv_timeout(at.saturating_duration_since(Instant::now())),
+                None => waiting.recv().map_err(Into::into),
+            };
+            match next {
+                Ok(first) => {
+                    if !self.write(&batch(first, waiting))? {
+                        return Ok(());
+                    }
+                }
+                Err(RecvTimeoutError::Timeout) => self.flush()?,
+                Err(RecvTimeoutError::Disconnected) => return self.close(),
+            }
+        }
     }
 
     /// The interval is over.
@@ -128,12 +122,11 @@ impl Work {
     }
 
     /// False if something is missing: then the same batch must be the next one.
-    pub(super) fn attempt(&mut self, batch: &[Write]) -> Result<bool, StorageError> {
-        let began = Instant::now();
+    fn attempt(&mut self, batch: &[Write]) -> Result<bool, StorageError> {
         match self.engine.write(batch) {
             Ok(()) => {
                 let last = batch.last().expect("a batch has a first write").id;
-                (self.last, self.took) = (Some(last), began.elapsed());
+                self.last = Some(last);
                 self.report();
                 self.persisted.advance(last);
                 self.hold.iter().for_each(|hold| hold.done(last));
@@ -158,4 +151,18 @@ impl Work {
             self.persisted.flushed(flush.bytes, flush.took);
         }
     }
+}
+
+/// Collects the queued writes that fit into one frame.
+fn batch(first: Write, waiting: &Receiver<Write>) -> Vec<Write> {
+    let bytes = |write: &Write| write.entries.iter().map(Entry::bytes).sum::<usize>();
+    let mut held = bytes(&first);
+    let mut batch = vec![first];
+    while held < BATCH_BYTES
+        && let Ok(write) = waiting.try_recv()
+    {
+        held += bytes(&write);
+        batch.push(write);
+    }
+    batch
 }

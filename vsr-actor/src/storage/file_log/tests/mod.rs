@@ -6,7 +6,6 @@ mod damage;
 mod faults;
 mod fixture;
 mod forcing;
-mod inline;
 mod memory;
 mod mixtures;
 mod offline;

@@ -1,7 +1,7 @@
 //! What the writer's thread does, on the test's own: what it reports, and when.
 
 use super::{
-    super::{Durability, engine::Options, work::Work, writer::SharedWork},
+    super::{Durability, engine::Options, work::Work},
     holds,
     memory::{Memory, Step},
     models, open, open_with, options, script,
@@ -68,11 +68,11 @@ fn what_waits_is_written_in_its_order_and_a_clean_end_flushes_it() {
     for durability in [Durability::Sync, Durability::Interval(Duration::from_secs(3600)), Durability::None] {
         let disk = Memory::default();
         let (writes, waiting) = channel();
-        let (work, persisted) = work(&disk, Options { durability, ..options() });
+        let (mut work, persisted) = work(&disk, Options { durability, ..options() });
         let all = batches.iter().flatten();
-        all.for_each(|write| writes.send(Some(write.clone())).expect("it is taken"));
+        all.for_each(|write| writes.send(write.clone()).expect("it is taken"));
         drop(writes);
-        SharedWork::new(work).run(&waiting).expect("the disk is good");
+        work.run(&waiting).expect("the disk is good");
         assert_eq!(persisted.sequence(), last(batches.last().expect("there are some")));
         disk.record();
         disk.mark(0);
@@ -102,7 +102,7 @@ fn what_was_not_flushed_is_flushed_after_the_interval() {
         }
         None
     });
-    SharedWork::new(work).run(&waiting).expect("the disk is good");
+    work.run(&waiting).expect("the disk is good");
 }
 
 #[test]
@@ -122,12 +122,9 @@ fn after_an_error_nothing_is_tried_again() {
             let meant = is == step && name.starts_with(prefix);
             (meant && count.fetch_add(1, Ordering::Relaxed) == 0).then_some(ErrorKind::Other)
         });
-        batches[1..3]
-            .iter()
-            .flatten()
-            .for_each(|write| writes.send(Some(write.clone())).expect("it is taken"));
+        batches[1..3].iter().flatten().for_each(|write| writes.send(write.clone()).expect("it is taken"));
         drop(writes);
-        let told = SharedWork::new(work).run(&waiting).expect_err("the disk has failed").to_string();
+        let told = work.run(&waiting).expect_err("the disk has failed").to_string();
         assert!(told.contains(&format!("memory/{prefix}")), "{told}");
         assert_eq!((tried.load(Ordering::Relaxed), persisted.sequence()), (1, last(&batches[0])));
         assert!(persisted.why_stalled().is_none());
