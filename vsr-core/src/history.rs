@@ -10,8 +10,9 @@ const ANCESTORS: usize = 5;
 
 /// The random identity of a group that began with a seed, a restore or a force, and the predecessor that it replaces.
 ///
-/// It stays the same through all later membership changes. A group that was founded by its members has none, because their random incarnations
-/// already identify it. [`Membership::history`] returns it, and it is displayed as 16 hexadecimal digits.
+/// It stays the same through all later membership changes. A group that was founded by its members has none,
+/// because their random incarnations already identify it. [`Membership::history`](crate::Membership::history)
+/// returns it, and it is displayed as 16 hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct History {
     /// Two halves, so that the alignment does not enlarge the errors that contain limits.
