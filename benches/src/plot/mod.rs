@@ -1,23 +1,13 @@
-//! Figures as pictures: SVG from the JSON of earlier runs. What is drawn of which bench is a table in `catalogue.rs`.
+//! Draws the JSON results of earlier runs as SVG.
 
 mod catalogue;
-mod panel;
-mod rows;
-mod scale;
-mod series;
-mod style;
+mod chart;
 
-use catalogue::Picture;
-use plotters::{
-    coord::Shift,
-    drawing::{DrawingArea, IntoDrawingArea},
-    prelude::SVGBackend,
-};
 use std::{
     fs,
     path::{Path, PathBuf},
 };
-use vsr_benches::results::Results;
+use vsr_benches::{report::Table, results::Results};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
@@ -44,11 +34,7 @@ pub(crate) fn draw_all(directory: &Path) -> Result<(), String> {
             fs::read_to_string(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
         let results: Results = serde_json::from_str(&text)
             .map_err(|error| format!("{} holds no results: {error}", file.display()))?;
-        for picture in catalogue::pictures(&results) {
-            let path = directory.join(format!("{}.svg", picture.name));
-            draw(&picture, &path)?;
-            println!("{}", path.display());
-        }
+        draw(&results, directory)?;
     }
     if files.is_empty() {
         println!("{} holds no results: run a bench with --json first", directory.display());
@@ -56,26 +42,24 @@ pub(crate) fn draw_all(directory: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// Width of all pictures, in pixels: twice a column of text.
-const WIDTH: u32 = 1000;
-const PANEL_HEIGHT: u32 = 380;
-const HEADING_HEIGHT: u32 = 58;
-
-fn draw(picture: &Picture, path: &Path) -> Result<(), String> {
-    let (lines, tables) = (picture.panels.len().div_ceil(picture.columns), &picture.rows);
-    let below: u32 = tables.iter().map(|rows| rows::height(rows.rows.len()) as u32).sum();
-    let height = HEADING_HEIGHT + PANEL_HEIGHT * lines as u32 + below;
-    let root = SVGBackend::new(path, (WIDTH, height)).into_drawing_area();
-    root.fill(&style::PAPER).map_err(panel::said)?;
-    let body = panel::heading(&root, &picture.title, &picture.note)?;
-    let (above, mut rest) = body.split_vertically(PANEL_HEIGHT * lines as u32);
-    for (area, panel) in above.split_evenly((lines, picture.columns)).iter().zip(&picture.panels) {
-        panel::draw(area, panel)?;
+fn draw(results: &Results, directory: &Path) -> Result<(), String> {
+    let Some(bench) = results.measured.first().map(|it| it.bench.as_str()) else { return Ok(()) };
+    let mut table = Table::new(&results.measured, |_| String::new());
+    if bench == "durable" {
+        table = table.without_throttled().0;
     }
-    for rows in tables {
-        let area: DrawingArea<_, Shift>;
-        (area, rest) = rest.split_vertically(rows::height(rows.rows.len()) as u32);
-        rows::draw(&area, rows)?;
+    let rounds = results.measured.iter().map(|it| it.round).max().unwrap_or(0);
+    for (name, title, mut charts) in catalogue::pictures(bench, table.measured()) {
+        charts.retain(|chart| !chart.data.is_empty());
+        let Some(first) = charts.first() else { continue };
+        let marks = match first.parameter {
+            Some(_) => "Points are medians, and bars span the lowest to the highest round",
+            None => "Each dot is one round, and labels give the median",
+        };
+        let path = directory.join(format!("{name}.svg"));
+        chart::draw(&path, title, &format!("{marks}. Rounds: {rounds}"), &charts)
+            .map_err(|error| format!("cannot draw {}: {error}", path.display()))?;
+        println!("{}", path.display());
     }
-    root.present().map_err(panel::said)
+    Ok(())
 }
