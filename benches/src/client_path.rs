@@ -75,7 +75,7 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
 /// All loads on one start of a system.
 async fn measure(system: &System, round: usize, options: &Options) -> Result<Vec<Measured>, String> {
     let directory = options.places.fresh()?;
-    let running = system.start(directory.path()).await?;
+    let running = Running::start(system, directory.path()).await?;
     running.fill().await?;
     let mut all = Vec::new();
     for connections in &options.connections {

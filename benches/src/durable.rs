@@ -5,7 +5,7 @@ use crate::{
     load::{Load, Work},
     machine::Watch,
     options::{Loads, Places},
-    servers::{self, Absent, System},
+    servers::{self, Absent, Running, System},
 };
 use std::{
     collections::BTreeMap,
@@ -76,7 +76,7 @@ fn print(results: &Results, options: &Options, absent: &[Absent]) {
 /// All loads on one start of a system.
 async fn measure(system: &System, round: usize, options: &Options) -> Result<Vec<Measured>, String> {
     let directory = options.places.fresh()?;
-    let running = system.start(directory.path()).await?;
+    let running = Running::start(system, directory.path()).await?;
     let mut all = Vec::new();
     for count in &options.loads.clients {
         let time = Duration::from_secs(options.seconds);

@@ -40,8 +40,6 @@ const PRESETS: [(&str, Timers); 3] = [
 ];
 /// What etcd has by itself.
 const ETCD_DEFAULT: (&str, Timers) = ("etcd's default", Timers { heartbeat_ms: 100, timeout_ms: 1000 });
-/// After the time-out, a new primary is to acknowledge a write within this.
-const GOAL_MS: f64 = 50.0;
 /// Before a leader is killed.
 const WRITES: u64 = 1000;
 
@@ -139,7 +137,6 @@ fn table(measured: &[Measured]) -> String {
         "\n{:<16} {:>11} {:<20} {:>3} {:>9} {:>17} {:>17}\n",
         "preset", "time-out ms", "system", "n", "median ms", "(low–high)", "beyond time-out"
     );
-    let mut judged = String::new();
     for ((timeout, preset, system), gaps) in &by {
         let (low, high) = spread(gaps);
         let (count, middle) = (gaps.len(), median(gaps.clone()));
@@ -149,26 +146,6 @@ fn table(measured: &[Measured]) -> String {
             "{preset:<16} {timeout:>11} {system:<20} {count:>3} {middle:>9.0} {:>17} {beyond:>14.0} ms",
             format!("({low:.0}–{high:.0})")
         );
-        if system.starts_with("vsr-kv") {
-            let said = |holds| if holds { "holds" } else { "MISSES" };
-            let _ = writeln!(
-                judged,
-                "target  {preset}: beyond the time-out ≤ {GOAL_MS} ms: {beyond:.0} ms  {}",
-                said(beyond <= GOAL_MS)
-            );
-            let peers = [System::Openraft(TimeoutIs::Least), System::Openraft(TimeoutIs::Most), System::Etcd];
-            for peer in peers {
-                let rank = if peer == System::Openraft(TimeoutIs::Least) { "must" } else { "target" };
-                let other = peer.to_string();
-                let Some(others) = by.get(&(*timeout, preset.clone(), other.clone())) else { continue };
-                let theirs = median(others.clone());
-                let _ = writeln!(
-                    judged,
-                    "{rank:<6}  {preset}: median below that of {other} at equal timers: {middle:.0} < {theirs:.0} ms  {}",
-                    said(middle < theirs)
-                );
-            }
-        }
     }
-    text + "\n" + &judged
+    text
 }

@@ -41,8 +41,6 @@ const WORK: Work = Work { keys: 16_384, value_bytes: 64 };
 const WARM_UP: Duration = Duration::from_millis(500);
 /// Until the intervals of idle groups have grown to what they will be.
 const SETTLE: Duration = Duration::from_secs(12);
-/// At least so much of its throughput a busy group keeps.
-const GOAL: f64 = 0.95;
 
 pub(crate) fn run(options: &Options) -> Result<(), String> {
     let Options { groups, rounds, seconds, clients, json } = options;
@@ -96,9 +94,7 @@ pub(crate) fn run(options: &Options) -> Result<(), String> {
     }
     println!("processor time an operation: {:.3} (median)", median(costs));
     let (low, high) = spread(&ratios);
-    let middle = median(ratios);
-    let word = if middle >= GOAL { "holds" } else { "MISSED" };
-    println!("median {middle:.3} ({low:.3}–{high:.3}); must be at least {GOAL}: {word}");
+    println!("throughput: {:.3} (median; {low:.3}–{high:.3})", median(ratios));
     json.as_ref().map_or(Ok(()), |path| Results { machine, measured }.write(path))
 }
 

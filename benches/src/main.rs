@@ -18,6 +18,9 @@ mod options;
 mod plot;
 mod processes;
 mod reads;
+#[expect(dead_code, reason = "the tests use more of this client")]
+#[path = "../../tests/src/resp_client.rs"]
+mod resp_client;
 mod servers;
 mod view_change;
 

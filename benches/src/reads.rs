@@ -4,7 +4,7 @@
 use crate::{
     load::{Load, Work},
     options::{Build, Loads, Places},
-    servers::{self, System},
+    servers::{self, Running, System},
 };
 use std::{collections::BTreeMap, time::Duration};
 use vsr_benches::{
@@ -56,7 +56,7 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
 /// All loads on one start of a system.
 async fn measure(system: &System, round: usize, options: &Options) -> Result<Vec<Measured>, String> {
     let directory = options.places.fresh()?;
-    let running = system.start(directory.path()).await?;
+    let running = Running::start(system, directory.path()).await?;
     running.fill().await?;
     let mut all = Vec::new();
     for clients in &options.loads.clients {

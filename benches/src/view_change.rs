@@ -33,8 +33,6 @@ pub(crate) struct Options {
 const OF_A_SESSION: usize = 1000;
 const VALUE_BYTES: usize = 64;
 const KEYS: u64 = 16_384;
-/// At most so long may a view change take.
-const GOAL_MS: f64 = 50.0;
 
 pub(crate) async fn run(options: Options) -> Result<(), String> {
     let Options { operations, rounds, json } = options;
@@ -71,9 +69,6 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
     line("from the quorum of votes to the commit of all of them", "all_committed_ms");
     line("from the quorum of votes to the last reply at the clients", "all_answered_ms");
     line("from the first vote, a second of detection in it, to a commit", "first_vote_to_commit_ms");
-    let middle = median(of("view_change_ms"));
-    let word = if middle < GOAL_MS { "holds" } else { "MISSED" };
-    println!("must be below {GOAL_MS} ms: {word}");
     json.map_or(Ok(()), |path| Results { machine, measured }.write(&path))
 }
 

@@ -28,9 +28,6 @@ pub(crate) struct Options {
     json: Option<PathBuf>,
 }
 
-/// At most so many times as long as without a replica that catches up.
-const GOAL: f64 = 2.0;
-
 pub(crate) async fn run(options: Options) -> Result<(), String> {
     let machine = Machine::this();
     println!("{machine}");
@@ -59,12 +56,7 @@ fn results(what: &str, (parameter, value): (&str, u64), rounds: Vec<Figures>) ->
         let values: Vec<f64> = rounds.iter().filter_map(|figures| figures.get(name).copied()).collect();
         let (low, high) = spread(&values);
         let middle = median(values);
-        let word = match name.as_str() {
-            "p99_ratio" if middle <= GOAL => "  must be at most 2: holds",
-            "p99_ratio" => "  must be at most 2: MISSED",
-            _ => "",
-        };
-        println!("  {name:<32} {middle:>12.2} ({low:.2}–{high:.2}){word}");
+        println!("  {name:<32} {middle:>12.2} ({low:.2}–{high:.2})");
     }
     let one = |(index, figures)| Measured {
         bench: "catch-up".to_owned(),

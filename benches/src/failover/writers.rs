@@ -97,7 +97,7 @@ async fn write(endpoints: Endpoints, leader: usize, mut keys: Keys, attempt: Dur
                 let begun = Instant::now();
                 match timeout(attempt, client.put(keys.next())).await {
                     Ok(Ok(())) => seen.acknowledged(member, begun),
-                    Ok(Err(Failed { leader: Some(leader), .. })) => {
+                    Ok(Err(Failed { leader: Some(leader) })) => {
                         named = Some(leader);
                         break;
                     }

@@ -3,6 +3,7 @@
 //! It comes from one thread, because it shares the machine with the servers it measures: what it costs, they lack. What a request of
 //! it cost is measured and printed, too.
 
+pub(crate) mod pipelines;
 pub(crate) mod resp;
 pub(crate) mod tasks;
 
@@ -95,6 +96,12 @@ impl Keys {
 /// The name of a key: 16 bytes.
 pub(crate) fn key(number: u64) -> String {
     format!("key:{number:012}")
+}
+
+/// Runs a load generator on the current thread. It may spawn local tasks.
+pub(crate) fn on_one_thread<T>(run: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    tokio::task::LocalSet::new().block_on(&runtime.map_err(|error| error.to_string())?, run)
 }
 
 /// Counts what is answered between the end of the warm-up and the end of the load.

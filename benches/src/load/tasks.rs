@@ -2,11 +2,9 @@
 
 use super::{Figures, Keys, Load, Recorder};
 use std::{cell::RefCell, rc::Rc, time::Instant};
-use tokio::task::LocalSet;
+use tokio::task::JoinSet;
 
-/// Lets all clients ask until the time of the load is over.
-///
-/// Errors end the run: a server that fails under this load is not worth a figure.
+/// Runs the clients until the load is over, inside `on_one_thread`. A failed request fails the run.
 pub(crate) async fn run<C, F>(
     clients: Vec<C>,
     load: Load,
@@ -17,11 +15,10 @@ where
     F: Future<Output = Result<C, String>> + 'static,
 {
     let recorder = Rc::new(RefCell::new(Recorder::new(&load, Instant::now())?));
-    let tasks = LocalSet::new();
-    let mut running = Vec::new();
+    let mut tasks = JoinSet::new();
     for (number, mut client) in clients.into_iter().enumerate() {
         let (recorder, ask) = (recorder.clone(), ask.clone());
-        running.push(tasks.spawn_local(async move {
+        tasks.spawn_local(async move {
             let mut keys = Keys::new(number);
             loop {
                 let asked = Instant::now();
@@ -30,14 +27,8 @@ where
                     return Ok::<(), String>(());
                 }
             }
-        }));
+        });
     }
-    let joined = async {
-        for task in running {
-            task.await.map_err(|error| error.to_string())??;
-        }
-        Ok::<(), String>(())
-    };
-    tasks.run_until(joined).await?;
+    tasks.join_all().await.into_iter().try_for_each(|ended| ended)?;
     Ok(recorder.borrow().figures())
 }

@@ -22,7 +22,8 @@ pub struct Options {
     #[command(flatten)]
     rounds: Rounds,
     /// Measure only these systems.
-    #[arg(long, value_delimiter = ',', value_enum, default_values_t = System::DEFAULT, conflicts_with = "against")]
+    #[arg(long, value_delimiter = ',', value_enum, default_values_t = System::DEFAULT)]
+    #[arg(conflicts_with = "against")]
     only: Vec<System>,
     /// Worker threads of the runtime that all replicas and callers share.
     #[arg(long, default_value_t = 2)]

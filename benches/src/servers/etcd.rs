@@ -1,8 +1,8 @@
 //! Three processes of etcd, and a client of its gRPC: writes go to the leader, over 16 connections, as its own benchmark does.
 
-use super::{Endpoint, Group, Running, Timers, eventually, group::Kind};
+use super::members::{Members, Timers, eventually};
 use crate::{
-    load::{Figures, KEYS, Load, VALUE_BYTES, Work, key, tasks},
+    load::{Figures, KEYS, Load, VALUE_BYTES, Work, key, on_one_thread, tasks},
     processes::{Program, flags, free_ports},
 };
 use prost::Message;
@@ -59,14 +59,8 @@ struct Header {
     member: u64,
 }
 
-pub(super) async fn start(directory: &Path) -> Result<Running, String> {
-    let group = group(directory, None).await?;
-    let leader = leader(&group.endpoints).await?;
-    Ok(Running { endpoint: Endpoint::Etcd(group.endpoints[leader]), admin: None, processes: group.processes })
-}
-
 /// Three processes that form a group, once it has a leader.
-pub(super) async fn group(directory: &Path, timers: Option<Timers>) -> Result<Group, String> {
+pub(super) async fn start(directory: &Path, timers: Option<Timers>) -> Result<Members, String> {
     let ports = free_ports(2 * MEMBERS as u16)?;
     let (peers, endpoints) = ports.split_at(MEMBERS);
     let url = |port: u16| format!("http://127.0.0.1:{port}");
@@ -97,9 +91,9 @@ pub(super) async fn group(directory: &Path, timers: Option<Timers>) -> Result<Gr
             output: directory.join(format!("output-{id}")),
         });
     }
-    let processes = programs.iter().map(Program::start).collect::<Result<Vec<_>, _>>()?;
+    let members = Members::start(programs, endpoints)?;
     eventually("etcd has no leader", || leader(endpoints)).await?;
-    Ok(Group { kind: Kind::Etcd, programs, processes, endpoints: endpoints.to_vec(), admin: Vec::new() })
+    Ok(members)
 }
 
 /// Which member leads, by its own word.
@@ -198,11 +192,6 @@ pub(super) fn fill(port: u16) -> Result<(), String> {
         }
         Ok(())
     })
-}
-
-fn on_one_thread<T>(run: impl Future<Output = Result<T, String>>) -> Result<T, String> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|error| error.to_string())?.block_on(run)
 }
 
 async fn ask(mut client: Grpc<Channel>, work: Work, number: u64) -> Result<Grpc<Channel>, String> {

@@ -1,14 +1,14 @@
 //! The durable floor: three processes of this program.
 
-use super::{Endpoint, Running, eventually, resp};
+use super::members::Members;
 use crate::processes::{Program, flags, free_ports};
 use std::path::Path;
 
-pub(super) async fn start(zero_filled: bool, directory: &Path) -> Result<Running, String> {
+pub(super) async fn start(zero_filled: bool, directory: &Path) -> Result<Members, String> {
     let program = std::env::current_exe().map_err(|error| error.to_string())?;
     let ports = free_ports(3)?;
     let at = |number: usize| format!("127.0.0.1:{}", ports[number]);
-    let mut processes = Vec::new();
+    let mut programs = Vec::new();
     // The primary is the last to be started: it goes to its backups.
     for number in [1, 2, 0] {
         let log = directory.join(format!("log-{number}")).display().to_string();
@@ -21,8 +21,7 @@ pub(super) async fn start(zero_filled: bool, directory: &Path) -> Result<Running
             arguments.extend(flags([("--backup", at(1)), ("--backup", at(2))]));
         }
         let output = directory.join(format!("output-{number}"));
-        processes.push(Program { path: program.clone(), arguments, output }.start()?);
+        programs.push(Program { path: program.clone(), arguments, output });
     }
-    eventually("the floor takes no writes", || resp::first_write(ports[0])).await?;
-    Ok(Running { endpoint: Endpoint::Resp(ports[0]), admin: None, processes })
+    Members::start(programs, &ports[..1])?.writable("the floor").await
 }

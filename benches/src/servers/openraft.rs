@@ -1,7 +1,11 @@
 //! Three processes of openraft 0.9, which are this program: log and state in memory.
 
-use super::{Group, Timers, eventually, group::Kind, resp};
-use crate::processes::{Program, flags, free_ports};
+use super::members::{Members, Timers, eventually};
+use crate::{
+    load::resp,
+    processes::{Program, flags, free_ports},
+    resp_client::Reply,
+};
 use std::path::Path;
 
 const MEMBERS: usize = 3;
@@ -18,7 +22,7 @@ pub(crate) enum TimeoutIs {
 }
 
 /// Three processes that form a group, once all of them know its leader.
-pub(super) async fn group(directory: &Path, timers: Timers, is: TimeoutIs) -> Result<Group, String> {
+pub(super) async fn start(directory: &Path, timers: Timers, is: TimeoutIs) -> Result<Members, String> {
     let (least, most) = match is {
         TimeoutIs::Least => (timers.timeout_ms, SPREAD * timers.timeout_ms),
         TimeoutIs::Most => (timers.timeout_ms / SPREAD, timers.timeout_ms),
@@ -41,20 +45,20 @@ pub(super) async fn group(directory: &Path, timers: Timers, is: TimeoutIs) -> Re
         let output = directory.join(format!("output-{id}"));
         programs.push(Program { path: path.clone(), arguments, output });
     }
-    let processes = programs.iter().map(Program::start).collect::<Result<Vec<_>, _>>()?;
+    let members = Members::start(programs, endpoints)?;
     eventually("openraft has no leader", || leader(endpoints)).await?;
-    Ok(Group { kind: Kind::Openraft, programs, processes, endpoints: endpoints.to_vec(), admin: Vec::new() })
+    Ok(members)
 }
 
 /// Which member leads: all must say the same.
 pub(super) async fn leader(endpoints: &[u16]) -> Result<usize, String> {
     let mut said = Vec::new();
     for endpoint in endpoints {
-        said.push(resp::Client::connect(*endpoint).await?.number("LEADER").await?);
+        said.push(resp::ask(&mut resp::connect(*endpoint).await?, &["LEADER"]).await?);
     }
     said.dedup();
     match said.as_slice() {
-        [leader] => Ok(*leader),
+        [Reply::Int(leader)] => usize::try_from(*leader).map_err(|error| error.to_string()),
         _ => Err("they follow different leaders".into()),
     }
 }

@@ -1,10 +1,10 @@
 //! One Redis: with an append-only file that is flushed before a write is answered, or in memory only.
 
-use super::{Endpoint, Running, eventually, resp};
+use super::members::Members;
 use crate::processes::{Program, flags, free_ports};
 use std::path::Path;
 
-pub(super) async fn start(durable: bool, directory: &Path) -> Result<Running, String> {
+pub(super) async fn start(durable: bool, directory: &Path) -> Result<Members, String> {
     let port = free_ports(1)?[0];
     let arguments = flags([
         ("--port", port.to_string()),
@@ -15,7 +15,5 @@ pub(super) async fn start(durable: bool, directory: &Path) -> Result<Running, St
         ("--appendfsync", "always".into()),
     ]);
     let server = Program { path: "redis-server".into(), arguments, output: directory.join("output") };
-    let processes = vec![server.start()?];
-    eventually("Redis takes no writes", || resp::first_write(port)).await?;
-    Ok(Running { endpoint: Endpoint::Resp(port), admin: None, processes })
+    Members::start(vec![server], &[port])?.writable("Redis").await
 }

@@ -1,6 +1,6 @@
 //! Three processes of `vsr-kv serve`, as `docs/operations.md` starts them; or all three replicas in one process and in memory.
 
-use super::{Endpoint, Group, Running, Timers, eventually, group::Kind, resp};
+use super::members::{Members, Timers};
 use crate::processes::{Program, flags, free_ports};
 use std::path::Path;
 use tokio::{
@@ -10,28 +10,20 @@ use tokio::{
 
 const REPLICAS: usize = 3;
 
-pub(super) async fn start(program: &Path, directory: &Path) -> Result<Running, String> {
-    let group = group(program, directory, None).await?;
-    // A group that has just formed is in view 0, and its primary is replica 0.
-    Ok(Running {
-        endpoint: Endpoint::Resp(group.endpoints[0]),
-        admin: Some(group.admin[0]),
-        processes: group.processes,
-    })
-}
-
 /// Three replicas in one process.
-pub(super) async fn start_in_memory(program: &Path, directory: &Path) -> Result<Running, String> {
+pub(super) async fn start_in_memory(program: &Path, directory: &Path) -> Result<Members, String> {
     let port = free_ports(REPLICAS as u16)?[0];
     let arguments = vec!["dev".into(), "--memory".into(), "--port".into(), port.to_string()];
     let server = Program { path: program.into(), arguments, output: directory.join("output") };
-    let processes = vec![server.start()?];
-    eventually("vsr-kv takes no writes", || resp::first_write(port)).await?;
-    Ok(Running { endpoint: Endpoint::Resp(port), admin: None, processes })
+    Members::start(vec![server], &[port])?.writable("vsr-kv").await
 }
 
 /// Three processes that form a group, once it takes writes.
-pub(super) async fn group(program: &Path, directory: &Path, timers: Option<Timers>) -> Result<Group, String> {
+pub(super) async fn start(
+    program: &Path,
+    directory: &Path,
+    timers: Option<Timers>,
+) -> Result<Members, String> {
     let ports = free_ports(3 * REPLICAS as u16)?;
     let (peers, rest) = ports.split_at(REPLICAS);
     let (redis, admin) = rest.split_at(REPLICAS);
@@ -62,9 +54,7 @@ pub(super) async fn group(program: &Path, directory: &Path, timers: Option<Timer
             output: directory.join(format!("output-{id}")),
         });
     }
-    let processes = programs.iter().map(Program::start).collect::<Result<Vec<_>, _>>()?;
-    eventually("vsr-kv takes no writes", || resp::first_write(redis[0])).await?;
-    Ok(Group { kind: Kind::VsrKv, programs, processes, endpoints: redis.to_vec(), admin: admin.to_vec() })
+    Members { admin: admin.to_vec(), ..Members::start(programs, redis)? }.writable("vsr-kv").await
 }
 
 /// The counter of flushes of a replica.
