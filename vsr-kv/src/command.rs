@@ -6,6 +6,7 @@ mod describe;
 pub(crate) mod draft;
 mod expiry;
 mod keys;
+mod kinds;
 mod later;
 mod listing;
 #[cfg(test)]
@@ -14,9 +15,10 @@ pub(crate) mod script;
 mod subcommands;
 
 pub(crate) use describe::{command, keys};
+pub use kinds::{Control, Order};
+pub(crate) use kinds::{Local, Source, Step};
 pub(crate) use subcommands::{help, is_help};
 
-use crate::server::{Control, Local, Order, Source, Step};
 use crate::store::{Operation, Reply};
 use bytes::Bytes;
 use draft::{Draft, Stop};

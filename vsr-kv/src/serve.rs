@@ -5,6 +5,7 @@ mod copy;
 mod directory;
 mod durability;
 mod error;
+mod flags;
 mod joining;
 mod memory;
 mod options;
@@ -13,13 +14,13 @@ mod preferred;
 pub(crate) mod secrets;
 mod state;
 
-pub use directory::DirectoryError;
 pub use durability::{DurabilityError, StoredWhen};
-pub use error::{NEEDS_A_PERSON, ServeError};
+pub use error::{DirectoryError, NEEDS_A_PERSON, OptionsError, ServeError};
+pub use flags::Flags;
 pub(crate) use memory::ByteCount;
-pub use options::{Flags, Options, OptionsError};
+pub use options::Options;
+pub(crate) use peers::cluster_of;
 pub use peers::{Peer, PeerError};
-pub(crate) use peers::{check_address, cluster_of};
 
 use crate::group::{AnyGroup, Front, Member};
 use crate::live::{Journal, Live};

@@ -20,14 +20,12 @@ mod stream;
 mod transaction;
 pub(crate) mod work;
 
+pub use crate::command::{Control, Order};
 pub use access::{Access, Reader, ReaderError, ReaderFile};
-pub use backend::{Backend, Control, Freshness, MemberLine, MembersReport, Order, Progress, ReplicaLine};
+pub use backend::{Backend, Freshness, MemberLine, MembersReport, Progress, ReplicaLine};
 pub(crate) use bounds::Bounds;
 pub(crate) use guesses::Guesses;
-pub(crate) use local::Local;
 pub use password::Password;
-pub(crate) use scripts::Source;
-pub(crate) use transaction::Step;
 
 use crate::resp::Limits;
 use crate::sockets::keep_alive;

@@ -14,6 +14,19 @@ const KEEPALIVE_RETRIES: u32 = 3;
 /// Descriptors that a replica needs besides those of its clients: for the log, the other replicas, the admin port, names.
 const RESERVED: u64 = 256;
 
+/// Checks that an address has a host and a port. The error describes the problem.
+pub(crate) fn check_address(address: &str) -> Result<(), &'static str> {
+    let (host, port) = address.rsplit_once(':').ok_or("the address has no port")?;
+    if host.is_empty() || address.contains(char::is_whitespace) {
+        return Err("the address has no host");
+    }
+    if port.parse::<u16>().is_ok_and(|port| port > 0) {
+        Ok(())
+    } else {
+        Err("the port is not between 1 and 65535")
+    }
+}
+
 /// Listens at the first of these addresses that can be had.
 pub(crate) async fn listen(address: impl ToSocketAddrs) -> io::Result<TcpListener> {
     let mut last = io::Error::new(io::ErrorKind::InvalidInput, "the name has no address");

@@ -19,9 +19,6 @@ use std::{
 /// How long a replica may take to be ready, the network being bad in between.
 pub(super) const READY_WITHIN: Duration = Duration::from_secs(60);
 
-/// How long an orderly end may take: connections of clients end, another replica takes over.
-pub(super) const ORDERLY_END_WITHIN: Duration = Duration::from_secs(15);
-
 pub(super) struct Group {
     pub(super) root: PathBuf,
     pub(super) replicas: Vec<Replica>,

@@ -1,9 +1,8 @@
 //! Disks are lost for good, and replicas leave and come back, while clients work and the network is bad.
 
 use super::{
-    group::ORDERLY_END_WITHIN,
     nemesis::{Nemesis, text},
-    replica::status,
+    replica::{ORDERLY_END_WITHIN, status},
 };
 use crate::resp_client::{Connection, Reply};
 use std::{ffi::OsString, fs, time::Duration};

@@ -1,6 +1,5 @@
 //! A replica as a process: started, killed, stopped, and asked how it is.
 
-use super::group::ORDERLY_END_WITHIN;
 use std::{
     ffi::OsString,
     fs::{File, OpenOptions},
@@ -16,6 +15,9 @@ use tokio::{
     process::{Child, Command},
     time::{Instant, sleep, timeout},
 };
+
+/// The limit for a graceful shutdown, which closes client connections and hands over to another replica.
+pub(super) const ORDERLY_END_WITHIN: Duration = Duration::from_secs(15);
 
 /// How often a process that is waited for is asked.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);

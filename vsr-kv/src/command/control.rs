@@ -1,8 +1,7 @@
 //! From the words of a request to an order for the group. The table has checked the arity.
 
-use super::{ErrorText, readable};
-use crate::serve::check_address;
-use crate::server::{Control, Order};
+use super::{Control, ErrorText, Order, readable};
+use crate::sockets::check_address;
 use crate::store::parse_integer;
 use bytes::Bytes;
 

@@ -4,11 +4,7 @@
 //! keys, as the group has them. The changes it made are one transaction of the log then, which is executed if no key has changed in
 //! between; else all is done again. So it is one atomic operation, and replicas need to know nothing of it.
 
-use super::{ErrorText, Run, look_up};
-use crate::server::{
-    Local,
-    work::{TRANSACTION_STEPS_MAX, transaction_too_slow},
-};
+use super::{ErrorText, Local, Run, look_up};
 use crate::store::{
     Condition, Expiry, ExpiryCondition, Moment, Operation, Reply, Store, TimeUnit, Version, When,
 };
@@ -81,6 +77,17 @@ const KEYS_BYTES_MAX: usize = 8 << 20;
 
 /// The changes are one operation of the log, so they must fit one.
 const CHANGED_BYTES_MAX: usize = 3 << 20;
+
+/// The most [steps](Store::work) of a transaction, during which no replica sends or answers heartbeats.
+pub(crate) const TRANSACTION_STEPS_MAX: u64 = 1 << 25;
+
+pub(crate) fn transaction_too_slow(steps: u64) -> ErrorText {
+    format!(
+        "ERR the transaction needs about {steps} steps, and the limit is {TRANSACTION_STEPS_MAX}: run KEYS and SCAN outside it, or edit \
+         fewer large values at once; nothing was executed"
+    )
+    .into()
+}
 
 /// The time that it is here while nobody asks. Later than 1970, so that what ends before now has ended.
 const NO_TIME: u64 = 1;

@@ -1,11 +1,10 @@
 //! The table of `docs/redis.md` is the table of commands.
 
 use super::{
-    Command, Run, TABLE,
+    Command, Run, Step, TABLE,
     draft::{Draft, Keys, Seen, Stop},
     tests::parse,
 };
-use crate::server::Step;
 use crate::store::{Operation, Store};
 use bytes::Bytes;
 use std::{env, fs, path::PathBuf};

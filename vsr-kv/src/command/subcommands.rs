@@ -1,8 +1,7 @@
 //! Commands of two words: `CLIENT ID` and its kind. A request that is wrong here is wrong at once, also within a transaction.
 
-use super::{ErrorText, readable, wrong_arity};
+use super::{ErrorText, Local, readable, wrong_arity};
 use crate::resp::Writer;
-use crate::server::Local;
 use bytes::Bytes;
 
 /// A second word.

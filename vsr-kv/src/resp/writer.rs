@@ -1,5 +1,6 @@
 //! Replies as bytes. The two versions of the protocol differ in nil and maps only, as far as this server needs them.
 
+use crate::store::Reply;
 use bytes::{BufMut, BytesMut};
 
 /// The version of the protocol a connection speaks.
@@ -139,6 +140,38 @@ impl<'a> Writer<'a> {
         }
         self.out.put_slice(&digits[start..]);
         self.out.put_slice(b"\r\n");
+    }
+
+    /// Writes a reply of the store.
+    pub(crate) fn reply(&mut self, reply: &Reply) {
+        match reply {
+            Reply::Ok => self.simple("OK"),
+            Reply::Nil => self.null(),
+            Reply::Int(number) => self.int(*number),
+            Reply::Bulk(bytes) => self.bulk(bytes),
+            Reply::Array(values) => {
+                self.array(values.len());
+                for value in values {
+                    match value {
+                        None => self.null(),
+                        Some(bytes) => self.bulk(bytes),
+                    }
+                }
+            }
+            Reply::Type(kind) => self.simple(kind.name()),
+            Reply::Scanned { cursor, keys } => {
+                self.array(2);
+                self.bulk(cursor.to_string().as_bytes());
+                self.array(keys.len());
+                keys.iter().for_each(|key| self.bulk(key));
+            }
+            Reply::Many(replies) => {
+                self.array(replies.len());
+                replies.iter().for_each(|reply| self.reply(reply));
+            }
+            Reply::Aborted => self.null_array(),
+            Reply::Error(error) => self.error(&error.to_string()),
+        }
     }
 }
 

@@ -1,66 +1,12 @@
 //! Compares the directory with the settings before the replica starts, so that an error can name the setting to change.
 
-use super::{Options, Peer, ServeError, cluster_of};
-use std::{path::PathBuf, slice};
+use super::{DirectoryError, Options, Peer, ServeError, cluster_of};
+use std::slice;
 use tracing::warn;
 use vsr_actor::{
     FileLog, ReplicaError,
     vsr_core::{ClusterId, EpochNumber, Membership, Record, StartError},
 };
-
-/// Why the directory does not fit the settings.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum DirectoryError {
-    /// A restore was interrupted, or still runs.
-    #[error(
-        "the restore into {} is unfinished: run `vsr-kv restore` again unless it still runs, or empty the directory to start without the backup",
-        path.display()
-    )]
-    UnfinishedRestore {
-        /// The directory.
-        path: PathBuf,
-    },
-    /// The replica would found a group, and `--no-new-group` forbids that.
-    #[error(
-        "{} holds no group, and --no-new-group forbids founding one. If the volume is not mounted, mount it. If the disk was lost, start with \
-         --join and --listen instead of --peer, and run `VSR.REPLACE {id} {id}` at the primary. To found a new group, start once without the setting",
-        path.display()
-    )]
-    NoGroup {
-        /// The directory.
-        path: PathBuf,
-        /// The replica's id.
-        id: u32,
-    },
-    /// An earlier start prepared the directory for another cluster, which the replica never entered.
-    #[error(
-        "an earlier start prepared {} for {found}, but the settings now lead to {wanted}. The replica never became a member and holds no data: \
-         empty the directory, and start it again",
-        path.display()
-    )]
-    PreparedForOtherCluster {
-        /// The directory.
-        path: PathBuf,
-        /// The cluster in the directory.
-        found: ClusterId,
-        /// The cluster of the settings.
-        wanted: ClusterId,
-    },
-    /// The directory was restored as a group of one, and the settings name other members.
-    #[error(
-        "{} was restored from a backup and is a complete group of one, so it cannot form a group with the other replicas in the settings. Keep \
-         the restored directory on one machine, and start it with only `{flags}`. Start the others on empty directories with --join, and add them \
-         with VSR.ADD and VSR.PROMOTE",
-        path.display()
-    )]
-    Restored {
-        /// The directory.
-        path: PathBuf,
-        /// The flags with which it starts.
-        flags: String,
-    },
-}
 
 /// Returns the record of the directory, if the replica may start on it with these members.
 pub(super) fn check(options: &Options) -> Result<Option<Record>, ServeError> {

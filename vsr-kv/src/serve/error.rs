@@ -1,11 +1,11 @@
-//! Why a replica does not run, or does not run any more.
+//! The errors of `vsr-kv serve`, and their exit codes.
 
-use super::{DirectoryError, OptionsError};
-use std::{io, process::ExitCode};
+use crate::tls::TlsError;
+use std::{io, path::PathBuf, process::ExitCode};
 use vsr_actor::{
-    ReplicaError, TcpError,
+    ConfigError, ReplicaError, SecurityError, TcpError,
     observe::prometheus::PrometheusError,
-    vsr_core::{StartError, StopReason},
+    vsr_core::{ClusterId, StartError, StopReason},
 };
 
 /// Why a replica does not run, or does not run any more.
@@ -118,6 +118,161 @@ impl ServeError {
             Self::Tcp(_) | Self::Signals(_) | Self::Threads(_) | Self::Metrics(_) => MAY_BE_TRIED_AGAIN,
         }
     }
+}
+
+/// What is wrong with the settings.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum OptionsError {
+    /// The file cannot be read.
+    #[error("the file {} of --config cannot be read: {error}", path.display())]
+    Unreadable {
+        /// Which file.
+        path: PathBuf,
+        /// Why.
+        error: io::Error,
+    },
+    /// The file is not TOML, has a key that is none, or a value that does not fit.
+    #[error("the file {} of --config: {error}", path.display())]
+    File {
+        /// Which file.
+        path: PathBuf,
+        /// Where and what.
+        error: toml::de::Error,
+    },
+    /// Something was not told.
+    #[error("{name} is missing: give --{name}, or `{name} = …` in the file of --config")]
+    Missing {
+        /// What.
+        name: &'static str,
+    },
+    /// Two peers have the same number.
+    #[error("there are two peers {id}: each has a number of its own")]
+    PeerTwice {
+        /// Which.
+        id: u32,
+    },
+    /// This replica is not among the peers.
+    #[error(
+        "the id is {id}, but the peers are {known}: give this replica's own address, too, as --peer {id}=HOST:PORT"
+    )]
+    NotAPeer {
+        /// The id.
+        id: u32,
+        /// The peers.
+        known: String,
+    },
+    /// Nobody can listen there.
+    #[error("--join {text}: {what}; it is like `10.0.0.1:7400`")]
+    Join {
+        /// As given.
+        text: String,
+        /// What is wrong.
+        what: &'static str,
+    },
+    /// So many operations do not fit between two snapshots.
+    #[error("--snapshot-interval is {value}, at most {max} makes sense: the log keeps what no snapshot has")]
+    SnapshotInterval {
+        /// As given.
+        value: u64,
+        /// The largest.
+        max: u64,
+    },
+    /// A number that breaks a rule.
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    /// A file with a secret cannot be used.
+    #[error("{} cannot be used as a secret: {error}", path.display())]
+    Secret {
+        /// Which file.
+        path: PathBuf,
+        /// Why.
+        error: io::Error,
+    },
+    /// A password that is not in a file cannot be used.
+    #[error("{name} cannot be used as the password: {reason}")]
+    #[non_exhaustive]
+    Password {
+        /// The flag or the environment variable.
+        name: &'static str,
+        /// The cause, and the next step.
+        reason: &'static str,
+    },
+    /// What the other replicas must prove makes no sense.
+    #[error(transparent)]
+    Peers(#[from] SecurityError),
+    /// The certificate for clients cannot be used.
+    #[error(transparent)]
+    Tls(#[from] TlsError),
+    /// Members prove one thing.
+    #[error("--peer-secret-file and --peer-cert-file are two ways to prove the same: give one of them")]
+    TwoProofs,
+    /// Everybody could take the name of who may do everything.
+    #[error("--reader needs a password for everybody else: give --requirepass-file")]
+    ReadersOnly,
+    /// The replica had a secret or a certificate.
+    #[error(
+        "this replica was started with a secret or a certificate for its peers, and there is none now: give --peer-secret-file or \
+         --peer-cert-file, or the file of `serve` with --config; remove {} to go on without", path.display()
+    )]
+    Unsecured {
+        /// What says so.
+        path: PathBuf,
+    },
+}
+
+/// Why the directory does not fit the settings.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum DirectoryError {
+    /// A restore was interrupted, or still runs.
+    #[error(
+        "the restore into {} is unfinished: run `vsr-kv restore` again unless it still runs, or empty the directory to start without the backup",
+        path.display()
+    )]
+    UnfinishedRestore {
+        /// The directory.
+        path: PathBuf,
+    },
+    /// The replica would found a group, and `--no-new-group` forbids that.
+    #[error(
+        "{} holds no group, and --no-new-group forbids founding one. If the volume is not mounted, mount it. If the disk was lost, start with \
+         --join and --listen instead of --peer, and run `VSR.REPLACE {id} {id}` at the primary. To found a new group, start once without the setting",
+        path.display()
+    )]
+    NoGroup {
+        /// The directory.
+        path: PathBuf,
+        /// The replica's id.
+        id: u32,
+    },
+    /// An earlier start prepared the directory for another cluster, which the replica never entered.
+    #[error(
+        "an earlier start prepared {} for {found}, but the settings now lead to {wanted}. The replica never became a member and holds no data: \
+         empty the directory, and start it again",
+        path.display()
+    )]
+    PreparedForOtherCluster {
+        /// The directory.
+        path: PathBuf,
+        /// The cluster in the directory.
+        found: ClusterId,
+        /// The cluster of the settings.
+        wanted: ClusterId,
+    },
+    /// The directory was restored as a group of one, and the settings name other members.
+    #[error(
+        "{} was restored from a backup and is a complete group of one, so it cannot form a group with the other replicas in the settings. Keep \
+         the restored directory on one machine, and start it with only `{flags}`. Start the others on empty directories with --join, and add them \
+         with VSR.ADD and VSR.PROMOTE",
+        path.display()
+    )]
+    Restored {
+        /// The directory.
+        path: PathBuf,
+        /// The flags with which it starts.
+        flags: String,
+    },
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Who belongs to the group, and where each listens for the others.
 
+use crate::sockets::check_address;
 use serde::Deserialize;
 use std::{fmt, str::FromStr};
 use vsr_actor::{ReplicaId, vsr_core::ClusterId};
@@ -34,19 +35,6 @@ impl FromStr for Peer {
         let id = id.parse().map_err(|_| wrong("what is before `=` is no number"))?;
         check_address(address).map_err(wrong)?;
         Ok(Self { id: ReplicaId(id), address: address.to_owned() })
-    }
-}
-
-/// Whether a text has a host and a port. If not, what is wrong.
-pub(crate) fn check_address(address: &str) -> Result<(), &'static str> {
-    let (host, port) = address.rsplit_once(':').ok_or("the address has no port")?;
-    if host.is_empty() || address.contains(char::is_whitespace) {
-        return Err("the address has no host");
-    }
-    if port.parse::<u16>().is_ok_and(|port| port > 0) {
-        Ok(())
-    } else {
-        Err("the port is not between 1 and 65535")
     }
 }
 

@@ -1,8 +1,7 @@
 //! Who may do what at a port for clients.
 
 use super::Password;
-use crate::command::{Command, Run};
-use crate::server::Local;
+use crate::command::{Command, Local, Run};
 use crate::tls::Tls;
 use serde::Deserialize;
 use std::{str::FromStr, sync::Arc};

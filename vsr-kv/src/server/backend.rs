@@ -1,5 +1,6 @@
 //! What a front-end asks of the group of replicas behind it.
 
+use crate::command::{Control, Order};
 use crate::store::{Operation, Reply, Store};
 use vsr_actor::{FaultTolerance, RequestError};
 
@@ -96,40 +97,6 @@ pub struct MemberLine {
     pub behind: Option<u64>,
 }
 
-/// What an operator wants of the members.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Order {
-    /// A replica starts on an empty disk and waits outside: in dev mode only.
-    Join(u64),
-    /// A replica that waits outside gets everything, and no vote.
-    Add {
-        /// Its number.
-        id: u64,
-        /// Where it listens for the others; empty in dev mode, where nobody needs to know.
-        address: String,
-    },
-    /// It votes.
-    Promote(u64),
-    /// It goes.
-    Remove(u64),
-    /// A replica takes the seat of another; twice the same: a new storage takes the seat of the lost one.
-    Replace {
-        /// Whose seat.
-        old: u64,
-        /// Who takes it.
-        new: u64,
-    },
-    /// A member listens elsewhere.
-    Move {
-        /// Its number.
-        id: u64,
-        /// Where.
-        address: String,
-    },
-    /// It is to be the primary.
-    Lead(u64),
-}
-
 /// What a read beside the log reflects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Freshness {
@@ -172,19 +139,4 @@ impl ReplicaLine {
     pub(super) fn is_loading(&self) -> bool {
         matches!(self.state.as_str(), "forming" | "recovering")
     }
-}
-
-/// What a person can do to the group in dev mode.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Control {
-    /// Ends a replica without a word; its memory is lost.
-    Crash(u64),
-    /// Starts a crashed replica again.
-    Restart(u64),
-    /// Lets replicas talk only within these groups; those not named form one more.
-    Partition(Vec<Vec<u64>>),
-    /// Cuts the primary off from all others.
-    IsolatePrimary,
-    /// Lets everybody talk to everybody.
-    Heal,
 }

@@ -98,7 +98,7 @@ impl Action {
         });
         let mut writer = Writer::new(out, protocol);
         match reply {
-            Ok(reply) => super::connection::write_reply(&reply, &mut writer),
+            Ok(reply) => writer.reply(&reply),
             Err(Stop::Failed(text)) => writer.error(&text),
             Err(other) => return Err(other),
         }

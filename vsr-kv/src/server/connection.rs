@@ -17,7 +17,7 @@ mod times;
 mod transactions;
 
 use super::{
-    Backend, Control, Freshness, Local, Order, Shared, Source, access,
+    Backend, Freshness, Shared, access,
     composed::{Action, Executed, Job},
     local,
     pace::{self, ARGUMENT_BYTES},
@@ -29,15 +29,13 @@ use super::{
     transaction::Queued,
     work,
 };
-use crate::command::{self, Command, ErrorText, Run, script};
+use crate::command::{self, Command, ErrorText, Local, Run, Source, Step, script};
 use crate::resp::{Parser, ProtocolError, Request, Writer};
 use crate::store::{Operation, Reply, Store};
 use bytes::{Bytes, BytesMut};
 use form::Form;
-pub(super) use form::write as write_reply;
 use output::Output;
 use queue::{Answer, Queue};
-pub(super) use reads::Look;
 use std::{
     future::poll_fn,
     io,
@@ -265,11 +263,19 @@ impl<B: Backend> Connection<B> {
             },
             Run::Control(parse) => match parse(request) {
                 Err(text) => self.refuse(&text),
-                Ok(order) => self.control(order, write).await?,
+                Ok(control) => {
+                    let backend = self.shared.backend.clone();
+                    let run =
+                        async move { backend.control(control).await.map_err(|text| format!("ERR {text}")) };
+                    self.administer(run, write).await?;
+                }
             },
             Run::Order(parse) => match parse(request) {
                 Err(text) => self.refuse(&text),
-                Ok(order) => self.order(order, write).await?,
+                Ok(order) => {
+                    let backend = self.shared.backend.clone();
+                    self.administer(async move { backend.order(order).await }, write).await?;
+                }
             },
         }
         Ok(())
@@ -297,11 +303,10 @@ impl<B: Backend> Connection<B> {
 
     fn look_up(&self, request: &[Bytes]) -> Result<&'static Command, ErrorText> {
         let command = command::look_up(request);
-        let is_open = |command: &Command| match command.run {
-            Run::Local(which) => which.is_for_strangers(),
-            _ => false,
+        let needs_no_auth = |command: &Command| {
+            matches!(command.run, Run::Local(Local::Auth | Local::Hello | Local::Quit | Local::Reset))
         };
-        if !self.session.admitted && !command.as_ref().is_ok_and(|command| is_open(command)) {
+        if !self.session.admitted && !command.as_ref().is_ok_and(|command| needs_no_auth(command)) {
             return Err("NOAUTH Authentication required.".into());
         }
         let command = command?;
@@ -531,22 +536,14 @@ impl<B: Backend> Connection<B> {
         Ok(())
     }
 
-    /// Does something to the group once all earlier commands of this connection are answered.
-    async fn control(&mut self, order: Control, write: &mut Writing<'_>) -> io::Result<()> {
+    /// Runs an administrative command once all earlier commands of this connection are answered.
+    async fn administer(
+        &mut self,
+        command: impl Future<Output = Result<(), String>>,
+        write: &mut Writing<'_>,
+    ) -> io::Result<()> {
         self.settle(write, Queue::is_empty).await?;
-        let shared = self.shared.clone();
-        match self.meanwhile(pin!(shared.backend.control(order)), write).await? {
-            Ok(()) => self.answer(|session, _, out| Writer::new(out, session.protocol()).simple("OK")),
-            Err(text) => self.refuse(&format!("ERR {text}")),
-        }
-        Ok(())
-    }
-
-    /// Changes the members of the group once all earlier commands of this connection are answered.
-    async fn order(&mut self, order: Order, write: &mut Writing<'_>) -> io::Result<()> {
-        self.settle(write, Queue::is_empty).await?;
-        let shared = self.shared.clone();
-        match self.meanwhile(pin!(shared.backend.order(order)), write).await? {
+        match self.meanwhile(pin!(command), write).await? {
             Ok(()) => self.answer(|session, _, out| Writer::new(out, session.protocol()).simple("OK")),
             Err(text) => self.refuse(&text),
         }
@@ -557,7 +554,8 @@ impl<B: Backend> Connection<B> {
 /// Whether a command is queued between `MULTI` and `EXEC`, and not executed at once.
 fn is_for_transactions(run: Run) -> bool {
     match run {
-        Run::Transaction(step) => step.is_for_transactions(),
+        // Watched keys count until `EXEC`, so `UNWATCH` is queued.
+        Run::Transaction(step) => step == Step::Unwatch,
         Run::Local(which) => !matches!(which, Local::Quit | Local::Reset),
         Run::Store(_) | Run::Composed(_) | Run::Script(_) | Run::Control(_) | Run::Order(_) => true,
     }

@@ -4,42 +4,13 @@ mod client;
 mod info;
 
 use super::{Backend, Freshness, MembersReport, Progress, Shared, session::Session};
-use crate::command::{self, ErrorText, readable, wrong_arity};
+use crate::command::{self, ErrorText, Local, readable, wrong_arity};
 use crate::resp::{Protocol, Writer};
 use crate::store::glob;
 use crate::store::parse_integer;
 use bytes::{Bytes, BytesMut};
 use std::time::{SystemTime, UNIX_EPOCH};
 use vsr_actor::{FaultTolerance, vsr_core::ViewNumber};
-
-/// Which of them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Local {
-    Auth,
-    Client,
-    Command,
-    Config,
-    Echo,
-    Hello,
-    Info,
-    Members,
-    Ping,
-    Quit,
-    Read,
-    Reset,
-    Role,
-    Script,
-    Select,
-    Status,
-    Time,
-}
-
-impl Local {
-    /// Whether it is answered before the client has proved that it knows the password.
-    pub(super) fn is_for_strangers(self) -> bool {
-        matches!(self, Self::Auth | Self::Hello | Self::Quit | Self::Reset)
-    }
-}
 
 /// `CONFIG GET` compares every pattern with every name, on a thread that replicas share: both bounds are far above what the names need.
 const PATTERNS_MAX: usize = 32;

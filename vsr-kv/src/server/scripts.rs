@@ -1,7 +1,6 @@
 //! The script cache of a Redis port, and the threads that compile and run its scripts.
 
-use super::Local;
-use crate::command::{ErrorText, Run, script::Script};
+use crate::command::{ErrorText, Local, Run, Source, script::Script};
 use bytes::Bytes;
 use std::{
     collections::{HashMap, VecDeque},
@@ -13,15 +12,6 @@ use tokio::{
     task::spawn_blocking,
     time::timeout,
 };
-
-/// Where a script comes from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Source {
-    /// `EVAL`: the request has its text.
-    Text,
-    /// `EVALSHA`: the request has its SHA1.
-    Digest,
-}
 
 /// The size of the cache. The oldest script is evicted; clients send a script again after NOSCRIPT.
 const SCRIPTS_MAX: usize = 256;

@@ -1,26 +1,9 @@
 //! Commands between `MULTI` and `EXEC`.
 
 use super::{composed::Action, pace::ARGUMENT_BYTES, work::WALK_BYTES};
-use crate::command::ErrorText;
+use crate::command::{ErrorText, Local};
 use crate::store::{COMMANDS_MAX, Operation};
 use bytes::Bytes;
-
-/// Which step of a transaction a command is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
-    Multi,
-    Exec,
-    Discard,
-    Watch,
-    Unwatch,
-}
-
-impl Step {
-    /// Whether it is executed at once between `MULTI` and `EXEC`. `UNWATCH` is not: what is watched counts until `EXEC`.
-    pub(super) fn is_for_transactions(self) -> bool {
-        self == Self::Unwatch
-    }
-}
 
 /// What is queued is one operation of the log, so it must fit one.
 pub(super) const TRANSACTION_BYTES_MAX: usize = 3 << 20;
@@ -34,7 +17,7 @@ pub(super) enum Queued {
     /// For the store.
     Store(Operation),
     /// For the connection: the words of the command.
-    Local(super::Local, Vec<Bytes>),
+    Local(Local, Vec<Bytes>),
     /// For the store, by several operations.
     Composed(Action),
     /// `UNWATCH`: when it is executed nothing is watched any more.

@@ -1,13 +1,16 @@
 //! Keeps short commands that cause much work from stalling replicas. Work is counted in the steps of [`Store::work`].
 
-use super::{Backend, Freshness, Shared, connection::Look};
-use crate::command::ErrorText;
+use super::{Backend, Freshness, Shared};
+use crate::command::{
+    ErrorText,
+    draft::{TRANSACTION_STEPS_MAX, transaction_too_slow},
+};
 use crate::store::{Operation, Reply, Store};
 use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering},
 };
-use std::time::Duration;
+use std::{pin::Pin, time::Duration};
 use tokio::{
     task::{JoinError, spawn_blocking},
     time::timeout,
@@ -18,8 +21,6 @@ use vsr_actor::{Outcome, RequestError};
 const INLINE_STEPS_MAX: u64 = 1 << 20;
 /// The limit for that thread, which all connections of a port share.
 const READ_STEPS_MAX: u64 = 1 << 30;
-/// The limit for a transaction, during which no replica sends or answers heartbeats.
-pub(crate) const TRANSACTION_STEPS_MAX: u64 = 1 << 25;
 
 /// Reads of one connection that weigh more together count against [`LARGE_READS_BYTES_MAX`].
 const SMALL_READS_BYTES_MAX: usize = 4 << 10;
@@ -73,14 +74,6 @@ pub(super) fn needs_estimate(commands: &[Operation]) -> bool {
     commands.iter().any(matches_keys) || edits(commands) > UNCHECKED_EDITS_MAX
 }
 
-pub(crate) fn transaction_too_slow(steps: u64) -> ErrorText {
-    format!(
-        "ERR the transaction needs about {steps} steps, and the limit is {TRANSACTION_STEPS_MAX}: run KEYS and SCAN outside it, or edit \
-         fewer large values at once; nothing was executed"
-    )
-    .into()
-}
-
 /// Tracks whether a value was requested through the log since the last `APPEND`. The reply shares the value's memory, so the next `APPEND`
 /// may have to copy it.
 #[derive(Debug, Default)]
@@ -118,6 +111,9 @@ impl From<RequestError> for Failure {
         Self::Request(error)
     }
 }
+
+/// Resolves to the replies, in the order of the operations, and the op that they reflect.
+pub(super) type Look = Pin<Box<dyn Future<Output = Result<(Vec<Reply>, u64), Failure>> + Send>>;
 
 async fn in_time<T>(turn: impl Future<Output = T>) -> Result<T, RequestError> {
     timeout(QUEUE_TIMEOUT, turn).await.map_err(|_| RequestError::Overloaded { waited: QUEUE_TIMEOUT })

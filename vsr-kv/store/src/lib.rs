@@ -33,6 +33,8 @@ use vsr_actor::{Commit, StateMachine};
 pub const VALUE_BYTES_MAX: usize = 1 << 20;
 /// The most bytes of values in one reply. A session keeps replies for clients that ask again, so each must fit into what it keeps.
 pub const REPLY_BYTES_MAX: usize = 2 << 20;
+/// `KEYS` is refused on a store with more keys, because in a transaction it blocks the replica.
+const KEYS_MAX: usize = 1 << 20;
 /// What a part of a reply takes beside its bytes, at most: a mark and a length.
 const PART_BYTES: usize = 8;
 
@@ -171,7 +173,7 @@ impl Store {
             Operation::Size => length(keys.entries().len()),
             Operation::TimeToLive { key, unit } => self.time_to_live(key, *unit),
             Operation::ExpiryTime { key, unit } => self.expiry_time(key, *unit),
-            Operation::Keys { pattern } => self.list(pattern, listing::KEYS_MAX, room),
+            Operation::Keys { pattern } => self.list(pattern, KEYS_MAX, room),
             Operation::Scan { cursor, count, pattern, strings } => {
                 self.scan(*cursor, *count, pattern.as_deref(), *strings, room)
             }

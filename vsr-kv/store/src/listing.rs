@@ -8,8 +8,6 @@ use crate::glob;
 use bytes::Bytes;
 use std::ops::Range;
 
-/// `KEYS` looks at every key, in a transaction while everybody waits: not at more than these.
-pub(super) const KEYS_MAX: usize = 1 << 20;
 /// A call of `SCAN` looks at no further shard when it has seen so many keys, whatever its `COUNT`, or so many bytes of keys.
 const SCANNED_MAX: u64 = 10_000;
 const SCANNED_BYTES_MAX: usize = 1 << 20;

@@ -100,7 +100,7 @@ pub enum StoreError {
     /// There are too many keys to be listed at once.
     #[error(
         "ERR there are too many keys for one reply, go through them with SCAN: KEYS is limited to a store of {} keys and a reply of {} bytes",
-        super::listing::KEYS_MAX,
+        super::KEYS_MAX,
         super::REPLY_BYTES_MAX
     )]
     TooManyKeys,

@@ -3,7 +3,7 @@
 //! The store must execute everything that is in the log, as every other version does. So the server asks for an estimate first, and keeps
 //! expensive operations out of the log and off the replica's task.
 
-use super::{Operation, Store, glob, listing::KEYS_MAX, map::SHARDS};
+use super::{KEYS_MAX, Operation, Store, glob, map::SHARDS};
 use std::collections::BTreeSet;
 
 /// Steps to reach the next key.

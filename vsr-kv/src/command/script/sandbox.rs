@@ -9,12 +9,11 @@ use super::{
     pattern::{self, Capture},
 };
 use crate::command::{
-    NONE, Run,
+    Local, NONE, Run,
     draft::{Draft, Stop},
     find,
 };
 use crate::resp::Writer;
-use crate::server::Local;
 use bytes::Bytes;
 use mlua::{
     FromLuaMulti, Function, HookTriggers, IntoLua, IntoLuaMulti, Lua, LuaOptions, LuaString, MultiValue,

@@ -76,45 +76,12 @@ impl Form {
                         Place::Written(bytes) => out.extend_from_slice(bytes),
                         Place::Store(protocol) => {
                             let reply = replies.next();
-                            reply
-                                .into_iter()
-                                .for_each(|reply| write(reply, &mut Writer::new(out, *protocol)));
+                            reply.into_iter().for_each(|reply| Writer::new(out, *protocol).reply(reply));
                         }
                     }
                 }
             }
-            Ok(reply) => write(&reply, &mut writer),
+            Ok(reply) => writer.reply(&reply),
         }
-    }
-}
-
-pub(in crate::server) fn write(reply: &Reply, writer: &mut Writer<'_>) {
-    match reply {
-        Reply::Ok => writer.simple("OK"),
-        Reply::Nil => writer.null(),
-        Reply::Int(number) => writer.int(*number),
-        Reply::Bulk(bytes) => writer.bulk(bytes),
-        Reply::Array(values) => {
-            writer.array(values.len());
-            for value in values {
-                match value {
-                    None => writer.null(),
-                    Some(bytes) => writer.bulk(bytes),
-                }
-            }
-        }
-        Reply::Type(kind) => writer.simple(kind.name()),
-        Reply::Scanned { cursor, keys } => {
-            writer.array(2);
-            writer.bulk(cursor.to_string().as_bytes());
-            writer.array(keys.len());
-            keys.iter().for_each(|key| writer.bulk(key));
-        }
-        Reply::Many(replies) => {
-            writer.array(replies.len());
-            replies.iter().for_each(|reply| write(reply, writer));
-        }
-        Reply::Aborted => writer.null_array(),
-        Reply::Error(error) => writer.error(&error.to_string()),
     }
 }

@@ -1,8 +1,8 @@
 //! The replies of a connection that are not out yet, in the order of the requests.
 
 use super::form::Form;
-use super::reads::{Look, Reads};
-use crate::server::work::{self, COPY_BYTES, Failure, Sharing};
+use super::reads::Reads;
+use crate::server::work::{self, COPY_BYTES, Failure, Look, Sharing};
 use crate::store::{Operation, Reply};
 use bytes::{Bytes, BytesMut};
 use std::{

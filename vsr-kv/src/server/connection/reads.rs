@@ -1,16 +1,12 @@
 //! Reads beside the log: all that a connection has asked for by the time the one before them is answered is one look at the state.
 //! One look at a time, so that a later read never shows less than an earlier one.
 
-use crate::server::work::Failure;
+use crate::server::work::{Failure, Look};
 use crate::store::{Operation, Reply};
 use std::{
     collections::VecDeque,
-    pin::Pin,
     task::{Context, Poll, ready},
 };
-
-/// Becomes the replies, in the order of the operations, and the op that the state reflected.
-pub(in crate::server) type Look = Pin<Box<dyn Future<Output = Result<(Vec<Reply>, u64), Failure>> + Send>>;
 
 /// A look keeps the replica from everything else: it ends with the read that has so many bytes of keys behind it.
 const LOOK_BYTES_MAX: usize = 64 << 10;

@@ -1,13 +1,13 @@
 //! `MULTI`, `EXEC`, `DISCARD`, `WATCH`, `UNWATCH`.
 
 use super::{Answer, Backend, Connection, Form, Queue, form::Place, guards, local, pace, times};
-use crate::command::{Command, Run};
+use crate::command::{Command, Run, Step};
 use crate::resp::Writer;
 use crate::server::{
     Freshness,
     composed::{Action, Executed, Job},
     stream::Writing,
-    transaction::{Queued, Step, Transaction, WATCHED_BYTES_MAX, WATCHED_MAX},
+    transaction::{Queued, Transaction, WATCHED_BYTES_MAX, WATCHED_MAX},
     work,
 };
 use crate::store::{Operation, REPLY_BYTES_MAX, Store, StoreError, Version};

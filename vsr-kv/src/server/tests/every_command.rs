@@ -1,7 +1,7 @@
 //! Every command with its most expensive input, alone and in a transaction. A new command fails here until it has a line in [`inputs`].
 
 use super::*;
-use crate::command::{Run, TABLE};
+use crate::command::{Local, Run, TABLE};
 use crate::store::{REPLY_BYTES_MAX, VALUE_BYTES_MAX};
 use peer::request;
 
