@@ -19,7 +19,7 @@ mod verify;
 mod workload;
 
 use group::{Group, Setting};
-use nemesis::{Deeds, Nemesis, weather};
+use nemesis::{FaultLog, Nemesis, weather};
 use plan::{Counts, Plan};
 use std::{
     error::Error,
@@ -32,7 +32,7 @@ use std::{
 };
 use tokio::time::Instant;
 use verify::Verdict;
-use workload::{Clients, Shared};
+use workload::{Clients, Workload};
 
 /// What is done to which replicas, and for how long.
 #[derive(Clone, Debug, clap::Args)]
@@ -189,17 +189,17 @@ impl Arguments {
         let stale = self.broken == Some(Broken::StaleReads);
         let addresses: Vec<_> = group.replicas.iter().map(|replica| replica.redis).collect();
         let admins: Vec<_> = group.replicas.iter().map(|replica| replica.admin).collect();
-        let shared = Arc::new(Shared::new(addresses, REST_MAX, stale));
+        let shared = Arc::new(Workload::new(addresses, REST_MAX, stale));
         let clients = Clients::start(&shared, usize::from(self.clients), seed);
         if self.upgrade_from.is_some() {
             upgrade(&mut group, program).await?;
         }
         let network = group.network.clone();
         let (end, mut storms) = (Instant::now() + time, Counts::default());
-        let deeds = if self.broken == Some(Broken::RolledBack) {
+        let fault_log = if self.broken == Some(Broken::RolledBack) {
             roll_back(&mut group, time).await?
         } else {
-            let mut nemesis = Nemesis { group: &mut group, deeds: Deeds::default() };
+            let mut nemesis = Nemesis { group: &mut group, fault_log: FaultLog::default() };
             let storm = async {
                 match weather(&network, &admins, &plan.weather, end, &mut storms).await {
                     Ok(()) => pending().await,
@@ -209,11 +209,11 @@ impl Arguments {
             // The first problem is the end, also of the bad weather.
             tokio::select! {
                 () = nemesis.run(&plan.faults, end) => {}
-                problem = storm => nemesis.deeds.problems.push(problem),
+                problem = storm => nemesis.fault_log.problems.push(problem),
             }
-            nemesis.deeds
+            nemesis.fault_log
         };
-        let mut problems = deeds.problems.clone();
+        let mut problems = fault_log.problems.clone();
         let mut converged = None;
         if problems.is_empty() {
             match verify::converge(&mut group).await {
@@ -233,15 +233,15 @@ impl Arguments {
         let shared = Arc::into_inner(shared).ok_or("clients have ended")?;
         let verdict = Verdict::of(shared.history, verdict.transpose(), &mut problems);
         println!("{verdict}");
-        println!("processes and disks: {}", deeds.counts);
+        println!("processes and disks: {}", fault_log.counts);
         println!("network: {storms}; {} MiB carried", carried >> 20);
         println!(
             "damaged files: {}, of them refused at the start and put back: {}",
-            deeds.damages.iter().filter(|told| !told.starts_with(' ')).count(),
-            deeds.refused
+            fault_log.damages.iter().filter(|message| !message.starts_with(' ')).count(),
+            fault_log.refused
         );
         if !problems.is_empty() {
-            deeds.damages.iter().for_each(|told| println!("  {told}"));
+            fault_log.damages.iter().for_each(|message| println!("  {message}"));
         }
         if let Some(time) = converged {
             println!("all replicas ready {:.0} ms after everything was healed", time.as_secs_f64() * 1e3);
@@ -265,7 +265,7 @@ async fn upgrade(group: &mut Group, program: &Path) -> Result<(), Box<dyn Error>
 }
 
 /// Puts the disks of all replicas back to what they were before: what was acknowledged since is gone.
-async fn roll_back(group: &mut Group, time: Duration) -> Result<Deeds, Box<dyn Error>> {
+async fn roll_back(group: &mut Group, time: Duration) -> Result<FaultLog, Box<dyn Error>> {
     for lasts in [time / 2, time / 2] {
         tokio::time::sleep(lasts).await;
         group.kill_all().await?;
@@ -280,7 +280,7 @@ async fn roll_back(group: &mut Group, time: Duration) -> Result<Deeds, Box<dyn E
         group.start_all()?;
         group.all_ready().await?;
     }
-    Ok(Deeds::default())
+    Ok(FaultLog::default())
 }
 
 fn beside_this_program() -> io::Result<PathBuf> {

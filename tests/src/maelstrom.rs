@@ -1,6 +1,6 @@
 //! `vsr-test maelstrom`: plays Maelstrom to nodes of its kind, with what Maelstrom does to them.
 
-mod course;
+mod harness;
 mod history;
 mod network;
 mod planted;
@@ -11,7 +11,7 @@ mod validate;
 
 pub(crate) use planted::{Broken, run as broken_node};
 
-use course::{Counts, Course, Outcome, Settings};
+use harness::{Counts, Harness, Outcome, Settings};
 use processes::{Processes, Program};
 use std::{
     error::Error,
@@ -146,11 +146,11 @@ impl Arguments {
         sum: &mut Sum,
         first: bool,
     ) -> Result<bool, Box<dyn Error>> {
-        let mut course = Course::new(seed, settings);
+        let mut harness = Harness::new(seed, settings);
         let mut processes = Processes::start(program, settings.nodes)
             .map_err(|error| format!("{} does not start: {error}", program.path.display()))?;
-        processes.drive(&mut course);
-        let outcome = course.into_outcome();
+        processes.drive(&mut harness);
+        let outcome = harness.into_outcome();
         let verdict = judge(&outcome);
         let Counts { requests, refused, not_done, unknown, .. } = verdict.counts;
         let numbers = [

@@ -3,16 +3,16 @@
 mod composed;
 mod control;
 mod describe;
+#[cfg(test)]
+mod docs_tests;
 pub(crate) mod draft;
 mod expiry;
 mod keys;
 mod kinds;
-mod later;
 mod listing;
-#[cfg(test)]
-mod page;
 pub(crate) mod script;
 mod subcommands;
+mod unsupported;
 
 pub(crate) use describe::{command, keys};
 pub use kinds::{Control, Order};
@@ -43,12 +43,12 @@ pub(crate) struct Command {
     /// What it does.
     pub(crate) summary: &'static str,
     /// Who answers it.
-    pub(crate) run: Run,
+    pub(crate) run: Handler,
 }
 
 /// Who answers a command.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Run {
+pub(crate) enum Handler {
     /// The replicated store, once the operation is committed.
     Store(fn(&[Bytes]) -> Result<Operation, ErrorText>),
     /// The replicated store, by a transaction that is found out first.
@@ -102,12 +102,14 @@ const fn row(
     keys: (i64, i64, i64),
     group: &'static str,
     summary: &'static str,
-    run: Run,
+    run: Handler,
 ) -> Command {
     Command { name, arity, flags, keys, group, summary, run }
 }
 
-use Run::{Composed, Control as Group, Local as Here, Order as Members, Script, Store, Transaction as Steps};
+use Handler::{
+    Composed, Control as Group, Local as Here, Order as Members, Script, Store, Transaction as Steps,
+};
 
 /// Sorted by name.
 #[rustfmt::skip]
@@ -208,11 +210,11 @@ fn find(name: &[u8]) -> Option<&'static Command> {
 /// The row that answers a request (which has at least one word), or what to answer instead.
 pub(crate) fn look_up(request: &[Bytes]) -> Result<&'static Command, ErrorText> {
     let name = request.first().map_or(&[][..], |name| name);
-    let command = find(name).ok_or_else(|| later::look_up(name).unwrap_or_else(|| unknown(request)))?;
+    let command = find(name).ok_or_else(|| unsupported::look_up(name).unwrap_or_else(|| unknown(request)))?;
     if !takes(command.arity, request.len()) {
         return Err(wrong_arity(command.name));
     }
-    if let Run::Local(local) = command.run {
+    if let Handler::Local(local) = command.run {
         subcommands::check(local, request)?;
     }
     Ok(command)
@@ -242,7 +244,7 @@ pub(crate) fn readable(bytes: &[u8], length_max: usize) -> String {
 }
 
 #[cfg(test)]
-mod on_a_store;
+mod store_tests;
 
 #[cfg(test)]
 pub(crate) mod tests {
@@ -256,7 +258,7 @@ pub(crate) mod tests {
     pub(crate) fn parse(line: &str) -> Result<Operation, String> {
         let words = request(line);
         match look_up(&words).map_err(ErrorText::into_owned)?.run {
-            Run::Store(parse) => parse(&words).map_err(ErrorText::into_owned),
+            Handler::Store(parse) => parse(&words).map_err(ErrorText::into_owned),
             _ => panic!("{line} is no operation"),
         }
     }
@@ -287,7 +289,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn what_comes_later_is_said_to_come_later() {
+    fn unsupported_commands_are_refused_with_a_reason() {
         for line in ["CLUSTER INFO", "wait 1 0", "INCRBYFLOAT a 1.5", "MGETX"] {
             assert_eq!(refusal(line).contains("not supported yet"), line != "MGETX", "{line}");
         }
@@ -298,6 +300,6 @@ pub(crate) mod tests {
 
     #[test]
     fn a_command_is_in_one_table_only() {
-        assert!(TABLE.iter().all(|row| later::look_up(row.name.as_bytes()).is_none()));
+        assert!(TABLE.iter().all(|row| unsupported::look_up(row.name.as_bytes()).is_none()));
     }
 }

@@ -3,6 +3,7 @@
 mod signal;
 
 use crate::backup;
+use crate::cli_errors::{error_message, print};
 use crate::demo::{self, Demo};
 use crate::dev::{self, Dev, DevError};
 use crate::maelstrom;
@@ -10,7 +11,6 @@ use crate::offline::{self, ForceFlags, OfflineError, Restore};
 use crate::serve::{Flags, Options, Serve, ServeError};
 use crate::server::Settings;
 use crate::tls::ClientTls;
-use crate::told::{say, told};
 use crate::top;
 use clap::{Parser, Subcommand};
 use signal::StopSignal;
@@ -150,7 +150,7 @@ pub fn run() -> ExitCode {
             on_all_processors(dev(port, admin_port, (!memory).then_some(data))).map(|()| true)
         }
         Command::Inspect { data } => offline::inspect(&data).map_err(Into::into).map(|found| {
-            say(&found);
+            print(&found);
             true
         }),
         Command::Backup { to, admin, tls } => on_all_processors(fetch_backup(to, admin, tls)),
@@ -163,15 +163,15 @@ pub fn run() -> ExitCode {
             Ok(true)
         }),
         Command::Verify { file } => backup::verify(&file).map_err(Into::into).map(|found| {
-            say(&format!("{found}\n"));
+            print(&format!("{found}\n"));
             true
         }),
         Command::Restore(flags) => on_all_processors(async {
-            say(&format!("{}\n", offline::restore(*flags).await?));
+            print(&format!("{}\n", offline::restore(*flags).await?));
             Ok(true)
         }),
         Command::Force(flags) => on_all_processors(async {
-            say(&format!("{}\n", flags.run().await?));
+            print(&format!("{}\n", flags.run().await?));
             Ok(true)
         }),
         Command::Maelstrom { heartbeat_interval, heartbeat_timeout, deadline, data } => {
@@ -189,7 +189,7 @@ pub fn run() -> ExitCode {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
-            eprintln!("error: {}", told(&*error));
+            eprintln!("error: {}", error_message(&*error));
             match error.downcast_ref() {
                 Some(OfflineError::Options(_)) => ExitCode::from(2),
                 _ => ExitCode::FAILURE,
@@ -251,7 +251,7 @@ async fn fetch_backup(to: PathBuf, admin: String, tls: ClientTls) -> Result<bool
     if backup::is_stream(&to) {
         eprintln!("{summary}");
     } else {
-        say(&format!("{summary}\n"));
+        print(&format!("{summary}\n"));
     }
     Ok(true)
 }
@@ -276,14 +276,14 @@ async fn dev(port: u16, admin_port: Option<u16>, data: Option<PathBuf>) -> Resul
     Ok(dev.shutdown().await?)
 }
 
-/// A replica, until it fails or is told to end.
+/// Runs a replica until it fails or receives a stop signal.
 fn serve(ServeFlags { flags, no_new_group, maxmemory }: ServeFlags) -> ExitCode {
     let served = flags.complete().map_err(ServeError::from).and_then(|mut options| {
         options.no_new_group |= no_new_group;
         options.maxmemory = maxmemory.map(|bytes| bytes.0).or(options.maxmemory);
         let runtime = options.runtime().map_err(ServeError::Threads)?;
         runtime.block_on(async {
-            if let Err(error) = serve_until_told(options).await {
+            if let Err(error) = serve_until_signal(options).await {
                 // Exits at once, because other threads may be waiting for a disk that hangs.
                 std::process::exit(explain(&error).into());
             }
@@ -297,33 +297,33 @@ fn serve(ServeFlags { flags, no_new_group, maxmemory }: ServeFlags) -> ExitCode 
 
 /// Says why a replica ends. With which code.
 fn explain(error: &ServeError) -> u8 {
-    eprintln!("error: {}", told(error));
+    eprintln!("error: {}", error_message(error));
     if let Some(advice) = error.advice() {
         eprintln!("{advice}");
     }
     error.code()
 }
 
-async fn serve_until_told(options: Options) -> Result<(), ServeError> {
+async fn serve_until_signal(options: Options) -> Result<(), ServeError> {
     let mut stop = StopSignal::new()?;
     #[cfg(unix)]
     let _hangups = signal::ignore_hangups()?;
     let serve = tokio::select! {
         started = Serve::start(options, Some(prometheus::record()?)) => started?,
-        told = stop.received() => return Ok(told?),
+        signal = stop.received() => return Ok(signal?),
     };
-    say(&format!("{}\n", serve.banner()));
+    print(&format!("{}\n", serve.banner()));
     tokio::select! {
         error = serve.failed() => return Err(error),
-        told = stop.received() => told?,
+        signal = stop.received() => signal?,
     }
     info!(
         "told to end: no more connections are taken, what is under way is answered, another replica takes over"
     );
     tokio::select! {
         ended = serve.shutdown() => ended?,
-        told = stop.received() => {
-            told?;
+        signal = stop.received() => {
+            signal?;
             warn!("told to end again: ending at once");
             // Not by returning: that would wait for what the first order has begun.
             std::process::exit(1);

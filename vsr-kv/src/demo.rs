@@ -1,15 +1,15 @@
 //! `vsr-kv demo`: clients write and read while primaries die and are cut off; at the end everything is checked.
 
 mod chaos;
-mod figures;
 mod report;
+mod stats;
 mod verify;
 mod workload;
 
 use crate::store::{Operation, Reply, Store};
 use chaos::Chaos;
-use figures::Figures;
 use indicatif::{ProgressBar, ProgressStyle};
+use stats::Stats;
 use std::{
     sync::Arc,
     sync::atomic::{AtomicBool, Ordering},
@@ -66,13 +66,13 @@ pub async fn run(demo: Demo) -> Result<bool, DemoError> {
     let cluster = Arc::new(Cluster::builder(3, Store::default).config(Config::default()).start().await?);
     cluster.primary().await?;
     let bar = progress_bar(demo);
-    let figures = Arc::new(Figures::default());
+    let stats = Arc::new(Stats::default());
     let stop = Arc::new(AtomicBool::new(false));
     let began = Instant::now();
     let mut workers = JoinSet::new();
     for number in 0..demo.clients {
         let home = cluster.ids()[number as usize % cluster.ids().len()];
-        let worker = Worker::new(number, demo.clients, cluster.client_at(home)?, figures.clone(), began);
+        let worker = Worker::new(number, demo.clients, cluster.client_at(home)?, stats.clone(), began);
         workers.spawn(worker.run(stop.clone()));
     }
     let chaos = Chaos::new(cluster.clone(), bar.clone());
@@ -81,7 +81,7 @@ pub async fn run(demo: Demo) -> Result<bool, DemoError> {
     let failovers = loop {
         tokio::select! {
             failovers = &mut chaos => break failovers?,
-            () = tokio::time::sleep(TICK) => show(&bar, &figures, &cluster, began),
+            () = tokio::time::sleep(TICK) => show(&bar, &stats, &cluster, began),
         }
     };
     stop.store(true, Ordering::Relaxed);
@@ -95,7 +95,7 @@ pub async fn run(demo: Demo) -> Result<bool, DemoError> {
     let state = read_back(&reader, &record).await?;
     let verdict = verify::verify(&record, &state);
     bar.finish_and_clear();
-    print!("{}", report::text(&figures, &verdict, failovers, worked));
+    print!("{}", report::text(&stats, &verdict, failovers, worked));
     // A replica that had to stop by itself is a failure too.
     drop(reader);
     if let Some(cluster) = Arc::into_inner(cluster) {
@@ -112,9 +112,9 @@ fn progress_bar(demo: Demo) -> ProgressBar {
     bar
 }
 
-fn show(bar: &ProgressBar, figures: &Figures, cluster: &Cluster<Store>, began: Instant) {
+fn show(bar: &ProgressBar, stats: &Stats, cluster: &Cluster<Store>, began: Instant) {
     let view = cluster.statuses().iter().map(|status| status.protocol.view).max().unwrap_or_default();
-    let (rate, p99) = figures.recent(began.elapsed());
+    let (rate, p99) = stats.recent(began.elapsed());
     bar.set_position(u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX));
     bar.set_message(format!("{rate:.0} ops/s, p99 {}, {view}", report::duration(p99)));
 }

@@ -101,25 +101,25 @@ pub struct Front<G> {
     deadline: Duration,
     large: Arc<Semaphore>,
     values: Values,
-    ahead: Arc<Ahead>,
+    ahead: Arc<ClockOffset>,
 }
 
-/// How far replicated time is ahead of the time of day, in milliseconds, as connections were told last. It is kept as long as it is nearly
-/// right, so that a client reads the very end that it gave a key.
+/// How far replicated time is ahead of the time of day, in milliseconds, as last reported to
+/// connections. Small changes are ignored, so that a client reads back exactly the expiry time that it set.
 #[derive(Debug, Default)]
-struct Ahead(AtomicI64);
+struct ClockOffset(AtomicI64);
 
-impl Ahead {
+impl ClockOffset {
     /// Less does not count: clocks of machines always differ a little, and so does the way of an operation.
     const LITTLE: u64 = 500;
 
-    fn told(&self, now: i64) -> i64 {
-        let told = self.0.load(Ordering::Relaxed);
+    fn update(&self, now: i64) -> i64 {
+        let reported = self.0.load(Ordering::Relaxed);
         if now.unsigned_abs() <= Self::LITTLE {
             self.0.store(0, Ordering::Relaxed);
             0
-        } else if told != 0 && now.abs_diff(told) <= Self::LITTLE {
-            told
+        } else if reported != 0 && now.abs_diff(reported) <= Self::LITTLE {
+            reported
         } else {
             self.0.store(now, Ordering::Relaxed);
             now
@@ -162,10 +162,10 @@ impl<G: Group> Front<G> {
 
 /// Becomes the reply.
 #[derive(Debug)]
-pub struct FrontTicket(Waiting);
+pub struct FrontTicket(TicketKind);
 
 #[derive(Debug)]
-enum Waiting {
+enum TicketKind {
     Small {
         ticket: Ticket<Reply>,
         _growth: Option<Growth>,
@@ -179,8 +179,8 @@ impl Future for FrontTicket {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         match &mut self.0 {
-            Waiting::Small { ticket, .. } => Pin::new(ticket).poll(context),
-            Waiting::Large(task) => Pin::new(task).poll(context).map(|ended| {
+            TicketKind::Small { ticket, .. } => Pin::new(ticket).poll(context),
+            TicketKind::Large(task) => Pin::new(task).poll(context).map(|ended| {
                 // The task ends early only together with the runtime.
                 ended.unwrap_or(Err(RequestError::Stopped { outcome: Outcome::Unknown }))
             }),
@@ -196,7 +196,7 @@ impl<G: Group> Backend for Front<G> {
         let size = work::weight(&operation) + value_bytes / VALUE_BYTES_PER_BYTE;
         if size <= LARGE_BYTES {
             let ticket = self.client.submit(operation).await?;
-            return Ok(FrontTicket(Waiting::Small { ticket, _growth: growth }));
+            return Ok(FrontTicket(TicketKind::Small { ticket, _growth: growth }));
         }
         let began = Instant::now();
         let room = self.room(size).await?;
@@ -204,22 +204,22 @@ impl<G: Group> Backend for Front<G> {
         let waited = began.elapsed();
         let client = self.client.with_deadline(self.deadline.saturating_sub(waited));
         let ticket = client.submit(operation).await.map_err(|error| after(waited, error))?;
-        Ok(FrontTicket(Waiting::Large(tokio::spawn(async move {
+        Ok(FrontTicket(TicketKind::Large(tokio::spawn(async move {
             let _held = (room, growth);
             ticket.await.map_err(|error| after(waited, error))
         }))))
     }
 
-    fn look<T: Send + 'static>(
+    fn read<T: Send + 'static>(
         &self,
         freshness: Freshness,
         read: impl Fn(&Store) -> T + Send + Sync + 'static,
     ) -> impl Future<Output = Result<T, RequestError>> + Send + 'static {
         let client = self.client.clone();
-        async move { look(&client, freshness, read).await }
+        async move { read_at(&client, freshness, read).await }
     }
 
-    fn look_unexpired<T: Send + 'static>(
+    fn read_unexpired<T: Send + 'static>(
         &self,
         freshness: Freshness,
         read: impl Fn(&Store) -> (T, Option<u64>) + Send + Sync + 'static,
@@ -228,14 +228,14 @@ impl<G: Group> Backend for Front<G> {
             (self.client.clone(), self.group.clone(), self.replica, Arc::new(read));
         async move {
             let first = read.clone();
-            let (value, deadline) = look(&client, freshness, move |store| first(store)).await?;
+            let (value, deadline) = read_at(&client, freshness, move |store| first(store)).await?;
             let now = || group.replicated_time(replica).map_or_else(time_of_day, |(time, _)| time);
             if freshness == Freshness::Stale || deadline.is_none_or(|at| at > now() / 1_000_000) {
                 return Ok(value);
             }
             // Only the log may expire a key: the clock here could be ahead of the primary's.
             advance_time(&client).await?;
-            look(&client, freshness, move |store| read(store).0).await
+            read_at(&client, freshness, move |store| read(store).0).await
         }
     }
 
@@ -251,7 +251,7 @@ impl<G: Group> Backend for Front<G> {
             advance_time(&self.client).await?;
             time = known();
         }
-        Ok(time.map_or(0, |(time, _)| self.ahead.told(ahead_of_the_day(time))))
+        Ok(time.map_or(0, |(time, _)| self.ahead.update(ahead_of_the_day(time))))
     }
 
     fn replica(&self) -> u64 {
@@ -283,7 +283,7 @@ impl<G: Group> Backend for Front<G> {
     }
 }
 
-async fn look<T: Send + 'static>(
+async fn read_at<T: Send + 'static>(
     client: &Client<Store>,
     freshness: Freshness,
     read: impl Fn(&Store) -> T + Send + Sync + 'static,
@@ -356,11 +356,11 @@ mod tests {
 
     #[test]
     fn small_differences_of_clocks_do_not_count_and_large_ones_stay_until_they_have_changed() {
-        let ahead = Ahead::default();
+        let ahead = ClockOffset::default();
         let steps =
             [(400, 0), (-500, 0), (501, 501), (900, 501), (1002, 1002), (600, 1002), (3, 0), (-9000, -9000)];
-        for (now, told) in steps {
-            assert_eq!(ahead.told(now), told, "{now}");
+        for (now, reported) in steps {
+            assert_eq!(ahead.update(now), reported, "{now}");
         }
     }
 

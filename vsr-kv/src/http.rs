@@ -43,19 +43,19 @@ pub(crate) const PROMETHEUS: HeaderValue =
 /// What is answered without TLS where that is wanted.
 const NEEDS_TLS: &[u8] = b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\nthis port speaks TLS: use https://, or --cacert of `vsr-kv`\n";
 
-pub(crate) type Answer = UnsyncBoxBody<Bytes, io::Error>;
-type Answering = Pin<Box<dyn Future<Output = Response<Answer>> + Send>>;
+pub(crate) type ResponseBody = UnsyncBoxBody<Bytes, io::Error>;
+type ResponseFuture = Pin<Box<dyn Future<Output = Response<ResponseBody>> + Send>>;
 
 /// What answers. One type for all, so that the connections are compiled once.
 #[derive(Clone)]
-pub(crate) struct Site(Arc<dyn Fn(Request<Incoming>, Asker) -> Answering + Send + Sync>);
+pub(crate) struct Site(Arc<dyn Fn(Request<Incoming>, Caller) -> ResponseFuture + Send + Sync>);
 
 impl Site {
-    pub(crate) fn new<F>(answer: impl Fn(Request<Incoming>, Asker) -> F + Send + Sync + 'static) -> Self
+    pub(crate) fn new<F>(answer: impl Fn(Request<Incoming>, Caller) -> F + Send + Sync + 'static) -> Self
     where
-        F: Future<Output = Response<Answer>> + Send + 'static,
+        F: Future<Output = Response<ResponseBody>> + Send + 'static,
     {
-        Self(Arc::new(move |request, asker| Box::pin(answer(request, asker))))
+        Self(Arc::new(move |request, caller| Box::pin(answer(request, caller))))
     }
 }
 
@@ -65,23 +65,23 @@ impl fmt::Debug for Site {
     }
 }
 
-/// Who asks, and how long somebody waits for him.
+/// The client of a request.
 #[derive(Clone, Debug)]
-pub(crate) struct Asker {
+pub(crate) struct Caller {
     pub(crate) address: IpAddr,
     /// It has connected from the address to which it connected, as a program on this machine does.
     pub(crate) is_at_own_address: bool,
-    pub(crate) patience: Patience,
+    pub(crate) timer: IdleTimer,
 }
 
-/// How long somebody waits for the other side: for a short answer from its beginning to its end, for a long one from part to part.
+/// The timeout of a connection. A streamed response renews it after each chunk.
 #[derive(Clone, Debug)]
-pub(crate) struct Patience {
+pub(crate) struct IdleTimer {
     lasts: Duration,
     until: Arc<Mutex<Instant>>,
 }
 
-impl Patience {
+impl IdleTimer {
     fn new(lasts: Duration) -> Self {
         Self { lasts, until: Arc::new(Mutex::new(Instant::now() + lasts)) }
     }
@@ -94,7 +94,7 @@ impl Patience {
         *self.until.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now() + self.lasts;
     }
 
-    /// Returns when it has ended.
+    /// Waits until the timer expires.
     async fn end(&self) {
         while Instant::now() < self.until() {
             sleep_until(self.until()).await;
@@ -120,12 +120,12 @@ pub(crate) async fn serve(
             accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
                 Ok((stream, _)) => {
                     is_short = false;
-                    let patience = Patience::new(CONNECTION_TIMEOUT);
-                    let connection = connection(stream, tls.clone(), site.clone(), patience.clone());
+                    let timer = IdleTimer::new(CONNECTION_TIMEOUT);
+                    let connection = connection(stream, tls.clone(), site.clone(), timer.clone());
                     connections.spawn(async move {
                         tokio::select! {
                             () = connection => {}
-                            () = patience.end() => {}
+                            () = timer.end() => {}
                         }
                     });
                 }
@@ -142,22 +142,22 @@ pub(crate) async fn serve(
     connections.shutdown().await;
 }
 
-async fn connection(stream: TcpStream, tls: Option<Tls>, site: Site, patience: Patience) {
+async fn connection(stream: TcpStream, tls: Option<Tls>, site: Site, timer: IdleTimer) {
     let Ok(address) = stream.peer_addr().map(|peer| peer.ip().to_canonical()) else { return };
     let is_at_own_address = stream.local_addr().is_ok_and(|own| own.ip().to_canonical() == address);
-    let asker = Asker { address, is_at_own_address, patience };
+    let caller = Caller { address, is_at_own_address, timer };
     match tls {
-        None => answer_all(stream, site, asker).await,
+        None => answer_all(stream, site, caller).await,
         Some(tls) => match tls.accept(stream, NEEDS_TLS).await {
-            Ok(stream) => answer_all(stream, site, asker).await,
+            Ok(stream) => answer_all(stream, site, caller).await,
             Err(error) => debug!(%error, "a connection at the admin port was refused"),
         },
     }
 }
 
-async fn answer_all(stream: impl AsyncRead + AsyncWrite + Unpin, site: Site, asker: Asker) {
+async fn answer_all(stream: impl AsyncRead + AsyncWrite + Unpin, site: Site, caller: Caller) {
     let answer = service_fn(|request| {
-        let answering = (site.0)(request, asker.clone());
+        let answering = (site.0)(request, caller.clone());
         async move { Ok::<_, Infallible>(answering.await) }
     });
     let served = http1::Builder::new()
@@ -172,7 +172,11 @@ async fn answer_all(stream: impl AsyncRead + AsyncWrite + Unpin, site: Site, ask
     }
 }
 
-pub(crate) fn told(status: StatusCode, kind: HeaderValue, text: impl Into<Bytes>) -> Response<Answer> {
+pub(crate) fn full_response(
+    status: StatusCode,
+    kind: HeaderValue,
+    text: impl Into<Bytes>,
+) -> Response<ResponseBody> {
     response(status, kind, Full::new(text.into()).map_err(|never| match never {}))
 }
 
@@ -180,7 +184,7 @@ pub(crate) fn response(
     status: StatusCode,
     kind: HeaderValue,
     body: impl Body<Data = Bytes, Error = io::Error> + Send + 'static,
-) -> Response<Answer> {
+) -> Response<ResponseBody> {
     let mut response = Response::new(body.boxed_unsync());
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, kind);

@@ -1,8 +1,9 @@
 //! A replicated key-value server that speaks the Redis protocol, on [`vsr_actor`].
 #![deny(missing_docs)]
 
-mod asking;
+mod admin_client;
 pub mod backup;
+mod cli_errors;
 mod command;
 pub mod command_line;
 pub mod demo;
@@ -16,9 +17,10 @@ pub mod serve;
 pub mod server;
 mod sockets;
 pub mod tls;
-mod told;
 mod top;
 
-pub use told::told;
+pub use cli_errors::error_message;
+#[expect(deprecated, reason = "programs written for earlier releases import it")]
+pub use cli_errors::told;
 pub use vsr_kv_maelstrom as maelstrom;
 pub use vsr_kv_store as store;

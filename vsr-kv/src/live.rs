@@ -2,18 +2,18 @@
 
 mod feed;
 mod journal;
-mod news;
 mod rates;
 mod replicas;
+mod update;
 
 pub(crate) use journal::Journal;
-pub(crate) use news::{EventLine, News, ReplicaInfo, Second, Tolerance};
+pub(crate) use update::{EventLine, ReplicaInfo, Second, Tolerance, Update};
 
 use crate::{
     group::{AnyGroup, Group},
-    http::{Answer, Asker, TEXT, response, told},
+    http::{Caller, ResponseBody, TEXT, full_response, response},
 };
-use feed::{Feed, Seen};
+use feed::{Cursor, Feed};
 use http_body_util::{BodyExt, Empty};
 use hyper::{
     Method, Request, Response, StatusCode,
@@ -45,10 +45,10 @@ const WATCHERS_MAX: usize = 32;
 
 /// Everything that is shown of one process. Clones are the same.
 #[derive(Clone, Debug)]
-pub(crate) struct Live(Arc<Inner>);
+pub(crate) struct Live(Arc<LiveState>);
 
 #[derive(Debug)]
-struct Inner {
+struct LiveState {
     journal: Journal,
     /// Nothing, where somebody else takes the metrics of this process: latency is not shown then.
     metrics: Option<Metrics>,
@@ -62,8 +62,8 @@ struct Inner {
 }
 
 /// The page. It is one file, and the same for everybody.
-pub(crate) fn page() -> Response<Answer> {
-    let mut response = told(StatusCode::OK, HTML, include_str!("live/page.html"));
+pub(crate) fn page() -> Response<ResponseBody> {
+    let mut response = full_response(StatusCode::OK, HTML, include_str!("live/page.html"));
     response.headers_mut().insert(CONTENT_SECURITY_POLICY, POLICY);
     response
 }
@@ -71,7 +71,7 @@ pub(crate) fn page() -> Response<Answer> {
 impl Live {
     /// What happens to a replica is shown if it has `journal` as an observer.
     pub(crate) fn new(journal: Journal, metrics: Option<Metrics>, tcp: Option<Arc<Tcp>>) -> Self {
-        Self(Arc::new(Inner {
+        Self(Arc::new(LiveState {
             journal,
             metrics,
             rates: Mutex::default(),
@@ -108,20 +108,21 @@ impl Live {
         statuses.iter().filter(|status| status.is_ready()).map(|status| status.protocol.commit.0).max()
     }
 
-    /// News for as long as somebody listens, as server-sent events. There are places for those who ask for something else, too.
-    pub(crate) fn feed(&self, request: &Request<Incoming>, asker: Asker) -> Response<Answer> {
+    /// Streams updates as server-sent events. Watchers are limited, so that other requests still get a
+    /// connection.
+    pub(crate) fn feed(&self, request: &Request<Incoming>, caller: Caller) -> Response<ResponseBody> {
         if *request.method() == Method::HEAD {
             return response(StatusCode::OK, EVENTS, Empty::new().map_err(|never| match never {}));
         }
         match self.0.places.clone().try_acquire_owned() {
             Ok(place) => {
                 let mut events =
-                    response(StatusCode::OK, EVENTS, Feed::new(self.clone(), asker.patience, place));
+                    response(StatusCode::OK, EVENTS, Feed::new(self.clone(), caller.timer, place));
                 // Otherwise nginx holds the events back until its buffer is full.
                 events.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
                 events
             }
-            Err(_) => told(
+            Err(_) => full_response(
                 StatusCode::SERVICE_UNAVAILABLE,
                 TEXT,
                 "too many watch this replica: close a page, or watch another one\n",
@@ -129,24 +130,24 @@ impl Live {
         }
     }
 
-    fn rates<T>(&self, look: impl FnOnce(&mut Rates) -> T) -> T {
-        look(&mut self.0.rates.lock().unwrap_or_else(PoisonError::into_inner))
+    fn rates<T>(&self, access: impl FnOnce(&mut Rates) -> T) -> T {
+        access(&mut self.0.rates.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// What is new to somebody who has seen this much, and what he has seen then.
-    async fn news(&self, seen: &Seen) -> (News, Seen) {
+    /// Returns the changes since `seen`, and the new cursor.
+    async fn update(&self, seen: &Cursor) -> (Update, Cursor) {
         let (seconds, seconds_seen) = self.rates(|rates| rates.since(seen.seconds));
         let (events, events_seen) = self.0.journal.since(seen.events);
-        let mut news = News { first: seen.replicas.is_none(), seconds, events, ..News::default() };
+        let mut update = Update { first: seen.replicas.is_none(), seconds, events, ..Update::default() };
         if let Some((group, replica)) = self.0.group.get() {
             let statuses = group.statuses();
-            let informed = informed(group, &statuses).unwrap_or(*replica);
-            let report = group.members(informed).await;
-            news.fault_tolerance = group.fault_tolerance(informed).map(Tolerance::from);
-            (news.epoch, news.settled, news.dev) = (report.epoch, report.settled, group.is_dev());
-            news.replicas = replicas(&report.members, &statuses);
+            let best_informed = best_informed(group, &statuses).unwrap_or(*replica);
+            let report = group.members(best_informed).await;
+            update.fault_tolerance = group.fault_tolerance(best_informed).map(Tolerance::from);
+            (update.epoch, update.settled, update.dev) = (report.epoch, report.settled, group.is_dev());
+            update.replicas = replicas(&report.members, &statuses);
             let peers = self.0.tcp.as_ref().map(|tcp| tcp.peers()).unwrap_or_default();
-            for replica in &mut news.replicas {
+            for replica in &mut update.replicas {
                 let Ok(id) = u32::try_from(replica.id).map(ReplicaId) else { continue };
                 if let Some(fault) = group.fault(id) {
                     fault.clone_into(&mut replica.state);
@@ -156,13 +157,13 @@ impl Live {
                     replica.unready.take().or_else(|| Some(broken?.last_error.as_ref()?.to_string()));
             }
         }
-        let (replicas, tolerance) = (Some(news.replicas.clone()), news.fault_tolerance.clone());
-        (news, Seen { seconds: seconds_seen, events: events_seen, replicas, tolerance })
+        let (replicas, tolerance) = (Some(update.replicas.clone()), update.fault_tolerance.clone());
+        (update, Cursor { seconds: seconds_seen, events: events_seen, replicas, tolerance })
     }
 }
 
 /// Who knows most of the group, of the replicas in this process: whoever leads the latest view.
-fn informed(group: &AnyGroup, statuses: &[Status]) -> Option<ReplicaId> {
+fn best_informed(group: &AnyGroup, statuses: &[Status]) -> Option<ReplicaId> {
     let running = statuses.iter().filter(|status| status.health.is_running()).map(|status| &status.protocol);
     let awake = running.filter(|protocol| group.fault(protocol.replica) != Some("paused"));
     awake.max_by_key(|protocol| (protocol.view, protocol.is_primary)).map(|protocol| protocol.replica)

@@ -11,8 +11,8 @@ pub use inspect::inspect;
 pub use restore::restore;
 
 use crate::{
+    cli_errors::print,
     serve::{OptionsError, Peer},
-    told::say,
 };
 use std::{fmt::Display, io, path::PathBuf};
 use vsr_actor::{
@@ -150,7 +150,7 @@ fn with_history(record: &Record) -> String {
 }
 
 fn confirm() -> Result<(), OfflineError> {
-    say("Type `yes` to continue: ");
+    print("Type `yes` to continue: ");
     let mut answer = String::new();
     match io::stdin().read_line(&mut answer).map_err(OfflineError::NoAnswer)? {
         0 => {

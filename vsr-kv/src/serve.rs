@@ -1,7 +1,7 @@
 //! `vsr-kv serve`: one replica of a group whose others are other processes, on other machines usually.
 
 mod admin;
-mod copy;
+mod backup_body;
 mod directory;
 mod durability;
 mod error;
@@ -28,7 +28,7 @@ use crate::server::{Settings, serve_within};
 use crate::sockets;
 use crate::store::{Meter, Store};
 use admin::Admin;
-use state::{Phase, State};
+use state::{Phase, ProcessState};
 use std::{collections::HashMap, io, net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{net::TcpListener, sync::watch, task::JoinSet, time::interval};
 use tracing::warn;
@@ -44,7 +44,7 @@ const REFUSALS_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub struct Serve {
     replica: Handle<Store>,
-    state: Arc<State>,
+    state: Arc<ProcessState>,
     tcp: Arc<Tcp>,
     redis: SocketAddr,
     peers: SocketAddr,
@@ -83,7 +83,7 @@ impl Serve {
         let tcp_config = options.tcp(members.iter().copied());
         let book = DnsAddresses::new(options.peers.iter().map(|peer| (peer.id, peer.address.clone())));
         let tcp = Arc::new(Tcp::listen(peers, tcp_config.clone(), book)?);
-        let state = Arc::new(State::new(&options, Some(tcp.clone())));
+        let state = Arc::new(ProcessState::new(&options, Some(tcp.clone())));
         let mut background = JoinSet::new();
         let journal = Journal::default();
         let live = Live::new(journal.clone(), metrics.clone(), Some(tcp.clone()));
@@ -93,7 +93,7 @@ impl Serve {
         if let Some(tls) = options.access.tls.clone() {
             background.spawn(tls.keep_renewed(options.id));
         }
-        background.spawn(tell_refusals(tcp.clone()));
+        background.spawn(log_refusals(tcp.clone()));
         let meter = Meter::default();
         let bounds = memory::bounds(options.maxmemory, &meter);
         let maxmemory = bounds.maxmemory.as_ref().map_or(0, |(bytes, _)| *bytes);
@@ -192,15 +192,15 @@ async fn start_replica(
 }
 
 /// Says once whom this side and another do not come together with, and why, until it is dropped: somebody has to change a setting.
-async fn tell_refusals(tcp: Arc<Tcp>) {
-    let mut told: HashMap<ReplicaId, String> = HashMap::new();
+async fn log_refusals(tcp: Arc<Tcp>) {
+    let mut logged: HashMap<ReplicaId, String> = HashMap::new();
     let mut times = interval(REFUSALS_INTERVAL);
     loop {
         times.tick().await;
         for (peer, refusal) in refusals(&tcp) {
-            if told.get(&peer) != Some(&refusal) {
+            if logged.get(&peer) != Some(&refusal) {
                 warn!(peer = peer.0, "{refusal}");
-                told.insert(peer, refusal);
+                logged.insert(peer, refusal);
             }
         }
     }
@@ -223,9 +223,9 @@ async fn listen(
     whom: &'static str,
     flag: &'static str,
 ) -> Result<(TcpListener, SocketAddr), ServeError> {
-    let told = |error| ServeError::Listen { address: address.to_owned(), whom, flag, error };
-    let listener = sockets::listen(address).await.map_err(told)?;
-    let bound = listener.local_addr().map_err(told)?;
+    let failed = |error| ServeError::Listen { address: address.to_owned(), whom, flag, error };
+    let listener = sockets::listen(address).await.map_err(failed)?;
+    let bound = listener.local_addr().map_err(failed)?;
     Ok((listener, bound))
 }
 

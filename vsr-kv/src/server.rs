@@ -1,6 +1,7 @@
 //! A listener, and a task for each of its connections.
 
 mod access;
+mod auth_throttle;
 mod backend;
 mod bounds;
 mod clients;
@@ -8,35 +9,34 @@ mod composed;
 mod connection;
 mod counters;
 mod error;
-mod guesses;
 mod local;
 mod memory;
 mod pace;
 mod password;
-mod places;
 mod scripts;
 mod session;
+mod slots;
 mod stream;
 mod transaction;
 pub(crate) mod work;
 
 pub use crate::command::{Control, Order};
 pub use access::{Access, Reader, ReaderError, ReaderFile};
+pub(crate) use auth_throttle::AuthThrottle;
 pub use backend::{Backend, Freshness, MemberLine, MembersReport, Progress, ReplicaLine};
 pub(crate) use bounds::Bounds;
-pub(crate) use guesses::Guesses;
 pub use password::Password;
 
 use crate::resp::Limits;
 use crate::sockets::keep_alive;
 use clients::Clients;
-use composed::Turns;
+use composed::KeyLocks;
 use connection::Connection;
 use counters::Counters;
 use memory::Memory;
 use pace::Pace;
-use places::Places;
 use scripts::Scripts;
+use slots::Slots;
 use std::{
     io::{self, Write as _},
     net::SocketAddr,
@@ -89,14 +89,14 @@ impl Default for Settings {
 
 /// What all connections of a front-end share.
 #[derive(Debug)]
-struct Shared<B> {
+struct ServerContext<B> {
     backend: B,
     settings: Settings,
     access: Access,
-    guesses: Guesses,
+    auth_throttle: AuthThrottle,
     address: SocketAddr,
     started: Instant,
-    places: Arc<Places>,
+    slots: Arc<Slots>,
     auth_timeout: Option<Duration>,
     memory: Option<Memory>,
     pace: Pace,
@@ -109,29 +109,29 @@ struct Shared<B> {
     /// Bytes of replies that clients have not taken yet: see `connection/output.rs`.
     kept_bytes: Arc<AtomicUsize>,
     scripts: Scripts,
-    turns: Turns,
+    key_locks: KeyLocks,
     counters: Counters,
     stop: watch::Receiver<bool>,
 }
 
-impl<B: Backend> Shared<B> {
+impl<B: Backend> ServerContext<B> {
     /// Whether the replica of this front-end cannot answer yet, but will.
     fn is_loading(&self) -> bool {
         let own = self.backend.replica();
         self.backend.replicas().iter().any(|replica| replica.id == own && replica.is_loading())
     }
 
-    /// What a client is told whose request got no reply.
-    fn told(&self, error: &RequestError) -> String {
+    /// Counts a failed request and returns its error reply.
+    fn error_reply(&self, error: &RequestError) -> String {
         let (word, text) = error::text(error, self.is_loading());
         self.counters.failed(word);
         text
     }
 }
 
-impl<B> Shared<B> {
+impl<B> ServerContext<B> {
     fn connected(&self) -> usize {
-        self.places.taken()
+        self.slots.taken()
     }
 }
 
@@ -179,12 +179,12 @@ pub(crate) async fn serve_within<B: Backend>(
     mut stop: watch::Receiver<bool>,
 ) -> io::Result<()> {
     let shutdown_timeout = settings.shutdown_timeout;
-    let shared = Arc::new(Shared {
+    let shared = Arc::new(ServerContext {
         counters: Counters::new(backend.replica()),
         backend,
         address: listener.local_addr()?,
         started: Instant::now(),
-        places: Places::new(settings.connections_max, bounds.client_bytes_max),
+        slots: Slots::new(settings.connections_max, bounds.client_bytes_max),
         auth_timeout: bounds.auth_timeout,
         memory: bounds.maxmemory.map(Memory::new),
         pace: Pace::default(),
@@ -193,11 +193,11 @@ pub(crate) async fn serve_within<B: Backend>(
         estimated: Mutex::default(),
         settings,
         access,
-        guesses: Guesses::default(),
+        auth_throttle: AuthThrottle::default(),
         clients: Clients::default(),
         kept_bytes: Arc::default(),
         scripts: Scripts::default(),
-        turns: Turns::default(),
+        key_locks: KeyLocks::default(),
         stop: stop.clone(),
     });
     let mut connections = JoinSet::new();
@@ -208,7 +208,7 @@ pub(crate) async fn serve_within<B: Backend>(
             () = stopped(&mut stop) => break,
             // Takes ended tasks out of the set as they end.
             Some(ended) = connections.join_next() => {
-                // A cancelled task was closed by `Places`, which logs the reason.
+                // A cancelled task was closed by `Slots`, which logs the reason.
                 if let Err(error) = ended && !error.is_cancelled() {
                     warn!(%error, "a connection failed");
                 }
@@ -243,14 +243,14 @@ async fn stopped(stop: &mut watch::Receiver<bool>) {
 }
 
 fn accept<B: Backend>(
-    shared: &Arc<Shared<B>>,
+    shared: &Arc<ServerContext<B>>,
     stream: TcpStream,
     peer: SocketAddr,
     connections: &mut JoinSet<()>,
 ) {
     shared.counters.connections.add(1);
     let is_authenticated = shared.settings.requirepass.is_none() && shared.access.tls.is_none();
-    let Some(place) = shared.places.take(peer, is_authenticated) else {
+    let Some(slot) = shared.slots.take(peer, is_authenticated) else {
         debug!(%peer, "refused: too many connections");
         shared.counters.refused();
         refuse(stream);
@@ -259,7 +259,7 @@ fn accept<B: Backend>(
     if let Err(error) = keep_alive(&stream) {
         debug!(%peer, %error, "whether this client is still there will not be noticed while it is silent");
     }
-    let (places, id, shared) = (&shared.places, place.id(), shared.clone());
+    let (slots, id, shared) = (&shared.slots, slot.id(), shared.clone());
     let task = connections.spawn(async move {
         let _connected = shared.counters.connected();
         let served = async {
@@ -268,14 +268,14 @@ fn accept<B: Backend>(
                 None => Stream::Plain(stream),
                 Some(tls) => Stream::Secured(Box::new(tls.accept(stream, NEEDS_TLS).await?)),
             };
-            Connection::new(shared, peer, place).run(stream).await
+            Connection::new(shared, peer, slot).run(stream).await
         };
         match served.await {
             Ok(()) => debug!(%peer, "connection closed"),
             Err(error) => debug!(%peer, %error, "connection lost"),
         }
     });
-    places.set_task(id, task);
+    slots.set_task(id, task);
 }
 
 /// Tells a client that there is no place for it, and closes the connection at once: it takes a descriptor.

@@ -78,11 +78,11 @@ impl From<FileError> for TlsError {
 #[derive(Clone)]
 pub struct Tls {
     files: Arc<TlsFiles>,
-    present: Arc<RwLock<Arc<Present>>>,
+    loaded: Arc<RwLock<Arc<Loaded>>>,
 }
 
 /// What new connections use.
-struct Present {
+struct Loaded {
     config: Arc<ServerConfig>,
     identity: Identity,
     trust: Option<Trust>,
@@ -96,8 +96,8 @@ impl Tls {
     /// # Errors
     /// One cannot be read, or they do not belong together.
     pub fn new(files: TlsFiles) -> Result<Self, TlsError> {
-        let present = Arc::new(RwLock::new(Arc::new(Present::read(&files)?)));
-        Ok(Self { files: Arc::new(files), present })
+        let loaded = Arc::new(RwLock::new(Arc::new(Loaded::read(&files)?)));
+        Ok(Self { files: Arc::new(files), loaded })
     }
 
     /// Whether only those are served who have a certificate.
@@ -105,25 +105,25 @@ impl Tls {
         self.files.authorities.is_some()
     }
 
-    fn present(&self) -> Arc<Present> {
-        self.present.read().unwrap_or_else(PoisonError::into_inner).clone()
+    fn loaded(&self) -> Arc<Loaded> {
+        self.loaded.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn install(&self, present: Present) {
-        *self.present.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(present);
+    fn install(&self, loaded: Loaded) {
+        *self.loaded.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(loaded);
     }
 
     /// Uses the files if they have changed and clients would accept the certificate. Returns whether they have changed.
     fn renew(&self) -> Result<bool, TlsError> {
-        let current = self.present();
+        let current = self.loaded();
         if current.version == version(&self.files) {
             return Ok(false);
         }
         match current.renewed(&self.files) {
             Ok(renewed) => self.install(renewed),
             Err(error) => {
-                if let Some(present) = current.with_new_crls(&self.files) {
-                    self.install(present);
+                if let Some(loaded) = current.with_new_crls(&self.files) {
+                    self.install(loaded);
                 }
                 return Err(error.into());
             }
@@ -144,8 +144,8 @@ impl Tls {
         let (failing, renewed) = (gauge!(FAILING, &labels), counter!(RENEWED, &labels));
         let mut reported = None;
         loop {
-            let present = self.present();
-            for (certificate, seconds) in present.identity.seconds_left(present.trust.as_ref()) {
+            let loaded = self.loaded();
+            for (certificate, seconds) in loaded.identity.seconds_left(loaded.trust.as_ref()) {
                 gauge!(EXPIRY, &[replica.clone(), ("certificate", certificate.into())]).set(seconds);
             }
             failing.set(u8::from(reported.is_some()));
@@ -178,7 +178,7 @@ impl Tls {
         stream: TcpStream,
         answer: &[u8],
     ) -> io::Result<server::TlsStream<TcpStream>> {
-        let config = self.present().config.clone();
+        let config = self.loaded().config.clone();
         let accepted = timeout(HANDSHAKE_TIMEOUT, async {
             let mut first = [0];
             if stream.peek(&mut first).await? == 1 && first[0] != HANDSHAKE {
@@ -213,7 +213,7 @@ impl fmt::Debug for Tls {
     }
 }
 
-impl Present {
+impl Loaded {
     fn read(files: &TlsFiles) -> Result<Self, FileError> {
         let version = version(files);
         let identity = Identity::read(&files.certificate, &files.key)?;

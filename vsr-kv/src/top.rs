@@ -1,8 +1,8 @@
 //! `vsr-kv top`: the live page for machines without a browser.
 
 use crate::{
-    asking::{self, Unanswered},
-    live::{EventLine, News, ReplicaInfo, Second},
+    admin_client::{self, AdminError},
+    live::{EventLine, ReplicaInfo, Second, Update},
     tls::ClientTls,
 };
 use console::{Style, Term, measure_text_width, truncate_str};
@@ -40,16 +40,16 @@ pub(crate) async fn run(address: &str, tls: &ClientTls, once: bool) -> Result<()
     let mut picture = Picture::default();
     let mut is_first = true;
     loop {
-        let asked = timeout(SILENCE_MAX, asking::get(address, tls, None, "/live")).await;
+        let asked = timeout(SILENCE_MAX, admin_client::get(address, tls, None, "/live")).await;
         let ended =
-            match asked.unwrap_or_else(|_| Err(Unanswered::Unreachable(io::ErrorKind::TimedOut.into()))) {
+            match asked.unwrap_or_else(|_| Err(AdminError::Unreachable(io::ErrorKind::TimedOut.into()))) {
                 Ok(mut answer) => {
                     let mut text = Vec::new();
                     while let Ok(Some(Ok(frame))) = timeout(SILENCE_MAX, answer.body.frame()).await {
                         text.extend(frame.into_data().unwrap_or_default());
-                        while let Some(news) = next(&mut text) {
+                        while let Some(update) = next(&mut text) {
                             is_first = false;
-                            picture.take(news);
+                            picture.take(update);
                             show(&terminal, &picture, once).map_err(TopError::Terminal)?;
                             if once {
                                 return Ok(());
@@ -58,18 +58,18 @@ pub(crate) async fn run(address: &str, tls: &ClientTls, once: bool) -> Result<()
                     }
                     "the connection has ended".to_owned()
                 }
-                Err(Unanswered::Refused(reason)) => {
+                Err(AdminError::Refused(reason)) => {
                     return Err(TopError::Refused { address: address.to_owned(), reason });
                 }
-                Err(Unanswered::Unreachable(source)) if is_first => {
+                Err(AdminError::Unreachable(source)) if is_first => {
                     return Err(TopError::Unreachable { address: address.to_owned(), source });
                 }
-                Err(Unanswered::Broken(error)) if is_first => {
+                Err(AdminError::Broken(error)) if is_first => {
                     let reason = format!("that is no admin port of a replica ({error})");
                     return Err(TopError::Refused { address: address.to_owned(), reason });
                 }
-                Err(Unanswered::Unreachable(error)) => error.to_string(),
-                Err(Unanswered::Broken(error)) => error.to_string(),
+                Err(AdminError::Unreachable(error)) => error.to_string(),
+                Err(AdminError::Broken(error)) => error.to_string(),
             };
         // A replica is restarted, perhaps: whoever watches wants to see it come back.
         picture.trouble = Some(format!(
@@ -81,12 +81,13 @@ pub(crate) async fn run(address: &str, tls: &ClientTls, once: bool) -> Result<()
 }
 
 /// Takes the first whole event out of a stream of them.
-fn next(text: &mut Vec<u8>) -> Option<News> {
+fn next(text: &mut Vec<u8>) -> Option<Update> {
     loop {
         let end = text.windows(2).position(|two| two == b"\n\n")?;
         let event: Vec<u8> = text.drain(..end + 2).collect();
-        if let Some(news) = event.strip_prefix(b"data: ").and_then(|json| serde_json::from_slice(json).ok()) {
-            return Some(news);
+        if let Some(update) = event.strip_prefix(b"data: ").and_then(|json| serde_json::from_slice(json).ok())
+        {
+            return Some(update);
         }
     }
 }
@@ -112,7 +113,7 @@ fn show(terminal: &Term, picture: &Picture, once: bool) -> io::Result<()> {
 /// Everything that was told so far.
 #[derive(Debug, Default)]
 struct Picture {
-    now: News,
+    now: Update,
     seconds: Vec<Second>,
     events: Vec<EventLine>,
     /// Why nothing new comes.
@@ -120,16 +121,16 @@ struct Picture {
 }
 
 impl Picture {
-    fn take(&mut self, mut news: News) {
-        if news.first {
+    fn take(&mut self, mut update: Update) {
+        if update.first {
             *self = Self::default();
         }
         self.trouble = None;
-        self.seconds.append(&mut news.seconds);
-        self.events.append(&mut news.events);
+        self.seconds.append(&mut update.seconds);
+        self.events.append(&mut update.events);
         self.seconds.drain(..self.seconds.len().saturating_sub(600));
         self.events.drain(..self.events.len().saturating_sub(200));
-        self.now = news;
+        self.now = update;
     }
 
     /// So many lines of at most this width.
@@ -289,14 +290,14 @@ mod tests {
             fields: fields.into(),
         };
         let second = |writes, p99| Second { at: 0, writes, median: p99, p99 };
-        picture.take(News {
+        picture.take(Update {
             first: true,
             epoch: 4,
             settled: true,
             replicas: vec![replica(0), own, lost],
             seconds: vec![second(0, None), second(35, Some(2.0)), second(70, Some(0.25))],
             events: vec![event(1, "peer 9"), event(2, "peer 2"), event(3, "\u{1b}[2J")],
-            ..News::default()
+            ..Update::default()
         });
         let drawn = console::strip_ansi_codes(&picture.draw(12, 120)).into_owned();
         assert_eq!(
@@ -323,7 +324,7 @@ R1 leads, epoch 4
             b": nothing new\n\ndata: {\"first\":true,\"dev\":false,\"epoch\":7,\"settled\":true,".to_vec();
         assert_eq!(next(&mut text), None);
         text.extend(b"\"replicas\":[],\"seconds\":[],\"events\":[]}\n\ndata: ");
-        assert_eq!(next(&mut text).map(|news| news.epoch), Some(7));
+        assert_eq!(next(&mut text).map(|update| update.epoch), Some(7));
         assert_eq!(text, b"data: ");
     }
 }

@@ -135,14 +135,14 @@ mod tests {
         fs::write(data.join("lock"), "").expect("it can be written");
         copy(&data, &copied).expect("it can be copied");
         for chance in 0..20 {
-            let told =
+            let message =
                 damage(&data, Damage::Flip, chance).expect("it can be read").expect("there is something");
             let flipped = fs::read(data.join("log")).expect("it is there");
-            assert!(flipped[..100] != contents[..100] && flipped[100..] == contents[100..], "{told}");
+            assert!(flipped[..100] != contents[..100] && flipped[100..] == contents[100..], "{message}");
             copy(&copied, &data).expect("it can be copied");
-            let told =
+            let message =
                 damage(&data, Damage::Truncate, chance).expect("it can be read").expect("there is something");
-            assert!(fs::metadata(data.join("log")).expect("it is there").len() < 100, "{told}");
+            assert!(fs::metadata(data.join("log")).expect("it is there").len() < 100, "{message}");
             copy(&copied, &data).expect("it can be copied");
             assert!(fs::read(data.join("log")).expect("it is there") == contents);
         }

@@ -126,8 +126,8 @@ impl Group {
         let replica = &mut self.replicas[id];
         match replica.ready(READY_WITHIN).await {
             Ok(_) => Ok(()),
-            Err(told) => {
-                Err(format!("replica {id}: {told}; the end of its log:\n{}", tail(&replica.log, 12)))
+            Err(message) => {
+                Err(format!("replica {id}: {message}; the end of its log:\n{}", tail(&replica.log, 12)))
             }
         }
     }

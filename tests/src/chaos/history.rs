@@ -1,6 +1,6 @@
 //! What clients saw, and whether it can be.
 
-use super::model::{Act, Key, Kind, OneKey, Operation, Seen};
+use super::model::{Act, Key, Kind, Observed, OneKey, Operation};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Mutex, MutexGuard, PoisonError},
@@ -8,17 +8,17 @@ use std::{
 };
 use vsr_actor::linearizability::{Call, CallOutcome, check_by_key};
 
-pub(super) type Event = Call<Operation, Seen>;
+pub(super) type Event = Call<Operation, Observed>;
 
 /// Takes down what clients do, in the order of one clock.
 #[derive(Debug)]
 pub(super) struct History {
     began: Instant,
-    inner: Mutex<Inner>,
+    inner: Mutex<Recorded>,
 }
 
 #[derive(Debug, Default)]
-struct Inner {
+struct Recorded {
     /// Nothing: taken out, for it is known not to have been executed.
     events: Vec<Option<Event>>,
     refused: u64,
@@ -44,7 +44,7 @@ impl History {
         Ticket(inner.events.len() - 1)
     }
 
-    pub(super) fn returned(&self, ticket: Ticket, reply: Seen) {
+    pub(super) fn returned(&self, ticket: Ticket, reply: Observed) {
         let mut inner = self.inner();
         let now = self.began.elapsed();
         let Some(event) = &mut inner.events[ticket.0] else { return };
@@ -83,7 +83,7 @@ impl History {
         (inner.events.into_iter().flatten().collect(), inner.refused, inner.longest_gap)
     }
 
-    fn inner(&self) -> MutexGuard<'_, Inner> {
+    fn inner(&self) -> MutexGuard<'_, Recorded> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -105,7 +105,7 @@ pub(super) fn keys(events: &[Event]) -> BTreeSet<Key> {
 pub(super) fn problems(events: &[Event]) -> Vec<String> {
     let mut problems = Vec::new();
     let strange = events.iter().find_map(|event| match &event.outcome {
-        CallOutcome::Returned { reply: Seen::Strange(what), .. } => Some(what.clone()),
+        CallOutcome::Returned { reply: Observed::Unexpected(what), .. } => Some(what.clone()),
         _ => None,
     });
     problems.extend(strange);

@@ -4,7 +4,7 @@ use super::{
     Arguments,
     group::{Group, Setting},
     verify::{self, Verdict},
-    workload::{Clients, Shared},
+    workload::{Clients, Workload},
 };
 use std::{
     error::Error,
@@ -38,7 +38,7 @@ pub(super) async fn run(
     group.all_ready().await?;
     let addresses: Vec<_> = group.replicas.iter().map(|replica| replica.redis).collect();
     let rest_max = if arguments.operations > 0 { 0 } else { super::REST_MAX };
-    let shared = Arc::new(Shared::new(addresses, rest_max, false));
+    let shared = Arc::new(Workload::new(addresses, rest_max, false));
     let clients = Clients::start(&shared, usize::from(arguments.clients), seed);
     let (mut ready, mut served, mut problems) = (Vec::new(), Vec::new(), Vec::new());
     while (shared.history.len() as u64) < arguments.operations {
@@ -84,7 +84,7 @@ pub(super) async fn run(
 }
 
 /// Waits until so many more writes are acknowledged.
-async fn writes(shared: &Shared, more: usize) -> Result<(), String> {
+async fn writes(shared: &Workload, more: usize) -> Result<(), String> {
     let (began, before) = (Instant::now(), shared.history.acknowledged());
     while shared.history.acknowledged() < before + more {
         if began.elapsed() > WRITES_WITHIN {

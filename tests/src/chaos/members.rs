@@ -78,7 +78,7 @@ impl Nemesis<'_> {
     /// Gives an order about a replica to all others, until whoever leads has done it.
     async fn order(&mut self, about: usize, order: &str) -> Result<(), String> {
         let words: Vec<_> = order.split(' ').map(str::to_owned).collect();
-        let (until, mut told) = (Instant::now() + DONE_WITHIN, String::from("nobody answers"));
+        let (until, mut message) = (Instant::now() + DONE_WITHIN, String::from("no replica answers"));
         while Instant::now() < until {
             for id in 0..self.group.replicas.len() {
                 let (redis, admin) = (self.group.replicas[id].redis, self.group.replicas[about].admin);
@@ -93,12 +93,12 @@ impl Nemesis<'_> {
                             return Ok(());
                         }
                     }
-                    Some(Reply::Error(error)) if !error.starts_with("NOTPRIMARY") => told = error,
+                    Some(Reply::Error(error)) if !error.starts_with("NOTPRIMARY") => message = error,
                     _ => {}
                 }
             }
             sleep(RETRY_AFTER).await;
         }
-        Err(format!("{order}: {told}"))
+        Err(format!("{order}: {message}"))
     }
 }

@@ -63,7 +63,7 @@ pub(super) struct Operation {
 
 /// What a client learnt from a reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Seen {
+pub(super) enum Observed {
     Value(Option<u64>),
     Written,
     /// Of a comparison: whether the value was the expected one; nothing, if there was none.
@@ -75,7 +75,7 @@ pub(super) enum Seen {
     /// Both halves of a pair.
     Both(u64, u64),
     /// Something that no machine would say.
-    Strange(String),
+    Unexpected(String),
 }
 
 impl Operation {
@@ -104,24 +104,24 @@ impl Operation {
     }
 
     /// What a reply says that is no error.
-    pub(super) fn seen(&self, reply: &Reply) -> Seen {
-        let strange = || Seen::Strange(format!("{self:?} was answered by {reply:?}"));
+    pub(super) fn seen(&self, reply: &Reply) -> Observed {
+        let strange = || Observed::Unexpected(format!("{self:?} was answered by {reply:?}"));
         let seen = match (self.key.kind, self.act, reply) {
-            (Kind::Register, Act::Read, reply) => optional_number(reply).map(Seen::Value),
-            (Kind::Register, Act::Write(_), Reply::Text(text)) if text == "OK" => Some(Seen::Written),
-            (Kind::Register, Act::CompareAndSet { .. }, Reply::Nil) => Some(Seen::Swapped(None)),
+            (Kind::Register, Act::Read, reply) => optional_number(reply).map(Observed::Value),
+            (Kind::Register, Act::Write(_), Reply::Text(text)) if text == "OK" => Some(Observed::Written),
+            (Kind::Register, Act::CompareAndSet { .. }, Reply::Nil) => Some(Observed::Swapped(None)),
             (Kind::Register, Act::CompareAndSet { .. }, Reply::Int(done @ 0..=1)) => {
-                Some(Seen::Swapped(Some(*done == 1)))
+                Some(Observed::Swapped(Some(*done == 1)))
             }
-            (Kind::Counter, _, reply) => number(reply).map(Seen::Number),
-            (Kind::Text, Act::Read, Reply::Nil) => Some(Seen::Text(0, 0)),
+            (Kind::Counter, _, reply) => number(reply).map(Observed::Number),
+            (Kind::Text, Act::Read, Reply::Nil) => Some(Observed::Text(0, 0)),
             (Kind::Text, Act::Read, Reply::Bulk(text)) => tokens(text).map(|tokens| {
-                Seen::Text(tokens.len() as u64, tokens.iter().fold(0, |all, token| mixed(all, *token)))
+                Observed::Text(tokens.len() as u64, tokens.iter().fold(0, |all, token| mixed(all, *token)))
             }),
-            (Kind::Text, Act::Append(_), reply) => number(reply).map(Seen::Length),
+            (Kind::Text, Act::Append(_), reply) => number(reply).map(Observed::Length),
             (Kind::Pair, _, Reply::Array(halves)) => match halves.as_slice() {
                 [first, second] => {
-                    number(first).zip(number(second)).map(|(first, second)| Seen::Both(first, second))
+                    number(first).zip(number(second)).map(|(first, second)| Observed::Both(first, second))
                 }
                 _ => None,
             },
@@ -175,43 +175,43 @@ pub(super) struct Content {
 impl Model for OneKey {
     type State = Content;
     type Op = Operation;
-    type Reply = Seen;
+    type Reply = Observed;
 
     fn initial() -> Content {
         Content::default()
     }
 
-    fn step(state: &Content, operation: &Operation) -> (Content, Seen) {
+    fn step(state: &Content, operation: &Operation) -> (Content, Observed) {
         let mut next = state.clone();
         let seen = match operation.act {
             Act::Read => match operation.key.kind {
-                Kind::Register => Seen::Value(state.value),
-                Kind::Counter => Seen::Number(state.count),
-                Kind::Text => Seen::Text(state.count, state.text),
-                Kind::Pair => Seen::Both(state.count, state.count),
+                Kind::Register => Observed::Value(state.value),
+                Kind::Counter => Observed::Number(state.count),
+                Kind::Text => Observed::Text(state.count, state.text),
+                Kind::Pair => Observed::Both(state.count, state.count),
             },
             Act::Write(value) => {
                 next.value = Some(value);
-                Seen::Written
+                Observed::Written
             }
             Act::CompareAndSet { old, new } => {
                 let fits = state.value.map(|value| value == old);
                 if fits == Some(true) {
                     next.value = Some(new);
                 }
-                Seen::Swapped(fits)
+                Observed::Swapped(fits)
             }
             Act::Increment => {
                 next.count += 1;
                 match operation.key.kind {
-                    Kind::Pair => Seen::Both(next.count, next.count),
-                    _ => Seen::Number(next.count),
+                    Kind::Pair => Observed::Both(next.count, next.count),
+                    _ => Observed::Number(next.count),
                 }
             }
             Act::Append(token) => {
                 next.count += 1;
                 next.text = mixed(state.text, token);
-                Seen::Length(next.count * TOKEN_BYTES as u64)
+                Observed::Length(next.count * TOKEN_BYTES as u64)
             }
         };
         (next, seen)
@@ -239,10 +239,10 @@ mod tests {
         assert_eq!(OneKey::step(&state, &get).1, get.seen(&text("000000ab")));
         assert_ne!(OneKey::step(&state, &get).1, get.seen(&text("000000ac")));
         for strange in [text("000000a"), text("0000000g"), Reply::Int(1)] {
-            assert!(matches!(get.seen(&strange), Seen::Strange(_)), "{strange:?}");
+            assert!(matches!(get.seen(&strange), Observed::Unexpected(_)), "{strange:?}");
         }
         let both = on(Kind::Pair, Act::Read);
         let halves = Reply::Array(vec![text("3"), text("4")]);
-        assert_eq!(both.seen(&halves), Seen::Both(3, 4));
+        assert_eq!(both.seen(&halves), Observed::Both(3, 4));
     }
 }

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 /// What was done, and what went wrong while it was.
 #[derive(Debug, Default)]
-pub(super) struct Deeds {
+pub(super) struct FaultLog {
     pub(super) counts: Counts,
     /// Each damage, in words.
     pub(super) damages: Vec<String>,
@@ -23,7 +23,7 @@ pub(super) struct Deeds {
 
 pub(super) struct Nemesis<'a> {
     pub(super) group: &'a mut Group,
-    pub(super) deeds: Deeds,
+    pub(super) fault_log: FaultLog,
 }
 
 impl Nemesis<'_> {
@@ -35,13 +35,13 @@ impl Nemesis<'_> {
                 return sleep_until(end).await;
             }
             sleep_until(due).await;
-            self.deeds.counts.add(step.what.kind());
+            self.fault_log.counts.add(step.what.kind());
             if let Err(problem) = self.carry_out(&step.what, step.lasting).await {
                 let problem = format!("{}: {problem}", step.what.kind());
-                return self.deeds.problems.push(problem);
+                return self.fault_log.problems.push(problem);
             }
             if let Err(problem) = self.look_for_the_dead() {
-                return self.deeds.problems.push(problem);
+                return self.fault_log.problems.push(problem);
             }
         }
     }
@@ -101,25 +101,25 @@ impl Nemesis<'_> {
         let copy = self.group.root.join(format!("copy-{id}"));
         let data = self.replica(id).data.clone();
         disk::copy(&data, &copy).map_err(text)?;
-        let Some(told) = disk::damage(&data, damage, chance).map_err(text)? else {
+        let Some(message) = disk::damage(&data, damage, chance).map_err(text)? else {
             self.replica(id).start().map_err(text)?;
             return self.group.ready(id).await;
         };
-        self.deeds.damages.push(format!("replica {id}: {told}"));
+        self.fault_log.damages.push(format!("replica {id}: {message}"));
         self.replica(id).start().map_err(text)?;
         let Err(problem) = self.group.ready(id).await else { return Ok(()) };
         let status = self.replica(id).has_ended().map_err(text)?;
         let log = tail(&self.replica(id).log, 1);
         match status {
             Some(status) if status.code().is_some_and(|code| code != 0) && !log.contains("panicked") => {
-                self.deeds.refused += 1;
-                self.deeds.damages.push(format!("  refused, with {status}: {log}"));
+                self.fault_log.refused += 1;
+                self.fault_log.damages.push(format!("  refused, with {status}: {log}"));
                 self.replica(id).kill().await.map_err(text)?;
                 disk::copy(&copy, &data).map_err(text)?;
                 self.replica(id).start().map_err(text)?;
                 self.group.ready(id).await
             }
-            _ => Err(format!("{told}: {problem}")),
+            _ => Err(format!("{message}: {problem}")),
         }
     }
 

@@ -19,7 +19,7 @@ use super::{
     Arguments, MIXED_FOR, REST_MAX,
     plan::Counts,
     verify::{self, Verdict},
-    workload::{Clients, Shared},
+    workload::{Clients, Workload},
 };
 use command::Command;
 use fleet::{Fleet, Process};
@@ -39,7 +39,7 @@ type Outcome<T = ()> = Result<T, String>;
 
 struct Operator {
     fleet: Fleet,
-    clients: Arc<Shared>,
+    clients: Arc<Workload>,
     /// The number of voters between operations.
     size: usize,
     /// Seeded again for each operation, so that a retry in one operation does not change the next.
@@ -67,7 +67,7 @@ pub(super) async fn run(
     println!("{size} replicas of {}, seed {seed}, {:.1} minutes", program.display(), arguments.minutes);
     println!("careless operator; origin of the group: {origin:?}");
     let fleet = Fleet::new(arguments.upgrade_from.as_deref().unwrap_or(program), root, size)?;
-    let shared = Arc::new(Shared::new(fleet.client_addresses(), REST_MAX, false));
+    let shared = Arc::new(Workload::new(fleet.client_addresses(), REST_MAX, false));
     let mut operator = Operator {
         fleet,
         clients: shared.clone(),

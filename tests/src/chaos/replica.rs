@@ -96,7 +96,7 @@ impl Replica {
     /// Waits until it says that it is ready; how long that took, or the last it said.
     pub(super) async fn ready(&mut self, within: Duration) -> Result<Duration, String> {
         let began = Instant::now();
-        let mut told = String::from("nothing");
+        let mut message = String::from("nothing");
         while began.elapsed() < within {
             match self.has_ended() {
                 Ok(None) => {}
@@ -105,11 +105,11 @@ impl Replica {
             }
             match readiness(self.admin).await {
                 Ok(()) => return Ok(began.elapsed()),
-                Err(reason) => told = reason,
+                Err(reason) => message = reason,
             }
             sleep(POLL_INTERVAL).await;
         }
-        Err(format!("not ready within {within:?}: {told}"))
+        Err(format!("not ready within {within:?}: {message}"))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{
     history::{Account, Event, account, problems},
-    model::{Act, Key, Kind, Operation, Seen},
+    model::{Act, Key, Kind, Observed, Operation},
 };
 use crate::resp_client::{Connection, Reply};
 use std::{collections::BTreeMap, io};
@@ -16,7 +16,7 @@ fn key(kind: Kind) -> Key {
     Key { kind, number: 0 }
 }
 
-fn done(kind: Kind, act: Act, times: (u64, u64), reply: Seen) -> Event {
+fn done(kind: Kind, act: Act, times: (u64, u64), reply: Observed) -> Event {
     let op = Operation { key: key(kind), act };
     Event { op, invoked: times.0, outcome: CallOutcome::Returned { at: times.1, reply } }
 }
@@ -26,11 +26,11 @@ fn unknown(event: Event) -> Event {
 }
 
 fn write(times: (u64, u64), value: u64) -> Event {
-    done(Kind::Register, Act::Write(value), times, Seen::Written)
+    done(Kind::Register, Act::Write(value), times, Observed::Written)
 }
 
 fn read(times: (u64, u64), value: Option<u64>) -> Event {
-    done(Kind::Register, Act::Read, times, Seen::Value(value))
+    done(Kind::Register, Act::Read, times, Observed::Value(value))
 }
 
 #[test]
@@ -45,20 +45,20 @@ fn a_lost_write_and_a_stale_read_are_found() {
 
 #[test]
 fn an_increment_done_twice_and_a_torn_pair_are_found() {
-    let increment = |times, number| done(Kind::Counter, Act::Increment, times, Seen::Number(number));
+    let increment = |times, number| done(Kind::Counter, Act::Increment, times, Observed::Number(number));
     assert_eq!(problems(&[increment((0, 1), 1), increment((2, 3), 2)]), [""; 0]);
     assert_eq!(problems(&[increment((0, 1), 1), increment((2, 3), 3)]).len(), 1, "twice");
-    let torn = done(Kind::Pair, Act::Read, (2, 3), Seen::Both(1, 0));
-    let both = done(Kind::Pair, Act::Increment, (0, 5), Seen::Both(1, 1));
+    let torn = done(Kind::Pair, Act::Read, (2, 3), Observed::Both(1, 0));
+    let both = done(Kind::Pair, Act::Increment, (0, 5), Observed::Both(1, 1));
     assert_eq!(problems(&[both, torn]).len(), 1);
-    let strange = done(Kind::Counter, Act::Read, (0, 1), Seen::Strange("nonsense".to_owned()));
+    let strange = done(Kind::Counter, Act::Read, (0, 1), Observed::Unexpected("nonsense".to_owned()));
     assert_eq!(problems(&[strange])[0], "nonsense");
 }
 
 #[test]
 fn acknowledged_writes_are_counted_against_what_is_there() {
-    let append = |token, times| done(Kind::Text, Act::Append(token), times, Seen::Length(8));
-    let increment = done(Kind::Counter, Act::Increment, (0, 1), Seen::Number(1));
+    let append = |token, times| done(Kind::Text, Act::Append(token), times, Observed::Length(8));
+    let increment = done(Kind::Counter, Act::Increment, (0, 1), Observed::Number(1));
     let events = [append(1, (0, 1)), unknown(append(2, (0, 1))), increment.clone(), unknown(increment)];
     let count = |number: u64, tokens: &[u64]| {
         let numbers = BTreeMap::from([(key(Kind::Counter), number)]);

@@ -5,7 +5,7 @@ use super::{
     history::{Account, Event, History, account, keys, problems},
     model::{Key, Kind, tokens},
     replica::{self, Replica},
-    workload::{Shared, read_all},
+    workload::{Workload, read_all},
 };
 use crate::resp_client::Reply;
 use std::{
@@ -45,7 +45,7 @@ pub(super) struct FinalReads {
 }
 
 /// Reads all keys at every replica, when all have executed the same.
-pub(super) async fn final_reads(replicas: &[&Replica], shared: &Shared) -> Result<FinalReads, String> {
+pub(super) async fn final_reads(replicas: &[&Replica], shared: &Workload) -> Result<FinalReads, String> {
     let used = shared.history.keys();
     let mut first = None;
     let mut differing = Vec::new();

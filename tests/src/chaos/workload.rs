@@ -2,7 +2,7 @@
 
 use super::{
     history::History,
-    model::{Act, Key, Kind, Operation, Seen},
+    model::{Act, Key, Kind, Observed, Operation},
 };
 use crate::resp_client::{Connection, Reply};
 use std::{
@@ -33,7 +33,7 @@ const OLD_READS_PER_MILLE: u64 = 50;
 
 /// What clients share.
 #[derive(Debug)]
-pub(super) struct Shared {
+pub(super) struct Workload {
     pub(super) history: History,
     pub(super) addresses: Vec<SocketAddr>,
     /// The longest rest between two operations of a client, in microseconds.
@@ -45,7 +45,7 @@ pub(super) struct Shared {
     running: RwLock<()>,
 }
 
-impl Shared {
+impl Workload {
     pub(super) fn new(addresses: Vec<SocketAddr>, rest_max: u64, stale_reads: bool) -> Self {
         Self {
             history: History::new(),
@@ -70,7 +70,7 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    pub(super) fn start(shared: &Arc<Shared>, count: usize, seed: u64) -> Self {
+    pub(super) fn start(shared: &Arc<Workload>, count: usize, seed: u64) -> Self {
         let (stop, stopped) = watch::channel(false);
         let mut tasks = JoinSet::new();
         for client in 0..count {
@@ -88,7 +88,7 @@ impl Clients {
 }
 
 struct Client {
-    shared: Arc<Shared>,
+    shared: Arc<Workload>,
     random: Prng,
     connection: Option<Connection>,
 }
@@ -136,11 +136,11 @@ impl Client {
         let Some(reply) = replies.last() else { return };
         match reply {
             Reply::Error(text) => match outcome(text) {
-                Outcome::NotExecuted => self.shared.history.refused(ticket),
-                Outcome::Unknown => {}
-                Outcome::Strange => {
-                    let told = format!("{operation:?} was answered by {text:?}");
-                    self.shared.history.returned(ticket, Seen::Strange(told));
+                ErrorOutcome::NotExecuted => self.shared.history.refused(ticket),
+                ErrorOutcome::Unknown => {}
+                ErrorOutcome::Unexpected => {
+                    let message = format!("{operation:?} was answered by {text:?}");
+                    self.shared.history.returned(ticket, Observed::Unexpected(message));
                 }
             },
             reply => self.shared.history.returned(ticket, operation.seen(reply)),
@@ -164,32 +164,32 @@ impl Client {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Outcome {
+enum ErrorOutcome {
     NotExecuted,
     Unknown,
-    Strange,
+    Unexpected,
 }
 
 /// What an error says of what became of the operation.
-fn outcome(text: &str) -> Outcome {
+fn outcome(text: &str) -> ErrorOutcome {
     let starts = |words: &[&str]| words.iter().any(|word| text.starts_with(word));
     if starts(&["CLUSTERDOWN ", "TRYAGAIN ", "LOADING "]) || text.ends_with("it was not executed") {
-        Outcome::NotExecuted
+        ErrorOutcome::NotExecuted
     } else if starts(&["ERR UNKNOWNOUTCOME "]) {
-        Outcome::Unknown
+        ErrorOutcome::Unknown
     } else {
-        Outcome::Strange
+        ErrorOutcome::Unexpected
     }
 }
 
 /// Reads keys, at one replica; nothing where that replica does not answer.
 pub(super) async fn read_all(
-    shared: &Shared,
+    shared: &Workload,
     address: SocketAddr,
     keys: impl IntoIterator<Item = Key>,
 ) -> Result<Vec<(Key, Reply)>, String> {
-    let told = |error: std::io::Error| format!("the final reads at {address}: {error}");
-    let mut connection = Connection::open(address).await.map_err(told)?;
+    let message = |error: std::io::Error| format!("the final reads at {address}: {error}");
+    let mut connection = Connection::open(address).await.map_err(message)?;
     let mut all = Vec::new();
     for key in keys {
         let operation = Operation { key, act: Act::Read };
@@ -197,7 +197,8 @@ pub(super) async fn read_all(
         let commands: Vec<_> = commands.iter().map(Vec::as_slice).collect();
         let ticket = shared.history.invoke(operation);
         let replies = timeout(PATIENCE, connection.ask(&commands)).await;
-        let replies = replies.map_err(|_| format!("{address} does not answer final reads"))?.map_err(told)?;
+        let replies =
+            replies.map_err(|_| format!("{address} does not answer final reads"))?.map_err(message)?;
         match replies.into_iter().last() {
             Some(Reply::Error(text)) => return Err(format!("a final read of {key:?} at {address}: {text}")),
             Some(reply) => {
@@ -216,9 +217,9 @@ mod tests {
 
     #[test]
     fn errors_say_what_became_of_the_operation() {
-        let told = "CLUSTERDOWN no primary within 1s: a quorum of replicas cannot be reached";
-        assert_eq!(outcome(told), Outcome::NotExecuted);
-        assert_eq!(outcome("ERR UNKNOWNOUTCOME no reply within 1s"), Outcome::Unknown);
-        assert_eq!(outcome("WRONGTYPE no"), Outcome::Strange);
+        let message = "CLUSTERDOWN no primary within 1s: a quorum of replicas cannot be reached";
+        assert_eq!(outcome(message), ErrorOutcome::NotExecuted);
+        assert_eq!(outcome("ERR UNKNOWNOUTCOME no reply within 1s"), ErrorOutcome::Unknown);
+        assert_eq!(outcome("WRONGTYPE no"), ErrorOutcome::Unexpected);
     }
 }

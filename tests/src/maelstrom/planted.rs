@@ -28,7 +28,7 @@ pub(super) struct Node {
 }
 
 /// To whom, and what.
-type Said = Vec<(String, Value)>;
+type Outgoing = Vec<(String, Value)>;
 
 impl Node {
     pub(super) fn new(broken: Broken) -> Self {
@@ -39,14 +39,14 @@ impl Node {
         Self { reads_here, changes_here, me: String::new(), all: Vec::new(), values: HashMap::new() }
     }
 
-    pub(super) fn hear(&mut self, line: &str) -> Vec<String> {
+    pub(super) fn receive(&mut self, line: &str) -> Vec<String> {
         let message: Value = serde_json::from_str(line).unwrap_or_default();
-        let said = self.answer(text(&message["src"]), &message["body"]);
+        let outgoing = self.answer(text(&message["src"]), &message["body"]);
         let line = |(dest, body)| json!({ "src": self.me, "dest": dest, "body": body }).to_string();
-        said.into_iter().map(line).collect()
+        outgoing.into_iter().map(line).collect()
     }
 
-    fn answer(&mut self, src: String, body: &Value) -> Said {
+    fn answer(&mut self, src: String, body: &Value) -> Outgoing {
         match body["type"].as_str().unwrap_or_default() {
             "init" => {
                 self.me = text(&body["node_id"]);
@@ -80,7 +80,7 @@ impl Node {
     }
 
     /// Does a request on the copy of this node. The reply, and what other nodes are told.
-    fn execute(&mut self, request: &Value) -> (Value, Said) {
+    fn execute(&mut self, request: &Value) -> (Value, Outgoing) {
         let key = request["key"].to_string();
         let known = self.values.get(&key);
         let (mut reply, new) = match (request["type"].as_str().unwrap_or_default(), known) {
@@ -117,8 +117,8 @@ pub(crate) fn run(broken: Broken) -> io::Result<()> {
     let mut node = Node::new(broken);
     let mut output = io::stdout().lock();
     for line in io::stdin().lock().lines() {
-        for said in node.hear(&line?) {
-            writeln!(output, "{said}")?;
+        for outgoing in node.receive(&line?) {
+            writeln!(output, "{outgoing}")?;
         }
         output.flush()?;
     }

@@ -1,6 +1,6 @@
 //! Nodes as processes of their own.
 
-use super::course::Course;
+use super::harness::Harness;
 use std::{
     collections::VecDeque,
     ffi::OsString,
@@ -28,7 +28,7 @@ const INPUT_LINES_MAX: usize = 1 << 16;
 const LOG_LINES: usize = 20;
 
 /// What a node has said; nothing: it has ended.
-type Said = (usize, Option<io::Result<String>>);
+type NodeOutput = (usize, Option<io::Result<String>>);
 
 struct Process {
     child: Child,
@@ -41,7 +41,7 @@ struct Process {
 /// All nodes of a run. They end with it, whatever ends it.
 pub(super) struct Processes {
     nodes: Vec<Process>,
-    said: Receiver<Said>,
+    received: Receiver<NodeOutput>,
 }
 
 impl Processes {
@@ -50,31 +50,31 @@ impl Processes {
     /// # Errors
     /// The program does not start.
     pub(super) fn start(program: &Program, nodes: usize) -> io::Result<Self> {
-        let (to, said) = channel();
-        let mut processes = Self { nodes: Vec::new(), said };
+        let (to, received) = channel();
+        let mut processes = Self { nodes: Vec::new(), received };
         for node in 0..nodes {
             processes.nodes.push(Process::start(program, node, to.clone())?);
         }
         Ok(processes)
     }
 
-    /// Drives a course to its end, in real time.
-    pub(super) fn drive(&mut self, course: &mut Course) {
+    /// Drives a harness to its end, in real time.
+    pub(super) fn drive(&mut self, harness: &mut Harness) {
         let began = Instant::now();
         loop {
-            course.advance(began.elapsed());
-            for (node, line) in course.take_lines() {
+            harness.advance(began.elapsed());
+            for (node, line) in harness.take_lines() {
                 let input = self.nodes[node].input.as_ref();
                 if input.is_some_and(|input| input.try_send(line).is_err()) {
-                    course.problem(format!("n{node} does not read its input"));
+                    harness.problem(format!("n{node} does not read its input"));
                     self.nodes[node].input = None;
                 }
             }
-            let Some(due) = course.next_due() else { return };
-            match self.said.recv_timeout(due.saturating_sub(began.elapsed())) {
-                Ok((node, Some(Ok(line)))) => course.hear(began.elapsed(), node, &line),
-                Ok((node, Some(Err(error)))) => course.problem(format!("n{node} cannot be read: {error}")),
-                Ok((node, None)) => course.problem(format!("n{node} has ended")),
+            let Some(due) = harness.next_due() else { return };
+            match self.received.recv_timeout(due.saturating_sub(began.elapsed())) {
+                Ok((node, Some(Ok(line)))) => harness.receive(began.elapsed(), node, &line),
+                Ok((node, Some(Err(error)))) => harness.problem(format!("n{node} cannot be read: {error}")),
+                Ok((node, None)) => harness.problem(format!("n{node} has ended")),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
@@ -92,7 +92,7 @@ impl Processes {
 }
 
 impl Process {
-    fn start(program: &Program, node: usize, to: Sender<Said>) -> io::Result<Self> {
+    fn start(program: &Program, node: usize, to: Sender<NodeOutput>) -> io::Result<Self> {
         let mut child = Command::new(&program.path)
             .args(&program.arguments)
             .stdin(Stdio::piped())

@@ -10,18 +10,18 @@ type Speaker = Box<dyn FnMut(&str) -> Vec<String>>;
 
 /// A run with nodes that answer at once.
 fn drive(seed: u64, settings: Settings, mut nodes: Vec<Speaker>) -> Outcome {
-    let mut course = Course::new(seed, settings);
+    let mut harness = Harness::new(seed, settings);
     let mut now = Duration::ZERO;
     loop {
-        course.advance(now);
-        for (node, line) in course.take_lines() {
-            for said in nodes[node](&line) {
-                course.hear(now, node, &said);
+        harness.advance(now);
+        for (node, line) in harness.take_lines() {
+            for received in nodes[node](&line) {
+                harness.receive(now, node, &received);
             }
         }
-        match course.next_due() {
+        match harness.next_due() {
             Some(due) => now = now.max(due),
-            None => return course.into_outcome(),
+            None => return harness.into_outcome(),
         }
     }
 }
@@ -34,7 +34,7 @@ fn settings(nodes: usize, partitions: bool) -> Settings {
 fn planted(nodes: usize, make: impl Fn() -> Node) -> Vec<Speaker> {
     let node = |_| {
         let mut node = make();
-        Box::new(move |line: &str| node.hear(line)) as Speaker
+        Box::new(move |line: &str| node.receive(line)) as Speaker
     };
     (0..nodes).map(node).collect()
 }

@@ -50,7 +50,7 @@ pub(super) enum Answer {
 
 /// Reads a reply: exactly the keys that the protocol lists for what was asked.
 pub(super) fn reply(kind: Kind, body: &Map<String, Value>) -> Result<Answer, String> {
-    let said = body.get("type").and_then(Value::as_str).unwrap_or_default();
+    let reply_type = body.get("type").and_then(Value::as_str).unwrap_or_default();
     let (expected, keys): (_, &[&str]) = match kind {
         Kind::Init => ("init_ok", &[]),
         Kind::Read => ("read_ok", &["value"]),
@@ -60,19 +60,21 @@ pub(super) fn reply(kind: Kind, body: &Map<String, Value>) -> Result<Answer, Str
     if let Some(id) = body.get("msg_id").filter(|id| !id.is_u64() && !id.is_i64()) {
         return Err(format!("\"msg_id\" is {id}"));
     }
-    if said == "error" {
+    if reply_type == "error" {
         return error(body).map(Answer::Error);
     }
-    if said != expected {
-        return Err(format!("the type of a reply to {kind:?} is {expected:?} or \"error\", not {said:?}"));
+    if reply_type != expected {
+        return Err(format!(
+            "the type of a reply to {kind:?} is {expected:?} or \"error\", not {reply_type:?}"
+        ));
     }
     let known = ["type", "in_reply_to", "msg_id"];
     if let Some(key) = body.keys().find(|key| !known.contains(&key.as_str()) && !keys.contains(&key.as_str()))
     {
-        return Err(format!("{key:?} does not belong into {said:?}"));
+        return Err(format!("{key:?} does not belong into {reply_type:?}"));
     }
     if let Some(key) = keys.iter().find(|key| !body.contains_key(**key)) {
-        return Err(format!("{said:?} lacks {key:?}"));
+        return Err(format!("{reply_type:?} lacks {key:?}"));
     }
     Ok(body.get("value").map_or(Answer::Done, |value| Answer::Value(value.clone())))
 }
@@ -117,20 +119,20 @@ mod tests {
         }
     }
 
-    fn told(kind: Kind, body: Value) -> Result<Answer, String> {
+    fn validated(kind: Kind, body: Value) -> Result<Answer, String> {
         let Value::Object(body) = body else { panic!("a body is an object") };
         reply(kind, &body)
     }
 
     #[test]
     fn a_reply_has_the_keys_of_its_type_and_no_other() {
-        assert_eq!(told(Kind::Init, json!({ "type": "init_ok", "in_reply_to": 1 })), Ok(Answer::Done));
+        assert_eq!(validated(Kind::Init, json!({ "type": "init_ok", "in_reply_to": 1 })), Ok(Answer::Done));
         assert_eq!(
-            told(Kind::Write, json!({ "type": "write_ok", "in_reply_to": 1, "msg_id": 2 })),
+            validated(Kind::Write, json!({ "type": "write_ok", "in_reply_to": 1, "msg_id": 2 })),
             Ok(Answer::Done)
         );
-        assert_eq!(told(Kind::Cas, json!({ "type": "cas_ok", "in_reply_to": 1 })), Ok(Answer::Done));
-        let read = told(Kind::Read, json!({ "type": "read_ok", "in_reply_to": 1, "value": null }));
+        assert_eq!(validated(Kind::Cas, json!({ "type": "cas_ok", "in_reply_to": 1 })), Ok(Answer::Done));
+        let read = validated(Kind::Read, json!({ "type": "read_ok", "in_reply_to": 1, "value": null }));
         assert_eq!(read, Ok(Answer::Value(Value::Null)));
         let bad = [
             (Kind::Read, json!({ "type": "read_ok", "in_reply_to": 1 })),
@@ -142,7 +144,7 @@ mod tests {
             (Kind::Init, json!({ "type": "init_ok", "in_reply_to": 1, "node_id": "n0" })),
         ];
         for (kind, body) in bad {
-            assert!(told(kind, body.clone()).is_err(), "{body}");
+            assert!(validated(kind, body.clone()).is_err(), "{body}");
         }
     }
 
@@ -150,14 +152,17 @@ mod tests {
     fn an_error_has_a_number_that_means_something() {
         for code in [0, 1, 10, 11, 12, 13, 14, 20, 21, 22, 30, 1000, 4711] {
             let body = json!({ "type": "error", "in_reply_to": 1, "code": code, "text": "?", "more": [] });
-            assert_eq!(told(Kind::Cas, body), Ok(Answer::Error(code)));
+            assert_eq!(validated(Kind::Cas, body), Ok(Answer::Error(code)));
         }
         for code in [json!(2), json!(999), json!(-1), json!("11"), json!(1.5), json!(null)] {
-            assert!(told(Kind::Cas, json!({ "type": "error", "in_reply_to": 1, "code": code })).is_err());
+            assert!(
+                validated(Kind::Cas, json!({ "type": "error", "in_reply_to": 1, "code": code })).is_err()
+            );
         }
-        assert!(told(Kind::Cas, json!({ "type": "error", "in_reply_to": 1 })).is_err());
+        assert!(validated(Kind::Cas, json!({ "type": "error", "in_reply_to": 1 })).is_err());
         assert!(
-            told(Kind::Cas, json!({ "type": "error", "in_reply_to": 1, "code": 11, "text": 1 })).is_err()
+            validated(Kind::Cas, json!({ "type": "error", "in_reply_to": 1, "code": 11, "text": 1 }))
+                .is_err()
         );
     }
 }

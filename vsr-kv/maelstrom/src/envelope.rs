@@ -48,25 +48,25 @@ impl Envelope {
     }
 
     /// Who is to be answered.
-    pub(super) fn asker(&self) -> Asker {
+    pub(super) fn requester(&self) -> Requester {
         let msg_id = match self.body.get("msg_id") {
             Some(Value::Number(number)) => Some(number.clone()),
             _ => None,
         };
-        Asker { node: self.dest.clone(), client: self.src.clone(), msg_id }
+        Requester { node: self.dest.clone(), client: self.src.clone(), msg_id }
     }
 }
 
 /// Who asked for something, and whom.
 #[derive(Clone, Debug)]
-pub(super) struct Asker {
+pub(super) struct Requester {
     node: String,
     client: String,
     /// Nothing: the answer cannot say what it answers.
     msg_id: Option<Number>,
 }
 
-impl Asker {
+impl Requester {
     /// The line that answers with `body`.
     pub(super) fn answer(&self, mut body: Value) -> String {
         if let Some(msg_id) = &self.msg_id {

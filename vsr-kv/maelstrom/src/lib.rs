@@ -11,9 +11,9 @@ mod fault;
 mod lines;
 mod node;
 mod output;
+mod pending;
 mod registers;
 mod request;
-mod waiting;
 
 pub use node::{NodeError, run};
 

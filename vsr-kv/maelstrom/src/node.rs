@@ -5,9 +5,9 @@ use super::{
     fault::{Code, Fault},
     lines::{Line, Lines},
     output::{self, Peers, ToPeer},
+    pending::{PendingRequest, PendingRequests},
     registers::{Json, Operation, Registers},
     request::{Init, Request},
-    waiting::{Asked, Waiting},
 };
 use serde_json::{Map, Value, json};
 use std::{future::pending, io, path::PathBuf, pin::pin, sync::Arc};
@@ -74,7 +74,7 @@ pub async fn run(
         error = ended(member.as_ref()) => Err(error),
         written = &mut writing => return served.and(written.map_err(NodeError::Output)),
     };
-    member.inspect(|member| member.waiting.fail_all());
+    member.inspect(|member| member.pending.fail_all());
     writing.await.map_err(NodeError::Output)?;
     served.and(ended.map_err(NodeError::Replica))
 }
@@ -94,7 +94,7 @@ struct Member {
     /// For reads, which go beside the log: a read that fails has not happened, and the client is told so; and it leaves nothing behind.
     reader: Client<Registers>,
     reads: JoinSet<()>,
-    waiting: Waiting,
+    pending: PendingRequests,
 }
 
 /// Waits until the replica has ended, which it does by mistake only.
@@ -118,25 +118,25 @@ impl Node {
                 None => return Ok(()),
                 Some(Line::TooLong) => warn!("a line of more than {LINE_BYTES_MAX} bytes is ignored"),
                 Some(Line::Whole(line)) => match Envelope::parse(&line) {
-                    Ok(envelope) => self.hear(envelope).await,
+                    Ok(envelope) => self.receive(envelope).await,
                     Err(error) => warn!(error = %&error, "a line is ignored"),
                 },
             }
         }
     }
 
-    async fn hear(&mut self, envelope: Envelope) {
+    async fn receive(&mut self, envelope: Envelope) {
         let Envelope { src, dest, body } = &envelope;
         if self.member.as_ref().is_some_and(|member| member.init.node_id != *dest) {
             return warn!(src, dest, "a message for another node is ignored");
         }
         if envelope.kind() == Some(VSR) {
-            return self.hear_peer(src, body);
+            return self.receive_from_peer(src, body);
         }
         if envelope.is_answer() {
             return warn!(src, ?body, "an answer to nothing is ignored");
         }
-        let asker = envelope.asker();
+        let requester = envelope.requester();
         let place = place(&self.answers).ok_or_else(Fault::overloaded);
         let answered = match (Request::parse(envelope.body), &mut self.member) {
             (Err(fault), _) => Err(fault),
@@ -144,24 +144,24 @@ impl Node {
             (Ok(_), None) => Err(Fault::not_yet()),
             (Ok(Request::Echo(echo)), Some(_)) => Ok(json!({ "type": "echo_ok", "echo": echo })),
             (Ok(Request::Read(key)), Some(member)) => match place {
-                Ok(place) => return member.read(Asked { asker, place }, key),
+                Ok(place) => return member.read(PendingRequest { requester, place }, key),
                 Err(fault) => Err(fault),
             },
             (Ok(Request::Change(operation)), Some(member)) => match place {
-                Ok(place) => return member.change(Asked { asker, place }, operation),
+                Ok(place) => return member.change(PendingRequest { requester, place }, operation),
                 Err(fault) => Err(fault),
             },
         };
         let line = match answered {
-            Ok(body) => asker.answer(body),
-            Err(fault) => asker.error(&fault),
+            Ok(body) => requester.answer(body),
+            Err(fault) => requester.error(&fault),
         };
         // The channel is closed only when the output is, and then the node ends.
         let _ = self.answers.send(line).await;
     }
 
     /// Hands a message of another replica in. Nobody is told what is wrong with it: replicas say everything again that matters.
-    fn hear_peer(&self, src: &str, body: &Map<String, Value>) {
+    fn receive_from_peer(&self, src: &str, body: &Map<String, Value>) {
         let Some(member) = &self.member else {
             return debug!(src, "a message of a replica came before \"init\"");
         };
@@ -183,11 +183,11 @@ impl Node {
         }
         let names: Arc<[Arc<str>]> = init.node_ids.iter().map(|id| id.as_str().into()).collect();
         let ids = (0..).map(ReplicaId).take(names.len());
-        let waiting = Waiting::default();
+        let pending = PendingRequests::default();
         let mut builder = ReplicaBuilder::new(ReplicaId(init.index as u32), ids, Registers::default())
             .config(self.config.clone())
             .transport(Peers { names, me: init.index, sender: self.peers.clone() })
-            .replies(waiting.clone());
+            .replies(pending.clone());
         if let Some(data) = &self.data {
             builder = builder.data_dir(data.join(format!("replica-{}", init.index)));
         }
@@ -195,29 +195,29 @@ impl Node {
             ReplicaError::Config(_) | ReplicaError::Start(_) => Fault::malformed(error.to_string()),
             error => Fault::new(Code::Crash, error.to_string()),
         })?;
-        self.member = Some(Member { init, reader: handle.client(), handle, reads: JoinSet::new(), waiting });
+        self.member = Some(Member { init, reader: handle.client(), handle, reads: JoinSet::new(), pending });
         Ok(())
     }
 }
 
 impl Member {
-    fn change(&self, asked: Asked, operation: Operation) {
+    fn change(&self, asked: PendingRequest, operation: Operation) {
         let ok = match operation {
             Operation::Write { .. } => "write_ok",
             Operation::Cas { .. } => "cas_ok",
         };
-        let number = self.waiting.insert(asked, ok);
+        let number = self.pending.insert(asked, ok);
         if let Err(error) = self.handle.try_submit_to(operation, ReplyTo::Custom(number.clone())) {
-            self.waiting.answer(&number, Err(error));
+            self.pending.answer(&number, Err(error));
         }
     }
 
-    fn read(&mut self, asked: Asked, key: Json) {
+    fn read(&mut self, asked: PendingRequest, key: Json) {
         while self.reads.try_join_next().is_some() {}
         let reader = self.reader.clone();
         self.reads.spawn(async move {
             match reader.read_linearizable(move |registers| registers.get(&key).cloned()).await {
-                Ok(Some(value)) => asked.answer(|asker| asker.value(&value)),
+                Ok(Some(value)) => asked.answer(|requester| requester.value(&value)),
                 Ok(None) => asked.fail(&Fault::missing()),
                 Err(error) => asked.fail(&error.into()),
             }

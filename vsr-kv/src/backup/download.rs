@@ -2,7 +2,7 @@
 
 use super::BackupError;
 use crate::{
-    asking::{self, Answer, Unanswered},
+    admin_client::{self, AdminError, AdminResponse},
     tls::ClientTls,
 };
 use http_body_util::BodyExt;
@@ -20,7 +20,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// A backup that is arriving.
 pub(super) struct Download {
     address: String,
-    answer: Answer,
+    answer: AdminResponse,
     progress: ProgressBar,
 }
 
@@ -32,15 +32,15 @@ impl Download {
         secret: Option<&str>,
     ) -> Result<Self, BackupError> {
         let asked = tokio::select! {
-            asked = asking::get(address, tls, secret, "/backup") => asked,
+            asked = admin_client::get(address, tls, secret, "/backup") => asked,
             () = silence(address, tls) => return Err(timed_out(address)),
         };
         let address = address.to_owned();
         let answer = match asked {
             Ok(answer) => answer,
-            Err(Unanswered::Unreachable(source)) => return Err(BackupError::Unreachable { address, source }),
-            Err(Unanswered::Broken(source)) => return Err(BackupError::Broken { address, source }),
-            Err(Unanswered::Refused(reason)) => return Err(BackupError::Refused { address, reason }),
+            Err(AdminError::Unreachable(source)) => return Err(BackupError::Unreachable { address, source }),
+            Err(AdminError::Broken(source)) => return Err(BackupError::Broken { address, source }),
+            Err(AdminError::Refused(reason)) => return Err(BackupError::Refused { address, reason }),
         };
         let style =
             ProgressStyle::with_template("{bytes} of {total_bytes}, {bytes_per_sec}").expect("a template");
@@ -73,7 +73,9 @@ async fn silence(address: &str, tls: &ClientTls) {
     let answered = || async {
         loop {
             sleep(CHECK_INTERVAL).await;
-            if let Ok(_) | Err(Unanswered::Refused(_)) = asking::get(address, tls, None, "/healthz").await {
+            if let Ok(_) | Err(AdminError::Refused(_)) =
+                admin_client::get(address, tls, None, "/healthz").await
+            {
                 return;
             }
         }

@@ -99,8 +99,8 @@ mod tests {
         let address = "db-3:7400".to_owned();
         assert_eq!(parse("VSR.ADD 3 db-3:7400"), Ok(Order::Add { id: 3, address }));
         for wrong in ["db-3", ":7400", "db-3:0", "db-3:x", "db-3:70000"] {
-            let told = parse(&format!("VSR.ADD 3 {wrong}")).expect_err(wrong);
-            assert!(told.contains(wrong) && told.contains("10.0.0.4:7400"), "{told}");
+            let error = parse(&format!("VSR.ADD 3 {wrong}")).expect_err(wrong);
+            assert!(error.contains(wrong) && error.contains("10.0.0.4:7400"), "{error}");
         }
         assert!(parse("VSR.ADD R3 db-3:7400").is_err());
     }

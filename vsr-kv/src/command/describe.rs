@@ -1,6 +1,6 @@
 //! `COMMAND` and its kind: the table as clients ask for it.
 
-use super::{Command, ErrorText, Run, TABLE, find, keys::SYNTAX, listing, script, takes};
+use super::{Command, ErrorText, Handler, TABLE, find, keys::SYNTAX, listing, script, takes};
 use crate::resp::Writer;
 use crate::store::glob;
 use bytes::Bytes;
@@ -83,7 +83,7 @@ fn filter(words: &[Bytes]) -> Result<impl Fn(&&Command) -> bool, ErrorText> {
 pub(crate) fn keys(words: &[Bytes]) -> Result<Vec<&Bytes>, ErrorText> {
     let row = words.first().and_then(|name| find(name)).ok_or("ERR Invalid command specified")?;
     let (first, last, step) = row.keys;
-    if matches!(row.run, Run::Script(_)) && takes(row.arity, words.len()) {
+    if matches!(row.run, Handler::Script(_)) && takes(row.arity, words.len()) {
         let (keys, _) = script::arguments(words)?;
         return Ok(keys.iter().collect());
     }

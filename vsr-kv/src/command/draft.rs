@@ -4,7 +4,7 @@
 //! keys, as the group has them. The changes it made are one transaction of the log then, which is executed if no key has changed in
 //! between; else all is done again. So it is one atomic operation, and replicas need to know nothing of it.
 
-use super::{ErrorText, Local, Run, look_up};
+use super::{ErrorText, Handler, Local, look_up};
 use crate::store::{
     Condition, Expiry, ExpiryCondition, Moment, Operation, Reply, Store, TimeUnit, Version, When,
 };
@@ -26,14 +26,14 @@ pub(crate) enum Stop {
 
 /// A key as the group has it.
 #[derive(Clone, Debug)]
-pub(crate) struct Seen {
+pub(crate) struct KeyState {
     pub(crate) value: Option<Bytes>,
     /// When it ends, in milliseconds since 1970 by the log's time.
     pub(crate) deadline: Option<u64>,
     pub(crate) version: Version,
 }
 
-impl Seen {
+impl KeyState {
     /// Looks at a key; the value is refused if the store refuses to tell it.
     pub(crate) fn new(store: &Store, key: &Bytes) -> Self {
         let value = match store.read(&Operation::Get { key: key.clone() }) {
@@ -49,7 +49,7 @@ impl Seen {
     }
 }
 
-pub(crate) type Keys = BTreeMap<Bytes, Seen>;
+pub(crate) type Keys = BTreeMap<Bytes, KeyState>;
 
 /// The state that a draft starts from, as one linearizable read saw it.
 #[derive(Debug)]
@@ -62,10 +62,10 @@ pub(crate) enum Base {
 
 impl Base {
     /// Returns `None` if the key was not read.
-    pub(crate) fn get(&self, key: &Bytes) -> Option<Seen> {
+    pub(crate) fn get(&self, key: &Bytes) -> Option<KeyState> {
         match self {
             Self::Keys(keys) => keys.get(key).cloned(),
-            Self::Store(store) => Some(Seen::new(store, key)),
+            Self::Store(store) => Some(KeyState::new(store, key)),
         }
     }
 }
@@ -151,9 +151,9 @@ impl<'a> Draft<'a> {
     pub(crate) fn command(&mut self, words: &[Bytes]) -> Result<Reply, Stop> {
         let row = look_up(words).map_err(Stop::Failed)?;
         match row.run {
-            Run::Store(parse) => self.execute(parse(words).map_err(Stop::Failed)?),
-            Run::Composed(run) => run(words, self),
-            Run::Local(Local::Time) => {
+            Handler::Store(parse) => self.execute(parse(words).map_err(Stop::Failed)?),
+            Handler::Composed(run) => run(words, self),
+            Handler::Local(Local::Time) => {
                 let now = self.now.ok_or(Stop::Time)?;
                 let text = |number: u64| Some(number.to_string().into());
                 Ok(Reply::Array(vec![text(now / 1000), text(now % 1000 * 1000)]))
@@ -200,7 +200,7 @@ impl<'a> Draft<'a> {
         if missing.is_empty() { Ok(()) } else { Err(Stop::Keys(missing)) }
     }
 
-    fn admit(&mut self, key: &Bytes, seen: Seen) -> Result<(), Stop> {
+    fn admit(&mut self, key: &Bytes, seen: KeyState) -> Result<(), Stop> {
         self.name_bytes += key.len();
         self.value_bytes += seen.value.as_ref().map_or(0, Bytes::len);
         if self.keys.len() == KEYS_MAX || self.name_bytes.max(self.value_bytes) > KEYS_BYTES_MAX {

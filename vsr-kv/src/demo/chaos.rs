@@ -42,24 +42,24 @@ impl Chaos {
         for _ in 0..CRASHES {
             next().await;
             let primary = self.primary().await?;
-            self.say(format!("{primary}, the primary, crashes"));
+            self.report(format!("{primary}, the primary, crashes"));
             self.cluster.crash(primary).await?;
             next().await;
-            self.say(format!("{primary} starts again"));
+            self.report(format!("{primary} starts again"));
             self.cluster.restart(primary).await?;
         }
         next().await;
         let primary = self.primary().await?;
-        self.say(format!("{primary}, the primary, is cut off"));
+        self.report(format!("{primary}, the primary, is cut off"));
         self.cluster.isolate(primary)?;
         next().await;
-        self.say(format!("{primary} is back"));
+        self.report(format!("{primary} is back"));
         self.cluster.heal();
         next().await;
         let view = self.cluster.statuses().iter().map(|status| status.protocol.view.0).max().unwrap_or(0);
         let primary = self.primary().await?;
         if let Some(backup) = self.cluster.ids().iter().find(|id| **id != primary) {
-            self.say(format!("{backup}, a backup, loses its disk for good: an empty one takes its seat"));
+            self.report(format!("{backup}, a backup, loses its disk and is replaced by an empty replica"));
             self.cluster.replace(*backup).await?;
         }
         sleep_until(began + total).await;
@@ -71,7 +71,7 @@ impl Chaos {
     }
 
     /// A line above the bar, or on its own where there is no terminal for a bar.
-    fn say(&self, text: String) {
+    fn report(&self, text: String) {
         self.bar.suspend(|| eprintln!("  {text}"));
     }
 }

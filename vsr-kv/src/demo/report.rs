@@ -1,6 +1,6 @@
 //! The table at the end.
 
-use super::{chaos::Failovers, figures::Figures, verify::Verdict};
+use super::{chaos::Failovers, stats::Stats, verify::Verdict};
 use std::{fmt::Write, sync::atomic::Ordering, time::Duration};
 
 const PROBLEMS_SHOWN: usize = 10;
@@ -15,22 +15,22 @@ pub(super) fn duration(duration: Duration) -> String {
     }
 }
 
-pub(super) fn text(figures: &Figures, verdict: &Verdict, failovers: Failovers, worked: Duration) -> String {
-    let done = figures.done.load(Ordering::Relaxed);
+pub(super) fn text(stats: &Stats, verdict: &Verdict, failovers: Failovers, worked: Duration) -> String {
+    let done = stats.done.load(Ordering::Relaxed);
     let Failovers { crashes, partitions, disks, view } = failovers;
     let rows = [
         ("operations", done.to_string()),
         ("operations a second", format!("{:.0}", done as f64 / worked.as_secs_f64())),
-        ("latency, median", duration(figures.latencies.percentile(50.0))),
-        ("latency, 99 %", duration(figures.latencies.percentile(99.0))),
+        ("latency, median", duration(stats.latencies.percentile(50.0))),
+        ("latency, 99 %", duration(stats.latencies.percentile(99.0))),
         (
             "failovers",
             format!("{} ({crashes} crashes, {partitions} partition; view {view})", crashes + partitions),
         ),
         ("replaced disks", disks.to_string()),
-        ("longest pause", duration(figures.longest_pause())),
-        ("unknown outcomes", figures.unknown.load(Ordering::Relaxed).to_string()),
-        ("refused, not executed", figures.refused.load(Ordering::Relaxed).to_string()),
+        ("longest pause", duration(stats.longest_pause())),
+        ("unknown outcomes", stats.unknown.load(Ordering::Relaxed).to_string()),
+        ("refused, not executed", stats.refused.load(Ordering::Relaxed).to_string()),
         ("writes checked", verdict.writes_checked.to_string()),
         ("linearizable history", format!("{} operations on {} keys", verdict.history, verdict.registers)),
     ];
@@ -68,16 +68,16 @@ mod tests {
 
     #[test]
     fn the_table_says_whether_it_failed() {
-        let (figures, failovers) =
-            (Figures::default(), Failovers { crashes: 3, partitions: 1, disks: 1, view: 4 });
-        let good = text(&figures, &Verdict::default(), failovers, Duration::from_secs(1));
+        let (stats, failovers) =
+            (Stats::default(), Failovers { crashes: 3, partitions: 1, disks: 1, view: 4 });
+        let good = text(&stats, &Verdict::default(), failovers, Duration::from_secs(1));
         assert!(
             good.contains("exactly once") && good.contains("4 (3 crashes, 1 partition; view 4)"),
             "{good}"
         );
         let problems = (0..20).map(|number| format!("problem {number}")).collect();
         let bad = Verdict { problems, ..Verdict::default() };
-        let bad = text(&figures, &bad, failovers, Duration::from_secs(1));
+        let bad = text(&stats, &bad, failovers, Duration::from_secs(1));
         assert!(
             bad.contains("FAILED, 20 problems") && bad.contains("problem 9") && !bad.contains("problem 10")
         );

@@ -25,7 +25,7 @@ pub(super) struct Verdict {
 }
 
 pub(super) fn verify(record: &Record, state: &FinalState) -> Verdict {
-    let mut problems = record.nonsense.clone();
+    let mut problems = record.unexpected.clone();
     let mut writes_checked = 0;
     for (counter, increments) in &record.counters {
         writes_checked += increments.acknowledged.len() as u64;
@@ -62,9 +62,9 @@ fn check_counter(counter: u64, increments: &Increments, end: Option<i64>) -> Vec
              some were done twice"
         ));
     }
-    let mut told = HashSet::new();
+    let mut replies = HashSet::new();
     for number in &increments.acknowledged {
-        if !told.insert(number) {
+        if !replies.insert(number) {
             problems.push(format!("two increments of counter {counter} were both told {number}"));
         }
         if !(1..=end).contains(number) {
@@ -156,7 +156,7 @@ mod tests {
         let mut record = Record::default();
         record.counters.insert(1, Increments { acknowledged: vec![1], unknown: 0 });
         record.tokens.insert(2, Tokens { acknowledged: vec![5], unknown: vec![] });
-        record.nonsense.push("nonsense".into());
+        record.unexpected.push("nonsense".into());
         let mut state = FinalState::default();
         state.counters.insert(1, Some(1));
         state.logs.insert(2, "5;".into());

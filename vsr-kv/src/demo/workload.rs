@@ -1,6 +1,6 @@
 //! What a client does, and what it remembers of it.
 
-use super::figures::Figures;
+use super::stats::Stats;
 use crate::store::{Condition, Expiry, Operation, Reply, Store};
 use bytes::Bytes;
 use std::{
@@ -51,7 +51,7 @@ pub(super) struct Record {
     pub(super) tokens: BTreeMap<u64, Tokens>,
     pub(super) history: Vec<Call<(u64, Op), register::Reply>>,
     /// Replies that no such operation can have.
-    pub(super) nonsense: Vec<String>,
+    pub(super) unexpected: Vec<String>,
 }
 
 impl Record {
@@ -67,7 +67,7 @@ impl Record {
             all.unknown.extend(tokens.unknown);
         }
         self.history.extend(other.history);
-        self.nonsense.extend(other.nonsense);
+        self.unexpected.extend(other.unexpected);
     }
 }
 
@@ -77,7 +77,7 @@ pub(super) struct Worker {
     /// How many registers are in use at a time.
     registers: u64,
     client: Client<Store>,
-    figures: Arc<Figures>,
+    stats: Arc<Stats>,
     began: Instant,
     record: Record,
     requests: u64,
@@ -92,14 +92,14 @@ impl Worker {
         number: u64,
         clients: u64,
         client: Client<Store>,
-        figures: Arc<Figures>,
+        stats: Arc<Stats>,
         began: Instant,
     ) -> Self {
         // Any odd number will do; the clients only must not do the same in step.
         let random = (number + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let registers = clients.div_ceil(CLIENTS_PER_REGISTER);
         let record = Record::default();
-        Self { number, registers, client, figures, began, record, requests: 0, seen: None, random }
+        Self { number, registers, client, stats, began, record, requests: 0, seen: None, random }
     }
 
     pub(super) async fn run(mut self, stop: Arc<AtomicBool>) -> Record {
@@ -126,11 +126,11 @@ impl Worker {
         let result = self.client.request(operation).await;
         let now = self.began.elapsed();
         match &result {
-            Ok(_) => self.figures.reply(now, now - called),
+            Ok(_) => self.stats.reply(now, now - called),
             Err(error) => {
                 let count = match error.outcome() {
-                    Outcome::Unknown => &self.figures.unknown,
-                    Outcome::NotExecuted => &self.figures.refused,
+                    Outcome::Unknown => &self.stats.unknown,
+                    Outcome::NotExecuted => &self.stats.refused,
                 };
                 count.fetch_add(1, Ordering::Relaxed);
             }
@@ -144,7 +144,7 @@ impl Worker {
         let increments = self.record.counters.entry(counter).or_default();
         match result {
             Ok(Reply::Int(number)) => increments.acknowledged.push(number),
-            Ok(other) => self.nonsense("INCR", &other),
+            Ok(other) => self.unexpected("INCR", &other),
             Err(error) if error.outcome() == Outcome::Unknown => increments.unknown += 1,
             Err(_) => {}
         }
@@ -159,14 +159,14 @@ impl Worker {
             Ok(Reply::Int(_)) => tokens.acknowledged.push(token),
             // The log is full: nothing was appended.
             Ok(Reply::Error(_)) => {}
-            Ok(other) => self.nonsense("APPEND", &other),
+            Ok(other) => self.unexpected("APPEND", &other),
             Err(error) if error.outcome() == Outcome::Unknown => tokens.unknown.push(token),
             Err(_) => {}
         }
     }
 
     async fn use_register(&mut self) {
-        let request = self.figures.register_requests.fetch_add(1, Ordering::Relaxed);
+        let request = self.stats.register_requests.fetch_add(1, Ordering::Relaxed);
         let round = request / (self.registers * REQUESTS_PER_REGISTER);
         let register = round * self.registers + self.below(self.registers);
         // No value is ever written twice: a read tells which write it saw.
@@ -189,7 +189,7 @@ impl Worker {
         let outcome = match result {
             Ok(reply) => {
                 let Some(reply) = register_reply(op, &reply) else {
-                    return self.nonsense("a register", &reply);
+                    return self.unexpected("a register", &reply);
                 };
                 if let (Op::Write(value), _) | (_, register::Reply::Value(value)) = (op, reply) {
                     self.seen = Some((register, value));
@@ -203,8 +203,8 @@ impl Worker {
         self.record.history.push(Call { op: (register, op), invoked: nanos(called), outcome });
     }
 
-    fn nonsense(&mut self, asked: &str, reply: &Reply) {
-        self.record.nonsense.push(format!("{asked} was answered with {reply:?}"));
+    fn unexpected(&mut self, asked: &str, reply: &Reply) {
+        self.record.unexpected.push(format!("{asked} was answered with {reply:?}"));
     }
 }
 

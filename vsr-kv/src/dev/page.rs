@@ -2,7 +2,7 @@
 
 use super::console;
 use crate::{
-    http::{Answer, Asker, PROMETHEUS, Site, TEXT, is_from_here, looks_proxied, told},
+    http::{Caller, PROMETHEUS, ResponseBody, Site, TEXT, full_response, is_from_here, looks_proxied},
     live::{self, Live},
     store::Store,
 };
@@ -31,21 +31,23 @@ pub(super) fn site(
     metrics: Option<Metrics>,
 ) -> Site {
     let page = Page { cluster, ports, live, metrics };
-    Site::new(move |request, asker| {
+    Site::new(move |request, caller| {
         let page = page.clone();
-        async move { page.answer(request, asker).await }
+        async move { page.answer(request, caller).await }
     })
 }
 
 impl Page {
-    async fn answer(&self, request: Request<Incoming>, asker: Asker) -> Response<Answer> {
+    async fn answer(&self, request: Request<Incoming>, caller: Caller) -> Response<ResponseBody> {
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
         match (request.uri().path(), &self.metrics) {
             ("/", _) if is_read => live::page(),
-            ("/live", _) if is_read => self.live.feed(&request, asker),
-            ("/metrics", Some(metrics)) if is_read => told(StatusCode::OK, PROMETHEUS, metrics.render()),
-            ("/do" | "/ask", _) if *request.method() == Method::POST => self.act(request, asker).await,
-            _ => told(
+            ("/live", _) if is_read => self.live.feed(&request, caller),
+            ("/metrics", Some(metrics)) if is_read => {
+                full_response(StatusCode::OK, PROMETHEUS, metrics.render())
+            }
+            ("/do" | "/ask", _) if *request.method() == Method::POST => self.act(request, caller).await,
+            _ => full_response(
                 StatusCode::NOT_FOUND,
                 TEXT,
                 "there are /, /live and /metrics to be read, /do and /ask to be sent something by POST\n",
@@ -54,11 +56,11 @@ impl Page {
     }
 
     /// `/do` changes what the group suffers, `/ask` is a client. Only the page itself may use them, and programs of this machine.
-    async fn act(&self, request: Request<Incoming>, asker: Asker) -> Response<Answer> {
+    async fn act(&self, request: Request<Incoming>, caller: Caller) -> Response<ResponseBody> {
         // A browser may have made the connection long before it had something to ask.
-        asker.patience.renew();
+        caller.timer.renew();
         if !is_from_here(request.headers()) || looks_proxied(&request) {
-            return told(
+            return full_response(
                 StatusCode::FORBIDDEN,
                 TEXT,
                 "only the page of this port may do that, and not through a proxy\n",
@@ -67,17 +69,17 @@ impl Page {
         let is_order = request.uri().path() == "/do";
         let body = Limited::new(request.into_body(), COMMAND_BYTES_MAX).collect().await;
         let Some(text) = body.ok().and_then(|body| String::from_utf8(body.to_bytes().into()).ok()) else {
-            return told(StatusCode::BAD_REQUEST, TEXT, "this is no text, or too long\n");
+            return full_response(StatusCode::BAD_REQUEST, TEXT, "this is no text, or too long\n");
         };
-        let done = if is_order { self.obey(text.trim()).await } else { self.ask(&text).await };
+        let done = if is_order { self.execute(text.trim()).await } else { self.ask(&text).await };
         match done {
-            Ok(text) => told(StatusCode::OK, TEXT, text),
-            Err(reason) => told(StatusCode::CONFLICT, TEXT, reason),
+            Ok(text) => full_response(StatusCode::OK, TEXT, text),
+            Err(reason) => full_response(StatusCode::CONFLICT, TEXT, reason),
         }
     }
 
     /// `crash 1`, and its like.
-    async fn obey(&self, order: &str) -> Result<String, String> {
+    async fn execute(&self, order: &str) -> Result<String, String> {
         let (what, who) = order.split_once(' ').unwrap_or((order, "0"));
         let id = ReplicaId(who.parse().map_err(|_| format!("'{who}' is no replica"))?);
         let cluster = &self.cluster;

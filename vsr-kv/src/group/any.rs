@@ -54,8 +54,8 @@ impl Group for AnyGroup {
     }
 }
 
-type Later<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
-type Controlled<'a> = Later<'a, Result<(), String>>;
+type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+type Controlled<'a> = BoxFuture<'a, Result<(), String>>;
 
 /// [`Group`], as far as a trait object can have it.
 trait Erased: Debug + Send + Sync {
@@ -65,7 +65,7 @@ trait Erased: Debug + Send + Sync {
     fn replicated_time(&self, replica: ReplicaId) -> Option<(u64, bool)>;
     fn is_dev(&self) -> bool;
     fn control(&self, order: Control) -> Controlled<'_>;
-    fn members(&self, replica: ReplicaId) -> Later<'_, MembersReport>;
+    fn members(&self, replica: ReplicaId) -> BoxFuture<'_, MembersReport>;
     fn fault_tolerance(&self, replica: ReplicaId) -> Option<FaultTolerance>;
     fn order(&self, replica: ReplicaId, order: Order) -> Controlled<'_>;
 }
@@ -95,7 +95,7 @@ impl<G: Group> Erased for G {
         Box::pin(Group::control(self, order))
     }
 
-    fn members(&self, replica: ReplicaId) -> Later<'_, MembersReport> {
+    fn members(&self, replica: ReplicaId) -> BoxFuture<'_, MembersReport> {
         Box::pin(Group::members(self, replica))
     }
 

@@ -76,7 +76,7 @@ impl Group for InProcess {
             return Err("NOTPRIMARY no replica leads the group at the moment: try again".to_owned());
         };
         let handle = self.0.handle(primary.map_err(text)?).map_err(text)?;
-        members::obey(&handle, handle.members().now, &Addresses::new(), Addresses::new(), order).await
+        members::execute(&handle, handle.members().now, &Addresses::new(), Addresses::new(), order).await
     }
 }
 

@@ -107,6 +107,6 @@ impl Group for Member {
         }
         let now = self.replica.members().now;
         let found = self.locator.addresses_for(&order, &now).await?;
-        members::obey(&self.replica, now, &self.locator.configured, found, order).await
+        members::execute(&self.replica, now, &self.locator.configured, found, order).await
     }
 }

@@ -59,7 +59,7 @@ pub(super) fn replica_id(id: u64) -> Result<ReplicaId, String> {
 }
 
 /// Carries out the order on the members `now`, if this replica is the primary, and stores the addresses in `found` with it. The text of an error starts with its code.
-pub(super) async fn obey(
+pub(super) async fn execute(
     replica: &Handle<Store>,
     now: Membership,
     addresses: &Addresses,

@@ -17,10 +17,10 @@ use vsr_actor::Client;
 const FREE_VALUES: usize = 16;
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Values(Arc<Mutex<State>>);
+pub(super) struct Values(Arc<Mutex<Estimates>>);
 
 #[derive(Debug, Default)]
-struct State {
+struct Estimates {
     stored: LargeValues,
     /// A length was needed, and `stored` belongs to no store.
     is_outdated: bool,
@@ -51,7 +51,7 @@ impl Drop for Growth {
 }
 
 impl Values {
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, Estimates> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -93,7 +93,7 @@ impl Values {
     }
 }
 
-impl State {
+impl Estimates {
     /// Returns 0 for a small value, and the maximum if the length is not known.
     fn length(&mut self, key: &[u8]) -> usize {
         let Some(stored) = self.stored.length(key) else {

@@ -1,7 +1,7 @@
-//! News as the body of an answer that does not end.
+//! Streams updates as server-sent events.
 
 use super::{Live, ReplicaInfo, Tolerance};
-use crate::http::Patience;
+use crate::http::IdleTimer;
 use hyper::body::{Body, Bytes, Frame};
 use std::{
     fmt, io,
@@ -14,18 +14,18 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-/// How often somebody looks whether there is something new.
+/// How often the feed checks for changes.
 const INTERVAL: Duration = Duration::from_millis(200);
 
-/// How long nothing is said.
+/// The longest pause between two updates.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 
-/// What somebody has been told.
+/// What a watcher has already received.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Seen {
+pub(super) struct Cursor {
     pub(super) seconds: usize,
     pub(super) events: usize,
-    /// Nothing yet: he has just come.
+    /// `None` before the first update.
     pub(super) replicas: Option<Vec<ReplicaInfo>>,
     pub(super) tolerance: Option<Tolerance>,
 }
@@ -33,16 +33,16 @@ pub(super) struct Seen {
 /// It does nothing between two polls, and leaves nothing behind.
 pub(super) struct Feed {
     live: Live,
-    patience: Patience,
-    next: Pin<Box<dyn Future<Output = (Bytes, Seen)> + Send>>,
+    timer: IdleTimer,
+    next: Pin<Box<dyn Future<Output = (Bytes, Cursor)> + Send>>,
     /// Free again with this value.
     _place: OwnedSemaphorePermit,
 }
 
 impl Feed {
-    pub(super) fn new(live: Live, patience: Patience, place: OwnedSemaphorePermit) -> Self {
-        let next = Box::pin(next(live.clone(), Seen::default()));
-        Self { live, patience, next, _place: place }
+    pub(super) fn new(live: Live, timer: IdleTimer, place: OwnedSemaphorePermit) -> Self {
+        let next = Box::pin(next(live.clone(), Cursor::default()));
+        Self { live, timer, next, _place: place }
     }
 }
 
@@ -52,16 +52,16 @@ impl fmt::Debug for Feed {
     }
 }
 
-/// Waits until there is something new. If there is nothing for long, the same is told again: whoever listens is to know that the connection lives.
-async fn next(live: Live, seen: Seen) -> (Bytes, Seen) {
+/// Waits for a change. After [`SILENCE_MAX`] it returns an update anyway, as a keep-alive.
+async fn next(live: Live, seen: Cursor) -> (Bytes, Cursor) {
     let began = Instant::now();
     loop {
         if seen.replicas.is_some() {
             sleep(INTERVAL).await;
         }
-        let (news, now) = live.news(&seen).await;
+        let (update, now) = live.update(&seen).await;
         if now != seen || began.elapsed() > SILENCE_MAX {
-            let text = serde_json::to_string(&news).expect("numbers and text");
+            let text = serde_json::to_string(&update).expect("numbers and text");
             return (format!("data: {text}\n\n").into(), now);
         }
     }
@@ -78,7 +78,7 @@ impl Body for Feed {
         let this = self.get_mut();
         let (text, seen) = ready!(this.next.as_mut().poll(context));
         this.next = Box::pin(next(this.live.clone(), seen));
-        this.patience.renew();
+        this.timer.renew();
         Poll::Ready(Some(Ok(Frame::data(text))))
     }
 }

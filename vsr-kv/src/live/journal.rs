@@ -18,10 +18,10 @@ const FIELDS_CHARS_MAX: usize = 300;
 
 /// Observes replicas. Clones are the same journal.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Journal(Arc<Mutex<Pages>>);
+pub(crate) struct Journal(Arc<Mutex<RecentEvents>>);
 
 #[derive(Debug, Default)]
-struct Pages {
+struct RecentEvents {
     last: VecDeque<EventLine>,
     /// How many there were before them.
     before: usize,
@@ -40,13 +40,13 @@ impl Observer for Journal {
     fn observe(&self, record: &Record<'_>) {
         let definition = record.definition();
         let special = record.fields().skip(COMMON_FIELDS.len()).filter(|(_, value)| *value != Value::Absent);
-        let told = |(name, value): (&str, Value<'_>)| match value {
+        let format_field = |(name, value): (&str, Value<'_>)| match value {
             Value::F64(seconds) => format!("{name} {seconds:.3}"),
             // In later epochs the number alone says nothing.
             Value::U64(view) if name.ends_with("view") => format!("{name} {}", ViewNumber(view)),
             value => format!("{name} {value}"),
         };
-        let fields: Vec<_> = special.map(told).collect();
+        let fields: Vec<_> = special.map(format_field).collect();
         let line = EventLine {
             at: now(),
             replica: record.common.node_id.0.into(),

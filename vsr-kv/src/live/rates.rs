@@ -14,17 +14,17 @@ pub(super) struct Rates {
     /// How many there were before them.
     before: usize,
     /// How far the group was, and what was counted until then.
-    last: (Option<u64>, Histogram),
+    last: (Option<u64>, Buckets),
 }
 
 /// Upper bounds in seconds, and how many requests took at most so long. The last bound is infinite.
 #[derive(Clone, Debug, Default, PartialEq)]
-struct Histogram(Vec<(f64, u64)>);
+struct Buckets(Vec<(f64, u64)>);
 
 impl Rates {
     /// Notes what has happened since the last time, `elapsed` ago. `committed` is how far the group is, if that is known.
     pub(super) fn sample(&mut self, at: u64, elapsed: Duration, committed: Option<u64>, metrics: &str) {
-        let now = Histogram::read(metrics);
+        let now = Buckets::read(metrics);
         let (before, last) = mem::replace(&mut self.last, (committed, now.clone()));
         let new = now.without(&last);
         let count = committed.zip(before).map_or(0, |(now, before)| now.saturating_sub(before));
@@ -44,7 +44,7 @@ impl Rates {
     }
 }
 
-impl Histogram {
+impl Buckets {
     /// Of all replicas of this process together.
     fn read(metrics: &str) -> Self {
         let mut all = Self::default();

@@ -1,7 +1,7 @@
 //! What is known of each replica in this process.
 
 use super::ReplicaInfo;
-use crate::{group::state, server::MemberLine, told};
+use crate::{error_message, group::state, server::MemberLine};
 use vsr_actor::Status;
 
 /// Each member, whoever asks to be one, and whoever runs here without being either. `statuses` are those of the replicas in this process.
@@ -38,7 +38,7 @@ fn here(status: &Status, member: Option<&MemberLine>, members: &[MemberLine], al
         // One that was left behind may not know it yet, one that gives up its role does.
         is_primary: runs && protocol.is_primary && member.is_some_and(|member| member.is_primary),
         state: state(status),
-        unready: status.readiness().err().map(|reason| told(&reason)),
+        unready: status.readiness().err().map(|reason| error_message(&reason)),
         address: member.map(|member| member.address.clone()).unwrap_or_default(),
         view: Some(protocol.view.to_string()),
         op: Some(protocol.op.0),

@@ -1,7 +1,7 @@
 //! `vsr-kv force`: makes a replica a group of its own after the majority is lost.
 
 use super::{
-    Force, OfflineError, confirm, names, restore::restore_from, say, survivors::Survivors, with_history,
+    Force, OfflineError, confirm, names, print, restore::restore_from, survivors::Survivors, with_history,
 };
 use crate::{
     serve::{Flags, OptionsError, secrets},
@@ -72,7 +72,7 @@ impl ForceFlags {
         let log = FileLog::new(&data);
         let found = super::inspect::read(&log)?;
         if log.is_interrupted() {
-            say("An earlier force was interrupted after its commit point. It is completed now.\n");
+            print("An earlier force was interrupted after its commit point. It is completed now.\n");
             return Ok(next_steps(&log.force(Store::default()).await?));
         }
         secrets::check(&data, security.as_ref())?;
@@ -81,7 +81,7 @@ impl ForceFlags {
             return Err(OfflineError::Alone { id: found.record.replica });
         }
         survivors.check().await?;
-        say(&consequences(&found, &survivors.other_voters(), &data));
+        print(&consequences(&found, &survivors.other_voters(), &data));
         if !yes {
             confirm()?;
             // The prompt may have been open for a long time.

@@ -1,6 +1,6 @@
 //! `vsr-kv restore` and `vsr-kv force --from`: create a new group from a backup or a copy.
 
-use super::{OfflineError, Restore, confirm, say, with_history};
+use super::{OfflineError, Restore, confirm, print, with_history};
 use crate::{
     backup::input_path,
     serve::{Peer, cluster_of},
@@ -32,7 +32,7 @@ pub(super) async fn restore_from(
         return Err(OfflineError::InUse { path: data.into() });
     }
     let (id, shown) = (peer.id, data.display());
-    say(&format!(
+    print(&format!(
         "{shown} becomes a new group of one replica, {id}, from {}. The original group is not affected.\n",
         from.display()
     ));

@@ -3,7 +3,7 @@
 //! One running replica is enough to refuse. It may be part of a serving group that the forced replica's record does not know, and its
 //! log cannot be compared while it runs. Only a replica that says that it is empty is harmless.
 
-use super::{OfflineError, names, say};
+use super::{OfflineError, names, print};
 use crate::serve::Peer;
 use std::{collections::BTreeSet, fmt};
 use tokio::task::JoinSet;
@@ -23,7 +23,7 @@ pub(super) struct Survivors {
 }
 
 /// What was found at an address.
-enum Answer {
+enum Finding {
     /// Nothing that could belong to the group, with the reason.
     Absent(String),
     Empty(ReplicaId),
@@ -35,7 +35,7 @@ enum Answer {
     Unknown(HandshakeError),
 }
 
-impl fmt::Display for Answer {
+impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Absent(reason) => f.write_str(reason),
@@ -104,41 +104,41 @@ impl Survivors {
         let mut answers: Vec<_> = answers.map(|(found, address)| (self.classify(found), address)).collect();
         answers.sort_by(|(_, one), (_, other)| one.cmp(other));
         for (answer, address) in &answers {
-            say(&format!("{address}: {answer}\n"));
+            print(&format!("{address}: {answer}\n"));
         }
         self.decide(answers)
     }
 
-    fn classify(&self, found: Result<Probe, ConnectionError>) -> Answer {
+    fn classify(&self, found: Result<Probe, ConnectionError>) -> Finding {
         match found {
             Ok(Probe { cluster, replica, .. }) if cluster != self.config.cluster => {
-                Answer::Absent(format!("{replica} of another cluster answers ({cluster})"))
+                Finding::Absent(format!("{replica} of another cluster answers ({cluster})"))
             }
-            Ok(Probe { replica, is_empty: true, .. }) => Answer::Empty(replica),
+            Ok(Probe { replica, is_empty: true, .. }) => Finding::Empty(replica),
             Ok(Probe { replica: id, incarnation, .. }) => {
                 let is_listed =
                     |incarnation| self.memberships.iter().any(|it| it.lists(Member { id, incarnation }));
-                if incarnation.is_some_and(is_listed) { Answer::Member(id) } else { Answer::Unlisted(id) }
+                if incarnation.is_some_and(is_listed) { Finding::Member(id) } else { Finding::Unlisted(id) }
             }
             // Even an answer that looks like another protocol may be a TLS error of a replica.
-            Err(ConnectionError::Handshake { error, .. }) => Answer::Unknown(error),
-            Err(error) => Answer::Absent(format!("no answer ({error})")),
+            Err(ConnectionError::Handshake { error, .. }) => Finding::Unknown(error),
+            Err(error) => Finding::Absent(format!("no answer ({error})")),
         }
     }
 
-    fn decide(&self, answers: Vec<(Answer, String)>) -> Result<(), OfflineError> {
+    fn decide(&self, answers: Vec<(Finding, String)>) -> Result<(), OfflineError> {
         let (mut members, mut running, mut unknown) = (BTreeSet::new(), Vec::new(), None);
         for (answer, address) in answers {
             match answer {
-                Answer::Member(id) => {
+                Finding::Member(id) => {
                     members.insert(id);
                     running.push(Peer { id, address });
                 }
-                Answer::Unlisted(id) => running.push(Peer { id, address }),
-                Answer::Unknown(error) if !self.assumed_lost.contains(&address) => {
+                Finding::Unlisted(id) => running.push(Peer { id, address }),
+                Finding::Unknown(error) if !self.assumed_lost.contains(&address) => {
                     unknown.get_or_insert(OfflineError::Unidentified { address, error });
                 }
-                Answer::Absent(_) | Answer::Empty(_) | Answer::Unknown(_) => {}
+                Finding::Absent(_) | Finding::Empty(_) | Finding::Unknown(_) => {}
             }
         }
         let has_majority = |membership: &Membership| {

@@ -1,12 +1,13 @@
 //! The port for people, probes and Prometheus: HTTP, to read only.
 
-use super::{Options, state::State};
+use super::{Options, state::ProcessState};
 use crate::{
     http::{
-        self, Answer, Asker, PROMETHEUS, Site, TEXT, is_called_by_address, looks_proxied, response, told,
+        self, Caller, PROMETHEUS, ResponseBody, Site, TEXT, full_response, is_called_by_address,
+        looks_proxied, response,
     },
     live::{self, Live},
-    server::{Guesses, Password},
+    server::{AuthThrottle, Password},
     tls::Tls,
 };
 use hyper::{
@@ -24,19 +25,19 @@ const JSON: HeaderValue = HeaderValue::from_static("application/json");
 /// What it answers from.
 #[derive(Clone, Debug)]
 pub(super) struct Admin {
-    pub(super) state: Arc<State>,
+    pub(super) state: Arc<ProcessState>,
     pub(super) live: Live,
     /// Nothing, where somebody else shows the metrics of this process.
     pub(super) metrics: Option<Metrics>,
     /// What is needed to read data.
-    key: Option<Key>,
+    key: Option<Credential>,
     tls: Option<Tls>,
-    guesses: Arc<Guesses>,
+    auth_throttle: Arc<AuthThrottle>,
 }
 
-/// What somebody must know.
+/// The secret that requests for data must present.
 #[derive(Clone, Debug)]
-enum Key {
+enum Credential {
     /// A token for this port.
     Token(Password),
     /// What clients must know, here as at their own port.
@@ -44,47 +45,56 @@ enum Key {
 }
 
 impl Admin {
-    pub(super) fn new(options: &Options, state: Arc<State>, live: Live, metrics: Option<Metrics>) -> Self {
-        let token = options.admin_token.clone().map(Key::Token);
-        let key = token.or_else(|| options.settings.requirepass.clone().map(Key::Password));
-        Self { state, live, metrics, key, tls: options.access.tls.clone(), guesses: Arc::default() }
+    pub(super) fn new(
+        options: &Options,
+        state: Arc<ProcessState>,
+        live: Live,
+        metrics: Option<Metrics>,
+    ) -> Self {
+        let token = options.admin_token.clone().map(Credential::Token);
+        let key = token.or_else(|| options.settings.requirepass.clone().map(Credential::Password));
+        Self { state, live, metrics, key, tls: options.access.tls.clone(), auth_throttle: Arc::default() }
     }
 }
 
 /// Answers until it is dropped.
 pub(super) async fn serve(listener: TcpListener, admin: Admin) {
     let tls = admin.tls.clone();
-    let site = Site::new(move |request, asker| {
+    let site = Site::new(move |request, caller| {
         let admin = admin.clone();
-        async move { admin.answer(&request, asker).await }
+        async move { admin.answer(&request, caller).await }
     });
     http::serve(listener, tls, site, pending()).await;
 }
 
 impl Admin {
-    async fn answer(&self, request: &Request<Incoming>, asker: Asker) -> Response<Answer> {
+    async fn answer(&self, request: &Request<Incoming>, caller: Caller) -> Response<ResponseBody> {
         // hyper leaves the body of an answer to HEAD away.
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
         match request.uri().path() {
             "/" | "/live" | "/healthz" | "/readyz" | "/status" | "/metrics" | "/backup" if !is_read => {
                 let text = "only GET and HEAD are answered here\n";
-                let mut response = told(StatusCode::METHOD_NOT_ALLOWED, TEXT, text);
+                let mut response = full_response(StatusCode::METHOD_NOT_ALLOWED, TEXT, text);
                 response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
                 response
             }
             "/" => live::page(),
-            "/live" => self.live.feed(request, asker),
+            "/live" => self.live.feed(request, caller),
             "/healthz" => verdict(self.state.health()),
             "/readyz" => verdict(self.state.readiness().await),
-            "/status" => told(StatusCode::OK, JSON, format!("{:#}\n", self.state.report().await)),
+            "/status" => full_response(StatusCode::OK, JSON, format!("{:#}\n", self.state.report().await)),
             "/metrics" => match &self.metrics {
-                Some(metrics) => told(StatusCode::OK, PROMETHEUS, metrics.render()),
-                None => told(StatusCode::NOT_FOUND, TEXT, "this process does not show its metrics here\n"),
+                Some(metrics) => full_response(StatusCode::OK, PROMETHEUS, metrics.render()),
+                None => full_response(
+                    StatusCode::NOT_FOUND,
+                    TEXT,
+                    "this process does not show its metrics here\n",
+                ),
             },
             // Nobody needs a copy of the state for its head.
-            "/backup" if *request.method() == Method::HEAD => told(StatusCode::OK, BINARY, ""),
-            "/backup" => self.backup(request, asker).await,
-            _ => told(
+            "/backup" if *request.method() == Method::HEAD => full_response(StatusCode::OK, BINARY, ""),
+            "/backup" => self.backup(request, caller).await,
+            _ => full_response(
                 StatusCode::NOT_FOUND,
                 TEXT,
                 "there are /, /live, /healthz, /readyz, /status, /metrics and /backup\n",
@@ -92,35 +102,35 @@ impl Admin {
         }
     }
 
-    async fn check(&self, guess: Option<&[u8]>, from: IpAddr) -> Result<(), Response<Answer>> {
+    async fn check(&self, guess: Option<&[u8]>, from: IpAddr) -> Result<(), Response<ResponseBody>> {
         let (real, text) = match &self.key {
             None => return Ok(()),
-            Some(Key::Token(token)) => (
+            Some(Credential::Token(token)) => (
                 token,
                 "a token is needed: that of --admin-token-file, in the environment as VSR_ADMIN_TOKEN\n",
             ),
-            Some(Key::Password(password)) => (
+            Some(Credential::Password(password)) => (
                 password,
                 "a password is needed: that of --requirepass, in the environment as REDISCLI_AUTH\n",
             ),
         };
-        let Some(guess) = guess else { return Err(told(StatusCode::UNAUTHORIZED, TEXT, text)) };
+        let Some(guess) = guess else { return Err(full_response(StatusCode::UNAUTHORIZED, TEXT, text)) };
         let is_right = real.is(guess);
-        let Ok(turn) = self.guesses.attempt(from, b"", guess, is_right) else {
+        let Ok(turn) = self.auth_throttle.attempt(from, b"", guess, is_right) else {
             let text = "too many wrong passwords or tokens came from this address: try again later\n";
-            return Err(told(StatusCode::TOO_MANY_REQUESTS, TEXT, text));
+            return Err(full_response(StatusCode::TOO_MANY_REQUESTS, TEXT, text));
         };
         sleep_until(turn).await;
-        if is_right { Ok(()) } else { Err(told(StatusCode::UNAUTHORIZED, TEXT, text)) }
+        if is_right { Ok(()) } else { Err(full_response(StatusCode::UNAUTHORIZED, TEXT, text)) }
     }
 
     /// Returns why a request for data is refused because of where it comes from.
-    fn check_origin(&self, request: &Request<Incoming>, asker: &Asker) -> Result<(), &'static str> {
+    fn check_origin(&self, request: &Request<Incoming>, caller: &Caller) -> Result<(), &'static str> {
         let is_local = match (&self.tls, &self.key) {
-            (Some(_), Some(Key::Token(_))) => return Ok(()),
+            (Some(_), Some(Credential::Token(_))) => return Ok(()),
             // The certificate rules out DNS rebinding, and forces clients to use the name in it.
-            (Some(_), _) => asker.address.is_loopback() || asker.is_at_own_address,
-            (None, _) => asker.address.is_loopback() && is_called_by_address(request.headers()),
+            (Some(_), _) => caller.address.is_loopback() || caller.is_at_own_address,
+            (None, _) => caller.address.is_loopback() && is_called_by_address(request.headers()),
         };
         if looks_proxied(request) {
             return Err(
@@ -131,28 +141,28 @@ impl Admin {
     }
 
     /// All else here shows no data, so this port may be open to more people than that of the clients.
-    async fn backup(&self, request: &Request<Incoming>, asker: Asker) -> Response<Answer> {
-        if let Err(why) = self.check_origin(request, &asker) {
+    async fn backup(&self, request: &Request<Incoming>, caller: Caller) -> Response<ResponseBody> {
+        if let Err(why) = self.check_origin(request, &caller) {
             let text = format!(
                 "{why}: run `vsr-kv backup` on the replica's machine, or start the replica with TLS and --admin-token-file\n"
             );
-            return told(StatusCode::FORBIDDEN, TEXT, text);
+            return full_response(StatusCode::FORBIDDEN, TEXT, text);
         }
         let guess =
             request.headers().get(AUTHORIZATION).and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
-        if let Err(refusal) = self.check(guess, asker.address).await {
+        if let Err(refusal) = self.check(guess, caller.address).await {
             return refusal;
         }
-        match self.state.copy(asker.patience).await {
+        match self.state.copy(caller.timer).await {
             Ok(copy) => response(StatusCode::OK, BINARY, copy),
-            Err(reason) => told(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{reason}\n")),
+            Err(reason) => full_response(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{reason}\n")),
         }
     }
 }
 
-fn verdict(verdict: Result<(), String>) -> Response<Answer> {
+fn verdict(verdict: Result<(), String>) -> Response<ResponseBody> {
     match verdict {
-        Ok(()) => told(StatusCode::OK, TEXT, "ok\n"),
-        Err(reason) => told(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{reason}\n")),
+        Ok(()) => full_response(StatusCode::OK, TEXT, "ok\n"),
+        Err(reason) => full_response(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{reason}\n")),
     }
 }

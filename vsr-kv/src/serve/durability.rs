@@ -60,8 +60,8 @@ mod tests {
             assert_eq!(text.parse::<StoredWhen>().expect(text).to_string(), text);
         }
         for text in ["", "Sync", "interval", "interval=", "interval=0s", "interval=fast", "100ms"] {
-            let told = text.parse::<StoredWhen>().expect_err(text).to_string();
-            assert!(told.contains(&format!("`{text}`")) && told.contains("interval=100ms"), "{told}");
+            let error = text.parse::<StoredWhen>().expect_err(text).to_string();
+            assert!(error.contains(&format!("`{text}`")) && error.contains("interval=100ms"), "{error}");
         }
     }
 }

@@ -162,7 +162,7 @@ pub enum OptionsError {
         /// The peers.
         known: String,
     },
-    /// Nobody can listen there.
+    /// An address of `--join` is malformed.
     #[error("--join {text}: {what}; it is like `10.0.0.1:7400`")]
     Join {
         /// As given.
@@ -213,7 +213,7 @@ pub enum OptionsError {
     /// The replica had a secret or a certificate.
     #[error(
         "this replica was started with a secret or a certificate for its peers, and there is none now: give --peer-secret-file or \
-         --peer-cert-file, or the file of `serve` with --config; remove {} to go on without", path.display()
+         --peer-cert-file, or the file of `serve` with --config; remove {} to start without one", path.display()
     )]
     Unsecured {
         /// What says so.

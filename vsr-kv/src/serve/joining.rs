@@ -3,7 +3,7 @@
 use super::{
     Options, Peer, ServeError,
     admin::{self, Admin},
-    state::{Phase, State},
+    state::{Phase, ProcessState},
 };
 use crate::live::{Journal, Live};
 use std::{collections::HashMap, io, sync::Arc, time::Duration};
@@ -40,7 +40,7 @@ pub(super) async fn find_group(
         error,
     };
     let listener = duplicate(admin).map_err(failed)?;
-    let state = Arc::new(State::new(options, None));
+    let state = Arc::new(ProcessState::new(options, None));
     state.enter(Phase::Joining(format!("asking {}", options.join.join(", "))));
     let site = Admin::new(options, state.clone(), Live::new(Journal::default(), None, None), metrics);
     let (cluster, member) = tokio::select! {
@@ -59,7 +59,7 @@ fn duplicate(listener: &TcpListener) -> io::Result<TcpListener> {
     TcpListener::from_std(socket.into())
 }
 
-async fn wait_for_member(options: &Options, state: &State) -> (ClusterId, Peer) {
+async fn wait_for_member(options: &Options, state: &ProcessState) -> (ClusterId, Peer) {
     let mut logged = HashMap::new();
     loop {
         let mut failures = Vec::new();

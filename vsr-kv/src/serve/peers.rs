@@ -72,8 +72,8 @@ mod tests {
         for text in
             ["127.0.0.1:7400", "x=h:1", "-1=h:1", "0=h", "0=:7400", "0=h:0", "0=h:70000", "0=h:x", "0= h:1"]
         {
-            let told = text.parse::<Peer>().expect_err(text).to_string();
-            assert!(told.contains(text) && told.contains("0=127.0.0.1:7400"), "{told}");
+            let error = text.parse::<Peer>().expect_err(text).to_string();
+            assert!(error.contains(text) && error.contains("0=127.0.0.1:7400"), "{error}");
         }
     }
 

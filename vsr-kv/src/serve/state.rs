@@ -1,7 +1,7 @@
 //! What can be asked of the replica from outside, at any moment of its life.
 
-use super::{Options, Peer, StoredWhen, copy::Copy, refusals};
-use crate::{http::Patience, store::Store, told};
+use super::{Options, Peer, StoredWhen, backup_body::BackupBody, refusals};
+use crate::{error_message, http::IdleTimer, store::Store};
 use serde_json::{Value, json};
 use std::{
     path::PathBuf,
@@ -31,7 +31,7 @@ pub(super) enum Phase {
 }
 
 #[derive(Debug)]
-pub(super) struct State {
+pub(super) struct ProcessState {
     id: ReplicaId,
     cluster: ClusterId,
     peers: Vec<Peer>,
@@ -43,7 +43,7 @@ pub(super) struct State {
     phase: Mutex<Phase>,
 }
 
-impl State {
+impl ProcessState {
     pub(super) fn new(options: &Options, tcp: Option<Arc<Tcp>>) -> Self {
         Self {
             id: options.id,
@@ -70,7 +70,7 @@ impl State {
     pub(super) fn health(&self) -> Result<(), String> {
         match self.phase() {
             Phase::Running(replica) => match replica.status().health {
-                Health::Failed(error) => Err(told(&error)),
+                Health::Failed(error) => Err(error_message(&error)),
                 _ => Ok(()),
             },
             Phase::Joining(_) | Phase::Starting | Phase::Stopping(_) => Ok(()),
@@ -92,14 +92,16 @@ impl State {
                 NotReady::Protocol(Unready::Forming) => self.tcp.as_deref().map(refusals).unwrap_or_default(),
                 _ => Vec::new(),
             };
-            refusals.into_iter().fold(told(&reason), |text, (_, refusal)| format!("{text}; {refusal}"))
+            refusals
+                .into_iter()
+                .fold(error_message(&reason), |text, (_, refusal)| format!("{text}; {refusal}"))
         })
     }
 
     /// The state of the group, as a file.
-    pub(super) async fn copy(&self, patience: Patience) -> Result<Copy, String> {
+    pub(super) async fn copy(&self, timer: IdleTimer) -> Result<BackupBody, String> {
         match self.phase() {
-            Phase::Running(replica) => Copy::make(&replica, &self.data, patience).await,
+            Phase::Running(replica) => BackupBody::make(&replica, &self.data, timer).await,
             Phase::Joining(_) | Phase::Starting => {
                 Err("the replica is starting: ask again, or ask another one".into())
             }
@@ -109,9 +111,9 @@ impl State {
 
     /// Who belongs to the group, and where each listens: as the group says, or as this replica was told at its start.
     fn members(&self, now: &Membership) -> Vec<(ReplicaId, Option<String>)> {
-        let told = |id| self.peers.iter().find(|peer| peer.id == id).map(|peer| peer.address.clone());
+        let configured = |id| self.peers.iter().find(|peer| peer.id == id).map(|peer| peer.address.clone());
         let place = |id| now.place(id).map(|place| place.replicas.clone()).filter(|place| !place.is_empty());
-        let members = now.everybody().map(|it| (it.id, place(it.id).or_else(|| told(it.id))));
+        let members = now.everybody().map(|it| (it.id, place(it.id).or_else(|| configured(it.id))));
         let first = self.peers.iter().map(|peer| (peer.id, Some(peer.address.clone())));
         if now.members.is_empty() { first.collect() } else { members.collect() }
     }
@@ -134,8 +136,8 @@ impl State {
         let behind = inside.as_ref().map(|inside| inside.behind.clone());
         // What is told elsewhere, too, and of a replica that tells nothing any more.
         let mut inside = json!(inside);
-        for told in ["protocol", "behind", "storage_stalled"] {
-            inside.as_object_mut().and_then(|inside| inside.remove(told));
+        for field in ["protocol", "behind", "storage_stalled"] {
+            inside.as_object_mut().and_then(|inside| inside.remove(field));
         }
         let heard = status
             .as_ref()

@@ -4,7 +4,7 @@ use super::{
     Flags, Options,
     admin::{self, Admin},
     exposure,
-    state::{Phase, State},
+    state::{Phase, ProcessState},
 };
 use crate::{
     live::{Journal, Live},
@@ -37,7 +37,7 @@ fn who_can_be_reached_from_other_machines_is_told_port_by_port() {
             options.settings.requirepass = has_password.then(|| "secret".to_owned().into());
             options
         };
-        for (peers, redis, admin, has_password, told) in [
+        for (peers, redis, admin, has_password, expected) in [
             (here, here_6, here, false, &[][..]),
             (here_6, here, here_6, true, &[]),
             (open, here, here, true, &["asks nobody who he is: whoever reaches it can change the data"]),
@@ -47,9 +47,9 @@ fn who_can_be_reached_from_other_machines_is_told_port_by_port() {
             (open, open, open, false, &["port for replicas", "no --requirepass", "the admin port"]),
         ] {
             let warnings: Vec<_> = exposure([peers, redis, admin], &with(has_password)).collect();
-            assert_eq!(warnings.len(), told.len(), "{warnings:?}");
-            for ((address, warning), told) in warnings.into_iter().zip(told) {
-                assert!(address == open && warning.contains(told), "{address}: {warning}");
+            assert_eq!(warnings.len(), expected.len(), "{warnings:?}");
+            for ((address, warning), expected) in warnings.into_iter().zip(expected) {
+                assert!(address == open && warning.contains(expected), "{address}: {warning}");
             }
         }
         let secret = PeerSecurity::shared_secret([b's'; 32]).expect("long enough");
@@ -144,7 +144,7 @@ async fn a_replica_whose_disk_is_full_is_worth_keeping_but_not_ready_until_there
     let config = TcpConfig::of(&options.config, id, [id]);
     let book = DnsAddresses::new([(id, "127.0.0.1:1".to_owned())]);
     let tcp = Tcp::listen(listener().await, config, book).expect("valid settings");
-    let state = Arc::new(State::new(&options, Some(Arc::new(tcp))));
+    let state = Arc::new(ProcessState::new(&options, Some(Arc::new(tcp))));
     let port = listener().await;
     let admin = port.local_addr().expect("a bound socket");
     let mut served = JoinSet::new();
@@ -170,10 +170,10 @@ async fn a_replica_whose_disk_is_full_is_worth_keeping_but_not_ready_until_there
         let full = get(admin, "/readyz").await;
         assert_eq!(full, (503, "the storage waits for room: the log cannot grow\n".to_owned()));
         assert_eq!(get(admin, "/healthz").await, fine, "another process would find the same disk");
-        let told = get(admin, "/status").await.1;
-        let told: serde_json::Value = serde_json::from_str(&told).expect("JSON");
+        let status = get(admin, "/status").await.1;
+        let status: serde_json::Value = serde_json::from_str(&status).expect("JSON");
         assert_eq!(
-            (&told["ready"], &told["storage"]["stalled"]),
+            (&status["ready"], &status["storage"]["stalled"]),
             (&false.into(), &"the log cannot grow".into())
         );
         disk.make_room();

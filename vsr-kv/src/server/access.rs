@@ -1,7 +1,7 @@
 //! Who may do what at a port for clients.
 
 use super::Password;
-use crate::command::{Command, Local, Run};
+use crate::command::{Command, Handler, Local};
 use crate::tls::Tls;
 use serde::Deserialize;
 use std::{str::FromStr, sync::Arc};
@@ -37,13 +37,13 @@ impl Access {
 /// Whether a reader may give a command. What is in no list changes something, or may.
 pub(super) fn is_for_readers(command: &Command, in_transaction: bool) -> bool {
     match command.run {
-        Run::Store(_) | Run::Composed(_) => command.flags.contains(&"readonly"),
-        Run::Transaction(_) => true,
+        Handler::Store(_) | Handler::Composed(_) => command.flags.contains(&"readonly"),
+        Handler::Transaction(_) => true,
         // A transaction would try passwords without a pause between them.
-        Run::Local(Local::Auth | Local::Hello) => !in_transaction,
+        Handler::Local(Local::Auth | Local::Hello) => !in_transaction,
         // The scripts of others.
-        Run::Local(which) => which != Local::Script,
-        Run::Script(_) | Run::Control(_) | Run::Order(_) => false,
+        Handler::Local(which) => which != Local::Script,
+        Handler::Script(_) | Handler::Control(_) | Handler::Order(_) => false,
     }
 }
 

@@ -14,23 +14,41 @@ pub trait Backend: Clone + Send + Sync + 'static {
     fn submit(&self, operation: Operation)
     -> impl Future<Output = Result<Self::Ticket, RequestError>> + Send;
 
-    /// Looks at the state beside the log. `read` may be run more than once, at several replicas; it changes nothing.
+    /// Reads the state without going through the log. The closure may run more than once, at several
+    /// replicas.
+    ///
+    /// Implement this method. The default exists only for backends that implement [`look`](Self::look)
+    /// instead.
+    fn read<T: Send + 'static>(
+        &self,
+        freshness: Freshness,
+        read: impl Fn(&Store) -> T + Send + Sync + 'static,
+    ) -> impl Future<Output = Result<T, RequestError>> + Send + 'static {
+        #[expect(deprecated, reason = "backends written for earlier releases implement only `look`")]
+        self.look(freshness, read)
+    }
+
+    /// The previous name of [`read`](Self::read).
+    #[deprecated(note = "renamed to `read`")]
     fn look<T: Send + 'static>(
         &self,
         freshness: Freshness,
         read: impl Fn(&Store) -> T + Send + Sync + 'static,
-    ) -> impl Future<Output = Result<T, RequestError>> + Send + 'static;
+    ) -> impl Future<Output = Result<T, RequestError>> + Send + 'static {
+        self.read(freshness, read)
+    }
 
-    /// Like [`look`](Self::look), for reads of keys that may expire. `read` also returns the first deadline of the keys that it saw.
+    /// Like [`read`](Self::read), for reads of keys that may expire. `read` also returns the first deadline
+    /// of the keys that it saw.
     ///
     /// The store's time moves only with the log, so after downtime it still shows keys that have expired. If the deadline has passed, a
     /// read that is not stale is repeated once the log has caught up.
-    fn look_unexpired<T: Send + 'static>(
+    fn read_unexpired<T: Send + 'static>(
         &self,
         freshness: Freshness,
         read: impl Fn(&Store) -> (T, Option<u64>) + Send + Sync + 'static,
     ) -> impl Future<Output = Result<T, RequestError>> + Send + 'static {
-        self.look(freshness, move |store| read(store).0)
+        self.read(freshness, move |store| read(store).0)
     }
 
     /// How many milliseconds replicated time is ahead of the time of day here: below zero, if it is behind. With `sure` an answer that is

@@ -11,7 +11,7 @@ use std::{
 
 /// What others may know of a connection.
 #[derive(Clone, Debug)]
-pub(super) struct Client {
+pub(super) struct ClientInfo {
     /// Never given twice by this front-end.
     pub(super) id: u64,
     pub(super) peer: SocketAddr,
@@ -23,14 +23,14 @@ pub(super) struct Client {
 }
 
 #[derive(Debug, Default)]
-struct Known {
+struct ClientTable {
     last_id: u64,
-    clients: BTreeMap<u64, Client>,
+    clients: BTreeMap<u64, ClientInfo>,
 }
 
 /// The connections by their numbers.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Clients(Arc<Mutex<Known>>);
+pub(super) struct Clients(Arc<Mutex<ClientTable>>);
 
 /// The place of a connection in the list, for as long as it lives.
 #[derive(Debug)]
@@ -40,16 +40,16 @@ pub(super) struct Registered {
 }
 
 impl Clients {
-    fn known(&self) -> MutexGuard<'_, Known> {
+    fn known(&self) -> MutexGuard<'_, ClientTable> {
         // Nothing panics between two changes that belong together.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn register(&self, peer: SocketAddr) -> (Registered, Client) {
+    pub(super) fn register(&self, peer: SocketAddr) -> (Registered, ClientInfo) {
         let mut known = self.known();
         known.last_id += 1;
         let id = known.last_id;
-        let client = Client {
+        let client = ClientInfo {
             id,
             peer,
             since: Instant::now(),
@@ -63,7 +63,7 @@ impl Clients {
     }
 
     /// Shows the others what a connection is now.
-    pub(super) fn publish(&self, client: &Client) {
+    pub(super) fn publish(&self, client: &ClientInfo) {
         if let Some(place) = self.known().clients.get_mut(&client.id) {
             place.clone_from(client);
         }
@@ -85,7 +85,7 @@ impl Drop for Registered {
     }
 }
 
-impl Client {
+impl ClientInfo {
     pub(super) fn write(&self, address: SocketAddr, text: &mut String) {
         // Writing to a String cannot fail.
         let _ = writeln!(

@@ -1,9 +1,9 @@
 //! Executes what is made of several operations as one: see [`draft`](crate::command::draft).
 
-use super::{Backend, Freshness, Shared};
+use super::{Backend, Freshness, ServerContext};
 use crate::command::{
     self, ErrorText,
-    draft::{self, Base, Draft, KEYS_MAX, Keys, Seen, Stop},
+    draft::{self, Base, Draft, KEYS_MAX, KeyState, Keys, Stop},
     script::{self, Budget, Interpreter, Script},
 };
 use crate::resp::{Protocol, Writer};
@@ -119,9 +119,9 @@ fn reply_bytes(reply: &Reply) -> usize {
 /// Commands of this kind that touch the same key take turns at a front-end: else those that come between each other would all begin
 /// again, and only one get on.
 #[derive(Debug)]
-pub(super) struct Turns(Vec<Mutex<()>>);
+pub(super) struct KeyLocks(Vec<Mutex<()>>);
 
-impl Default for Turns {
+impl Default for KeyLocks {
     fn default() -> Self {
         Self((0..256).map(|_| Mutex::default()).collect())
     }
@@ -173,25 +173,28 @@ impl Job {
     }
 
     /// Executes all of it, or nothing.
-    pub(super) async fn execute<B: Backend>(self, shared: &Shared<B>) -> Executed {
-        let turns = &shared.turns;
+    pub(super) async fn execute<B: Backend>(self, shared: &ServerContext<B>) -> Executed {
+        let key_locks = &shared.key_locks;
         let keys = self.actions.iter().filter_map(Action::key);
-        let mut places: Vec<usize> = keys.map(|key| place(key) % turns.0.len()).collect();
+        let mut places: Vec<usize> = keys.map(|key| place(key) % key_locks.0.len()).collect();
         // In one order for all, so that nobody waits for somebody who waits for him.
         places.sort_unstable();
         places.dedup();
         let mut held = Vec::new();
         for place in places {
-            held.push(turns.0[place].lock().await);
+            held.push(key_locks.0[place].lock().await);
         }
         match Arc::new(self).attempt(shared).await {
             Ok(executed) => executed,
-            Err(error) => Executed::Refused(shared.told(&error).into()),
+            Err(error) => Executed::Refused(shared.error_reply(&error).into()),
         }
     }
 
-    async fn attempt<B: Backend>(self: Arc<Self>, shared: &Shared<B>) -> Result<Executed, RequestError> {
-        let Shared { backend, scripts, .. } = shared;
+    async fn attempt<B: Backend>(
+        self: Arc<Self>,
+        shared: &ServerContext<B>,
+    ) -> Result<Executed, RequestError> {
+        let ServerContext { backend, scripts, .. } = shared;
         let has_script = self.actions.iter().any(|action| matches!(action, Action::Script(..)));
         let mut names: BTreeSet<Bytes> = self.watched.iter().map(|(key, _)| key.clone()).collect();
         names.extend(self.actions.iter().flat_map(Action::expected_keys).take(KEYS_MAX).cloned());
@@ -200,7 +203,7 @@ impl Job {
             // A view keeps old values in memory, so a script does not wait for a thread while it holds one.
             let needs_view = misses > MISSES_MAX;
             let early = if has_script && needs_view { Some(scripts.thread().await) } else { None };
-            let base = if needs_view { view(backend).await? } else { look(backend, &names).await? };
+            let base = if needs_view { view(backend).await? } else { read_keys(backend, &names).await? };
             if self
                 .watched
                 .iter()
@@ -267,18 +270,18 @@ fn place(key: &[u8]) -> usize {
     vsr_actor::vsr_core::checksum(key) as usize
 }
 
-async fn look<B: Backend>(backend: &B, names: &BTreeSet<Bytes>) -> Result<Base, RequestError> {
+async fn read_keys<B: Backend>(backend: &B, names: &BTreeSet<Bytes>) -> Result<Base, RequestError> {
     let names = names.clone();
     let read = move |store: &Store| {
-        let keys = names.iter().map(|key| (key.clone(), Seen::new(store, key))).collect();
+        let keys = names.iter().map(|key| (key.clone(), KeyState::new(store, key))).collect();
         (Base::Keys(keys), names.iter().filter_map(|key| store.deadline_of(key)).min())
     };
-    backend.look_unexpired(Freshness::Linearizable, read).await
+    backend.read_unexpired(Freshness::Linearizable, read).await
 }
 
 async fn view<B: Backend>(backend: &B) -> Result<Base, RequestError> {
     let read = |store: &Store| (Base::Store(store.view()), store.valid_until(&Operation::Size));
-    backend.look_unexpired(Freshness::Linearizable, read).await
+    backend.read_unexpired(Freshness::Linearizable, read).await
 }
 
 /// What time it is in the log: only an operation can tell. A key that lives for a moment within it does, under a name that nobody has.

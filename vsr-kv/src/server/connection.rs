@@ -7,35 +7,35 @@
 //! looked up together, and what writes waits for those before it. A read behind a write goes through the log in its place, so that it
 //! sees that write and no later one.
 
-mod form;
 mod guards;
 mod idle;
 mod output;
 mod queue;
 mod reads;
+mod reply_format;
 mod times;
 mod transactions;
 
 use super::{
-    Backend, Freshness, Shared, access,
+    Backend, Freshness, ServerContext, access,
     composed::{Action, Executed, Job},
     local,
     pace::{self, ARGUMENT_BYTES},
-    places::Place,
     scripts,
     session::{KeyCounts, Session},
+    slots::Slot,
     stopped,
     stream::{Reading, Stream, Writing},
     transaction::Queued,
     work,
 };
-use crate::command::{self, Command, ErrorText, Local, Run, Source, Step, script};
+use crate::command::{self, Command, ErrorText, Handler, Local, Source, Step, script};
 use crate::resp::{Parser, ProtocolError, Request, Writer};
 use crate::store::{Operation, Reply, Store};
 use bytes::{Bytes, BytesMut};
-use form::Form;
 use output::Output;
-use queue::{Answer, Queue};
+use queue::{ReadyReply, ReplyQueue};
+use reply_format::ReplyFormat;
 use std::{
     future::poll_fn,
     io,
@@ -61,16 +61,16 @@ const LINGER_BYTES_MAX: usize = 4 << 20;
 const COUNT_TIMEOUT: Duration = Duration::from_millis(200);
 
 pub(super) struct Connection<B: Backend> {
-    shared: Arc<Shared<B>>,
+    shared: Arc<ServerContext<B>>,
     session: Session,
     parser: Parser,
     input: BytesMut,
     input_ended: bool,
-    pending: Queue<B::Ticket>,
+    pending: ReplyQueue<B::Ticket>,
     out: Output,
     /// Not added to those of the front-end yet.
     commands: u64,
-    place: Place,
+    slot: Slot,
     /// Set while the connection is not authenticated.
     unauthenticated_since: Option<Instant>,
     /// Memory of the request that is being executed.
@@ -82,18 +82,18 @@ pub(super) struct Connection<B: Backend> {
 }
 
 impl<B: Backend> Connection<B> {
-    pub(super) fn new(shared: Arc<Shared<B>>, peer: SocketAddr, place: Place) -> Self {
+    pub(super) fn new(shared: Arc<ServerContext<B>>, peer: SocketAddr, slot: Slot) -> Self {
         let admitted = shared.settings.requirepass.is_none();
         let mut connection = Self {
             session: Session::new(peer, &shared.clients, admitted),
             parser: Parser::new(shared.settings.requests),
             input: BytesMut::new(),
             input_ended: false,
-            pending: Queue::new(),
+            pending: ReplyQueue::new(),
             out: Output::new(peer, shared.settings.pending_bytes_max, shared.kept_bytes.clone())
-                .within(shared.places.bytes_max),
+                .within(shared.slots.bytes_max),
             commands: 0,
-            place,
+            slot,
             unauthenticated_since: None,
             request_bytes: 0,
             work: 0,
@@ -116,7 +116,7 @@ impl<B: Backend> Connection<B> {
     async fn serve(&mut self, read: &mut Reading<'_>, write: &mut Writing<'_>) -> io::Result<()> {
         let mut stop = self.shared.stop.clone();
         // One for the whole connection: each new one would put itself into a list that all connections share.
-        let mut told_to_stop = pin!(stopped(&mut stop));
+        let mut stop_signal = pin!(stopped(&mut stop));
         let mut room = READ_BYTES_MIN;
         let mut has_yielded = false;
         loop {
@@ -157,7 +157,7 @@ impl<B: Backend> Connection<B> {
                         self.pending.note_input(count);
                     }
                 },
-                () = &mut told_to_stop, if !self.session.ends => self.session.ends = true,
+                () = &mut stop_signal, if !self.session.ends => self.session.ends = true,
             }
         }
     }
@@ -250,18 +250,18 @@ impl<B: Backend> Connection<B> {
             _ if self.session.transaction.is_some() && is_for_transactions(command.run) => {
                 self.queue(command, request, write).await?;
             }
-            Run::Transaction(step) => self.transaction(step, request, write).await?,
-            Run::Local(which) => self.local(which, request, write).await?,
-            Run::Store(parse) => match parse(request) {
+            Handler::Transaction(step) => self.transaction(step, request, write).await?,
+            Handler::Local(which) => self.local(which, request, write).await?,
+            Handler::Store(parse) => match parse(request) {
                 Err(text) => self.refuse(&text),
                 Ok(operation) => self.store(operation, write).await?,
             },
-            Run::Composed(run) => self.compose(Action::Composed(run, request.to_vec()), write).await?,
-            Run::Script(source) => match self.script(source, request) {
+            Handler::Composed(run) => self.compose(Action::Composed(run, request.to_vec()), write).await?,
+            Handler::Script(source) => match self.script(source, request) {
                 Err(text) => self.refuse(&text),
                 Ok(action) => self.compose(action, write).await?,
             },
-            Run::Control(parse) => match parse(request) {
+            Handler::Control(parse) => match parse(request) {
                 Err(text) => self.refuse(&text),
                 Ok(control) => {
                     let backend = self.shared.backend.clone();
@@ -270,7 +270,7 @@ impl<B: Backend> Connection<B> {
                     self.administer(run, write).await?;
                 }
             },
-            Run::Order(parse) => match parse(request) {
+            Handler::Order(parse) => match parse(request) {
                 Err(text) => self.refuse(&text),
                 Ok(order) => {
                     let backend = self.shared.backend.clone();
@@ -304,7 +304,7 @@ impl<B: Backend> Connection<B> {
     fn look_up(&self, request: &[Bytes]) -> Result<&'static Command, ErrorText> {
         let command = command::look_up(request);
         let needs_no_auth = |command: &Command| {
-            matches!(command.run, Run::Local(Local::Auth | Local::Hello | Local::Quit | Local::Reset))
+            matches!(command.run, Handler::Local(Local::Auth | Local::Hello | Local::Quit | Local::Reset))
         };
         if !self.session.admitted && !command.as_ref().is_ok_and(|command| needs_no_auth(command)) {
             return Err("NOAUTH Authentication required.".into());
@@ -319,14 +319,14 @@ impl<B: Backend> Connection<B> {
             )
             .into());
         }
-        if matches!(command.run, Run::Control(_)) && !self.shared.backend.is_dev() {
+        if matches!(command.run, Handler::Control(_)) && !self.shared.backend.is_dev() {
             return Err(format!("ERR {} works in dev mode only", command.name.to_uppercase()).into());
         }
         Ok(command)
     }
 
     /// Answers at once, at the right place in the order of replies.
-    fn answer(&mut self, write: impl FnOnce(&mut Session, &Shared<B>, &mut BytesMut)) {
+    fn answer(&mut self, write: impl FnOnce(&mut Session, &ServerContext<B>, &mut BytesMut)) {
         let mut late = BytesMut::new();
         let at_once = self.pending.is_empty();
         let out = if at_once { self.out.end() } else { &mut late };
@@ -385,7 +385,7 @@ impl<B: Backend> Connection<B> {
 
     /// After everything this connection did before.
     async fn execute(&mut self, job: Job, write: &mut Writing<'_>) -> io::Result<Executed> {
-        self.settle(write, Queue::is_empty).await?;
+        self.settle(write, ReplyQueue::is_empty).await?;
         let shared = self.shared.clone();
         self.work += work::WALK_BYTES;
         self.account().await;
@@ -396,7 +396,7 @@ impl<B: Backend> Connection<B> {
     async fn local(&mut self, which: Local, request: &[Bytes], write: &mut Writing<'_>) -> io::Result<()> {
         if matches!(which, Local::Read | Local::Reset) {
             // They speak of the reads before them, or change what those after them are.
-            self.settle(write, Queue::is_empty).await?;
+            self.settle(write, ReplyQueue::is_empty).await?;
             self.session.read_op = self.pending.read_op().unwrap_or(self.session.read_op);
         }
         if which == Local::Members {
@@ -421,8 +421,8 @@ impl<B: Backend> Connection<B> {
     /// For `INFO`: as this replica has them, which needs nobody else. Without a replica there is no number, and `INFO` answers all the same.
     async fn count_keys(&mut self, write: &mut Writing<'_>) -> io::Result<()> {
         let count = |store: &Store| (store.read(&Operation::Size), store.ending(), store.used_bytes());
-        let look = timeout(COUNT_TIMEOUT, self.shared.backend.look(Freshness::Stale, count));
-        self.session.keys = match self.meanwhile(pin!(look), write).await? {
+        let read = timeout(COUNT_TIMEOUT, self.shared.backend.read(Freshness::Stale, count));
+        self.session.keys = match self.meanwhile(pin!(read), write).await? {
             Ok(Ok((Reply::Int(count), expiring, bytes))) => Some(KeyCounts { count, expiring, bytes }),
             _ => None,
         };
@@ -430,11 +430,11 @@ impl<B: Backend> Connection<B> {
     }
 
     async fn store(&mut self, mut operation: Operation, write: &mut Writing<'_>) -> io::Result<()> {
-        let form = Form::new(self.session.protocol(), self.session.muted);
-        let form = match times::moved(&self.shared.backend, &mut operation).await {
-            Ok(times) => form.with_times(times),
+        let reply_format = ReplyFormat::new(self.session.protocol(), self.session.muted);
+        let reply_format = match times::moved(&self.shared.backend, &mut operation).await {
+            Ok(times) => reply_format.with_times(times),
             Err(error) => {
-                self.refuse(&self.shared.told(&error));
+                self.refuse(&self.shared.error_reply(&error));
                 return Ok(());
             }
         };
@@ -446,14 +446,14 @@ impl<B: Backend> Connection<B> {
             self.settle(write, |pending| !pending.has_writes()).await?;
         }
         if operation.is_read() && !self.pending.has_writes() {
-            self.pending.push_read(operation, form);
+            self.pending.push_read(operation, reply_format);
             return Ok(());
         }
         self.settle(write, |pending| !pending.has_reads()).await?;
-        self.submit(operation, form, write).await
+        self.submit(operation, reply_format, write).await
     }
 
-    /// Begins the next look at the state, if there is something to read and nothing before it is under way.
+    /// Starts the next batch of reads, unless an earlier command is still in flight.
     fn start_reads(&mut self) {
         let (shared, freshness) = (&self.shared, self.session.freshness);
         self.pending.start_reads(|operations| shared.read(freshness, operations));
@@ -461,7 +461,7 @@ impl<B: Backend> Connection<B> {
 
     /// Writes a reply. A large one is first counted as work and put back, so that the replica can run before it is copied: many
     /// connections may receive theirs at the same moment.
-    fn write(&mut self, answer: Answer) {
+    fn write(&mut self, answer: ReadyReply) {
         let bytes = answer.value_bytes();
         if !std::mem::take(&mut self.is_reply_counted) {
             self.work += bytes;
@@ -470,14 +470,14 @@ impl<B: Backend> Connection<B> {
                 return self.pending.put_back(answer);
             }
         }
-        answer.write(self.out.end(), |error| self.shared.told(error));
+        answer.write(self.out.end(), |error| self.shared.error_reply(error));
     }
 
     /// Takes replies until so few are pending.
     async fn settle(
         &mut self,
         write: &mut Writing<'_>,
-        enough: impl Fn(&Queue<B::Ticket>) -> bool,
+        enough: impl Fn(&ReplyQueue<B::Ticket>) -> bool,
     ) -> io::Result<()> {
         while !enough(&self.pending) {
             self.start_reads();
@@ -513,7 +513,12 @@ impl<B: Backend> Connection<B> {
         }
     }
 
-    async fn submit(&mut self, operation: Operation, form: Form, write: &mut Writing<'_>) -> io::Result<()> {
+    async fn submit(
+        &mut self,
+        operation: Operation,
+        reply_format: ReplyFormat,
+        write: &mut Writing<'_>,
+    ) -> io::Result<()> {
         let shared = self.shared.clone();
         let reservation = match self.reserve(&operation, write).await? {
             Ok(reservation) => reservation,
@@ -530,8 +535,8 @@ impl<B: Backend> Connection<B> {
             None => self.meanwhile(submitted, write).await?,
         };
         match result {
-            Ok(ticket) => self.pending.push_ticket(ticket, form.holding(reservation), size, writes),
-            Err(error) => self.refuse(&self.shared.told(&error)),
+            Ok(ticket) => self.pending.push_ticket(ticket, reply_format.holding(reservation), size, writes),
+            Err(error) => self.refuse(&self.shared.error_reply(&error)),
         }
         Ok(())
     }
@@ -542,7 +547,7 @@ impl<B: Backend> Connection<B> {
         command: impl Future<Output = Result<(), String>>,
         write: &mut Writing<'_>,
     ) -> io::Result<()> {
-        self.settle(write, Queue::is_empty).await?;
+        self.settle(write, ReplyQueue::is_empty).await?;
         match self.meanwhile(pin!(command), write).await? {
             Ok(()) => self.answer(|session, _, out| Writer::new(out, session.protocol()).simple("OK")),
             Err(text) => self.refuse(&text),
@@ -552,12 +557,16 @@ impl<B: Backend> Connection<B> {
 }
 
 /// Whether a command is queued between `MULTI` and `EXEC`, and not executed at once.
-fn is_for_transactions(run: Run) -> bool {
+fn is_for_transactions(run: Handler) -> bool {
     match run {
         // Watched keys count until `EXEC`, so `UNWATCH` is queued.
-        Run::Transaction(step) => step == Step::Unwatch,
-        Run::Local(which) => !matches!(which, Local::Quit | Local::Reset),
-        Run::Store(_) | Run::Composed(_) | Run::Script(_) | Run::Control(_) | Run::Order(_) => true,
+        Handler::Transaction(step) => step == Step::Unwatch,
+        Handler::Local(which) => !matches!(which, Local::Quit | Local::Reset),
+        Handler::Store(_)
+        | Handler::Composed(_)
+        | Handler::Script(_)
+        | Handler::Control(_)
+        | Handler::Order(_) => true,
     }
 }
 

@@ -7,19 +7,18 @@ use vsr_actor::{Outcome, RequestError};
 
 /// The word by which clients know what happened, and the whole text. `loading`: the replica of this front-end is not ready yet.
 pub(super) fn text(error: &RequestError, loading: bool) -> (&'static str, String) {
-    let told = error;
     match (error.outcome(), error) {
         (Outcome::NotExecuted, RequestError::Overloaded { .. } | RequestError::Behind { .. }) => {
-            ("TRYAGAIN", format!("TRYAGAIN {told}"))
+            ("TRYAGAIN", format!("TRYAGAIN {error}"))
         }
         (Outcome::NotExecuted, RequestError::NoPrimary { .. }) if loading => {
-            ("LOADING", format!("LOADING this replica is not ready yet: {told}"))
+            ("LOADING", format!("LOADING this replica is not ready yet: {error}"))
         }
         (Outcome::NotExecuted, RequestError::NoPrimary { .. } | RequestError::Stopped { .. }) => {
-            ("CLUSTERDOWN", format!("CLUSTERDOWN {told}"))
+            ("CLUSTERDOWN", format!("CLUSTERDOWN {error}"))
         }
-        (Outcome::NotExecuted, _) => ("ERR", format!("ERR {told}; it was not executed")),
-        (Outcome::Unknown, _) => ("UNKNOWNOUTCOME", format!("ERR UNKNOWNOUTCOME {told}")),
+        (Outcome::NotExecuted, _) => ("ERR", format!("ERR {error}; it was not executed")),
+        (Outcome::Unknown, _) => ("UNKNOWNOUTCOME", format!("ERR UNKNOWNOUTCOME {error}")),
     }
 }
 
@@ -32,7 +31,7 @@ mod tests {
     #[test]
     fn clients_are_told_to_retry_only_what_was_not_executed() {
         let waited = Duration::from_secs(1);
-        let told = [
+        let cases = [
             (RequestError::NoPrimary { waited, hint: None }, "CLUSTERDOWN "),
             (RequestError::Overloaded { waited }, "TRYAGAIN "),
             (RequestError::Behind { waited, hint: None }, "TRYAGAIN "),
@@ -43,14 +42,14 @@ mod tests {
             (RequestError::ReplyGone, "ERR UNKNOWNOUTCOME "),
             (RequestError::TooLarge { bytes: 2, bytes_max: 1 }, "ERR the operation has 2 bytes"),
         ];
-        for (error, start) in told {
-            let (word, told) = text(&error, false);
-            assert!(told.starts_with(start), "{told}");
-            assert!(told.split(' ').take(2).any(|it| it == word), "{word}: {told}");
+        for (error, start) in cases {
+            let (word, message) = text(&error, false);
+            assert!(message.starts_with(start), "{message}");
+            assert!(message.split(' ').take(2).any(|it| it == word), "{word}: {message}");
             // What may have been executed stays unknown, whatever the replica is doing.
             let start = if matches!(error, RequestError::NoPrimary { .. }) { "LOADING " } else { start };
-            let (_, told) = text(&error, true);
-            assert!(told.starts_with(start), "{told}");
+            let (_, message) = text(&error, true);
+            assert!(message.starts_with(start), "{message}");
         }
     }
 }

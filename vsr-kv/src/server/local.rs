@@ -3,7 +3,7 @@
 mod client;
 mod info;
 
-use super::{Backend, Freshness, MembersReport, Progress, Shared, session::Session};
+use super::{Backend, Freshness, MembersReport, Progress, ServerContext, session::Session};
 use crate::command::{self, ErrorText, Local, readable, wrong_arity};
 use crate::resp::{Protocol, Writer};
 use crate::store::glob;
@@ -24,7 +24,7 @@ pub(super) fn answer<B: Backend>(
     local: Local,
     words: &[Bytes],
     session: &mut Session,
-    shared: &Shared<B>,
+    shared: &ServerContext<B>,
     out: &mut BytesMut,
 ) {
     let result = match local {
@@ -101,7 +101,11 @@ fn writer<'a>(out: &'a mut BytesMut, session: &Session) -> Writer<'a> {
     Writer::new(out, session.protocol())
 }
 
-fn auth<B: Backend>(words: &[Bytes], session: &mut Session, shared: &Shared<B>) -> Result<(), ErrorText> {
+fn auth<B: Backend>(
+    words: &[Bytes],
+    session: &mut Session,
+    shared: &ServerContext<B>,
+) -> Result<(), ErrorText> {
     match words {
         [_, _] if shared.settings.requirepass.is_none() => {
             Err("ERR AUTH <password> called without any password configured for the default user. \
@@ -119,12 +123,12 @@ fn admit<B: Backend>(
     user: &[u8],
     password: &[u8],
     session: &mut Session,
-    shared: &Shared<B>,
+    shared: &ServerContext<B>,
 ) -> Result<(), ErrorText> {
     let knows = shared.settings.requirepass.as_ref().is_none_or(|known| known.is(password));
     let reader = shared.access.reader(user, password);
     let is_right = reader.is_some() || user == b"default" && knows;
-    let turn = shared.guesses.attempt(session.client.peer.ip(), user, password, is_right);
+    let turn = shared.auth_throttle.attempt(session.client.peer.ip(), user, password, is_right);
     session.verdict_at =
         Some(turn.map_err(|_| "ERR too many wrong passwords came from this address: try again later")?);
     if !is_right {
@@ -145,7 +149,7 @@ fn select(words: &[Bytes]) -> Result<(), ErrorText> {
 fn hello<B: Backend>(
     words: &[Bytes],
     session: &mut Session,
-    shared: &Shared<B>,
+    shared: &ServerContext<B>,
     out: &mut BytesMut,
 ) -> Result<(), ErrorText> {
     let mut protocol = session.protocol();
@@ -204,7 +208,11 @@ fn hello<B: Backend>(
     Ok(())
 }
 
-fn script<B: Backend>(words: &[Bytes], shared: &Shared<B>, writer: &mut Writer<'_>) -> Result<(), ErrorText> {
+fn script<B: Backend>(
+    words: &[Bytes],
+    shared: &ServerContext<B>,
+    writer: &mut Writer<'_>,
+) -> Result<(), ErrorText> {
     match (words[1].to_ascii_uppercase().as_slice(), &words[2..]) {
         (b"LOAD", [text]) => writer.bulk(shared.scripts.load(text)?.0.as_bytes()),
         (b"EXISTS", digests) => {
@@ -225,7 +233,11 @@ fn script<B: Backend>(words: &[Bytes], shared: &Shared<B>, writer: &mut Writer<'
     Ok(())
 }
 
-fn config<B: Backend>(words: &[Bytes], shared: &Shared<B>, writer: &mut Writer<'_>) -> Result<(), ErrorText> {
+fn config<B: Backend>(
+    words: &[Bytes],
+    shared: &ServerContext<B>,
+    writer: &mut Writer<'_>,
+) -> Result<(), ErrorText> {
     if !words[1].eq_ignore_ascii_case(b"GET") {
         let name = readable(&words[1], 16).to_uppercase();
         return Err(format!("ERR CONFIG {name} is not supported yet").into());
@@ -339,7 +351,7 @@ fn members(report: &MembersReport, tolerance: Option<&FaultTolerance>, writer: &
     }
 }
 
-fn status<B: Backend>(shared: &Shared<B>, writer: &mut Writer<'_>) {
+fn status<B: Backend>(shared: &ServerContext<B>, writer: &mut Writer<'_>) {
     let replicas = shared.backend.replicas();
     writer.array(replicas.len());
     for replica in replicas {

@@ -3,7 +3,7 @@
 //! Only the replica that the client is connected to decides. Every replica executes whatever is in the log, so replicas with different
 //! limits, or with none, cannot diverge.
 
-use super::{Backend, Freshness, Shared};
+use super::{Backend, Freshness, ServerContext};
 use crate::command::ErrorText;
 use crate::store::{Meter, Store};
 use std::{
@@ -55,7 +55,7 @@ impl Memory {
     }
 }
 
-impl<B: Backend> Shared<B> {
+impl<B: Backend> ServerContext<B> {
     /// Reserves room for a write that adds at most `growth` bytes, if that needs no waiting.
     pub(super) fn try_reserve(&self, growth: u64) -> Option<Reservation> {
         match &self.memory {
@@ -86,13 +86,13 @@ impl<B: Backend> Shared<B> {
             return Ok(());
         };
         // A backup may not yet have applied a delete that was acknowledged at another replica.
-        match self.backend.look(Freshness::Linearizable, Store::used_bytes).await {
+        match self.backend.read(Freshness::Linearizable, Store::used_bytes).await {
             Ok(used) if used <= memory.bytes_max => Ok(()),
             Ok(_) => {
                 self.counters.failed("OOM");
                 Err(OOM.into())
             }
-            Err(error) => Err(self.told(&error).into()),
+            Err(error) => Err(self.error_reply(&error).into()),
         }
     }
 

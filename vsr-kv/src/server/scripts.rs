@@ -1,6 +1,6 @@
 //! The script cache of a Redis port, and the threads that compile and run its scripts.
 
-use crate::command::{ErrorText, Local, Run, Source, script::Script};
+use crate::command::{ErrorText, Handler, Local, Source, script::Script};
 use bytes::Bytes;
 use std::{
     collections::{HashMap, VecDeque},
@@ -25,7 +25,7 @@ const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(super) struct Scripts {
-    known: Mutex<Known>,
+    known: Mutex<ScriptCache>,
     threads: Arc<Semaphore>,
 }
 
@@ -59,13 +59,13 @@ impl Thread {
 }
 
 #[derive(Debug, Default)]
-struct Known {
+struct ScriptCache {
     scripts: HashMap<String, Arc<Script>>,
     order: VecDeque<String>,
 }
 
 impl Scripts {
-    fn known(&self) -> MutexGuard<'_, Known> {
+    fn known(&self) -> MutexGuard<'_, ScriptCache> {
         // Nothing panics between two changes that belong together.
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -116,7 +116,7 @@ impl Scripts {
     }
 
     pub(super) fn forget(&self) {
-        *self.known() = Known::default();
+        *self.known() = ScriptCache::default();
     }
 
     /// What the first words of `EVAL` and `EVALSHA` name.
@@ -135,10 +135,12 @@ fn digest(text: &[u8]) -> String {
 }
 
 /// Returns the source in an `EVAL` or `SCRIPT LOAD` request.
-pub(super) fn source_in(run: Run, request: &[Bytes]) -> Option<&Bytes> {
+pub(super) fn source_in(run: Handler, request: &[Bytes]) -> Option<&Bytes> {
     match (run, request) {
-        (Run::Script(Source::Text), [_, text, ..]) => Some(text),
-        (Run::Local(Local::Script), [_, action, text]) if action.eq_ignore_ascii_case(b"LOAD") => Some(text),
+        (Handler::Script(Source::Text), [_, text, ..]) => Some(text),
+        (Handler::Local(Local::Script), [_, action, text]) if action.eq_ignore_ascii_case(b"LOAD") => {
+            Some(text)
+        }
         _ => None,
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{
     Freshness, MembersReport,
-    clients::{Client, Clients, Registered},
+    clients::{ClientInfo, Clients, Registered},
     transaction::Transaction,
 };
 use crate::resp::Protocol;
@@ -13,7 +13,7 @@ use std::{net::SocketAddr, sync::Arc};
 #[derive(Debug)]
 pub(super) struct Session {
     /// What others may know of it.
-    pub(super) client: Client,
+    pub(super) client: ClientInfo,
     /// Whether it may be served: it knows the password, or there is none.
     pub(super) admitted: bool,
     /// Who it is, if that is somebody who may only read.

@@ -1,6 +1,6 @@
 //! Keeps short commands that cause much work from stalling replicas. Work is counted in the steps of [`Store::work`].
 
-use super::{Backend, Freshness, Shared};
+use super::{Backend, Freshness, ServerContext};
 use crate::command::{
     ErrorText,
     draft::{TRANSACTION_STEPS_MAX, transaction_too_slow},
@@ -113,7 +113,7 @@ impl From<RequestError> for Failure {
 }
 
 /// Resolves to the replies, in the order of the operations, and the op that they reflect.
-pub(super) type Look = Pin<Box<dyn Future<Output = Result<(Vec<Reply>, u64), Failure>> + Send>>;
+pub(super) type ReadFuture = Pin<Box<dyn Future<Output = Result<(Vec<Reply>, u64), Failure>> + Send>>;
 
 async fn in_time<T>(turn: impl Future<Output = T>) -> Result<T, RequestError> {
     timeout(QUEUE_TIMEOUT, turn).await.map_err(|_| RequestError::Overloaded { waited: QUEUE_TIMEOUT })
@@ -124,27 +124,27 @@ fn stopped(_: JoinError) -> RequestError {
     RequestError::Stopped { outcome: Outcome::NotExecuted }
 }
 
-impl<B: Backend> Shared<B> {
-    /// Starts reads that share one look at the store. A walk must be alone among them.
-    pub(super) fn read(self: &Arc<Self>, freshness: Freshness, mut reads: Vec<Operation>) -> Look {
+impl<B: Backend> ServerContext<B> {
+    /// Starts reads that see the same state of the store. A walk must be alone among them.
+    pub(super) fn read(self: &Arc<Self>, freshness: Freshness, mut reads: Vec<Operation>) -> ReadFuture {
         if let Some(walk) = reads.pop_if(|read| read.is_walk()) {
             let walk = self.clone().walk(freshness, walk);
             return Box::pin(async move { walk.await.map(|(reply, op)| (vec![reply], op)) });
         }
         let bytes: usize = reads.iter().map(weight).sum();
-        let look = self.backend.look_unexpired(freshness, move |store: &Store| {
+        let read = self.backend.read_unexpired(freshness, move |store: &Store| {
             let replies = reads.iter().map(|read| store.read(read)).collect();
             ((replies, store.op()), reads.iter().filter_map(|read| store.valid_until(read)).min())
         });
         if bytes <= SMALL_READS_BYTES_MAX {
-            return Box::pin(async move { Ok(look.await?) });
+            return Box::pin(async move { Ok(read.await?) });
         }
         // The replica answers all reads that one quorum has confirmed in one go. A task, for the same reason as in `walk`.
         let shared = self.clone();
         let task = tokio::spawn(async move {
             let _room =
                 in_time(shared.large_reads.acquire_many(bytes.min(LARGE_READS_BYTES_MAX) as u32)).await?;
-            look.await
+            read.await
         });
         Box::pin(async move { Ok(task.await.map_err(stopped)??) })
     }
@@ -152,7 +152,7 @@ impl<B: Backend> Shared<B> {
     /// Executes `KEYS`, `SCAN` or `RANDOMKEY`. Also returns the op that the reply reflects.
     async fn walk(self: Arc<Self>, freshness: Freshness, walk: Operation) -> Result<(Reply, u64), Failure> {
         let cheap = walk.clone();
-        let inline = self.backend.look_unexpired(freshness, move |store| {
+        let inline = self.backend.read_unexpired(freshness, move |store| {
             let reply = (store.work(&cheap) <= INLINE_STEPS_MAX).then(|| (store.read(&cheap), store.op()));
             (reply, store.valid_until(&cheap))
         });
@@ -160,10 +160,10 @@ impl<B: Backend> Shared<B> {
             return Ok(reply);
         }
         // In a task, because a connection whose client reads slowly does not poll this future, and must not keep the lock.
-        tokio::spawn(self.walk_aside(freshness, walk)).await.map_err(stopped)?
+        tokio::spawn(self.walk_in_background(freshness, walk)).await.map_err(stopped)?
     }
 
-    async fn walk_aside(
+    async fn walk_in_background(
         self: Arc<Self>,
         freshness: Freshness,
         walk: Operation,
@@ -171,7 +171,7 @@ impl<B: Backend> Shared<B> {
         // One at a time, because a view keeps replaced values in memory.
         let turn = in_time(self.walker.clone().lock_owned()).await?;
         let view = |store: &Store| (store.view(), store.valid_until(&Operation::Size));
-        let view = self.backend.look_unexpired(freshness, view).await?;
+        let view = self.backend.read_unexpired(freshness, view).await?;
         let read = spawn_blocking(move || {
             let _turn = turn;
             match view.work(&walk) {
@@ -193,7 +193,7 @@ impl<B: Backend> Shared<B> {
         let _turn = in_time(self.estimated.lock()).await?;
         let transaction = Arc::new(transaction);
         let shared = transaction.clone();
-        let steps = self.backend.look(Freshness::Linearizable, move |store| store.work(&shared)).await?;
+        let steps = self.backend.read(Freshness::Linearizable, move |store| store.work(&shared)).await?;
         if steps > TRANSACTION_STEPS_MAX {
             return Err(Failure::Refused(transaction_too_slow(steps)));
         }

@@ -195,9 +195,9 @@ async fn a_failed_handshake_is_explained() {
 #[test]
 fn the_time_until_expiry_is_that_of_the_leaf_and_of_the_ca() {
     let files = Files::new("expiry");
-    let present = files.server(true).present();
+    let loaded = files.server(true).loaded();
     let before = SystemTime::now();
-    let left: Vec<_> = present.identity.seconds_left(present.trust.as_ref()).collect();
+    let left: Vec<_> = loaded.identity.seconds_left(loaded.trust.as_ref()).collect();
     let after = SystemTime::now();
     assert_eq!(left.len(), 2);
     for ((label, seconds), (expected, year)) in left.into_iter().zip([("leaf", 2070), ("ca", 2080)]) {

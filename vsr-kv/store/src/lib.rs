@@ -104,7 +104,7 @@ impl Store {
             Operation::Scan { .. } => usize::MAX,
             _ => REPLY_BYTES_MAX,
         };
-        self.look(operation, room).unwrap_or(Reply::Error(StoreError::NotARead))
+        self.try_read(operation, room).unwrap_or(Reply::Error(StoreError::NotARead))
     }
 
     /// The store as it is now, to be read elsewhere and later. It shares its entries, and costs as little as a snapshot.
@@ -141,7 +141,7 @@ impl Store {
 
     /// One operation, with a reply of at most `room` bytes: what would bring more is refused before it changes anything.
     fn execute(&mut self, operation: &Operation, room: usize) -> Reply {
-        if let Some(reply) = self.look(operation, room) {
+        if let Some(reply) = self.try_read(operation, room) {
             return reply;
         }
         if let Some(key) = operation.returns_value_of()
@@ -152,8 +152,8 @@ impl Store {
         self.change(operation)
     }
 
-    /// An operation that changes nothing; nothing, if it is another.
-    fn look(&self, operation: &Operation, room: usize) -> Option<Reply> {
+    /// Executes a read. Returns `None` if the operation is a write.
+    fn try_read(&self, operation: &Operation, room: usize) -> Option<Reply> {
         let keys = &self.keys;
         Some(match operation {
             Operation::Get { key } => match keys.get(key) {

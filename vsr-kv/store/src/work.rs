@@ -12,12 +12,12 @@ const HASHED_BYTES_PER_STEP: u64 = 16;
 
 /// A number of keys, and their total length.
 #[derive(Clone, Copy, Default)]
-struct Keys {
+struct KeyTotals {
     count: u64,
     bytes: u64,
 }
 
-impl Keys {
+impl KeyTotals {
     fn with(self, key: &[u8]) -> Self {
         Self { count: self.count + 1, bytes: self.bytes + key.len() as u64 }
     }
@@ -45,11 +45,11 @@ impl Store {
     pub fn work(&self, operation: &Operation) -> u64 {
         let Operation::Transaction { commands, .. } = operation else {
             let edited = operation.keys().take(operation.edits_in_place().into());
-            return self.walking(operation, Keys::default()) + self.hashing(edited);
+            return self.walking(operation, KeyTotals::default()) + self.hashing(edited);
         };
-        // Keys that the transaction creates are matched, too.
+        // KeyTotals that the transaction creates are matched, too.
         let writes = commands.iter().filter(|command| command.growth_max() > 0);
-        let created = writes.flat_map(Operation::keys).fold(Keys::default(), Keys::with);
+        let created = writes.flat_map(Operation::keys).fold(KeyTotals::default(), KeyTotals::with);
         let walking: u64 = commands.iter().map(|command| self.walking(command, created)).sum();
         let edited = commands.iter().filter(|command| command.edits_in_place()).flat_map(Operation::keys);
         walking + self.hashing(edited.collect::<BTreeSet<_>>().into_iter())
@@ -61,13 +61,13 @@ impl Store {
         bytes / HASHED_BYTES_PER_STEP
     }
 
-    fn walking(&self, operation: &Operation, created: Keys) -> u64 {
+    fn walking(&self, operation: &Operation, created: KeyTotals) -> u64 {
         let entries = self.keys.entries();
         match operation {
             // It fails before it matches anything.
             Operation::Keys { .. } if entries.len() > KEYS_MAX => 0,
             Operation::Keys { pattern } => {
-                let stored = Keys { count: entries.len() as u64, bytes: self.keys.size().keys };
+                let stored = KeyTotals { count: entries.len() as u64, bytes: self.keys.size().keys };
                 stored.steps(pattern) + created.steps(pattern)
             }
             Operation::Scan { cursor, count, pattern, .. } => {
@@ -75,7 +75,7 @@ impl Store {
                 let shards = self.scanned_shards(*cursor, *count);
                 let shards = entries.shards().take(shards.end).skip(shards.start);
                 let stored = shards.flat_map(|shard| shard.iter()).map(|(key, _)| key);
-                stored.fold(created, Keys::with).steps(pattern)
+                stored.fold(created, KeyTotals::with).steps(pattern)
             }
             Operation::RandomKey { .. } | Operation::Flush => SHARDS as u64,
             _ => 0,

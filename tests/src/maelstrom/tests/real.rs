@@ -21,8 +21,8 @@ fn config(seed: u64) -> vsr_actor::Config {
 }
 
 async fn drive(seed: u64, settings: Settings) -> Outcome {
-    let mut course = Course::new(seed, settings);
-    let (to, mut said) = mpsc::unbounded_channel();
+    let mut harness = Harness::new(seed, settings);
+    let (to, mut received) = mpsc::unbounded_channel();
     let (mut tasks, mut inputs) = (JoinSet::new(), Vec::new());
     for node in 0..settings.nodes {
         let (input, node_input) = duplex(PIPE_BYTES);
@@ -43,21 +43,21 @@ async fn drive(seed: u64, settings: Settings) -> Outcome {
     }
     let began = Instant::now();
     loop {
-        course.advance(began.elapsed());
-        for (node, line) in course.take_lines() {
+        harness.advance(began.elapsed());
+        for (node, line) in harness.take_lines() {
             inputs[node].write_all(format!("{line}\n").as_bytes()).await.expect("the node listens");
         }
-        let Some(due) = course.next_due() else { break };
-        if let Ok(said) = timeout_at(began + due, said.recv()).await {
-            let (node, line) = said.expect("this end is open");
-            course.hear(began.elapsed(), node, &line);
+        let Some(due) = harness.next_due() else { break };
+        if let Ok(received) = timeout_at(began + due, received.recv()).await {
+            let (node, line) = received.expect("this end is open");
+            harness.receive(began.elapsed(), node, &line);
         }
     }
     drop(inputs);
     while let Some(ended) = tasks.join_next().await {
         ended.expect("no node panics");
     }
-    course.into_outcome()
+    harness.into_outcome()
 }
 
 #[tokio::test(start_paused = true)]

@@ -26,7 +26,7 @@ impl Budget {
 }
 
 /// Charges the work of running scripts to a [`Budget`]. It must stay on one thread, because it reads that thread's CPU time.
-pub(super) struct Meter {
+pub(super) struct BudgetMeter {
     instructions: Cell<u64>,
     time: Duration,
     stopwatch: Stopwatch,
@@ -36,7 +36,7 @@ pub(super) struct Meter {
     reason: Cell<Option<Stop>>,
 }
 
-impl Meter {
+impl BudgetMeter {
     pub(super) fn new(budget: Budget) -> Self {
         Self {
             instructions: Cell::new(budget.instructions),

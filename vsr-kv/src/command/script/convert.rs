@@ -1,6 +1,6 @@
 //! Conversions between Lua values and the arguments and replies of commands.
 
-use super::budget::Meter;
+use super::budget::BudgetMeter;
 use crate::resp::Writer;
 use crate::store::Reply;
 use bytes::Bytes;
@@ -19,7 +19,7 @@ pub(super) fn words(
     values: &Table,
     count: usize,
     format: &Function,
-    meter: &Meter,
+    meter: &BudgetMeter,
 ) -> Result<Option<Vec<Bytes>>> {
     let mut words = Vec::with_capacity(count);
     let mut bytes = 0;
@@ -51,7 +51,7 @@ pub(super) fn words(
 pub(super) fn list<'a>(
     lua: &Lua,
     items: impl ExactSizeIterator<Item = Option<&'a Bytes>>,
-    meter: &Meter,
+    meter: &BudgetMeter,
 ) -> Result<Table> {
     let table = lua.create_table_with_capacity(items.len(), 0)?;
     for (index, item) in (1..).zip(items) {
@@ -71,7 +71,7 @@ pub(super) fn tagged(lua: &Lua, field: &str, text: &str) -> Result<Value> {
 }
 
 /// Converts the reply of a command for the script that called it.
-pub(super) fn from_reply(lua: &Lua, reply: &Reply, meter: &Meter) -> Result<Value> {
+pub(super) fn from_reply(lua: &Lua, reply: &Reply, meter: &BudgetMeter) -> Result<Value> {
     match reply {
         Reply::Ok => tagged(lua, "ok", "OK"),
         Reply::Int(number) => Ok(Value::Number(*number as f64)),
@@ -85,13 +85,13 @@ pub(super) fn from_reply(lua: &Lua, reply: &Reply, meter: &Meter) -> Result<Valu
 }
 
 /// Writes the result of a script as its reply: numbers are truncated, and a table ends at its first nil. No metamethod is called.
-pub(super) fn write_reply(value: &Value, writer: &mut Writer<'_>, meter: &Meter) -> Result<()> {
+pub(super) fn write_reply(value: &Value, writer: &mut Writer<'_>, meter: &BudgetMeter) -> Result<()> {
     ReplyWriter { writer, meter, bytes: VALUE_BYTES }.write(value, REPLY_DEPTH_MAX)
 }
 
 struct ReplyWriter<'a, 'b> {
     writer: &'a mut Writer<'b>,
-    meter: &'a Meter,
+    meter: &'a BudgetMeter,
     bytes: usize,
 }
 

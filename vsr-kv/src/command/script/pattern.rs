@@ -2,7 +2,7 @@
 //!
 //! Lua's own matcher calls no hook and has no depth limit: a pattern of 60 bytes can run for years, and a long one overflows the stack.
 
-use super::budget::Meter;
+use super::budget::BudgetMeter;
 use std::ops::Range;
 
 /// How many repetitions can be open for backtracking at once. Each takes a stack frame.
@@ -38,7 +38,7 @@ pub(super) fn search(
     subject: &[u8],
     pattern: &[u8],
     starts: Range<usize>,
-    meter: &Meter,
+    meter: &BudgetMeter,
 ) -> Result<Option<Match>, Error> {
     // In Lua 5.1 a pattern ends at its first zero byte.
     let pattern = &pattern[..memchr::memchr(0, pattern).unwrap_or(pattern.len())];
@@ -55,7 +55,7 @@ pub(super) fn search(
 struct Matcher<'a> {
     subject: &'a [u8],
     captures: Vec<Capture>,
-    meter: &'a Meter,
+    meter: &'a BudgetMeter,
     steps: usize,
 }
 

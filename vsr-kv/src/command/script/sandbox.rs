@@ -4,12 +4,12 @@
 
 use super::{
     Script,
-    budget::{Budget, Meter},
+    budget::{Budget, BudgetMeter},
     convert,
     pattern::{self, Capture},
 };
 use crate::command::{
-    Local, NONE, Run,
+    Handler, Local, NONE,
     draft::{Draft, Stop},
     find,
 };
@@ -33,7 +33,7 @@ const MEMORY_BYTES_MAX: usize = 32 << 20;
 const GARBAGE_BYTES_MAX: usize = 1 << 20;
 
 pub(super) struct Sandbox {
-    meter: Rc<Meter>,
+    meter: Rc<BudgetMeter>,
     /// `run` of `sandbox.lua`.
     run: Function,
     /// Lua's own `string.format`.
@@ -50,7 +50,7 @@ impl Sandbox {
         let lua = Lua::new_with(StdLib::STRING | StdLib::TABLE | StdLib::MATH, LuaOptions::new())?;
         let format = lua.globals().get::<Table>("string")?.get("format")?;
         let library = library(&lua)?;
-        let meter = Rc::new(Meter::new(budget));
+        let meter = Rc::new(BudgetMeter::new(budget));
         let run = library.call((
             MEMORY_BYTES_MAX,
             // NaN must not become a cost of zero.
@@ -149,14 +149,14 @@ fn library(lua: &Lua) -> Result<Function> {
 
 fn metered<A: FromLuaMulti, R: IntoLuaMulti>(
     lua: &Lua,
-    meter: &Rc<Meter>,
-    function: impl Fn(&Lua, &Meter, A) -> Result<R> + 'static,
+    meter: &Rc<BudgetMeter>,
+    function: impl Fn(&Lua, &BudgetMeter, A) -> Result<R> + 'static,
 ) -> Result<Function> {
     let meter = meter.clone();
     lua.create_function(move |lua, arguments| function(lua, &meter, arguments))
 }
 
-fn out_of_memory(meter: &Meter) -> mlua::Error {
+fn out_of_memory(meter: &BudgetMeter) -> mlua::Error {
     meter.exceed(&format!("{MEMORY_BYTES_MAX} bytes of memory"))
 }
 
@@ -167,16 +167,16 @@ fn internal(error: &mlua::Error) -> Stop {
 /// Scripts may call `TIME` and the commands that name their keys.
 fn is_supported(name: &[u8]) -> bool {
     find(name).is_some_and(|row| match row.run {
-        Run::Store(_) | Run::Composed(_) => row.keys != NONE,
-        Run::Local(local) => local == Local::Time,
-        Run::Transaction(_) | Run::Control(_) | Run::Order(_) | Run::Script(_) => false,
+        Handler::Store(_) | Handler::Composed(_) => row.keys != NONE,
+        Handler::Local(local) => local == Local::Time,
+        Handler::Transaction(_) | Handler::Control(_) | Handler::Order(_) | Handler::Script(_) => false,
     })
 }
 
 /// Searches after the first `skip` bytes. Returns what `string.find` does, or `false` and the error of a malformed pattern.
 fn search(
     lua: &Lua,
-    meter: &Meter,
+    meter: &BudgetMeter,
     (subject, pattern, skip, may_anchor): (LuaString, LuaString, usize, bool),
 ) -> Result<MultiValue> {
     let (subject, pattern) = (subject.as_bytes(), pattern.as_bytes());
@@ -205,7 +205,7 @@ fn search(
 /// Returns the position of `needle` after the first `skip` bytes. Lua's own search is quadratic.
 fn search_plain(
     _: &Lua,
-    _: &Meter,
+    _: &BudgetMeter,
     (subject, needle, skip): (LuaString, LuaString, usize),
 ) -> Result<Option<usize>> {
     let subject = subject.as_bytes();
@@ -214,7 +214,7 @@ fn search_plain(
 }
 
 /// Returns a sorted copy of a list of distinct strings.
-fn sorted(lua: &Lua, meter: &Meter, list: Table) -> Result<Table> {
+fn sorted(lua: &Lua, meter: &BudgetMeter, list: Table) -> Result<Table> {
     let mut names = Vec::new();
     for name in list.sequence_values::<LuaString>() {
         meter.spend(1)?;
@@ -224,7 +224,7 @@ fn sorted(lua: &Lua, meter: &Meter, list: Table) -> Result<Table> {
     convert::list(lua, names.iter().map(Some), meter)
 }
 
-fn sha1(_: &Lua, meter: &Meter, text: LuaString) -> Result<String> {
+fn sha1(_: &Lua, meter: &BudgetMeter, text: LuaString) -> Result<String> {
     let mut hasher = sha1_smol::Sha1::new();
     for chunk in text.as_bytes().chunks(4096) {
         meter.spend(chunk.len() as u64 / 64)?;

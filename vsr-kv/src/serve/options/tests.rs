@@ -78,12 +78,12 @@ fn secrets_are_in_files_that_flags_and_file_name_alike() {
 
 #[test]
 fn it_runs_on_as_many_threads_as_it_was_told() {
-    for (told, workers) in [("", 1), ("--threads 1", 1), ("--threads 3", 3)] {
-        let options = flags(&format!("--id 0 {GROUP} --data d {told}")).complete().expect("complete");
+    for (flag, workers) in [("", 1), ("--threads 1", 1), ("--threads 3", 3)] {
+        let options = flags(&format!("--id 0 {GROUP} --data d {flag}")).complete().expect("complete");
         let runtime = options.runtime().expect("threads");
-        assert_eq!(runtime.metrics().num_workers(), workers, "{told}");
+        assert_eq!(runtime.metrics().num_workers(), workers, "{flag}");
         let several = runtime.handle().runtime_flavor() == runtime::RuntimeFlavor::MultiThread;
-        assert_eq!(several, workers > 1, "{told}");
+        assert_eq!(several, workers > 1, "{flag}");
     }
     assert!(Line::try_parse_from(["serve", "--threads", "0"]).is_err(), "at least one thread is needed");
 }
@@ -106,7 +106,7 @@ fn what_is_not_given_is_the_safe_choice() {
 
 #[test]
 fn what_does_not_fit_is_named() {
-    for (line, told) in [
+    for (line, expected) in [
         (String::from(""), "id is missing: give --id"),
         ("--id 0".into(), "peer is missing"),
         (format!("--id 0 {GROUP}"), "data is missing"),
@@ -137,13 +137,13 @@ fn what_does_not_fit_is_named() {
         ),
     ] {
         let error = flags(&line).complete().expect_err(&line).to_string();
-        assert!(error.contains(told), "{line}: {error}");
+        assert!(error.contains(expected), "{line}: {error}");
     }
 }
 
 #[test]
 fn a_file_with_a_key_that_is_none_is_refused_by_its_name() {
-    for (text, told) in [
+    for (text, expected) in [
         ("id = 0\npears = []", "pears"),
         ("config = \"other.toml\"", "config"),
         ("id = \"zero\"", "id"),
@@ -153,7 +153,7 @@ fn a_file_with_a_key_that_is_none_is_refused_by_its_name() {
         ("id = ", "TOML parse error"),
     ] {
         let error = toml::from_str::<Flags>(text).expect_err(text).to_string();
-        assert!(error.contains(told), "{text}: {error}");
+        assert!(error.contains(expected), "{text}: {error}");
     }
     let error = flags("--config no/such/file.toml").complete().expect_err("there is none").to_string();
     assert!(error.contains("no/such/file.toml of --config cannot be read"), "{error}");

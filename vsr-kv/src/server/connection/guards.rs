@@ -1,7 +1,7 @@
 //! Applies the port's limits on time and memory to one connection.
 
 use super::{Backend, Connection, Local, Writing, pace};
-use crate::command::{ErrorText, Run};
+use crate::command::{ErrorText, Handler};
 use crate::resp::{Limits, ProtocolError};
 use crate::server::{
     memory::{OOM, Reservation},
@@ -25,7 +25,7 @@ impl<B: Backend> Connection<B> {
         let admitted = self.session.admitted;
         self.parser.set_limits(self.request_limits());
         self.out.set_cap((!admitted).then_some(UNAUTHENTICATED_OUTPUT_BYTES_MAX));
-        self.place.set_authenticated(admitted);
+        self.slot.set_authenticated(admitted);
         // A failed AUTH or a RESET must not restart the timeout.
         self.unauthenticated_since =
             (!admitted).then(|| self.unauthenticated_since.unwrap_or_else(Instant::now));
@@ -41,7 +41,7 @@ impl<B: Backend> Connection<B> {
         let requests = self.input.capacity() + self.parser.held_bytes() + self.request_bytes;
         let transaction =
             session.transaction.as_ref().map_or(0, Transaction::held_bytes) + session.watched_bytes;
-        self.place.hold(requests + transaction + self.pending.held_bytes() + self.out.len());
+        self.slot.hold(requests + transaction + self.pending.held_bytes() + self.out.len());
         if self.work >= pace::REPORTED_BYTES_MIN {
             self.shared.pace.spend(mem::take(&mut self.work)).await;
         }
@@ -88,9 +88,9 @@ impl<B: Backend> Connection<B> {
 }
 
 /// Returns the work of a command in addition to its request and reply.
-pub(super) fn fixed_work(run: Run) -> usize {
+pub(super) fn fixed_work(run: Handler) -> usize {
     match run {
-        Run::Local(Local::Client | Local::Command | Local::Config | Local::Info | Local::Status) => {
+        Handler::Local(Local::Client | Local::Command | Local::Config | Local::Info | Local::Status) => {
             pace::SERVER_COMMAND_BYTES
         }
         _ => 0,

@@ -1,8 +1,8 @@
 //! The replies of a connection that are not out yet, in the order of the requests.
 
-use super::form::Form;
 use super::reads::Reads;
-use crate::server::work::{self, COPY_BYTES, Failure, Look, Sharing};
+use super::reply_format::ReplyFormat;
+use crate::server::work::{self, COPY_BYTES, Failure, ReadFuture, Sharing};
 use crate::store::{Operation, Reply};
 use bytes::{Bytes, BytesMut};
 use std::{
@@ -16,17 +16,17 @@ use vsr_actor::RequestError;
 /// A reply that has its place.
 enum Pending<T> {
     /// The store will answer through the log.
-    Ticket { ticket: T, form: Form, size: Size, writes: bool },
+    Ticket { ticket: T, reply_format: ReplyFormat, size: Weight, writes: bool },
     /// The store will answer beside the log: the next reply of the reads.
-    Read { form: Form, size: Size },
+    Read { reply_format: ReplyFormat, size: Weight },
     /// Answered already, but behind others.
     Done(Bytes),
     /// Taken, and put back.
-    Arrived(Answer),
+    Arrived(ReadyReply),
 }
 
 #[derive(Clone, Copy)]
-struct Size {
+struct Weight {
     /// Bytes that are in memory now.
     held: usize,
     /// Estimated bytes of the reply.
@@ -34,24 +34,24 @@ struct Size {
 }
 
 impl<T> Pending<T> {
-    fn size(&self) -> Size {
+    fn size(&self) -> Weight {
         match self {
             Self::Ticket { size, .. } | Self::Read { size, .. } => *size,
-            Self::Done(bytes) => Size { held: bytes.len(), expected: 0 },
-            Self::Arrived(_) => Size { held: 0, expected: 0 },
+            Self::Done(bytes) => Weight { held: bytes.len(), expected: 0 },
+            Self::Arrived(_) => Weight { held: 0, expected: 0 },
         }
     }
 }
 
 /// The first reply, taken off the queue.
-pub(super) enum Answer {
+pub(super) enum ReadyReply {
     /// From the store, and how it is written.
-    Store(Result<Reply, Failure>, Form),
+    Store(Result<Reply, Failure>, ReplyFormat),
     /// As bytes.
     Done(Bytes),
 }
 
-pub(super) struct Queue<T> {
+pub(super) struct ReplyQueue<T> {
     pending: VecDeque<Pending<T>>,
     reads: Reads,
     bytes: usize,
@@ -72,7 +72,7 @@ pub(super) struct Queue<T> {
 /// What a reply is taken for before there was a larger one.
 const REPLY_BYTES: usize = 4 << 10;
 
-impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> Queue<T> {
+impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> ReplyQueue<T> {
     pub(super) fn new() -> Self {
         Self {
             pending: VecDeque::new(),
@@ -133,15 +133,15 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> Queue<T> {
         self.reads.op()
     }
 
-    pub(super) fn push_ticket(&mut self, ticket: T, form: Form, size: usize, writes: bool) {
+    pub(super) fn push_ticket(&mut self, ticket: T, reply_format: ReplyFormat, size: usize, writes: bool) {
         self.tickets += 1;
         self.writes += usize::from(writes);
-        let size = Size { held: size + form.held_bytes(), expected: self.reply_bytes };
-        self.push(Pending::Ticket { ticket, form, size, writes });
+        let size = Weight { held: size + reply_format.held_bytes(), expected: self.reply_bytes };
+        self.push(Pending::Ticket { ticket, reply_format, size, writes });
     }
 
     /// A read beside the log, behind everything that is under way.
-    pub(super) fn push_read(&mut self, operation: Operation, form: Form) {
+    pub(super) fn push_read(&mut self, operation: Operation, reply_format: ReplyFormat) {
         let keys = match &operation {
             Operation::GetMany { keys } | Operation::Exists { keys } => keys.len(),
             _ => 0,
@@ -150,15 +150,15 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> Queue<T> {
         let input = std::mem::take(&mut self.input_bytes);
         let input = if self.pending.is_empty() { 0 } else { input };
         let held = operation.size().max(input) + keys * size_of::<Bytes>();
-        let size = Size { held, expected: self.reply_bytes };
+        let size = Weight { held, expected: self.reply_bytes };
         self.reads.gather(operation);
-        self.push(Pending::Read { form, size });
+        self.push(Pending::Read { reply_format, size });
     }
 
     /// Begins to read what was gathered, unless something before it is still under way.
-    pub(super) fn start_reads(&mut self, look: impl FnOnce(Vec<Operation>) -> Look) {
+    pub(super) fn start_reads(&mut self, read_batch: impl FnOnce(Vec<Operation>) -> ReadFuture) {
         if self.tickets == 0 {
-            self.reads.start(look);
+            self.reads.start(read_batch);
         }
     }
 
@@ -167,38 +167,38 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> Queue<T> {
     }
 
     /// Makes an answer the first one again.
-    pub(super) fn put_back(&mut self, answer: Answer) {
+    pub(super) fn put_back(&mut self, answer: ReadyReply) {
         self.pending.push_front(Pending::Arrived(answer));
     }
 
     fn push(&mut self, pending: Pending<T>) {
-        let Size { held, expected } = pending.size();
+        let Weight { held, expected } = pending.size();
         self.bytes += held + expected;
         self.expected_bytes += expected;
         self.pending.push_back(pending);
     }
 
     /// Waits for the first reply; for ever, if the queue is empty. Cancel-safe.
-    pub(super) async fn next(&mut self) -> Answer {
+    pub(super) async fn next(&mut self) -> ReadyReply {
         poll_fn(|context| {
             let Some(first) = self.pending.front_mut() else { return Poll::Pending };
             let size = first.size();
             let answer = match first {
-                Pending::Arrived(answer) => std::mem::replace(answer, Answer::Done(Bytes::new())),
-                Pending::Done(bytes) => Answer::Done(std::mem::take(bytes)),
-                Pending::Ticket { ticket, form, writes, .. } => {
+                Pending::Arrived(answer) => std::mem::replace(answer, ReadyReply::Done(Bytes::new())),
+                Pending::Done(bytes) => ReadyReply::Done(std::mem::take(bytes)),
+                Pending::Ticket { ticket, reply_format, writes, .. } => {
                     let reply = ready!(Pin::new(ticket).poll(context));
                     self.tickets -= 1;
                     self.copies = self.copies.min(self.tickets);
                     self.writes -= usize::from(*writes);
-                    Answer::Store(reply.map_err(Failure::from), std::mem::take(form))
+                    ReadyReply::Store(reply.map_err(Failure::from), std::mem::take(reply_format))
                 }
-                Pending::Read { form, .. } => {
+                Pending::Read { reply_format, .. } => {
                     let reply = ready!(self.reads.poll_next(context));
-                    Answer::Store(reply, std::mem::take(form))
+                    ReadyReply::Store(reply, std::mem::take(reply_format))
                 }
             };
-            if let Answer::Store(Ok(reply), _) = &answer {
+            if let ReadyReply::Store(Ok(reply), _) = &answer {
                 self.reply_bytes = self.reply_bytes.max(reply.size());
             }
             self.pending.pop_front();
@@ -210,7 +210,7 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> Queue<T> {
     }
 }
 
-impl Answer {
+impl ReadyReply {
     pub(super) fn value_bytes(&self) -> usize {
         match self {
             Self::Store(Ok(reply), _) => reply.size(),
@@ -220,10 +220,10 @@ impl Answer {
     }
 
     /// `told`: what the client is told if there is no reply.
-    pub(super) fn write(self, out: &mut BytesMut, told: impl FnOnce(&RequestError) -> String) {
+    pub(super) fn write(self, out: &mut BytesMut, error_reply: impl FnOnce(&RequestError) -> String) {
         match self {
             Self::Done(bytes) => out.extend_from_slice(&bytes),
-            Self::Store(reply, form) => form.write(reply, out, told),
+            Self::Store(reply, reply_format) => reply_format.write(reply, out, error_reply),
         }
     }
 }
@@ -237,9 +237,9 @@ mod tests {
     type Instant = Ready<Result<Reply, RequestError>>;
 
     /// How many requests of ten bytes fit under a bound; takes their replies, too.
-    async fn room(queue: &mut Queue<Instant>, bytes_max: usize) -> usize {
+    async fn room(queue: &mut ReplyQueue<Instant>, bytes_max: usize) -> usize {
         while queue.bytes() < bytes_max {
-            queue.push_ticket(ready(Ok(Reply::Nil)), Form::new(Protocol::Resp2, false), 10, true);
+            queue.push_ticket(ready(Ok(Reply::Nil)), ReplyFormat::new(Protocol::Resp2, false), 10, true);
         }
         let count = queue.len();
         while !queue.is_empty() {
@@ -252,22 +252,22 @@ mod tests {
     #[tokio::test]
     async fn after_a_large_reply_fewer_requests_are_under_way() {
         let (reply_bytes, bytes_max) = (1 << 20, 4 << 20);
-        let mut queue = Queue::new();
+        let mut queue = ReplyQueue::new();
         assert_eq!(room(&mut queue, bytes_max).await, bytes_max.div_ceil(REPLY_BYTES + 10));
         let reply = Reply::Bulk(vec![b'v'; reply_bytes].into());
-        queue.push_ticket(ready(Ok(reply)), Form::new(Protocol::Resp2, false), 10, true);
+        queue.push_ticket(ready(Ok(reply)), ReplyFormat::new(Protocol::Resp2, false), 10, true);
         queue.next().await;
         assert_eq!(room(&mut queue, bytes_max).await, bytes_max.div_ceil(reply_bytes + 10));
     }
 
     #[tokio::test]
     async fn values_that_append_copies_count_as_held() {
-        let (mut queue, value) = (Queue::<Instant>::new(), Bytes::from(vec![0; 1 << 20]));
+        let (mut queue, value) = (ReplyQueue::<Instant>::new(), Bytes::from(vec![0; 1 << 20]));
         let pair =
             [Operation::Get { key: "k".into() }, Operation::Append { key: "k".into(), value: "".into() }];
         for operation in pair.iter().cycle().take(20) {
             let size = queue.weigh(operation);
-            queue.push_ticket(ready(Ok(Reply::Bulk(value.clone()))), Form::default(), size, true);
+            queue.push_ticket(ready(Ok(Reply::Bulk(value.clone()))), ReplyFormat::default(), size, true);
         }
         assert!(queue.bytes() > 10 * COPY_BYTES);
         queue.next().await;
@@ -280,31 +280,31 @@ mod tests {
 
     #[tokio::test]
     async fn reads_begin_when_nothing_is_under_way_one_look_at_a_time_and_answer_in_their_places() {
-        let looks = std::cell::Cell::new(0);
-        let look = |operations: Vec<Operation>| -> Look {
-            looks.set(looks.get() + 1);
+        let reads = std::cell::Cell::new(0);
+        let read_batch = |operations: Vec<Operation>| -> ReadFuture {
+            reads.set(reads.get() + 1);
             let replies = operations.iter().map(|_| Reply::Int(operations.len() as i64)).collect();
             Box::pin(async move { Ok((replies, 7)) })
         };
-        let form = || Form::new(Protocol::Resp2, false);
-        let mut queue = Queue::new();
-        queue.push_ticket(ready(Ok(Reply::Ok)), form(), 10, false);
-        queue.push_read(Operation::Size, form());
+        let reply_format = || ReplyFormat::new(Protocol::Resp2, false);
+        let mut queue = ReplyQueue::new();
+        queue.push_ticket(ready(Ok(Reply::Ok)), reply_format(), 10, false);
+        queue.push_read(Operation::Size, reply_format());
         queue.push_done(Bytes::from_static(b"+PONG"));
-        queue.push_read(Operation::Size, form());
-        queue.start_reads(look);
-        assert_eq!(looks.get(), 0, "before what was under way");
-        assert!(matches!(queue.next().await, Answer::Store(Ok(Reply::Ok), _)));
+        queue.push_read(Operation::Size, reply_format());
+        queue.start_reads(read_batch);
+        assert_eq!(reads.get(), 0, "an earlier command is still in flight");
+        assert!(matches!(queue.next().await, ReadyReply::Store(Ok(Reply::Ok), _)));
         assert!(!queue.has_writes() && queue.has_reads() && queue.read_op().is_none());
-        queue.start_reads(look);
-        queue.push_read(Operation::Size, form());
-        queue.start_reads(look);
-        assert_eq!(looks.get(), 1, "one after the other");
-        assert!(matches!(queue.next().await, Answer::Store(Ok(Reply::Int(2)), _)));
-        assert!(matches!(queue.next().await, Answer::Done(_)));
-        assert!(matches!(queue.next().await, Answer::Store(Ok(Reply::Int(2)), _)));
-        queue.start_reads(look);
-        assert!(matches!(queue.next().await, Answer::Store(Ok(Reply::Int(1)), _)));
+        queue.start_reads(read_batch);
+        queue.push_read(Operation::Size, reply_format());
+        queue.start_reads(read_batch);
+        assert_eq!(reads.get(), 1, "one after the other");
+        assert!(matches!(queue.next().await, ReadyReply::Store(Ok(Reply::Int(2)), _)));
+        assert!(matches!(queue.next().await, ReadyReply::Done(_)));
+        assert!(matches!(queue.next().await, ReadyReply::Store(Ok(Reply::Int(2)), _)));
+        queue.start_reads(read_batch);
+        assert!(matches!(queue.next().await, ReadyReply::Store(Ok(Reply::Int(1)), _)));
         assert_eq!((queue.bytes(), queue.has_reads(), queue.read_op()), (0, false, Some(7)));
     }
 }

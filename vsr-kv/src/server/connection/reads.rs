@@ -1,21 +1,21 @@
-//! Reads beside the log: all that a connection has asked for by the time the one before them is answered is one look at the state.
-//! One look at a time, so that a later read never shows less than an earlier one.
+//! Reads that bypass the log. Reads that arrive while a batch is in flight form the next batch. Only one
+//! batch is in flight, so that a later read never sees an older state than an earlier one.
 
-use crate::server::work::{Failure, Look};
+use crate::server::work::{Failure, ReadFuture};
 use crate::store::{Operation, Reply};
 use std::{
     collections::VecDeque,
     task::{Context, Poll, ready},
 };
 
-/// A look keeps the replica from everything else: it ends with the read that has so many bytes of keys behind it.
-const LOOK_BYTES_MAX: usize = 64 << 10;
+/// A batch blocks the replica, so it is closed once its keys have this many bytes.
+const BATCH_BYTES_MAX: usize = 64 << 10;
 
 #[derive(Default)]
 pub(super) struct Reads {
     gathered: VecDeque<Operation>,
     /// With the number of its operations.
-    running: Option<(Look, usize)>,
+    running: Option<(ReadFuture, usize)>,
     ready: VecDeque<Result<Reply, Failure>>,
     op: Option<u64>,
 }
@@ -33,19 +33,19 @@ impl Reads {
         self.gathered.push_back(operation);
     }
 
-    pub(super) fn start(&mut self, look: impl FnOnce(Vec<Operation>) -> Look) {
+    pub(super) fn start(&mut self, read_batch: impl FnOnce(Vec<Operation>) -> ReadFuture) {
         if self.running.is_none() && !self.gathered.is_empty() {
-            let operations: Vec<Operation> = self.gathered.drain(..self.next_look()).collect();
+            let operations: Vec<Operation> = self.gathered.drain(..self.next_batch()).collect();
             let count = operations.len();
-            self.running = Some((look(operations), count));
+            self.running = Some((read_batch(operations), count));
         }
     }
 
     /// How many of the gathered operations go together. One that walks over many keys goes alone.
-    fn next_look(&self) -> usize {
+    fn next_batch(&self) -> usize {
         let mut bytes = 0;
         let short = self.gathered.iter().take_while(|operation| {
-            let fits = bytes < LOOK_BYTES_MAX && !operation.is_walk();
+            let fits = bytes < BATCH_BYTES_MAX && !operation.is_walk();
             bytes += operation.size();
             fits
         });
@@ -55,10 +55,10 @@ impl Reads {
     /// The next reply. Pending for ever, if nothing was started.
     pub(super) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<Reply, Failure>> {
         if self.ready.is_empty()
-            && let Some((look, count)) = &mut self.running
+            && let Some((read_batch, count)) = &mut self.running
         {
             let count = *count;
-            let seen = ready!(look.as_mut().poll(context));
+            let seen = ready!(read_batch.as_mut().poll(context));
             self.running = None;
             match seen {
                 Ok((replies, op)) => {

@@ -115,7 +115,7 @@ mod tests {
 
     #[test]
     fn replies_are_times_of_day_again() {
-        for (line, stored, told) in [
+        for (line, stored, expected) in [
             ("EXPIRETIME k", 3_610_499, 10),
             ("EXPIRETIME k", 3_610_500, 11),
             ("PEXPIRETIME k", 3_610_499, 10_499),
@@ -126,7 +126,7 @@ mod tests {
         ] {
             let mut reply = Reply::Int(stored);
             moved(line).1.move_back(&mut reply);
-            assert_eq!(reply, Reply::Int(told), "{line}");
+            assert_eq!(reply, Reply::Int(expected), "{line}");
         }
         let commands = ["GET k", "EXPIRETIME k", "PEXPIREAT k 5"].map(|line| parse(line).expect(line)).into();
         let mut transaction = Operation::Transaction { watched: Vec::new(), commands };

@@ -1,7 +1,10 @@
 //! `MULTI`, `EXEC`, `DISCARD`, `WATCH`, `UNWATCH`.
 
-use super::{Answer, Backend, Connection, Form, Queue, form::Place, guards, local, pace, times};
-use crate::command::{Command, Run, Step};
+use super::{
+    Backend, Connection, ReadyReply, ReplyFormat, ReplyQueue, guards, local, pace, reply_format::ReplySource,
+    times,
+};
+use crate::command::{Command, Handler, Step};
 use crate::resp::Writer;
 use crate::server::{
     Freshness,
@@ -65,19 +68,21 @@ impl<B: Backend> Connection<B> {
         // A slice of the input buffer would keep the whole buffer in memory until EXEC.
         let words: Vec<Bytes> = request.iter().map(|word| Bytes::copy_from_slice(word)).collect();
         let queued = match command.run {
-            Run::Store(parse) => parse(&words).map_or_else(Queued::Failed, Queued::Store),
-            Run::Local(which) => Queued::Local(which, words),
-            Run::Composed(run) => Queued::Composed(Action::Composed(run, words)),
-            Run::Script(source) => self.script(source, &words).map_or_else(Queued::Failed, Queued::Composed),
-            Run::Transaction(_) => Queued::Unwatch,
-            Run::Control(_) | Run::Order(_) => {
+            Handler::Store(parse) => parse(&words).map_or_else(Queued::Failed, Queued::Store),
+            Handler::Local(which) => Queued::Local(which, words),
+            Handler::Composed(run) => Queued::Composed(Action::Composed(run, words)),
+            Handler::Script(source) => {
+                self.script(source, &words).map_or_else(Queued::Failed, Queued::Composed)
+            }
+            Handler::Transaction(_) => Queued::Unwatch,
+            Handler::Control(_) | Handler::Order(_) => {
                 self.reject("ERR Command not allowed inside a transaction");
                 return Ok(());
             }
         };
         // As in Redis, a full store refuses a write when it is queued. EXEC checks again.
         if command.flags.contains(&"denyoom") && self.shared.try_reserve(1).is_none() {
-            self.settle(write, Queue::is_empty).await?;
+            self.settle(write, ReplyQueue::is_empty).await?;
             let shared = self.shared.clone();
             if let Err(text) = self.meanwhile(pin!(shared.check_room()), write).await? {
                 self.reject(&text);
@@ -122,13 +127,13 @@ impl<B: Backend> Connection<B> {
             return Ok(());
         };
         let bytes: usize = fresh.iter().map(Bytes::len).sum();
-        self.settle(write, Queue::is_empty).await?;
-        let look = self.shared.backend.look_unexpired(Freshness::Linearizable, move |store: &Store| {
+        self.settle(write, ReplyQueue::is_empty).await?;
+        let read = self.shared.backend.read_unexpired(Freshness::Linearizable, move |store: &Store| {
             let with_version = |key: &Bytes| (key.clone(), store.version(key));
             let deadline = fresh.iter().filter_map(|key| store.deadline_of(key)).min();
             (fresh.iter().map(with_version).collect::<Vec<_>>(), deadline)
         });
-        match self.meanwhile(pin!(look), write).await? {
+        match self.meanwhile(pin!(read), write).await? {
             Ok(versions) => {
                 self.session.watched.extend(versions);
                 self.session.watched_bytes += bytes;
@@ -136,7 +141,7 @@ impl<B: Backend> Connection<B> {
             }
             Err(error) => {
                 self.session.watch_failed = true;
-                self.refuse(&self.shared.told(&error));
+                self.refuse(&self.shared.error_reply(&error));
             }
         }
         Ok(())
@@ -155,37 +160,37 @@ impl<B: Backend> Connection<B> {
         if is_composed {
             return self.exec_composed(queued, watched, write).await;
         }
-        let form = Form::new(self.session.protocol(), self.session.muted);
-        let (mut commands, mut places) = (Vec::new(), Vec::with_capacity(queued.len()));
+        let reply_format = ReplyFormat::new(self.session.protocol(), self.session.muted);
+        let (mut commands, mut sources) = (Vec::new(), Vec::with_capacity(queued.len()));
         let mut room = REPLY_BYTES_MAX;
         for command in queued {
-            places.push(match command {
+            sources.push(match command {
                 Queued::Store(operation) => {
                     commands.push(operation);
-                    Place::Store(self.session.protocol())
+                    ReplySource::Store(self.session.protocol())
                 }
-                other => Place::Written(self.written(other, &mut room).await),
+                other => ReplySource::Written(self.written(other, &mut room).await),
             });
         }
         self.settle(write, |pending| !pending.has_reads()).await?;
         let needs_estimate = work::needs_estimate(&commands);
         let mut operation = Operation::Transaction { watched, commands };
-        let form = match times::moved(&self.shared.backend, &mut operation).await {
-            Ok(times) => form.with_places(places).with_times(times),
+        let reply_format = match times::moved(&self.shared.backend, &mut operation).await {
+            Ok(times) => reply_format.with_sources(sources).with_times(times),
             Err(error) => {
-                self.refuse(&self.shared.told(&error));
+                self.refuse(&self.shared.error_reply(&error));
                 return Ok(());
             }
         };
         if !needs_estimate {
-            return self.submit(operation, form, write).await;
+            return self.submit(operation, reply_format, write).await;
         }
-        self.settle(write, Queue::is_empty).await?;
+        self.settle(write, ReplyQueue::is_empty).await?;
         match self.reserve(&operation, write).await? {
             Ok(reservation) => {
                 let shared = self.shared.clone();
                 let reply = self.meanwhile(pin!(shared.execute_estimated(operation)), write).await?;
-                self.write(Answer::Store(reply, form.holding(reservation)));
+                self.write(ReadyReply::Store(reply, reply_format.holding(reservation)));
             }
             Err(text) => self.refuse(&text),
         }
@@ -201,7 +206,7 @@ impl<B: Backend> Connection<B> {
             Queued::Local(which, words) => {
                 if *room > 0 {
                     local::answer(which, &words, &mut self.session, &self.shared, &mut out);
-                    self.work += guards::fixed_work(Run::Local(which)) + out.len();
+                    self.work += guards::fixed_work(Handler::Local(which)) + out.len();
                     self.account().await;
                 }
                 let fits = *room > 0 && out.len() <= SHORT_REPLY_BYTES.max(*room);

@@ -2,7 +2,7 @@
 
 use super::{Session, writer};
 use crate::command::{ErrorText, readable};
-use crate::server::{Backend, Shared, session::Replies};
+use crate::server::{Backend, ServerContext, session::Replies};
 use crate::store::parse_integer;
 use bytes::{Bytes, BytesMut};
 
@@ -12,7 +12,7 @@ const NAME_BYTES_MAX: usize = 256;
 pub(super) fn answer<B: Backend>(
     words: &[Bytes],
     session: &mut Session,
-    shared: &Shared<B>,
+    shared: &ServerContext<B>,
     out: &mut BytesMut,
 ) -> Result<(), ErrorText> {
     let subcommand = words[1].to_ascii_uppercase();

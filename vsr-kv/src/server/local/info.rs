@@ -1,12 +1,16 @@
 //! `INFO`: lines of `name:value` under headings.
 
-use super::super::{Backend, Progress, Shared, session::KeyCounts};
+use super::super::{Backend, Progress, ServerContext, session::KeyCounts};
 use super::REDIS_VERSION;
 use bytes::Bytes;
 use std::fmt::Write;
 
 /// The sections asked for; all of them if none is.
-pub(super) fn text<B: Backend>(sections: &[Bytes], keys: Option<KeyCounts>, shared: &Shared<B>) -> String {
+pub(super) fn text<B: Backend>(
+    sections: &[Bytes],
+    keys: Option<KeyCounts>,
+    shared: &ServerContext<B>,
+) -> String {
     let wanted = |name: &str| {
         sections.is_empty()
             || sections.iter().any(|section| {
@@ -26,7 +30,7 @@ pub(super) fn text<B: Backend>(sections: &[Bytes], keys: Option<KeyCounts>, shar
 }
 
 /// redis-cli looks for `redis_version` at the start of a line that is not the first.
-fn server<B: Backend>(shared: &Shared<B>) -> String {
+fn server<B: Backend>(shared: &ServerContext<B>) -> String {
     let uptime = shared.started.elapsed().as_secs();
     lines(
         "Server",
@@ -43,7 +47,7 @@ fn server<B: Backend>(shared: &Shared<B>) -> String {
     )
 }
 
-fn clients<B: Backend>(shared: &Shared<B>) -> String {
+fn clients<B: Backend>(shared: &ServerContext<B>) -> String {
     lines(
         "Clients",
         &[
@@ -74,7 +78,7 @@ fn memory(keys: Option<KeyCounts>, maxmemory: u64) -> String {
     lines("Memory", &rows)
 }
 
-fn stats<B: Backend>(shared: &Shared<B>) -> String {
+fn stats<B: Backend>(shared: &ServerContext<B>) -> String {
     lines(
         "Stats",
         &[
@@ -93,7 +97,7 @@ fn keyspace(keys: Option<KeyCounts>) -> String {
 }
 
 /// Every replica takes writes, so that clients must take each for a master; what it is in the group says `vsr_role`.
-fn replication<B: Backend>(shared: &Shared<B>) -> String {
+fn replication<B: Backend>(shared: &ServerContext<B>) -> String {
     let replicas = shared.backend.replicas();
     let mut rows = vec![
         ("role", "master".to_owned()),

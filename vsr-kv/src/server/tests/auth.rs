@@ -42,8 +42,8 @@ async fn a_reader_reads_and_changes_nothing() {
         "VSR.CRASH 0",
     ] {
         let name = line.split(' ').next().expect("a word").to_lowercase();
-        let told = format!("-NOPERM User grafana has no permissions to run the '{name}' command");
-        reader.exchange(line, &told).await;
+        let expected = format!("-NOPERM User grafana has no permissions to run the '{name}' command");
+        reader.exchange(line, &expected).await;
     }
     reader.exchange("MULTI", "+OK").await;
     reader.exchange("GET k", "+QUEUED").await;

@@ -72,8 +72,8 @@ async fn the_connection_that_holds_most_is_closed_when_all_hold_too_much() {
 async fn other_tasks_run_during_a_pipeline_that_needs_no_replica() {
     let mut peer = start(&Fake::default()).await.connect().await;
     peer.exchange("PING", "+PONG").await;
-    let turns = Arc::new(AtomicUsize::new(0));
-    let counter = turns.clone();
+    let key_locks = Arc::new(AtomicUsize::new(0));
+    let counter = key_locks.clone();
     tokio::spawn(async move {
         loop {
             counter.fetch_add(1, Ordering::Relaxed);
@@ -81,7 +81,7 @@ async fn other_tasks_run_during_a_pipeline_that_needs_no_replica() {
         }
     });
     peer.exchange(&format!("CLIENT REPLY OFF\r\n{}CLIENT REPLY ON", "COMMAND\r\n".repeat(1000)), "+OK").await;
-    assert!(turns.load(Ordering::Relaxed) >= 50, "{turns:?}");
+    assert!(key_locks.load(Ordering::Relaxed) >= 50, "{key_locks:?}");
 }
 
 #[tokio::test]
@@ -108,7 +108,7 @@ async fn a_transaction_with_a_composed_command_fetches_its_keys_at_once() {
     let commands = numbered(300, |number| format!("INCR a{number}\r\nCOPY a{number} b{number}\r\n"));
     let replies = peer.replies(&format!("MULTI\r\n{commands}EXEC\r\n")).await;
     assert!(replies.ends_with(&format!("*600\r\n{}", ":1\r\n".repeat(600))));
-    assert_eq!(fake.looks().len(), 2, "once, and again after COPY has asked for the time");
+    assert_eq!(fake.reads().len(), 2, "once, and again after COPY has asked for the time");
 }
 
 #[tokio::test]

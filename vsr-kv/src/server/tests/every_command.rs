@@ -1,7 +1,7 @@
 //! Every command with its most expensive input, alone and in a transaction. A new command fails here until it has a line in [`inputs`].
 
 use super::*;
-use crate::command::{Local, Run, TABLE};
+use crate::command::{Handler, Local, TABLE};
 use crate::store::{REPLY_BYTES_MAX, VALUE_BYTES_MAX};
 use peer::request;
 
@@ -81,11 +81,11 @@ async fn no_input_brings_a_reply_above_the_limit() {
             let one = expand(command.name, input);
             // A script's reply may be twice as large, and each command has a line of its own.
             let bytes_max =
-                REPLY_BYTES_MAX * if matches!(command.run, Run::Script(_)) { 2 } else { 1 } + (64 << 10);
+                REPLY_BYTES_MAX * if matches!(command.run, Handler::Script(_)) { 2 } else { 1 } + (64 << 10);
             let many = one.repeat(if one.len() < 100 { 400 } else { 1 });
             // `GETRANGE` makes the connection execute the transaction, instead of the store.
             let mut forms = vec![one];
-            if !matches!(command.run, Run::Transaction(_) | Run::Local(Local::Reset)) {
+            if !matches!(command.run, Handler::Transaction(_) | Handler::Local(Local::Reset)) {
                 forms.extend(
                     ["", "GETRANGE k 0 0\r\n"].map(|first| format!("MULTI\r\n{first}{many}EXEC\r\n")),
                 );

@@ -20,7 +20,7 @@ pub(super) struct Fake {
     progress: Arc<Notify>,
     held: Arc<Semaphore>,
     released: Arc<Semaphore>,
-    looks: Arc<Mutex<Vec<Freshness>>>,
+    reads: Arc<Mutex<Vec<Freshness>>>,
     pub(super) dev: bool,
     /// Whether the group serves no reads.
     pub(super) refuses_looks: bool,
@@ -42,7 +42,7 @@ impl Default for Fake {
             progress: Arc::default(),
             held: Arc::new(Semaphore::new(0)),
             released: Arc::new(Semaphore::new(0)),
-            looks: Arc::default(),
+            reads: Arc::default(),
             dev: true,
             refuses_looks: false,
             state: "normal",
@@ -68,8 +68,8 @@ impl Fake {
     }
 
     /// What was looked up beside the log.
-    pub(super) fn looks(&self) -> Vec<Freshness> {
-        self.looks.lock().expect("no panic").clone()
+    pub(super) fn reads(&self) -> Vec<Freshness> {
+        self.reads.lock().expect("no panic").clone()
     }
 
     /// How many operations were executed, without those that are held.
@@ -128,12 +128,12 @@ impl Backend for Fake {
         Ok(Box::pin(async move { Ok(reply) }))
     }
 
-    fn look<T: Send + 'static>(
+    fn read<T: Send + 'static>(
         &self,
         freshness: Freshness,
         read: impl Fn(&Store) -> T + Send + Sync + 'static,
     ) -> impl Future<Output = Result<T, RequestError>> + Send + 'static {
-        self.looks.lock().expect("no panic").push(freshness);
+        self.reads.lock().expect("no panic").push(freshness);
         let (store, refuses) = (self.store.clone(), self.refuses_looks);
         async move {
             if refuses {

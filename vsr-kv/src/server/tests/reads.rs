@@ -1,19 +1,20 @@
 //! Reads beside the log.
 
 use super::*;
+use crate::store::{Operation, Store};
 use Freshness::{Leased, Linearizable, Stale};
 
 #[tokio::test]
-async fn a_pipeline_of_reads_is_one_look_and_no_operation() {
+async fn a_pipeline_of_reads_is_one_batch_and_no_operation() {
     let fake = Fake::default();
     let mut peer = start(&fake).await.connect().await;
     peer.send(&format!("{}PING\r\nMGET a b\r\nEXISTS a\r\n", "GET a\r\n".repeat(20))).await;
     peer.expect(&format!("{}+PONG\r\n*2\r\n$-1\r\n$-1\r\n:0\r\n", "$-1\r\n".repeat(20))).await;
-    assert_eq!((fake.executed(), fake.looks()), (0, vec![Linearizable]));
-    // What walks over many keys has a look of its own.
+    assert_eq!((fake.executed(), fake.reads()), (0, vec![Linearizable]));
+    // A command that scans many keys is a batch by itself.
     peer.send("GET a\r\nKEYS *\r\nDBSIZE\r\nSCAN 0\r\n").await;
     peer.expect("$-1\r\n*0\r\n:0\r\n*2\r\n$1\r\n0\r\n*0\r\n").await;
-    assert_eq!((fake.executed(), fake.looks().len()), (0, 5));
+    assert_eq!((fake.executed(), fake.reads().len()), (0, 5));
 }
 
 #[tokio::test]
@@ -37,11 +38,11 @@ async fn a_read_behind_a_write_under_way_takes_its_place_in_the_log() {
     let mut peer = start(&fake).await.connect().await;
     peer.send("INCR held\r\nGET k\r\n").await;
     fake.wait_until_executed(1).await;
-    assert_eq!(fake.looks(), []);
+    assert_eq!(fake.reads(), []);
     fake.release().await;
     peer.expect("$-1\r\n$-1\r\n").await;
     peer.exchange("GET k", "$-1").await;
-    assert_eq!((fake.executed(), fake.looks()), (1, vec![Linearizable]));
+    assert_eq!((fake.executed(), fake.reads()), (1, vec![Linearizable]));
 }
 
 #[tokio::test]
@@ -50,11 +51,11 @@ async fn a_walk_over_the_keys_waits_for_the_writes_before_it_and_never_goes_thro
     let mut peer = start(&fake).await.connect().await;
     peer.send("SET k v\r\nINCR held\r\nKEYS *\r\nSCAN 0\r\nSET l v\r\nDBSIZE\r\n").await;
     fake.wait_until_held().await;
-    assert_eq!((fake.executed(), fake.looks()), (1, vec![]));
+    assert_eq!((fake.executed(), fake.reads()), (1, vec![]));
     fake.release().await;
     let key = "*1\r\n$1\r\nk\r\n";
     peer.expect(&format!("+OK\r\n$-1\r\n{key}*2\r\n$1\r\n0\r\n{key}+OK\r\n:2\r\n")).await;
-    assert_eq!(fake.looks().len(), 2);
+    assert_eq!(fake.reads().len(), 2);
 }
 
 #[tokio::test]
@@ -94,8 +95,51 @@ async fn other_reads_are_asked_for_and_say_their_op() {
     peer.expect("+OK\r\n$1\r\nv\r\n+RESET\r\n$1\r\nv\r\n").await;
     peer.send("VSR.READ LEASED\r\nGET k\r\nVSR.READ\r\n").await;
     peer.expect("+OK\r\n$1\r\nv\r\n*2\r\n$6\r\nleased\r\n:1\r\n").await;
-    assert_eq!(fake.looks(), [Linearizable, Stale, Linearizable, Stale, Linearizable, Leased]);
+    assert_eq!(fake.reads(), [Linearizable, Stale, Linearizable, Stale, Linearizable, Leased]);
     peer.exchange("VSR.READ bla", "-ERR syntax error").await;
     peer.exchange("VSR.READ stale now", "-ERR wrong number of arguments for 'vsr.read' command").await;
     peer.exchange("READONLY x", "-ERR wrong number of arguments for 'readonly' command").await;
+}
+
+#[tokio::test]
+#[expect(deprecated, reason = "it tests the previous name")]
+async fn backends_and_callers_may_still_use_look() {
+    #[derive(Clone)]
+    struct Old(Fake);
+
+    impl Backend for Old {
+        type Ticket = <Fake as Backend>::Ticket;
+
+        async fn submit(&self, operation: Operation) -> Result<Self::Ticket, RequestError> {
+            self.0.submit(operation).await
+        }
+
+        fn look<T: Send + 'static>(
+            &self,
+            freshness: Freshness,
+            read: impl Fn(&Store) -> T + Send + Sync + 'static,
+        ) -> impl Future<Output = Result<T, RequestError>> + Send + 'static {
+            self.0.look(freshness, read)
+        }
+
+        fn replica(&self) -> u64 {
+            0
+        }
+
+        fn replicas(&self) -> Vec<ReplicaLine> {
+            Vec::new()
+        }
+
+        fn is_dev(&self) -> bool {
+            false
+        }
+
+        async fn control(&self, _: Control) -> Result<(), String> {
+            Ok(())
+        }
+    }
+
+    let fake = Fake::default();
+    assert_eq!(Old(fake.clone()).read(Leased, |_| 7).await, Ok(7));
+    assert_eq!(fake.reads(), [Leased]);
 }

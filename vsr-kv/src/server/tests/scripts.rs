@@ -123,10 +123,10 @@ async fn the_number_of_reads_does_not_grow_with_the_keys_of_a_script() {
     let keys: String = (1..=210).map(|number| format!(" {number}")).collect();
     let declared = "\"for i = 1, #KEYS do redis.call('incr', KEYS[i]) end return 1\"";
     peer.exchange(&format!("EVAL {declared} 210{keys}"), ":1").await;
-    assert_eq!((fake.looks().len(), fake.executed()), (1, 1));
+    assert_eq!((fake.reads().len(), fake.executed()), (1, 1));
     let computed = "\"local sum = 0 for i = 1, 210 do sum = sum + redis.call('incr', i) end return sum\"";
     peer.exchange(&format!("EVAL {computed} 0"), ":420").await;
-    assert_eq!((fake.looks().len(), fake.executed()), (1 + 4, 2));
+    assert_eq!((fake.reads().len(), fake.executed()), (1 + 4, 2));
     peer.exchange("GET 210", "$1\r\n2").await;
 }
 
@@ -174,12 +174,12 @@ async fn conflicts_end_with_tryagain() {
     let mut peer = start(&fake).await.connect().await;
     let error = "-TRYAGAIN other clients changed the keys during each of 200 attempts; nothing was executed";
     peer.exchange("SETRANGE contended 0 x", error).await;
-    assert_eq!(fake.looks().len(), 200);
+    assert_eq!(fake.reads().len(), 200);
     peer.exchange(
         "EVAL \"table.insert({}, 6e6, 1) redis.call('incr', KEYS[1])\" 1 contended",
         "-TRYAGAIN other clients changed the keys, and with its reruns the script exceeds the limit of 2000000 \
          instructions; nothing was executed",
     )
     .await;
-    assert_eq!(fake.looks().len(), 200 + 3);
+    assert_eq!(fake.reads().len(), 200 + 3);
 }

@@ -12,7 +12,7 @@ async fn a_transaction_is_one_operation_whoever_answers_its_commands() {
         "*6\r\n+OK\r\n+PONG\r\n$1\r\nv\r\n-ERR value is not an integer or out of range\r\n$2\r\nhi\r\n:1\r\n",
     )
     .await;
-    assert_eq!((fake.executed(), fake.looks()), (1, vec![]));
+    assert_eq!((fake.executed(), fake.reads()), (1, vec![]));
     peer.send("MULTI\r\nEXEC\r\nMULTI\r\nPING\r\nEXEC\r\n").await;
     peer.expect("+OK\r\n*0\r\n+OK\r\n+QUEUED\r\n*1\r\n+PONG\r\n").await;
 }
@@ -93,10 +93,10 @@ async fn a_key_is_watched_after_the_own_writes_before_and_seen_by_the_own_writes
     peer.expect("+OK\r\n+OK\r\n$1\r\nv\r\n+OK\r\n+QUEUED\r\n*1\r\n:2\r\n").await;
     peer.send("INCR held\r\nWATCH k\r\n").await;
     fake.wait_until_held().await;
-    let before = fake.looks().len();
+    let before = fake.reads().len();
     fake.release().await;
     peer.expect("$-1\r\n+OK\r\n").await;
-    assert_eq!(fake.looks().len(), before + 1, "it waits for what is under way");
+    assert_eq!(fake.reads().len(), before + 1, "it waits for the commands in flight");
     peer.send("WATCH k\r\nSET k x\r\nMULTI\r\nAPPEND k w\r\nEXEC\r\n").await;
     peer.expect("+OK\r\n+OK\r\n+OK\r\n+QUEUED\r\n*-1\r\n").await;
 }

@@ -177,7 +177,7 @@ impl Page<'_> {
     }
 
     /// How large the window is, and whether the system is dark.
-    pub(super) fn look(&mut self, width: u32, height: u32, dark: bool) {
+    pub(super) fn set_viewport(&mut self, width: u32, height: u32, dark: bool) {
         let size = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600 });
         self.ask("Emulation.setDeviceMetricsOverride", size);
         let scheme =

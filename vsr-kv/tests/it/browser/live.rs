@@ -44,7 +44,7 @@ async fn a_click_crashes_the_primary_and_the_page_shows_who_takes_over() {
     let seen = spawn_blocking(move || {
         let mut browser = Browser::start("crash");
         let mut page = browser.open(&format!("http://{address}/"));
-        page.look(1200, 900, false);
+        page.set_viewport(1200, 900, false);
         let first = page.until(REPLICA);
         page.click("#write");
         page.until("/[1-9]\\d* written/.test(document.querySelector('#written').textContent)");
@@ -67,7 +67,7 @@ async fn a_click_crashes_the_primary_and_the_page_shows_who_takes_over() {
         page.key("Enter");
         page.until("!document.querySelector('#replicas').innerText.includes('crashed')");
         page.picture("live.png", "seconds.length > 15");
-        page.look(390, 1400, true);
+        page.set_viewport(390, 1400, true);
         assert_eq!(page.value("document.documentElement.scrollWidth"), 390, "nothing is wider than a phone");
         assert_eq!(page.errors(), Vec::<Value>::new());
         (first, next)
@@ -113,7 +113,7 @@ async fn a_replica_is_paused_and_cut_off_and_comes_back() {
 /// People click most while a failover changes what is shown.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Chromium: see .ci/browser"]
-async fn no_control_moves_when_news_arrive() {
+async fn no_control_moves_when_updates_arrive() {
     let (dev, address) = shown().await;
     let seen = spawn_blocking(move || {
         let mut browser = Browser::start("still");
@@ -131,17 +131,17 @@ async fn no_control_moves_when_news_arrive() {
             (&failed, None, 100, "at R0: 1 written"),
         ];
         for width in [1200, 700, 390] {
-            page.look(width, 1400, false);
+            page.set_viewport(width, 1400, false);
             let mut places = |(state, unready, events, written): (&str, Option<&String>, usize, &str)| {
                 let replicas = [0, 1, 2].map(|id| {
                     json!({ "id": id, "role": "voter", "is_primary": id == 0 && state == "normal", "state": state, "unready": unready,
                         "address": "", "view": "v1", "op": 1, "commit": 1, "applied": 1, "behind": 0, "hears": [] })
                 });
                 let event = json!({ "at": 0, "replica": 0, "level": "INFO", "name": "", "meaning": "something", "fields": "" });
-                let news = json!({ "first": true, "dev": true, "epoch": 0, "settled": true, "replicas": replicas, "seconds": [],
+                let update = json!({ "first": true, "dev": true, "epoch": 0, "settled": true, "replicas": replicas, "seconds": [],
                     "events": vec![event; events] });
                 page.value(&format!(
-                    "news({news}); say($('written'), {});
+                    "applyUpdate({update}); setText($('written'), {});
                     [...document.querySelectorAll('button, input, select')].map(it => it.getBoundingClientRect())
                         .map(it => [it.x + scrollX, it.y + scrollY, it.width, it.height].join(' '))",
                     json!(written)
@@ -228,7 +228,7 @@ async fn the_page_names_a_missing_link_until_it_is_healed() {
     let seen = spawn_blocking(move || {
         let mut browser = Browser::start("tolerance");
         let mut page = browser.open(&format!("http://{address}/"));
-        page.look(1200, 900, false);
+        page.set_viewport(1200, 900, false);
         let shows = |text: &str| format!("document.querySelector('#tolerance')?.textContent === '{text}'");
         page.until(&shows("the group survives no further failure: R1 and R2 cannot reach each other"));
         drop(cut);

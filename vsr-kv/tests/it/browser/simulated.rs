@@ -38,7 +38,7 @@ fn a_short_failure_is_seen_whole_and_what_clients_said_stays_text() {
         Page::new("short", &scenario::picture("a <i>title</i>", text, Switches::default()).expect("a group"));
     let mut browser = Browser::start("short");
     let mut page = browser.open(&file.url());
-    page.look(1200, 900, false);
+    page.set_viewport(1200, 900, false);
     assert_eq!(page.value("document.querySelector('h1').textContent"), "a <i>title</i>");
     assert_eq!(page.value("document.querySelector('#why').textContent"), "What <b>it</b> is about.");
     assert!(
@@ -68,7 +68,7 @@ fn a_story_without_a_failure_has_nothing_to_complain_of() {
     let file = Page::new("story", &scenario::picture(&title, &text, Switches::default()).expect("a group"));
     let mut browser = Browser::start("story");
     let mut page = browser.open(&file.url());
-    page.look(1200, 800, false);
+    page.set_viewport(1200, 800, false);
     assert_eq!(page.value("document.querySelector('#wrong').hidden"), true);
     // Less of it is seen if somebody wants less.
     let rows = page.value("rows.length").as_u64();

@@ -12,43 +12,43 @@ use tracing::{debug, warn};
 const STEP_BYTES: usize = 32 << 10;
 
 #[derive(Debug)]
-pub(super) struct Places {
+pub(super) struct Slots {
     connections_max: usize,
     pub(super) bytes_max: usize,
-    table: Mutex<Table>,
+    table: Mutex<SlotTable>,
 }
 
 #[derive(Debug, Default)]
-struct Table {
+struct SlotTable {
     last_id: u64,
     /// Oldest first.
-    rows: BTreeMap<u64, Row>,
+    rows: BTreeMap<u64, SlotEntry>,
     bytes: usize,
 }
 
 #[derive(Debug)]
-struct Row {
+struct SlotEntry {
     peer: SocketAddr,
     bytes: usize,
     is_authenticated: bool,
     task: Option<AbortHandle>,
 }
 
-/// A connection's row in the table. Dropping it frees the place.
+/// A connection's row in the table. Dropping it frees the slot.
 #[derive(Debug)]
-pub(super) struct Place {
-    places: Arc<Places>,
+pub(super) struct Slot {
+    slots: Arc<Slots>,
     id: u64,
     bytes: usize,
 }
 
-impl Table {
-    fn remove(&mut self, id: u64) -> Option<Row> {
+impl SlotTable {
+    fn remove(&mut self, id: u64) -> Option<SlotEntry> {
         self.rows.remove(&id).inspect(|row| self.bytes -= row.bytes)
     }
 }
 
-impl Row {
+impl SlotEntry {
     fn close(self) {
         if let Some(task) = self.task {
             task.abort();
@@ -56,12 +56,12 @@ impl Row {
     }
 }
 
-impl Places {
+impl Slots {
     pub(super) fn new(connections_max: usize, bytes_max: usize) -> Arc<Self> {
         Arc::new(Self { connections_max, bytes_max, table: Mutex::default() })
     }
 
-    fn table(&self) -> MutexGuard<'_, Table> {
+    fn table(&self) -> MutexGuard<'_, SlotTable> {
         // Nothing panics between two changes that belong together.
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -70,9 +70,10 @@ impl Places {
         self.table().rows.len()
     }
 
-    /// Returns a place for a new connection. If the port is full, the oldest unauthenticated connection is closed, so that clients without
-    /// the password cannot lock out the others. Returns `None` if there is no such connection.
-    pub(super) fn take(self: &Arc<Self>, peer: SocketAddr, is_authenticated: bool) -> Option<Place> {
+    /// Returns a slot for a new connection. If the port is full, the oldest unauthenticated connection is
+    /// closed, so that clients without the password cannot lock out the others. Returns `None` if there is no
+    /// such connection.
+    pub(super) fn take(self: &Arc<Self>, peer: SocketAddr, is_authenticated: bool) -> Option<Slot> {
         let mut table = self.table();
         let mut evicted = None;
         if table.rows.len() >= self.connections_max {
@@ -81,16 +82,16 @@ impl Places {
         }
         table.last_id += 1;
         let id = table.last_id;
-        table.rows.insert(id, Row { peer, bytes: 0, is_authenticated, task: None });
+        table.rows.insert(id, SlotEntry { peer, bytes: 0, is_authenticated, task: None });
         drop(table);
         if let Some(row) = evicted {
             debug!(peer = %row.peer, "closed an unauthenticated connection to make room for a new one");
             row.close();
         }
-        Some(Place { places: self.clone(), id, bytes: 0 })
+        Some(Slot { slots: self.clone(), id, bytes: 0 })
     }
 
-    /// Registers the task that serves a place, so that the connection can be closed.
+    /// Registers the task that serves a slot, so that the connection can be closed.
     pub(super) fn set_task(&self, id: u64, task: AbortHandle) {
         let mut table = self.table();
         if let Some(row) = table.rows.get_mut(&id) {
@@ -103,13 +104,13 @@ impl Places {
     }
 }
 
-impl Place {
+impl Slot {
     pub(super) fn id(&self) -> u64 {
         self.id
     }
 
     pub(super) fn set_authenticated(&self, is_authenticated: bool) {
-        if let Some(row) = self.places.table().rows.get_mut(&self.id) {
+        if let Some(row) = self.slots.table().rows.get_mut(&self.id) {
             row.is_authenticated = is_authenticated;
         }
     }
@@ -124,12 +125,12 @@ impl Place {
     }
 
     fn report(&self) {
-        let mut table = self.places.table();
+        let mut table = self.slots.table();
         let Some(row) = table.rows.get_mut(&self.id) else { return };
         let before = std::mem::replace(&mut row.bytes, self.bytes);
         table.bytes = table.bytes - before + self.bytes;
         let mut evicted = Vec::new();
-        while table.bytes > self.places.bytes_max
+        while table.bytes > self.slots.bytes_max
             && let Some((&largest, _)) = table.rows.iter().max_by_key(|(_, row)| row.bytes)
         {
             evicted.extend(table.remove(largest));
@@ -139,7 +140,7 @@ impl Place {
             warn!(
                 peer = %row.peer,
                 held_bytes = row.bytes,
-                limit_bytes = self.places.bytes_max,
+                limit_bytes = self.slots.bytes_max,
                 "closed the connection that held the most memory, because all client connections together exceeded their limit"
             );
             row.close();
@@ -147,8 +148,8 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for Slot {
     fn drop(&mut self) {
-        self.places.table().remove(self.id);
+        self.slots.table().remove(self.id);
     }
 }

@@ -1,8 +1,8 @@
-//! The table of `docs/redis.md` is the table of commands.
+//! Checks `docs/redis.md` and the flags of each command against the command table.
 
 use super::{
-    Command, Run, Step, TABLE,
-    draft::{Draft, Keys, Seen, Stop},
+    Command, Handler, Step, TABLE,
+    draft::{Draft, KeyState, Keys, Stop},
     tests::parse,
 };
 use crate::store::{Operation, Store};
@@ -20,15 +20,15 @@ fn sample(row: &Command) -> Operation {
 
 fn answered_by(row: &Command) -> &'static str {
     match row.run {
-        Run::Store(_) if sample(row).is_read() => "a read",
-        Run::Store(_) | Run::Script(_) => "the log",
-        Run::Composed(_) if row.flags.contains(&"readonly") => "a read",
-        Run::Composed(_) => "the log",
-        Run::Transaction(Step::Exec) => "the log",
-        Run::Transaction(Step::Watch) => "a read",
-        Run::Transaction(_) => "the connection",
-        Run::Local(_) => "the connection",
-        Run::Control(_) | Run::Order(_) => "the group",
+        Handler::Store(_) if sample(row).is_read() => "a read",
+        Handler::Store(_) | Handler::Script(_) => "the log",
+        Handler::Composed(_) if row.flags.contains(&"readonly") => "a read",
+        Handler::Composed(_) => "the log",
+        Handler::Transaction(Step::Exec) => "the log",
+        Handler::Transaction(Step::Watch) => "a read",
+        Handler::Transaction(_) => "the connection",
+        Handler::Local(_) => "the connection",
+        Handler::Control(_) | Handler::Order(_) => "the group",
     }
 }
 
@@ -68,7 +68,7 @@ fn changes(row: &Command, present: &[&str]) -> usize {
         let Err(Stop::Keys(missing)) = done else { return changes };
         keys.extend(missing.into_iter().map(|key| {
             let value = present.iter().any(|name| name.as_bytes() == key).then(|| "value".into());
-            let seen = Seen { value, ..Seen::new(&store, &key) };
+            let seen = KeyState { value, ..KeyState::new(&store, &key) };
             (key, seen)
         }));
     }
@@ -77,7 +77,7 @@ fn changes(row: &Command, present: &[&str]) -> usize {
 /// Whoever may only read is let in by them.
 #[test]
 fn flags_say_whether_composed_commands_change_anything() {
-    for row in TABLE.iter().filter(|row| matches!(row.run, Run::Composed(_))) {
+    for row in TABLE.iter().filter(|row| matches!(row.run, Handler::Composed(_))) {
         let writes = [&[][..], &["1"], &["1", "2"]].into_iter().any(|present| changes(row, present) > 0);
         assert_eq!(row.flags.contains(&"write"), writes, "{}", row.name);
         assert_eq!(row.flags.contains(&"readonly"), !writes, "{}", row.name);
@@ -86,7 +86,7 @@ fn flags_say_whether_composed_commands_change_anything() {
 
 #[test]
 fn flags_say_what_commands_do() {
-    for row in TABLE.iter().filter(|row| matches!(row.run, Run::Store(_))) {
+    for row in TABLE.iter().filter(|row| matches!(row.run, Handler::Store(_))) {
         let operation = sample(row);
         // How long a key has to live changes nothing, though it takes the time of the log.
         let reads = operation.is_read() || matches!(operation, Operation::TimeToLive { .. });

@@ -1,4 +1,4 @@
-//! Commands as people write them, against a store whose clock the test holds.
+//! Tests of commands against a store with a manual clock.
 
 mod expiry;
 mod listing;

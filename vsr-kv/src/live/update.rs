@@ -1,12 +1,12 @@
-//! What travels from a replica to whoever watches.
+//! The updates that a replica sends to the live page and to `vsr-kv top`.
 
 use serde::{Deserialize, Serialize};
 use vsr_actor::FaultTolerance;
 
-/// What is new since the last time.
+/// The changes since the previous update.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct News {
-    /// Whoever watches begins anew: what he had is of another connection, or of another process.
+pub(crate) struct Update {
+    /// The watcher must discard its state, which came from another connection or process.
     pub(crate) first: bool,
     /// Whether replicas can be crashed and cut off from the page.
     pub(crate) dev: bool,

@@ -1,6 +1,6 @@
-//! A backup on its way through the admin port: a file beside the log, which is gone when the answer is.
+//! Streams a backup through the admin port, from a temporary file in the data directory.
 
-use crate::{http::Patience, store::Store};
+use crate::{http::IdleTimer, store::Store};
 use hyper::body::{Body, Bytes, Frame, SizeHint};
 use std::{
     io,
@@ -23,14 +23,14 @@ const PREFIX: &str = "stage-backup-";
 
 /// The file, as the body of an answer.
 #[derive(Debug)]
-pub(super) struct Copy {
+pub(super) struct BackupBody {
     file: File,
     path: PathBuf,
     left: u64,
-    patience: Patience,
+    timer: IdleTimer,
 }
 
-impl Copy {
+impl BackupBody {
     /// Lets the replica write a backup into its directory.
     ///
     /// # Errors
@@ -38,11 +38,11 @@ impl Copy {
     pub(super) async fn make(
         replica: &Handle<Store>,
         directory: &Path,
-        patience: Patience,
+        timer: IdleTimer,
     ) -> Result<Self, String> {
         static COUNT: AtomicU64 = AtomicU64::new(0);
         let path = directory.join(format!("{PREFIX}{}", COUNT.fetch_add(1, Ordering::Relaxed)));
-        let goes_on = patience.clone();
+        let goes_on = timer.clone();
         replica.backup(&path, move |_| goes_on.renew()).await.map_err(|error| error.to_string())?;
         let open = async {
             let file = File::open(&path).await?;
@@ -51,11 +51,11 @@ impl Copy {
         };
         let failed = |error| format!("{} cannot be read: {error}", path.display());
         let (file, left) = open.await.map_err(failed)?;
-        Ok(Self { file, path, left, patience })
+        Ok(Self { file, path, left, timer })
     }
 }
 
-impl Body for Copy {
+impl Body for BackupBody {
     type Data = Bytes;
     type Error = io::Error;
 
@@ -73,7 +73,7 @@ impl Body for Copy {
         }
         part.truncate(length);
         this.left -= length as u64;
-        this.patience.renew();
+        this.timer.renew();
         Poll::Ready(Some(Ok(Frame::data(part.into()))))
     }
 
@@ -82,7 +82,7 @@ impl Body for Copy {
     }
 }
 
-impl Drop for Copy {
+impl Drop for BackupBody {
     fn drop(&mut self) {
         // If that fails, the next start does it.
         let _ = remove_large_file(&self.path);

@@ -1,5 +1,5 @@
-//! One run: the network between nodes, and clients that ask them. It knows no clock and no process: whoever drives it says what time
-//! it is, brings what nodes say, and takes what they are to hear.
+//! One run: the simulated network and the clients. It has no clock and no I/O. The caller supplies the time
+//! and the output of the nodes, and delivers their input.
 
 use super::{
     history::{End, Row, meaning},
@@ -56,7 +56,7 @@ struct Client {
 enum Event {
     Arrive { src: usize, dest: usize, line: String },
     Ask { client: usize },
-    LosePatience { client: usize, msg_id: u64 },
+    Timeout { client: usize, msg_id: u64 },
     ChangeNetwork,
     EndOfLoad,
     GiveUp(Stage),
@@ -78,13 +78,13 @@ enum Stage {
 }
 
 /// A request that nodes may answer, once.
-struct Asked {
+struct SentRequest {
     node: usize,
     kind: Kind,
     answered: bool,
 }
 
-pub(super) struct Course {
+pub(super) struct Harness {
     settings: Settings,
     random: Prng,
     now: Duration,
@@ -92,7 +92,7 @@ pub(super) struct Course {
     events: BTreeMap<(Duration, u64), Event>,
     network: Network,
     clients: Vec<Client>,
-    asked: HashMap<(usize, u64), Asked>,
+    asked: HashMap<(usize, u64), SentRequest>,
     initialised: usize,
     served: Vec<bool>,
     /// For nodes: which, and what.
@@ -117,11 +117,11 @@ pub(super) struct Outcome {
     pub(super) dropped: u64,
 }
 
-impl Course {
+impl Harness {
     pub(super) fn new(seed: u64, settings: Settings) -> Self {
         // At the end each node has a client of its own.
         let clients = settings.clients.max(settings.nodes);
-        let mut course = Self {
+        let mut harness = Self {
             settings,
             random: Prng::new(seed),
             now: Duration::ZERO,
@@ -143,10 +143,10 @@ impl Course {
         let ids: Vec<_> = (0..settings.nodes).map(|node| format!("n{node}")).collect();
         for node in 0..settings.nodes {
             let init = json!({ "type": "init", "node_id": ids[node], "node_ids": ids });
-            course.send(0, node, Kind::Init, init);
+            harness.send(0, node, Kind::Init, init);
         }
-        course.enter(Stage::Starting);
-        course
+        harness.enter(Stage::Starting);
+        harness
     }
 
     /// When something happens by itself next; nothing: the run is over.
@@ -172,7 +172,7 @@ impl Course {
     }
 
     /// A node has said something.
-    pub(super) fn hear(&mut self, now: Duration, node: usize, line: &str) {
+    pub(super) fn receive(&mut self, now: Duration, node: usize, line: &str) {
         self.now = self.now.max(now);
         if let Err(why) = self.take(node, line) {
             self.problem(format!("n{node} said {line:?}: {why}"));
@@ -214,7 +214,7 @@ impl Course {
                 }
             }
             Event::Ask { client } => self.ask(client),
-            Event::LosePatience { client, msg_id } => {
+            Event::Timeout { client, msg_id } => {
                 if let Some((_, row)) = self.clients[client].open.filter(|(open, _)| *open == msg_id) {
                     self.ended(client, row, End::Unknown(None));
                 }
@@ -280,7 +280,7 @@ impl Course {
         self.rows.push(row);
         let msg_id = self.send(client + 1, node, kind, body);
         self.clients[client].open = Some((msg_id, self.rows.len() - 1));
-        self.at(PATIENCE, Event::LosePatience { client, msg_id });
+        self.at(PATIENCE, Event::Timeout { client, msg_id });
     }
 
     /// A client's message arrives at once. Its number, which no other message of its sender has.
@@ -288,7 +288,7 @@ impl Course {
         self.count += 1;
         let msg_id = self.count;
         body["msg_id"] = msg_id.into();
-        self.asked.insert((client, msg_id), Asked { node, kind, answered: false });
+        self.asked.insert((client, msg_id), SentRequest { node, kind, answered: false });
         let line = json!({ "src": format!("c{client}"), "dest": format!("n{node}"), "body": body });
         let line = self.with_id(&line.to_string());
         self.lines.push((node, line));

@@ -1,4 +1,4 @@
-//! How a reply of the store is written: in the words of the connection when it asked.
+//! Writes a reply of the store with the settings that the connection had when it sent the request.
 
 use super::times::Times;
 use crate::resp::{Protocol, Writer};
@@ -8,11 +8,11 @@ use bytes::{Bytes, BytesMut};
 use vsr_actor::RequestError;
 
 #[derive(Debug, Default)]
-pub(super) struct Form {
+pub(super) struct ReplyFormat {
     protocol: Protocol,
     muted: bool,
     /// Of a transaction.
-    places: Vec<Place>,
+    sources: Vec<ReplySource>,
     times: Times,
     /// Released when the reply is written.
     _reservation: Reservation,
@@ -20,21 +20,21 @@ pub(super) struct Form {
 
 /// Where the reply to one command of a transaction comes from.
 #[derive(Debug)]
-pub(super) enum Place {
+pub(super) enum ReplySource {
     /// It is written already.
     Written(Bytes),
     /// The next one of the store, in this version of the protocol.
     Store(Protocol),
 }
 
-impl Form {
+impl ReplyFormat {
     pub(super) fn new(protocol: Protocol, muted: bool) -> Self {
         Self { protocol, muted, ..Self::default() }
     }
 
     /// The same for a transaction.
-    pub(super) fn with_places(self, places: Vec<Place>) -> Self {
-        Self { places, ..self }
+    pub(super) fn with_sources(self, sources: Vec<ReplySource>) -> Self {
+        Self { sources, ..self }
     }
 
     /// The same for an operation whose times of day were moved.
@@ -48,15 +48,16 @@ impl Form {
 
     /// Returns the memory that it holds for the replies of a transaction.
     pub(super) fn held_bytes(&self) -> usize {
-        let written = |place: &Place| if let Place::Written(bytes) = place { bytes.len() } else { 0 };
-        self.places.iter().map(|place| size_of::<Place>() + written(place)).sum()
+        let written =
+            |source: &ReplySource| if let ReplySource::Written(bytes) = source { bytes.len() } else { 0 };
+        self.sources.iter().map(|source| size_of::<ReplySource>() + written(source)).sum()
     }
 
     pub(super) fn write(
         self,
         mut reply: Result<Reply, Failure>,
         out: &mut BytesMut,
-        told: impl FnOnce(&RequestError) -> String,
+        error_reply: impl FnOnce(&RequestError) -> String,
     ) {
         if self.muted {
             return;
@@ -66,15 +67,15 @@ impl Form {
         }
         let mut writer = Writer::new(out, self.protocol);
         match reply {
-            Err(Failure::Request(error)) => writer.error(&told(&error)),
+            Err(Failure::Request(error)) => writer.error(&error_reply(&error)),
             Err(Failure::Refused(text)) => writer.error(&text),
             Ok(Reply::Many(replies)) => {
-                writer.array(self.places.len());
+                writer.array(self.sources.len());
                 let mut replies = replies.iter();
-                for place in &self.places {
-                    match place {
-                        Place::Written(bytes) => out.extend_from_slice(bytes),
-                        Place::Store(protocol) => {
+                for source in &self.sources {
+                    match source {
+                        ReplySource::Written(bytes) => out.extend_from_slice(bytes),
+                        ReplySource::Store(protocol) => {
                             let reply = replies.next();
                             reply.into_iter().for_each(|reply| Writer::new(out, *protocol).reply(reply));
                         }

@@ -1,4 +1,4 @@
-//! Output for the operator: errors that name flags, and progress.
+//! Output for the operator: error messages that name flags, and progress.
 
 use std::{
     error::Error,
@@ -16,43 +16,49 @@ const FLAGS: &[(&str, &str, &str)] = &[
     ("snapshot_interval_ops", "--snapshot-interval", ""),
 ];
 
-/// An error with all that caused it; settings are called by their flags.
-pub fn told(error: &dyn Error) -> String {
+/// Formats an error with its causes, naming settings by their command-line flags.
+pub fn error_message(error: &dyn Error) -> String {
     in_flags(&ErrorChain(error).to_string())
 }
 
+/// The previous name of [`error_message`].
+#[deprecated(note = "renamed to `error_message`")]
+pub fn told(error: &dyn Error) -> String {
+    error_message(error)
+}
+
 /// Prints to standard output. Unlike `print!` it does not panic on a closed pipe, which must not abort the work that is reported.
-pub(crate) fn say(text: &str) {
+pub(crate) fn print(text: &str) {
     let mut output = io::stdout().lock();
     let _ = output.write_all(text.as_bytes()).and_then(|()| output.flush());
 }
 
 fn in_flags(text: &str) -> String {
-    // A path is one word: what somebody called a file is no setting.
+    // A path is one word: a file name must not be mistaken for a setting.
     let is_of_a_word = |letter: char| letter.is_alphanumeric() || "_./-".contains(letter);
-    let (mut told, mut rest) = (String::new(), text);
+    let (mut output, mut rest) = (String::new(), text);
     while let Some(begin) = rest.find(is_of_a_word) {
         let (before, after) = rest.split_at(begin);
         let end = after.find(|letter| !is_of_a_word(letter)).unwrap_or(after.len());
         let (word, after) = after.split_at(end);
-        told += before;
+        output += before;
         rest = after;
         let Some((_, flag, unit)) = FLAGS.iter().find(|(name, ..)| *name == word) else {
-            told += word;
+            output += word;
             continue;
         };
-        told += flag;
+        output += flag;
         let number = after
             .strip_prefix(' ')
             .map_or(0, |after| after.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(after.len()));
         if number > 0 && !unit.is_empty() {
             let (value, after) = after.split_at(1 + number);
-            told += value;
-            told += unit;
+            output += value;
+            output += unit;
             rest = after;
         }
     }
-    told + rest
+    output + rest
 }
 
 #[cfg(test)]
@@ -61,7 +67,7 @@ mod tests {
 
     #[test]
     fn settings_are_called_by_their_flags_and_nothing_else_is_touched() {
-        for (text, told) in [
+        for (text, output) in [
             ("client.deadline must be positive", "--deadline must be positive"),
             (
                 "R1 was configured with lease_ms 80, this replica with lease_ms 0",
@@ -71,7 +77,7 @@ mod tests {
             ("cannot open /data/lease_ms/log: é", "cannot open /data/lease_ms/log: é"),
             ("", ""),
         ] {
-            assert_eq!(in_flags(text), told);
+            assert_eq!(in_flags(text), output);
         }
     }
 }

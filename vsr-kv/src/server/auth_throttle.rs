@@ -29,7 +29,7 @@ const REMEMBERED_MAX: usize = 16;
 
 /// The recent wrong passwords of each address.
 #[derive(Debug, Default)]
-pub(crate) struct Guesses {
+pub(crate) struct AuthThrottle {
     addresses: Mutex<HashMap<IpAddr, Address>>,
     /// Keyed, so that a client cannot construct a collision.
     hasher: RandomState,
@@ -56,7 +56,7 @@ struct Schedule {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Crowded;
 
-impl Guesses {
+impl AuthThrottle {
     /// Records an attempt, and returns when the client may learn its outcome.
     pub(crate) fn attempt(
         &self,
@@ -133,14 +133,14 @@ mod tests {
     const RIGHT: usize = usize::MAX;
     const AT_ONCE: Result<Duration, Crowded> = Ok(Duration::ZERO);
 
-    fn wait(guesses: &Guesses, from: IpAddr, password: usize) -> Result<Duration, Crowded> {
+    fn wait(guesses: &AuthThrottle, from: IpAddr, password: usize) -> Result<Duration, Crowded> {
         let turn = guesses.attempt(from, b"default", &password.to_le_bytes(), password == RIGHT)?;
         Ok(turn - Instant::now())
     }
 
     #[tokio::test(start_paused = true)]
     async fn each_wrong_password_doubles_the_pause_and_correct_ones_add_none() {
-        let guesses = Guesses::default();
+        let guesses = AuthThrottle::default();
         for (password, pause) in [50, 100, 200, 400, 800, 1600, 3200, 5000, 5000].into_iter().enumerate() {
             assert_eq!(wait(&guesses, HERE, password), AT_ONCE);
             let pause = Duration::from_millis(pause);
@@ -158,7 +158,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn many_connections_guess_no_faster_than_one() {
-        let guesses = Guesses::default();
+        let guesses = AuthThrottle::default();
         let waits = (0..500).filter_map(|password| wait(&guesses, HERE, password).ok());
         assert_eq!(
             waits.map(|it| it.as_millis()).collect::<Vec<_>>(),
@@ -170,7 +170,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn outdated_passwords_do_not_delay_the_correct_one() {
-        let guesses = Guesses::default();
+        let guesses = AuthThrottle::default();
         for _ in 0..200 {
             let answered = (0..50).filter(|attempt| wait(&guesses, HERE, attempt % 3).is_ok()).count();
             assert!(answered <= 3 + 8, "repeats are throttled too: {answered}");
@@ -181,7 +181,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn addresses_beyond_the_limit_share_a_schedule() {
-        let guesses = Guesses::default();
+        let guesses = AuthThrottle::default();
         let address = |number: usize| IpAddr::from((number as u32 + (10 << 24)).to_be_bytes());
         (0..=ADDRESSES_MAX).for_each(|number| assert_eq!(wait(&guesses, address(number), 0), AT_ONCE));
         assert_eq!(wait(&guesses, address(2 * ADDRESSES_MAX), 1), Ok(PAUSE_MIN));

@@ -1,6 +1,6 @@
-//! Requests under way, and how they are answered.
+//! Requests in flight, and their replies.
 
-use super::{envelope::Asker, fault::Fault, registers::Reply};
+use super::{envelope::Requester, fault::Fault, registers::Reply};
 use bytes::Bytes;
 use serde_json::json;
 use std::{
@@ -11,34 +11,34 @@ use tokio::sync::mpsc::OwnedPermit;
 use vsr_actor::{Replies, ReplyTo, RequestError};
 
 /// One request under way. Its place among the lines that go out is kept from the beginning: whoever answers never waits.
-pub(super) struct Asked {
-    pub(super) asker: Asker,
+pub(super) struct PendingRequest {
+    pub(super) requester: Requester,
     pub(super) place: OwnedPermit<String>,
 }
 
-impl Asked {
-    pub(super) fn answer(self, line: impl FnOnce(&Asker) -> String) {
-        self.place.send(line(&self.asker));
+impl PendingRequest {
+    pub(super) fn answer(self, line: impl FnOnce(&Requester) -> String) {
+        self.place.send(line(&self.requester));
     }
 
     pub(super) fn fail(self, fault: &Fault) {
-        self.answer(|asker| asker.error(fault));
+        self.answer(|requester| requester.error(fault));
     }
 }
 
 /// Requests that the replicas work on, by the number each has here. Clones are the same.
 #[derive(Clone, Default)]
-pub(super) struct Waiting(Arc<Mutex<State>>);
+pub(super) struct PendingRequests(Arc<Mutex<RequestTable>>);
 
 #[derive(Default)]
-struct State {
+struct RequestTable {
     last: u64,
-    asked: HashMap<u64, (Asked, &'static str)>,
+    asked: HashMap<u64, (PendingRequest, &'static str)>,
 }
 
-impl Waiting {
+impl PendingRequests {
     /// Keeps a request, whose success is called `ok`. What it is known by from now on.
-    pub(super) fn insert(&self, asked: Asked, ok: &'static str) -> Bytes {
+    pub(super) fn insert(&self, asked: PendingRequest, ok: &'static str) -> Bytes {
         let mut state = self.state();
         state.last += 1;
         let number = state.last;
@@ -51,7 +51,7 @@ impl Waiting {
         let Ok(number) = number.try_into().map(u64::from_be_bytes) else { return };
         let Some((asked, ok)) = self.state().asked.remove(&number) else { return };
         match reply {
-            Ok(Reply::Done) => asked.answer(|asker| asker.answer(json!({ "type": ok }))),
+            Ok(Reply::Done) => asked.answer(|requester| requester.answer(json!({ "type": ok }))),
             Ok(Reply::Missing) => asked.fail(&Fault::missing()),
             Ok(Reply::Differs) => asked.fail(&Fault::differs()),
             Err(error) => asked.fail(&error.into()),
@@ -66,14 +66,14 @@ impl Waiting {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, RequestTable> {
         // Each change is whole before anything can panic.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// `send_reply` of this transport: the line that answers the client.
-impl Replies<Reply> for Waiting {
+impl Replies<Reply> for PendingRequests {
     fn send_reply(&mut self, to: ReplyTo<Reply>, reply: Result<Reply, RequestError>) {
         match to {
             ReplyTo::Custom(number) => self.answer(&number, reply),

@@ -1,4 +1,4 @@
-//! What is measured while the clients work.
+//! Throughput and latency of the clients.
 
 use std::{
     sync::{
@@ -64,7 +64,7 @@ fn end_of(class: u64) -> Duration {
 
 /// Of all clients together.
 #[derive(Debug, Default)]
-pub(super) struct Figures {
+pub(super) struct Stats {
     pub(super) latencies: Histogram,
     pub(super) done: AtomicU64,
     pub(super) unknown: AtomicU64,
@@ -83,7 +83,7 @@ struct Shown {
     counts: Vec<u64>,
 }
 
-impl Figures {
+impl Stats {
     /// A reply came `since_start`, after `took`.
     pub(super) fn reply(&self, since_start: Duration, took: Duration) {
         self.latencies.add(took);
@@ -129,15 +129,15 @@ mod tests {
 
     #[test]
     fn a_pause_is_a_time_without_any_reply() {
-        let figures = Figures::default();
+        let stats = Stats::default();
         let millis = Duration::from_millis;
         // Clients race: replies come in a little out of order.
         for at in [1, 3, 2, 10, 110, 111] {
-            figures.reply(millis(at), millis(1));
+            stats.reply(millis(at), millis(1));
         }
-        assert_eq!(figures.longest_pause(), millis(100));
-        let (rate, _) = figures.recent(millis(1000));
+        assert_eq!(stats.longest_pause(), millis(100));
+        let (rate, _) = stats.recent(millis(1000));
         assert!((5.9..6.1).contains(&rate), "{rate}");
-        assert!(figures.recent(millis(2000)).0 < 0.1);
+        assert!(stats.recent(millis(2000)).0 < 0.1);
     }
 }

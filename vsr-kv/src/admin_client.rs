@@ -1,4 +1,4 @@
-//! Asks the admin port of a replica.
+//! An HTTP client for the admin port of a replica.
 
 use crate::{
     sockets,
@@ -19,27 +19,26 @@ use tokio::{
     task::JoinSet,
 };
 
-/// Why there is no answer.
+/// Why a request to the admin port failed.
 #[derive(Debug)]
-pub(crate) enum Unanswered {
-    /// Nobody is there.
+pub(crate) enum AdminError {
+    /// The connection could not be established.
     Unreachable(io::Error),
-    /// The connection has ended too early.
+    /// The connection was closed early.
     Broken(hyper::Error),
     /// The replica refuses the request, or TLS cannot be established.
     Refused(String),
 }
 
 /// Reports a TLS failure as a refusal, because the address is right and a retry does not help.
-fn unless_tls<E: std::error::Error + 'static>(error: E, otherwise: fn(E) -> Unanswered) -> Unanswered {
-    tls::explain(&error).map_or_else(|| otherwise(error), Unanswered::Refused)
+fn unless_tls<E: std::error::Error + 'static>(error: E, otherwise: fn(E) -> AdminError) -> AdminError {
+    tls::explain(&error).map_or_else(|| otherwise(error), AdminError::Refused)
 }
 
-/// An answer that comes part by part, for as long as this value lives.
+/// A streamed response. Dropping it closes the connection.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct AdminResponse {
     pub(crate) body: Incoming,
-    /// Ends the connection with this value.
     _connection: JoinSet<Result<(), hyper::Error>>,
 }
 
@@ -49,27 +48,27 @@ pub(crate) async fn get(
     tls: &ClientTls,
     secret: Option<&str>,
     path: &'static str,
-) -> Result<Answer, Unanswered> {
+) -> Result<AdminResponse, AdminError> {
     let connector =
-        tls.connector().map_err(|error| Unanswered::Refused(TlsError::from(error).to_string()))?;
-    let stream = TcpStream::connect(address).await.map_err(Unanswered::Unreachable)?;
+        tls.connector().map_err(|error| AdminError::Refused(TlsError::from(error).to_string()))?;
+    let stream = TcpStream::connect(address).await.map_err(AdminError::Unreachable)?;
     // A firewall may drop a connection silently while the replica prepares a long answer.
-    sockets::keep_alive(&stream).map_err(Unanswered::Unreachable)?;
-    let stream: Box<dyn Stream> = match connector {
+    sockets::keep_alive(&stream).map_err(AdminError::Unreachable)?;
+    let stream: Box<dyn Socket> = match connector {
         None => Box::new(stream),
         Some(connector) => Box::new(
             connector
                 .connect(stream, address)
                 .await
-                .map_err(|error| unless_tls(error, Unanswered::Unreachable))?,
+                .map_err(|error| unless_tls(error, AdminError::Unreachable))?,
         ),
     };
-    let (mut sender, connection) = handshake(TokioIo::new(stream)).await.map_err(Unanswered::Broken)?;
+    let (mut sender, connection) = handshake(TokioIo::new(stream)).await.map_err(AdminError::Broken)?;
     let mut connections = JoinSet::new();
     connections.spawn(connection);
     let mut request = Request::new(Empty::<Bytes>::new());
     *request.uri_mut() = Uri::from_static(path);
-    let refused = |reason: &str| Unanswered::Refused(reason.to_owned());
+    let refused = |reason: &str| AdminError::Refused(reason.to_owned());
     let host = HeaderValue::try_from(address).map_err(|_| refused("that is no address"))?;
     request.headers_mut().insert(HOST, host);
     if let Some(secret) = secret {
@@ -83,18 +82,18 @@ pub(crate) async fn get(
             // If the connection failed before it took the request, only its task knows the cause.
             drop(sender);
             let cause = connections.join_next().await.and_then(|ended| ended.ok()?.err());
-            return Err(unless_tls(cause.unwrap_or(error), Unanswered::Broken));
+            return Err(unless_tls(cause.unwrap_or(error), AdminError::Broken));
         }
     };
     let status = answer.status();
     let body = answer.into_body();
     if status != StatusCode::OK {
-        let reason = body.collect().await.map_err(Unanswered::Broken)?.to_bytes();
+        let reason = body.collect().await.map_err(AdminError::Broken)?.to_bytes();
         return Err(refused(String::from_utf8_lossy(&reason).trim()));
     }
-    Ok(Answer { body, _connection: connections })
+    Ok(AdminResponse { body, _connection: connections })
 }
 
-trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 
-impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}

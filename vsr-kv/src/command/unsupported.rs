@@ -1,4 +1,4 @@
-//! Commands of Redis that this server does not have: better a reason than `unknown command` alone.
+//! Redis commands that this server does not support. Their errors give the reason.
 
 use super::{ErrorText, readable};
 
@@ -6,7 +6,7 @@ const CLUSTER: &str = "every replica serves all keys, and reads are linearizable
 const NUMBERS: &str = "this version does not have it";
 
 #[rustfmt::skip]
-const LATER: &[(&str, &[&str])] = &[
+const NOT_YET: &[(&str, &[&str])] = &[
     (CLUSTER, &["ASKING", "CLUSTER", "SENTINEL", "WAIT"]),
     (NUMBERS, &["INCRBYFLOAT"]),
 ];
@@ -42,7 +42,7 @@ const TYPES: &[(&str, &[&str])] = &[
 pub(super) fn look_up(name: &[u8]) -> Option<ErrorText> {
     let known = |names: &[&str]| names.iter().any(|known| known.as_bytes().eq_ignore_ascii_case(name));
     let shown = readable(name, 32);
-    if let Some((why, _)) = LATER.iter().find(|(_, names)| known(names)) {
+    if let Some((why, _)) = NOT_YET.iter().find(|(_, names)| known(names)) {
         return Some(format!("ERR {} is not supported yet: {why}", shown.to_ascii_uppercase()).into());
     }
     let (kind, _) = TYPES.iter().find(|(_, names)| known(names))?;
