@@ -1,6 +1,6 @@
 //! What a replica and its clients are told before they start.
 
-use crate::{
+use crate::util::{
     backoff::Backoff,
     random::{entropy, mix},
 };

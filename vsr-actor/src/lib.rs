@@ -8,74 +8,55 @@
 //! `transport` and `storage` are the outside; [`observe`] is the only place that knows tracing and metrics.
 #![deny(missing_docs)]
 
-mod aside;
-mod backoff;
-mod backup;
-mod builder;
-mod callbacks;
-mod changes;
 mod client;
-mod clock;
-mod cluster;
 mod codec;
 mod config;
-mod control;
-#[doc(hidden)]
-pub mod encoding;
 mod error;
-mod groups;
-mod handle;
+mod hosting;
 pub mod linearizability;
-mod members;
 pub mod observe;
-mod panics;
-#[cfg(feature = "tls")]
-#[doc(hidden)]
-pub mod pki;
-mod random;
 mod replica;
-mod replies;
 mod server;
-mod snapshot;
-mod status;
+mod state_machine;
 mod storage;
-mod supervisor;
-mod tasks;
-mod timers;
 mod transport;
-mod watch_cell;
+mod util;
 
-pub use aside::free_aside;
-pub use backup::{Backup, BackupError};
-#[expect(deprecated, reason = "programs that use the former name go on working")]
-pub use builder::Builder;
-pub use builder::ReplicaBuilder;
-pub use callbacks::{Commit, Payload, Raw, StateMachine};
 pub use client::read_job::{Stale, Token};
 pub use client::{Client, PrimaryChanges, PrimaryHint, RequestId, Ticket};
-pub use cluster::{Cluster, ClusterBuilder};
 pub use codec::PayloadError;
 pub use config::{ClientConfig, Config, ConfigError, Mailboxes};
 pub use error::{ClusterError, ErrorChain, Outcome, ReplicaError, RequestError};
-pub use groups::{Node, NodeError, NodeNetwork, NodeTransport, Registry, RegistryError, Routed};
-pub use handle::Handle;
-pub use members::{Members, WatchMembers};
+pub use hosting::cluster::{Cluster, ClusterBuilder};
+pub use hosting::node::{Node, NodeError, NodeNetwork, NodeTransport, Registry, RegistryError, Routed};
+pub use hosting::supervisor::{
+    Child, Handles, Restart, Supervisor, SupervisorBuilder, SupervisorConfig, SupervisorError,
+};
 pub use observe::{Observer, Record};
+pub use replica::backup::{Backup, BackupError};
+#[expect(deprecated, reason = "programs that use the former name go on working")]
+pub use replica::builder::Builder;
+pub use replica::builder::ReplicaBuilder;
 pub use replica::dump::{Callbacks, Depths, Dump};
-pub use replies::{InProcessReplies, Replies, ReplyTo, Waiting};
+pub use replica::handle::Handle;
+pub use replica::members::{Members, WatchMembers};
+pub use replica::status::{Health, NotReady, Status, StatusStream, WatchStatus};
 pub use server::{
     AlreadyRunning, CallError, Context, HandleCall, HandleCast, HandleInfo, Next, PeerState, ReplyToken,
     ServerRef, Stop, Timer, VsrServer,
 };
-pub use snapshot::{Frozen, Snapshot};
-pub use status::{Health, NotReady, Status, StatusStream, WatchStatus};
+pub use state_machine::callbacks::{Commit, Payload, Raw, StateMachine};
+#[doc(hidden)]
+pub use state_machine::encoding;
+pub use state_machine::replies::{InProcessReplies, Replies, ReplyTo, Waiting};
+pub use state_machine::snapshot::{Frozen, Snapshot};
 pub use storage::{
     Appended, Durability, FileLog, Inspection, LogStorage, MemoryStage, MemoryStorage, Persisted, Stage,
     StorageError, remove_large_file,
 };
-pub use supervisor::{
-    Child, Handles, Restart, Supervisor, SupervisorBuilder, SupervisorConfig, SupervisorError,
-};
+#[cfg(feature = "tls")]
+#[doc(hidden)]
+pub use transport::pki;
 #[cfg(feature = "tls")]
 pub use transport::security::{CertificateFiles, PeerProof, PeerSecurity, Secured, SecurityError};
 pub use transport::{
@@ -87,6 +68,7 @@ pub use transport::{
         TcpConnection, TcpError, TcpPeer, TcpTransport, identify, identify_for, probe,
     },
 };
+pub use util::background_drop::free_aside;
 pub use vsr_core;
 pub use vsr_core::{
     Change, ChangeError, FaultTolerance, HandOverError, Limits, Membership, Message, OpNumber, Place,

@@ -93,7 +93,7 @@ pub const RULES: &[Rule] = &[
         .also(&["vsr-actor/tests/it/history.rs: the_history_of_a_stormy_hour_is_linearizable"]),
     rule("G2", "A primary asks a quorum before it serves a read from its state."),
     rule("G3", "A lease is over for its primary before any replica sends its log to a later view.")
-        .also(&["vsr-actor/src/clock.rs: the_time_that_a_machine_sleeps_counts"]),
+        .also(&["vsr-actor/src/util/clock.rs: the_time_that_a_machine_sleeps_counts"]),
     rule("G4", "A backup serves a read when it has applied the primary's index."),
     rule("G5", "A read that waits for an op that nobody knows takes the place of no other."),
     // Clients.

@@ -7,10 +7,9 @@ use super::{
 };
 use crate::{
     ClientConfig, ReplyTo,
-    backoff::Backoff,
     client::endpoints::{EndpointsView, failure, latest, next_open},
-    control::Control,
-    timers::after,
+    replica::control::Control,
+    util::{backoff::Backoff, timers::after},
 };
 use std::{future::pending, sync::Arc, time::Duration};
 use tokio::{

@@ -1,6 +1,6 @@
 //! What became of requests that nobody waits for any more, in case somebody asks.
 
-use crate::{RequestError, replies::ReplyReceiver};
+use crate::{RequestError, state_machine::replies::ReplyReceiver};
 use std::collections::BTreeMap;
 
 /// By the requests' serial numbers. Of both kinds the newest `max` are kept.

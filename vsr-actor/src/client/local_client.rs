@@ -1,8 +1,10 @@
 //! The way into the group through one replica: for the replica's owner, and for its own callbacks.
 
 use crate::{
-    Client, Config, ReplyTo, RequestError, StateMachine, client::Preference,
-    client::endpoints::EndpointsView, control::Control, timers::Timers,
+    Client, Config, ReplyTo, RequestError, StateMachine,
+    client::{Preference, endpoints::EndpointsView},
+    replica::control::Control,
+    util::timers::Timers,
 };
 use std::sync::{Arc, OnceLock};
 use tokio::{runtime::Handle as Runtime, sync::mpsc};

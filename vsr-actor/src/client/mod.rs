@@ -30,12 +30,14 @@ pub(crate) use session::{SessionReady, SessionRef};
 use crate::{
     Config, Outcome, PayloadError, ReplyTo, RequestError, StateMachine,
     client::endpoints::{EndpointsView, version},
-    control::Control,
     encoding,
     observe::RequestSpan,
-    replies::Waiting,
-    tasks::Work,
-    timers::{Timers, after},
+    replica::control::Control,
+    state_machine::replies::Waiting,
+    util::{
+        tasks::Work,
+        timers::{Timers, after},
+    },
 };
 use bytes::Bytes;
 use driver::Driver;

@@ -1,7 +1,7 @@
 //! Keeps a session and its driver task alive while a client or a ticket needs them.
 
 use super::session::Session;
-use crate::timers::Timers;
+use crate::util::timers::Timers;
 use std::sync::Arc;
 use tokio::task::AbortHandle;
 

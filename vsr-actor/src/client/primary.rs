@@ -3,8 +3,8 @@
 use super::Client;
 use crate::{
     StateMachine,
-    changes::Changes,
     client::endpoints::{Endpoint, EndpointsView, latest},
+    util::changes::Changes,
 };
 use futures_core::Stream;
 use std::{

@@ -6,7 +6,7 @@
 use super::{late_replies::Kept, queued_request::QueuedRequest};
 use crate::{
     Outcome, PrimaryHint, ReplyTo, RequestError, RequestId,
-    replies::{ReplyReceiver, Waiting},
+    state_machine::replies::{ReplyReceiver, Waiting},
 };
 use std::{
     collections::{BTreeMap, VecDeque},

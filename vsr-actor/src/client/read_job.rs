@@ -1,6 +1,6 @@
 //! Reads beside the log: what a caller holds, and what a replica holds of a caller that reads.
 
-use crate::panics::caught;
+use crate::util::panics::caught;
 use serde::{Deserialize, Serialize};
 use std::{any::Any, marker::PhantomData, sync::Arc};
 use tokio::sync::oneshot;

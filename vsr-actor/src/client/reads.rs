@@ -4,7 +4,7 @@ use super::Client;
 use crate::{
     Outcome, RequestError, Stale, StateMachine, Token,
     client::read_job::{Attempt, ReadJob},
-    timers::after,
+    util::timers::after,
 };
 use std::sync::Arc;
 use tokio::{sync::mpsc, time::Instant};

@@ -1,7 +1,7 @@
 //! Finding out what became of a request whose outcome is unknown.
 
 use super::{Client, RequestId, Ticket, late_replies::Found, owner::SessionOwner};
-use crate::{Outcome, ReplyTo, RequestError, StateMachine, replies::Waiting};
+use crate::{Outcome, ReplyTo, RequestError, StateMachine, state_machine::replies::Waiting};
 use std::sync::Arc;
 
 impl<M: StateMachine> Client<M> {

@@ -10,7 +10,8 @@ use super::{
     queued_request::QueuedRequest,
 };
 use crate::{
-    Outcome, PrimaryHint, ReplyTo, RequestError, RequestId, random::entropy, replies::ReplyReceiver,
+    Outcome, PrimaryHint, ReplyTo, RequestError, RequestId, state_machine::replies::ReplyReceiver,
+    util::random::entropy,
 };
 use bytes::Bytes;
 use std::{

@@ -9,8 +9,8 @@ use super::{
 };
 use crate::{
     ClientConfig, Outcome, ReplyTo, RequestError,
-    replies::{ReplyReceiver, Waiting},
-    timers::after,
+    state_machine::replies::{ReplyReceiver, Waiting},
+    util::timers::after,
 };
 use std::{sync::Arc, time::Duration};
 use tokio::{

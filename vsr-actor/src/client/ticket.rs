@@ -1,7 +1,7 @@
 //! A request that was submitted, in the hands of whoever waits for its reply.
 
 use super::{RequestId, owner::SessionOwner};
-use crate::{RequestError, observe::RequestSpan, replies::ReplyReceiver};
+use crate::{RequestError, observe::RequestSpan, state_machine::replies::ReplyReceiver};
 use std::{
     fmt,
     future::Future,

@@ -142,7 +142,7 @@ pub(crate) fn named_schema<T: Serialize + DeserializeOwned>() -> u64 {
     samples::<T>(|value| {
         bytes.clear();
         drop(Named::write(&value, &mut bytes));
-        schema = crate::random::mix(schema ^ vsr_core::checksum(&bytes));
+        schema = crate::util::random::mix(schema ^ vsr_core::checksum(&bytes));
     });
     schema
 }

@@ -10,7 +10,7 @@ use super::{
     read_trace::{KindCounts, ReadTrace},
     serializer::{Observed, WriteObserver},
 };
-use crate::panics::caught;
+use crate::util::panics::caught;
 use serde::{Serialize, de::DeserializeOwned};
 use std::cell::Cell;
 

@@ -6,7 +6,7 @@ use super::{
     nesting::{DepthLimit, read_nested},
     read_trace::{ReadTrace, Recorder},
 };
-use crate::panics::caught;
+use crate::util::panics::caught;
 use serde::de::DeserializeOwned;
 use std::{
     any::TypeId,

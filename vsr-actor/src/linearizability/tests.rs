@@ -143,7 +143,7 @@ struct Numbers(u64);
 
 impl Numbers {
     fn below(&mut self, bound: u64) -> u64 {
-        self.0 = crate::random::mix(self.0);
+        self.0 = crate::util::random::mix(self.0);
         self.0 % bound
     }
 }

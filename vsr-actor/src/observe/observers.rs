@@ -4,7 +4,7 @@ use super::{EVENTS, Event, record::Lazy};
 use crate::{
     ReplicaError,
     observe::{Definition, Record},
-    panics::caught,
+    util::panics::caught,
 };
 use std::sync::Arc;
 use tracing::Level;

@@ -1,7 +1,7 @@
 //! The spans of one request: at its client, and where it is executed.
 
 use super::{SpanId, TraceId};
-use crate::random::entropy;
+use crate::util::random::entropy;
 use std::sync::Arc;
 use tracing::{Level, Span};
 use vsr_core::{OpNumber, TraceContext, ViewNumber};

@@ -7,7 +7,7 @@ use super::{
     record::{Lazy, Source},
     value::status_name,
 };
-use crate::{ErrorChain, Members, ReplicaError, clock::Clock, storage::News};
+use crate::{ErrorChain, Members, ReplicaError, storage::News, util::clock::Clock};
 use std::time::Duration;
 use tracing::{Level, Span, level_filters::LevelFilter};
 use vsr_core::{

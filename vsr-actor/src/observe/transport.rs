@@ -7,7 +7,7 @@ use super::{
     record::{Definition, FieldDefinition},
     value::{Field, Value},
 };
-use crate::{ConnectionError, HandshakeError, PeerRefusal, Side, panics::caught};
+use crate::{ConnectionError, HandshakeError, PeerRefusal, Side, util::panics::caught};
 use std::{
     net::SocketAddr,
     sync::{Arc, Mutex, PoisonError},

@@ -1,7 +1,7 @@
 //! Carries out the protocol's effects: messages, writes, commits, reads and snapshots.
 
 use super::task::ReplicaTask;
-use crate::{ReplicaError, StateMachine, observe::commit_span, panics::called, server::PeerState};
+use crate::{ReplicaError, StateMachine, observe::commit_span, server::PeerState, util::panics::called};
 use std::{
     any::type_name,
     ops::Range,

@@ -2,11 +2,13 @@
 
 use crate::{
     Appended, LogStorage, Persisted, ReplicaError, StateMachine, StorageError,
-    random::entropy,
-    replica::background::{Job, write_state},
-    replica::state_machine::{Machine, restore},
-    replica::state_reader::StateReader,
-    replica::types::Description,
+    replica::{
+        background::{Job, write_state},
+        state_machine::{Machine, restore},
+        state_reader::StateReader,
+        types::Description,
+    },
+    util::random::entropy,
 };
 use std::{future::pending, time::Duration};
 use tokio::time::sleep;

@@ -1,7 +1,7 @@
 //! What comes into a replica's task, and how the task waits for it. Knows neither the protocol nor the state machine.
 
 use super::wake_flag::WakeFlags;
-use crate::{Persisted, clock::Clock};
+use crate::{Persisted, util::clock::Clock};
 use std::{
     future::{Future, poll_fn},
     pin::Pin,

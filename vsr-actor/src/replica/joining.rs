@@ -15,12 +15,13 @@ use crate::{
         endpoints::{EndpointGuard, Endpoints},
         read_job::ReadJob,
     },
-    clock::Clock,
-    control::{Control, Done, Pause},
     observe::{Listeners, Telemetry},
-    panics::called,
+    replica::{
+        control::{Control, Done, Pause},
+        status::Publisher,
+    },
     server::Host,
-    status::Publisher,
+    util::{clock::Clock, panics::called},
 };
 use std::{
     future::pending,

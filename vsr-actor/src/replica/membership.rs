@@ -1,7 +1,10 @@
 //! Membership changes on the replica's task: proposes them, and publishes the result.
 
 use crate::{
-    ReplicaError, Transport, members::Members, observe::Telemetry, panics::called, status::Publisher,
+    ReplicaError, Transport,
+    observe::Telemetry,
+    replica::{members::Members, status::Publisher},
+    util::panics::called,
 };
 use vsr_core::{Change, ChangeError, Effect, Membership, Now, Place, Replica, ReplicaId};
 

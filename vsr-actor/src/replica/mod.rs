@@ -1,12 +1,18 @@
-//! One replica as a tokio task. `joining` runs until the replica knows its group. Then `task` steps the
-//! protocol with the inputs from `inbox`, `effects` carries out the results, and `requests` answers clients.
+//! One replica as a tokio task. `builder` starts it, and its owner holds a `handle`. `joining` runs until the
+//! replica knows its group. Then `task` steps the protocol with the inputs from `inbox`, `effects` carries
+//! out the results, and `requests` answers clients.
 
 pub(crate) mod background;
+pub(crate) mod backup;
+pub(crate) mod builder;
+pub(crate) mod control;
 pub(crate) mod dump;
 mod effects;
 pub(crate) mod force_new_group;
+pub(crate) mod handle;
 pub(crate) mod inbox;
 pub(crate) mod joining;
+pub(crate) mod members;
 mod membership;
 mod outbox;
 mod pending_requests;
@@ -17,6 +23,7 @@ mod shutdown;
 mod snapshots;
 pub(crate) mod state_machine;
 pub(crate) mod state_reader;
+pub(crate) mod status;
 pub(crate) mod task;
 pub(crate) mod types;
 pub(crate) mod user_code;

@@ -3,7 +3,7 @@
 //! The protocol's rolling digest would then differ forever. This digest covers one interval and is tagged with the reply type, so only
 //! replicas with the same type compare it.
 
-use crate::{Payload, StateMachine, random::mix};
+use crate::{Payload, StateMachine, util::random::mix};
 use vsr_core::{ReplyDigest, checksum};
 
 pub(crate) struct Replies {

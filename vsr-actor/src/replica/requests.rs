@@ -9,7 +9,7 @@ use crate::{
     Config, PayloadError, ReplicaError, RequestError,
     client::{SessionReady, SessionRef},
     observe::Telemetry,
-    panics::called,
+    util::panics::called,
 };
 use bytes::Bytes;
 use std::{mem::take, ops::Range, time::Duration};

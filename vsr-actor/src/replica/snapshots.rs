@@ -1,7 +1,7 @@
 //! Takes and restores snapshots. The task only freezes the state; other threads write and read it.
 
 use super::{background::Job, state_machine::restore, state_reader::StateReader, task::ReplicaTask};
-use crate::{ReplicaError, StateMachine, control::Copy, panics::called};
+use crate::{ReplicaError, StateMachine, replica::control::Copy, util::panics::called};
 use std::{any::type_name, future::pending, sync::Arc, time::Instant};
 use vsr_core::{Incarnation, Input, Now, OpNumber, Record, Snapshot};
 

@@ -4,12 +4,12 @@ use crate::{
     Commit, Frozen, PayloadError, ReplicaError, StateMachine, StorageError,
     codec::StoredType,
     encoding,
-    panics::{called, caught},
     replica::{
         reply_digest::Replies,
         state_reader::StateReader,
         types::{Description, TypeCheck},
     },
+    util::panics::{called, caught},
 };
 use bytes::Bytes;
 use std::{collections::VecDeque, ops::Range};

@@ -15,14 +15,18 @@ use super::{
 use crate::{
     AlreadyRunning, Config, Depths, Dump, ErrorChain, ReplicaError, StateMachine,
     client::{SessionReady, endpoints::EndpointGuard, read_job::ReadJob},
-    clock::{Clock, TurnClock},
-    control::{Control, Order, Pause},
     encoding,
-    members::Members,
     observe::Telemetry,
-    panics::{called, caught_future},
+    replica::{
+        control::{Control, Order, Pause},
+        members::Members,
+        status::{Health, Publisher},
+    },
     server::Host,
-    status::{Health, Publisher},
+    util::{
+        clock::{Clock, TurnClock},
+        panics::{called, caught_future},
+    },
 };
 use std::{future::Future, pin::pin, sync::Arc, task::Context, time::Duration};
 use vsr_core::{Body, Effect, Input, Now, Replica, ReplicaId, Snapshot, StatusName, StopReason, Time};

@@ -2,7 +2,7 @@
 
 use super::{outbox::Outbox, state_machine::Machine};
 use crate::{
-    ReplicaError, Replies, StateMachine, Transport, observe::Telemetry, panics::called, server::Host,
+    ReplicaError, Replies, StateMachine, Transport, observe::Telemetry, server::Host, util::panics::called,
 };
 use vsr_core::{Message, ReplicaId, Status, Time};
 

@@ -1,6 +1,6 @@
 //! The log's storage, and how far its writes have got.
 
-use crate::{LogStorage, Persisted, ReplicaError, StorageError, panics::called, storage::Appended};
+use crate::{LogStorage, Persisted, ReplicaError, StorageError, storage::Appended, util::panics::called};
 use vsr_core::{Write, WriteId};
 
 const NOT_AT_ONCE: &str =

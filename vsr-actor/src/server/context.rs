@@ -6,8 +6,10 @@ use super::{
     timers::{Tick, Timers},
 };
 use crate::{
-    LogStorage, ReplyTo, RequestError, StateMachine, client::local_client::LocalClient, clock::Clock,
-    replies::Waiting, tasks::Tasks,
+    LogStorage, ReplyTo, RequestError, StateMachine,
+    client::local_client::LocalClient,
+    state_machine::replies::Waiting,
+    util::{clock::Clock, tasks::Tasks},
 };
 use std::{fmt, future::Future, sync::Arc, time::Duration};
 use tokio::sync::oneshot;

@@ -1,7 +1,11 @@
 //! Where callbacks run: their mailbox, their timers, the work they started, and what they asked for.
 
 use super::{Context, Hooks, Next, PeerState, Stop, context::Joining};
-use crate::{Callbacks, ReplicaError, StateMachine, observe::Telemetry, panics, tasks::Tasks};
+use crate::{
+    Callbacks, ReplicaError, StateMachine,
+    observe::Telemetry,
+    util::{panics, tasks::Tasks},
+};
 use std::{
     any::{Any, type_name},
     future::pending,

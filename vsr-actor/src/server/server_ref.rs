@@ -1,7 +1,7 @@
 //! Sending to an actor.
 
 use super::{CallError, HandleCall, HandleCast, HandleInfo, Turn};
-use crate::{StateMachine, timers::Timers};
+use crate::{StateMachine, util::timers::Timers};
 use std::{fmt, marker::PhantomData, time::Duration};
 use tokio::sync::{
     mpsc::{self, error::TrySendError},

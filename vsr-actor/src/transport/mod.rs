@@ -2,6 +2,9 @@
 
 pub(crate) mod in_process;
 #[cfg(feature = "tls")]
+#[doc(hidden)]
+pub mod pki;
+#[cfg(feature = "tls")]
 pub(crate) mod security;
 pub(crate) mod tcp;
 

@@ -29,6 +29,9 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("ClusterBuilder::without_telemetry", "hidden: it is there to measure what telemetry costs"),
 ];
 
+/// Folders that hold independent modules. A method must be shown in its own module, not just in the folder.
+const SPLIT_FOLDERS: &[&str] = &["hosting", "replica", "state_machine", "util"];
+
 /// A module: its sources, and the code of the examples in them.
 struct Module {
     files: Vec<String>,
@@ -72,15 +75,16 @@ fn examples(source: &str) -> String {
 fn modules() -> Vec<Module> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let mut names = BTreeSet::new();
-    let all = sources(&root);
+    let mut all = sources(&root);
+    // `pki` is hidden: it is public only so that vsr-kv can share it.
+    all.retain(|path| !path.starts_with(root.join("transport/pki")));
     let name = |path: &Path| {
         let within = path.strip_prefix(&root).expect("beneath it");
-        let first = within.components().next().expect("a file has a name");
-        Path::new(first.as_os_str()).with_extension("").into_os_string()
+        let depth = if SPLIT_FOLDERS.iter().any(|folder| within.starts_with(folder)) { 2 } else { 1 };
+        within.components().take(depth).collect::<PathBuf>()
     };
-    // `pki` is hidden: it is public only so that vsr-kv can share it.
-    names.extend(all.iter().map(|path| name(path)).filter(|name| name != "pki"));
-    let module = |wanted: &std::ffi::OsString| {
+    names.extend(all.iter().map(|path| name(path)));
+    let module = |wanted: &PathBuf| {
         let files = all.iter().filter(|path| name(path) == *wanted);
         let files: Vec<_> = files.map(|path| fs::read_to_string(path).expect("it was listed")).collect();
         Module { examples: files.iter().map(|file| examples(file)).collect(), files }

@@ -5,7 +5,7 @@
 //! elements behind it cannot be, so they stay unknown until a real value is read.
 
 use super::{Kind, Layout, Part, Slot};
-use crate::{codec::type_number::number_of, panics::caught};
+use crate::{codec::type_number::number_of, util::panics::caught};
 use serde::de::{
     DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, Error as _, IntoDeserializer, MapAccess,
     SeqAccess, VariantAccess, Visitor, value::Error,

@@ -3,8 +3,8 @@
 use super::{Capture, agree, alone, metrics_fit};
 use crate::{
     Config, FaultTolerance, LogStorage, Members, MemoryStorage, Persisted, ReplicaError, StorageError,
-    clock::Clock,
     observe::{EVENTS, Listeners, METRICS, Observer, Record, Telemetry, Value},
+    util::clock::Clock,
 };
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use vsr_core::{

@@ -1,6 +1,6 @@
 //! Pieces of snapshots whose states are not in memory are read before they are sent: transports never wait for a disk.
 
-use crate::panics::caught;
+use crate::util::panics::caught;
 use std::future::pending;
 use tokio::task::JoinSet;
 use vsr_core::{BlobError, Message, ReplicaId};

@@ -3,8 +3,8 @@
 
 use super::job::Job;
 use crate::{
-    ErrorChain, Frozen, ReplicaError, Stage, StorageError, codec::UnreadableState, panics::called,
-    replica::types::TypeCheck,
+    ErrorChain, Frozen, ReplicaError, Stage, StorageError, codec::UnreadableState, replica::types::TypeCheck,
+    util::panics::called,
 };
 use std::{
     future::pending,

@@ -1,7 +1,7 @@
 //! The state of a snapshot that arrives goes into its stage, part by part.
 
 use super::job::Job;
-use crate::{ReplicaError, Stage, panics::caught};
+use crate::{ReplicaError, Stage, util::panics::caught};
 use std::{future::pending, io};
 use vsr_core::{BlobError, Input, StageId, StagePart, Staged};
 

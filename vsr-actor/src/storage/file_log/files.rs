@@ -1,7 +1,7 @@
 //! What the engine asks of a directory: so little that a test can put one in its place that remembers what was flushed.
 
 use super::{names::is_own_file, segment::tolerant};
-use crate::{StorageError, random::entropy};
+use crate::{StorageError, util::random::entropy};
 use std::{
     fmt, fs, io,
     path::{Path, PathBuf},

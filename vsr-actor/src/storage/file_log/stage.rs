@@ -5,7 +5,7 @@ use super::{
     format::SECTOR,
     names::is_hex,
 };
-use crate::{Stage, random::entropy};
+use crate::{Stage, util::random::entropy};
 use bytes::Bytes;
 use std::{
     fmt,

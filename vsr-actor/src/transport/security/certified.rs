@@ -1,7 +1,7 @@
 //! A replica's certificate and CAs, and the checks that a renewal must pass.
 
 use super::{files::CertificateFiles, proof::PeerProof};
-use crate::pki::{Certificate, FileError, Identity, Trust, Verifier, explain_rejection};
+use crate::transport::pki::{Certificate, FileError, Identity, Trust, Verifier, explain_rejection};
 use std::{sync::Arc, time::SystemTime};
 use tokio_rustls::rustls::{
     Error,

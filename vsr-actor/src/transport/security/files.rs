@@ -1,6 +1,6 @@
 //! The paths of a replica's certificate files.
 
-use crate::pki::Version;
+use crate::transport::pki::Version;
 use std::path::PathBuf;
 
 /// The PEM files with a replica's certificate, and with the CAs that must have signed those of its peers.

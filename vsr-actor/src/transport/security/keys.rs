@@ -1,7 +1,7 @@
 //! Builds the TLS configuration from a shared secret, or from certificates.
 
 use super::{certified::Certified, verifiers::SameKey};
-use crate::pki::{Version, provider};
+use crate::transport::pki::{Version, provider};
 use ring::hkdf;
 use std::sync::Arc;
 use tokio_rustls::rustls::{

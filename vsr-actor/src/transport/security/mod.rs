@@ -11,7 +11,7 @@ pub use files::CertificateFiles;
 pub use proof::PeerProof;
 pub(crate) use reasons::explain;
 
-use crate::pki::FileError;
+use crate::transport::pki::FileError;
 use certified::Certified;
 use keys::Keys;
 use std::{

@@ -2,7 +2,7 @@
 
 use crate::{
     HandshakeError, PeerRefusal, Side,
-    pki::{explain_alert, explain_rejection},
+    transport::pki::{explain_alert, explain_rejection},
 };
 use std::io;
 use tokio_rustls::rustls::{AlertDescription, CertificateError, Error, PeerIncompatible};

@@ -7,7 +7,7 @@ use super::{
     status::Peer,
     stream::Stream,
 };
-use crate::panics::caught;
+use crate::util::panics::caught;
 use std::{io, pin::Pin, time::Duration};
 use tokio::{
     io::{AsyncRead, AsyncWrite, AsyncWriteExt},

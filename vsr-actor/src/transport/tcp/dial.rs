@@ -8,7 +8,7 @@ use super::{
     status::Peer,
     stream::Stream,
 };
-use crate::panics::caught_future;
+use crate::util::panics::caught_future;
 use std::{
     collections::BTreeSet,
     io,

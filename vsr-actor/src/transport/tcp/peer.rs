@@ -15,7 +15,7 @@ use super::{
     status::Peer,
     stream::Stream,
 };
-use crate::{
+use crate::util::{
     backoff::Backoff,
     random::{entropy, mix},
 };

@@ -7,7 +7,7 @@ use super::{
     identify::{PATIENCE, locate},
     stream::{self, Stream},
 };
-use crate::random::entropy;
+use crate::util::random::entropy;
 use std::net::SocketAddr;
 use tokio::{net::TcpStream, time::timeout};
 use vsr_core::{Body, ClusterId, Incarnation, ReplicaId};

@@ -6,7 +6,7 @@ use super::{
     handshake::{Hello, Identity, WANTS_ADDRESS},
     new_peers::Newcomers,
 };
-use crate::{observe::TransportTelemetry, random::entropy};
+use crate::{observe::TransportTelemetry, util::random::entropy};
 use std::{
     net::SocketAddr,
     sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, atomic::AtomicBool},

@@ -1,7 +1,7 @@
 //! A new group takes the place of old files (rule R10).
 
 use super::super::FileLog;
-use crate::{ReplicaBuilder, ReplicaError, ReplicaId, doc_example::Counter, random::entropy};
+use crate::{ReplicaBuilder, ReplicaError, ReplicaId, doc_example::Counter, util::random::entropy};
 use std::{
     fs,
     path::{Path, PathBuf},

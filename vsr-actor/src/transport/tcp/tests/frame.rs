@@ -1,8 +1,8 @@
 //! Streams of frames, whole, cut, damaged and hostile.
 
 use super::message;
-use crate::random::mix;
 use crate::transport::tcp::frame::*;
+use crate::util::random::mix;
 use vsr_core::Message;
 
 const MAX: usize = 1 << 20;

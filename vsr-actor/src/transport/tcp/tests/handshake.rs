@@ -1,11 +1,11 @@
 //! Handshakes over memory: their bytes, each refusal, and whatever else may come.
 
 use crate::{
-    random::mix,
     transport::tcp::{
         HandshakeError, PeerRefusal, Side,
         handshake::{Heard, Hello, Identity, answer, confirm, dial},
     },
+    util::random::mix,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use vsr_core::{ClusterId, FORMAT_VERSION, GroupId, Incarnation, ReplicaId};

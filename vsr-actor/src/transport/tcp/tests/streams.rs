@@ -197,7 +197,7 @@ fn mutated_streams_give_the_same_result_in_any_chunks() {
     for seed in seeds.iter().cycle().take(3000) {
         let mut input = seed.clone();
         for _ in 0..2 {
-            random = crate::random::mix(random);
+            random = crate::util::random::mix(random);
             input[1 + random as usize % (seed.len() - 1)] = (random >> 32) as u8;
         }
         accepted += usize::from(check(&input));

@@ -1,7 +1,7 @@
 //! Replicas by name.
 
 use super::RegistryError;
-use crate::{Handle, StateMachine, handle::WeakHandle};
+use crate::{Handle, StateMachine, replica::handle::WeakHandle};
 use std::{
     any::{Any, type_name},
     collections::BTreeMap,

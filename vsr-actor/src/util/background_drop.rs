@@ -1,6 +1,6 @@
 //! What is large is freed on a thread of its own: to drop a million values takes longer than a primary may be silent.
 
-use crate::panics::caught;
+use crate::util::panics::caught;
 use std::{
     sync::atomic::{AtomicUsize, Ordering},
     thread,

@@ -1,7 +1,10 @@
 //! One child: start it, wait for its end, start it again.
 
 use super::{Restart, SupervisorConfig, child::Shown, events};
-use crate::{Handle, ReplicaError, StateMachine, Stop, backoff::Backoff, panics};
+use crate::{
+    Handle, ReplicaError, StateMachine, Stop,
+    util::{backoff::Backoff, panics},
+};
 use std::{collections::VecDeque, future::Future, sync::Arc};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;

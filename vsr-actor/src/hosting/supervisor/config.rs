@@ -1,6 +1,9 @@
 //! When a supervisor restarts a child, how soon, and when it stops doing so.
 
-use crate::{ConfigError, backoff::Backoff, random::entropy};
+use crate::{
+    ConfigError,
+    util::{backoff::Backoff, random::entropy},
+};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use vsr_core::checksum;

@@ -1,7 +1,7 @@
 //! What the owner of a supervised replica holds.
 
 use super::SupervisorError;
-use crate::{Handle, ReplicaError, StateMachine, changes::Changes};
+use crate::{Handle, ReplicaError, StateMachine, util::changes::Changes};
 use futures_core::Stream;
 use std::{
     fmt,

@@ -9,14 +9,15 @@ mod waiting;
 use crate::{
     Client, ClusterError, Config, Handle, Health, Observer, PrimaryChanges, ReplicaBuilder, ReplicaError,
     StateMachine, Status, Transport, VsrServer,
-    builder::Place,
-    client::Preference,
-    client::endpoints::{Endpoints, endpoints},
-    clock::Clock,
+    client::{
+        Preference,
+        endpoints::{Endpoints, endpoints},
+    },
     observe::Listeners,
-    panics::called,
+    replica::builder::Place,
     server::{Hooks, hooks_of},
     transport::in_process::{InProcess, Network},
+    util::{clock::Clock, panics::called},
 };
 use kept::Kept;
 use list::List;

@@ -1,6 +1,6 @@
 //! The network between the nodes of one process.
 
-use super::{Node, node};
+use super::{Inner, Node};
 use crate::Transport;
 use std::{
     collections::BTreeMap,
@@ -42,7 +42,7 @@ pub struct NodeNetwork(Arc<Table>);
 
 #[derive(Default)]
 struct Table {
-    nodes: RwLock<BTreeMap<ReplicaId, Weak<node::Inner>>>,
+    nodes: RwLock<BTreeMap<ReplicaId, Weak<Inner>>>,
     /// Counts changes of `nodes`, after they were made.
     version: AtomicU64,
 }
@@ -74,7 +74,7 @@ impl NodeNetwork {
         self.0.version.fetch_add(1, Ordering::Release);
     }
 
-    fn target(&self, from: ReplicaId, to: ReplicaId) -> Option<Arc<node::Inner>> {
+    fn target(&self, from: ReplicaId, to: ReplicaId) -> Option<Arc<Inner>> {
         let nodes = self.0.nodes.read().unwrap_or_else(PoisonError::into_inner);
         nodes.get(&to).filter(|_| nodes.contains_key(&from)).and_then(Weak::upgrade)
     }
@@ -105,7 +105,7 @@ struct Route {
     /// Of the network, when this was looked up.
     version: u64,
     group: GroupId,
-    node: Weak<node::Inner>,
+    node: Weak<Inner>,
     /// Closed before another replica of the group starts on that node.
     queue: mpsc::Sender<Message>,
 }

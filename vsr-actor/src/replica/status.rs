@@ -2,8 +2,8 @@
 
 use crate::{
     ErrorChain, ReplicaError, StorageError,
-    members::{Members, MembersCell},
-    watch_cell::{WatchCell, Watcher},
+    replica::members::{Members, MembersCell},
+    util::watch_cell::{WatchCell, Watcher},
 };
 use futures_core::Stream;
 use std::{

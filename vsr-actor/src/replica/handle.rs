@@ -4,10 +4,11 @@ use crate::{
     Client, Dump, Health, LogStorage, ReplicaError, ReplyTo, RequestError, ServerRef, StateMachine, Status,
     StatusStream, WatchStatus,
     client::local_client::LocalClient,
-    clock::Clock,
-    control::{Control, Done, Pause},
-    members::MembersCell,
-    watch_cell::WatchCell,
+    replica::{
+        control::{Control, Done, Pause},
+        members::MembersCell,
+    },
+    util::{clock::Clock, watch_cell::WatchCell},
 };
 use std::{
     fmt,
@@ -247,7 +248,7 @@ impl<M: StateMachine> Handle<M> {
         self.ask(Control::Dump).await
     }
 
-    pub(crate) fn timers(&self) -> crate::timers::Timers {
+    pub(crate) fn timers(&self) -> crate::util::timers::Timers {
         self.inner.local_client.timers()
     }
 

@@ -3,7 +3,7 @@
 use crate::{
     Snapshot,
     codec::{self, PayloadError, StoredType},
-    random::mix,
+    util::random::mix,
 };
 use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};

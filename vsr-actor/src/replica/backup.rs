@@ -2,9 +2,12 @@
 
 use crate::{
     Handle, ReplicaError, RequestError, StateMachine, StorageError,
-    control::{Control, Copy},
     replica::{
-        background::Job, force_new_group::check_version, state_machine::restore, state_reader::StateReader,
+        background::Job,
+        control::{Control, Copy},
+        force_new_group::check_version,
+        state_machine::restore,
+        state_reader::StateReader,
         types::TypeCheck,
     },
     storage::{read_whole, write_alone},

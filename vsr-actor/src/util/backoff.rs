@@ -1,6 +1,6 @@
 //! How long to wait before something is tried again.
 
-use crate::random::mix;
+use crate::util::random::mix;
 use std::time::Duration;
 
 /// Doubles from attempt to attempt; up to a quarter shorter by chance, so that not all come at once.

@@ -2,8 +2,8 @@
 
 use crate::{
     Handle, StateMachine,
-    control::{Control, Order},
-    watch_cell::{WatchCell, Watcher},
+    replica::control::{Control, Order},
+    util::watch_cell::{WatchCell, Watcher},
 };
 use std::{sync::Arc, time::Duration};
 use tokio::sync::oneshot;

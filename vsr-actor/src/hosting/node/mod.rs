@@ -1,7 +1,16 @@
-//! A node: replicas of many groups, one transport.
+//! A node hosts replicas of many groups over one transport. A registry finds their handles by name.
 
-use super::{NodeError, hosted::Hosted};
+mod error;
+mod hosted;
+mod network;
+mod registry;
+
+pub use error::{NodeError, RegistryError};
+pub use network::{NodeNetwork, NodeTransport};
+pub use registry::Registry;
+
 use crate::{Handle, ReplicaBuilder, StateMachine, Transport};
+use hosted::Hosted;
 use std::{
     collections::HashMap,
     fmt,
@@ -54,7 +63,7 @@ pub struct Node {
     inner: Arc<Inner>,
 }
 
-pub(super) struct Inner {
+struct Inner {
     id: ReplicaId,
     /// Makes a clone of the shared transport.
     transport: Box<dyn Fn() -> Box<dyn Transport> + Send + Sync>,
@@ -373,13 +382,13 @@ impl Node {
         }
     }
 
-    pub(super) fn downgrade(&self) -> std::sync::Weak<Inner> {
+    fn downgrade(&self) -> std::sync::Weak<Inner> {
         Arc::downgrade(&self.inner)
     }
 }
 
 impl Inner {
-    pub(super) fn deliver(&self, message: Message) -> Routed {
+    fn deliver(&self, message: Message) -> Routed {
         let group = message.group;
         let routes = self.routes();
         match routes.get(&group).map(|route| route.queue.try_reserve()) {
@@ -397,7 +406,7 @@ impl Inner {
     }
 
     /// Where messages for a group go now.
-    pub(super) fn queue(&self, group: GroupId) -> Option<mpsc::Sender<Message>> {
+    fn queue(&self, group: GroupId) -> Option<mpsc::Sender<Message>> {
         self.routes().get(&group).map(|route| route.queue.clone())
     }
 

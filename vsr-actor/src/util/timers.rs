@@ -1,6 +1,6 @@
 //! Timeouts that also work on threads without a tokio runtime.
 
-use crate::tasks::Tasks;
+use crate::util::tasks::Tasks;
 use std::time::Duration;
 use tokio::{runtime::Handle as Runtime, time::Instant};
 

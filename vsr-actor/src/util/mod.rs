@@ -1,0 +1,11 @@
+//! Small tools that several other modules use.
+
+pub(crate) mod background_drop;
+pub(crate) mod backoff;
+pub(crate) mod changes;
+pub(crate) mod clock;
+pub(crate) mod panics;
+pub(crate) mod random;
+pub(crate) mod tasks;
+pub(crate) mod timers;
+pub(crate) mod watch_cell;
