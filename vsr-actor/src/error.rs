@@ -1,6 +1,6 @@
 //! What can go wrong, and what is known then.
 
-use crate::{AlreadyRunning, ConfigError, PrimaryHint, RequestId, Stop, StorageError};
+use crate::{ConfigError, PrimaryHint, RequestId, Stop, StorageError};
 use std::{error::Error, fmt, sync::Arc, time::Duration};
 use vsr_core::{OpNumber, ReplicaId, StartError, StopReason};
 
@@ -432,4 +432,18 @@ impl From<ConfigError> for ClusterError {
     fn from(error: ConfigError) -> Self {
         Self::Config(error)
     }
+}
+
+/// The replica has already joined its group, so the setting can no longer be changed.
+///
+/// ```
+/// # use vsr_actor::{AlreadyRunning, MemoryStorage, prelude::*};
+/// fn too_late<S: VsrServer>(ctx: &mut Context<S>) -> Result<(), AlreadyRunning> {
+///     ctx.set_log(MemoryStorage::default()) // an error everywhere but in `init`
+/// }
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the replica has joined its group: {what} can be set before that only")]
+pub struct AlreadyRunning {
+    pub(crate) what: &'static str,
 }

@@ -26,7 +26,7 @@ pub use client::read_job::{Stale, Token};
 pub use client::{Client, PrimaryChanges, PrimaryHint, RequestId, Ticket};
 pub use codec::PayloadError;
 pub use config::{ClientConfig, Config, ConfigError, Mailboxes};
-pub use error::{ClusterError, ErrorChain, Outcome, ReplicaError, RequestError};
+pub use error::{AlreadyRunning, ClusterError, ErrorChain, Outcome, ReplicaError, RequestError};
 pub use hosting::cluster::{Cluster, ClusterBuilder};
 pub use hosting::node::{Node, NodeError, NodeNetwork, NodeTransport, Registry, RegistryError, Routed};
 pub use hosting::supervisor::{
@@ -42,8 +42,8 @@ pub use replica::handle::Handle;
 pub use replica::members::{Members, WatchMembers};
 pub use replica::status::{Health, NotReady, Status, StatusStream, WatchStatus};
 pub use server::{
-    AlreadyRunning, CallError, Context, HandleCall, HandleCast, HandleInfo, Next, PeerState, ReplyToken,
-    ServerRef, Stop, Timer, VsrServer,
+    CallError, Context, HandleCall, HandleCast, HandleInfo, Next, PeerState, ReplyToken, ServerRef, Stop,
+    Timer, VsrServer,
 };
 pub use state_machine::callbacks::{Commit, Payload, Raw, StateMachine};
 #[doc(hidden)]

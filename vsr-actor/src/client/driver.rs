@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     ClientConfig, ReplyTo,
-    client::endpoints::{EndpointsView, failure, latest, next_open},
+    client::endpoints::{EndpointsView, failure, latest, next_open, primary_hint},
     replica::control::Control,
     util::{backoff::Backoff, timers::after},
 };
@@ -199,7 +199,7 @@ impl<R> Driver<R> {
     }
 
     fn hint(&self) -> Option<PrimaryHint> {
-        PrimaryHint::from_endpoints(&self.endpoints.borrow(), self.preference.only())
+        primary_hint(&self.endpoints.borrow(), self.preference.only())
     }
 
     /// Why a replica that this client may have asked has stopped, if one has.

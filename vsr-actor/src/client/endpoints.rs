@@ -1,6 +1,9 @@
 //! Where clients find replicas: shared by the replicas of a group that live in this process and the clients that know them.
 
-use crate::{ReplicaError, client::SessionReady, client::read_job::ReadJob};
+use crate::{
+    PrimaryHint, ReplicaError,
+    client::{SessionReady, read_job::ReadJob},
+};
 use std::{fmt, sync::Arc};
 use tokio::sync::{mpsc, watch};
 use vsr_core::{ReplicaId, ViewNumber};
@@ -32,6 +35,12 @@ pub(crate) fn closed<R>(id: ReplicaId) -> Endpoint<R> {
 
 pub(crate) fn endpoints<R>(ids: impl IntoIterator<Item = ReplicaId>) -> Endpoints<R> {
     watch::Sender::new(ids.into_iter().map(closed).collect())
+}
+
+/// Returns the latest primary that any endpoint knows, or that the `only` endpoint of a client knows.
+pub(super) fn primary_hint<R>(endpoints: &[Endpoint<R>], only: Option<usize>) -> Option<PrimaryHint> {
+    let endpoints = only.map_or(endpoints, |index| &endpoints[index..=index]);
+    latest(endpoints).map(|(view, replica)| PrimaryHint { replica, view })
 }
 
 /// The latest view that an open endpoint has seen start, and its primary.

@@ -6,6 +6,7 @@ mod late_replies;
 pub(crate) mod local_client;
 mod owner;
 mod primary;
+mod primary_hint;
 mod queue;
 mod queued_request;
 pub(crate) mod read_job;
@@ -19,7 +20,8 @@ mod session;
 pub(crate) mod tests;
 mod ticket;
 
-pub use primary::{PrimaryChanges, PrimaryHint};
+pub use primary::PrimaryChanges;
+pub use primary_hint::PrimaryHint;
 pub use request_id::RequestId;
 pub use ticket::Ticket;
 

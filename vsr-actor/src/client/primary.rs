@@ -2,42 +2,15 @@
 
 use super::Client;
 use crate::{
-    StateMachine,
-    client::endpoints::{Endpoint, EndpointsView, latest},
+    PrimaryHint, StateMachine,
+    client::endpoints::{Endpoint, EndpointsView, primary_hint},
     util::changes::Changes,
 };
 use futures_core::Stream;
 use std::{
-    fmt,
     pin::Pin,
     task::{Context, Poll},
 };
-use vsr_core::{ReplicaId, ViewNumber};
-
-/// The primary of the latest view that a client, or a cluster, has heard of. It is a hint: the primary may have died since, or may be
-/// on the other side of a partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct PrimaryHint {
-    /// The primary.
-    pub replica: ReplicaId,
-    /// Its view.
-    pub view: ViewNumber,
-}
-
-impl PrimaryHint {
-    /// What all endpoints tell, or the `only` one that a client knows.
-    pub(super) fn from_endpoints<R>(endpoints: &[Endpoint<R>], only: Option<usize>) -> Option<Self> {
-        let endpoints = only.map_or(endpoints, |index| &endpoints[index..=index]);
-        latest(endpoints).map(|(view, replica)| Self { replica, view })
-    }
-}
-
-impl fmt::Display for PrimaryHint {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} of {}", self.replica, self.view)
-    }
-}
 
 impl<M: StateMachine> Client<M> {
     /// The primary, as far as this client knows: what the running replicas that it can ask saw last, or the only one it has, if it is
@@ -59,7 +32,7 @@ impl<M: StateMachine> Client<M> {
     /// ```
     #[must_use]
     pub fn primary_hint(&self) -> Option<PrimaryHint> {
-        PrimaryHint::from_endpoints(&self.route.endpoints.borrow(), self.route.only)
+        primary_hint(&self.route.endpoints.borrow(), self.route.only)
     }
 
     /// The primaries of the views that start: first that of [`primary_hint`](Self::primary_hint), then each later one that this client
@@ -95,8 +68,8 @@ impl PrimaryChanges {
     pub(crate) fn new<R: Send + 'static>(endpoints: EndpointsView<R>, only: Option<usize>) -> Self {
         let mut told = None;
         Self(Changes::new(endpoints, move |endpoints: &Vec<Endpoint<R>>| {
-            let news = PrimaryHint::from_endpoints(endpoints, only)
-                .filter(|hint| told.is_none_or(|view| view < hint.view))?;
+            let news =
+                primary_hint(endpoints, only).filter(|hint| told.is_none_or(|view| view < hint.view))?;
             told = Some(news.view);
             Some(news)
         }))

@@ -24,6 +24,8 @@
 //! }
 //! ```
 
+mod common;
+mod definition;
 mod macros;
 mod meters;
 mod observers;
@@ -39,11 +41,13 @@ pub(crate) mod tests;
 mod transport;
 mod value;
 
+pub use common::{COMMON_FIELDS, Common};
+pub use definition::{Definition, FieldDefinition};
 pub(crate) use meters::Counter;
 pub use meters::{METRICS, Metric, MetricKind};
 pub(crate) use observers::Listeners;
 pub use observers::Observer;
-pub use record::{COMMON_FIELDS, Common, Definition, FieldDefinition, Record};
+pub use record::Record;
 pub(crate) use spans::{RequestSpan, commit_span};
 pub use table::{EVENTS, Event};
 pub(crate) use telemetry::Telemetry;

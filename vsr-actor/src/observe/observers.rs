@@ -1,6 +1,6 @@
 //! The user's own handlers of events.
 
-use super::{EVENTS, Event, record::Lazy};
+use super::{EVENTS, Event, common::Lazy};
 use crate::{
     ReplicaError,
     observe::{Definition, Record},

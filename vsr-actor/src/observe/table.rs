@@ -1,9 +1,10 @@
 //! The table of events: docs/telemetry.md is written from here, and nothing is told that is not in it.
 
 use super::{
+    common::Lazy,
+    definition::{Definition, FieldDefinition},
     macros::{table, traced},
     meters::{Meters, number},
-    record::{Definition, FieldDefinition, Lazy},
     value::{Field, Role, SpanId, TraceId, Value},
 };
 use std::time::Duration;

@@ -2,9 +2,9 @@
 
 use super::{
     Event, Role, SpanId, TraceId,
+    common::{Lazy, Source},
     meters::Meters,
     observers::{Listeners, Observers},
-    record::{Lazy, Source},
     value::status_name,
 };
 use crate::{ErrorChain, Members, ReplicaError, storage::News, util::clock::Clock};

@@ -2,9 +2,9 @@
 //! and common fields of their own.
 
 use super::{
+    definition::{Definition, FieldDefinition},
     macros::{table, traced},
     meters::{By, Counter, Gauge, Handle, Labels, Metric, handle, handle_type, meters},
-    record::{Definition, FieldDefinition},
     value::{Field, Value},
 };
 use crate::{ConnectionError, HandshakeError, PeerRefusal, Side, util::panics::caught};

@@ -18,7 +18,7 @@ use crate::{
         task::{Mailbox, ReadyToRun, run},
         user_code::UserCode,
     },
-    server::{Context, Hooks, Host, Joining, Parts, hooks_of, init},
+    server::{Context, Hooks, Host, Joining, Parts, hooks_of, run_init},
     util::{clock::Clock, tasks::Work},
 };
 use std::{
@@ -385,7 +385,7 @@ async fn host<M: StateMachine>(
         slow: config.slow_callback,
         terminate_timeout: config.terminate_timeout,
     };
-    let (machine, host, joining) = init(machine, parts, config.init_timeout).await?;
+    let (machine, host, joining) = run_init(machine, parts, config.init_timeout).await?;
     Ok((machine, host, server, joining))
 }
 

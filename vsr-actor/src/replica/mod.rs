@@ -13,7 +13,6 @@ pub(crate) mod handle;
 pub(crate) mod inbox;
 pub(crate) mod joining;
 pub(crate) mod members;
-mod membership;
 mod outbox;
 mod pending_requests;
 mod reads;

@@ -4,7 +4,7 @@
 use super::{
     background::Background,
     inbox::{self, Inbox, yield_once},
-    membership::{MemberTracker, propose_change},
+    members::tracker::{MemberTracker, propose_change},
     reads::Reads,
     requests::Requests,
     shutdown::Shutdown,

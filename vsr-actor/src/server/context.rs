@@ -1,12 +1,12 @@
 //! What a callback can do beside changing its actor.
 
 use super::{
-    AlreadyRunning, CallError, HandleInfo, Next, ReplyToken, ServerRef, Timer, Turn,
+    CallError, HandleInfo, Next, ReplyToken, ServerRef, Timer, Turn,
     server_ref::info_turn,
     timers::{Tick, Timers},
 };
 use crate::{
-    LogStorage, ReplyTo, RequestError, StateMachine,
+    AlreadyRunning, LogStorage, ReplyTo, RequestError, StateMachine,
     client::local_client::LocalClient,
     state_machine::replies::Waiting,
     util::{clock::Clock, tasks::Tasks},
@@ -117,7 +117,7 @@ pub struct Context<S: StateMachine> {
     clock: Clock,
     server: ServerRef<S>,
     local_client: Arc<LocalClient<S>>,
-    pub(super) timers: Timers,
+    pub(super) timers: Timers<Turn>,
     /// Work under way. It ends with the actor, and what it brings comes back as a turn.
     pub(super) spawned: Tasks<Option<Turn>>,
     /// What was asked for beside the returned [`Next`].
@@ -147,7 +147,7 @@ impl<S: StateMachine> Context<S> {
             clock,
             server,
             local_client,
-            timers: Timers::default(),
+            timers: Timers::new(),
             spawned: Tasks::new(),
             go_on: false,
             joining: Some(Joining::default()),

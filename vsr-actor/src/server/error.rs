@@ -79,17 +79,3 @@ impl CallError {
         }
     }
 }
-
-/// What can only be set before a replica has joined its group.
-///
-/// ```
-/// # use vsr_actor::{AlreadyRunning, MemoryStorage, prelude::*};
-/// fn too_late<S: VsrServer>(ctx: &mut Context<S>) -> Result<(), AlreadyRunning> {
-///     ctx.set_log(MemoryStorage::default()) // an error everywhere but in `init`
-/// }
-/// ```
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the replica has joined its group: {what} can be set before that only")]
-pub struct AlreadyRunning {
-    pub(crate) what: &'static str,
-}

@@ -1,13 +1,13 @@
 //! Where callbacks run: their mailbox, their timers, the work they started, and what they asked for.
 
-use super::{Context, Hooks, Next, PeerState, Stop, context::Joining};
+use super::{Context, Hooks, Next, PeerState, Stop, Turn, context::Joining};
 use crate::{
     Callbacks, ReplicaError, StateMachine,
     observe::Telemetry,
     util::{panics, tasks::Tasks},
 };
 use std::{
-    any::{Any, type_name},
+    any::type_name,
     future::pending,
     time::{Duration, Instant},
 };
@@ -26,30 +26,6 @@ enum Source {
 /// In this order, and so many of each in one turn of the replica: none shuts the others out, and the protocol has its next turn soon.
 const SOURCES: [(Source, usize); 4] =
     [(Source::Peers, 64), (Source::Spawned, 64), (Source::Timers, 64), (Source::Mailbox, 128)];
-
-/// What it is given is the actor and its [`Context`].
-type Callback = dyn FnOnce(&mut dyn Any, &mut dyn Any) -> Next + Send;
-
-/// One callback about to run. It does not name the actor, so that queues of them are compiled once.
-pub(crate) struct Turn {
-    callback: &'static str,
-    message: &'static str,
-    run: Box<Callback>,
-}
-
-impl Turn {
-    /// A callback for a message of type `C`. Whoever makes it puts it into the mailbox of such an actor.
-    pub(super) fn new<C, M: StateMachine>(
-        callback: &'static str,
-        run: impl FnOnce(&mut M, &mut Context<M>) -> Next + Send + 'static,
-    ) -> Self {
-        const OWN: &str = "an actor takes its own callbacks only";
-        let run = move |server: &mut dyn Any, context: &mut dyn Any| {
-            run(server.downcast_mut().expect(OWN), context.downcast_mut().expect(OWN))
-        };
-        Self { callback, message: type_name::<C>(), run: Box::new(run) }
-    }
-}
 
 pub(crate) struct Host<M: StateMachine> {
     hooks: &'static dyn Hooks<M>,
@@ -83,7 +59,7 @@ pub(crate) struct Parts<M: StateMachine> {
 }
 
 /// Runs `init` to its end, on a task of its own, so that its panic is an error and its time is bounded.
-pub(crate) async fn init<M: StateMachine>(
+pub(crate) async fn run_init<M: StateMachine>(
     mut server: M,
     parts: Parts<M>,
     bound: Duration,

@@ -8,21 +8,25 @@ mod error;
 mod hooks;
 mod host;
 mod server_ref;
+mod stop;
 mod timers;
 mod token;
+mod turn;
 
 pub use context::Context;
-pub use error::{AlreadyRunning, CallError};
+pub use error::CallError;
 pub use server_ref::ServerRef;
+pub use stop::Stop;
 pub use timers::Timer;
 pub use token::ReplyToken;
 
 pub(crate) use context::Joining;
 pub(crate) use hooks::{Hooks, hooks_of};
-pub(crate) use host::{Host, Parts, Turn, init};
+pub(crate) use host::{Host, Parts, run_init};
+pub(crate) use turn::Turn;
 
 use crate::{Replies, ReplyTo, RequestError, StateMachine, Transport};
-use std::{fmt, future::Future, time::Duration};
+use std::{future::Future, time::Duration};
 use vsr_core::{Message, ReplicaId};
 
 /// An actor around a replicated state, in the manner of Erlang's `gen_server`. Every method has a default; typed messages come by
@@ -281,45 +285,4 @@ pub enum Next {
     /// Ends the replica. With [`Stop::Normal`] a primary hands over first, as in [`Handle::shutdown`](crate::Handle::shutdown); with an
     /// error it ends at once, and its owner gets [`ReplicaError::Stopped`](crate::ReplicaError::Stopped).
     Stop(Stop),
-}
-
-/// Why an actor ends. Any error converts into one, so that `?` works in [`VsrServer::init`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Stop {
-    /// Its work is done. From `init`: there is nothing to do here, and the start is refused without a fault.
-    Normal,
-    /// Its owner shut it down.
-    Shutdown,
-    /// Something failed.
-    Failed(String),
-}
-
-impl Stop {
-    /// A failure, in words.
-    pub fn because(reason: impl fmt::Display) -> Self {
-        Self::Failed(reason.to_string())
-    }
-
-    /// Whether nothing failed.
-    #[must_use]
-    pub fn is_normal(&self) -> bool {
-        !matches!(self, Self::Failed(_))
-    }
-}
-
-impl fmt::Display for Stop {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Normal => f.write_str("its work is done"),
-            Self::Shutdown => f.write_str("it was shut down"),
-            Self::Failed(reason) => f.write_str(reason),
-        }
-    }
-}
-
-impl<E: std::error::Error> From<E> for Stop {
-    fn from(error: E) -> Self {
-        Self::because(&error)
-    }
 }

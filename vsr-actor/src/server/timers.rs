@@ -1,6 +1,5 @@
 //! Timers of an actor: they live in it, so they end with it.
 
-use super::Turn;
 use std::{
     collections::{BTreeMap, HashMap},
     time::Duration,
@@ -12,26 +11,30 @@ use vsr_core::Time;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Timer(u64);
 
-pub(super) enum Tick {
-    Once(Turn),
-    Every(Duration, Box<dyn FnMut() -> Turn + Send>),
+pub(super) enum Tick<T> {
+    Once(T),
+    Every(Duration, Box<dyn FnMut() -> T + Send>),
 }
 
-#[derive(Default)]
-pub(super) struct Timers {
-    due: BTreeMap<(Time, u64), Tick>,
+/// Pending timers. Each yields a `T` when it is due.
+pub(super) struct Timers<T> {
+    due: BTreeMap<(Time, u64), Tick<T>>,
     at: HashMap<u64, Time>,
     last: u64,
 }
 
-impl Timers {
-    pub(super) fn start(&mut self, at: Time, tick: Tick) -> Timer {
+impl<T> Timers<T> {
+    pub(super) fn new() -> Self {
+        Self { due: BTreeMap::new(), at: HashMap::new(), last: 0 }
+    }
+
+    pub(super) fn start(&mut self, at: Time, tick: Tick<T>) -> Timer {
         self.last += 1;
         self.arm(self.last, at, tick);
         Timer(self.last)
     }
 
-    fn arm(&mut self, id: u64, at: Time, tick: Tick) {
+    fn arm(&mut self, id: u64, at: Time, tick: Tick<T>) {
         self.due.insert((at, id), tick);
         self.at.insert(id, at);
     }
@@ -52,7 +55,7 @@ impl Timers {
 
     /// The next timer that is due. One that repeats is armed again: from when it was due, or from now if a whole period was missed, so
     /// that an actor that was late gets no burst of ticks.
-    pub(super) fn take_due(&mut self, now: Time) -> Option<Turn> {
+    pub(super) fn take_due(&mut self, now: Time) -> Option<T> {
         let entry = self.due.first_entry().filter(|entry| entry.key().0 <= now)?;
         let ((at, id), tick) = entry.remove_entry();
         self.at.remove(&id);

@@ -1,23 +1,10 @@
 //! Members come and go, as in a group whose replicas are machines.
 
-use super::{Cluster, Slot};
+use super::{Cluster, Slot, generation::Generation};
 use crate::{ClusterError, StateMachine, client::endpoints};
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::{Duration, Instant, sleep};
-use vsr_core::{Change, ChangeError, EpochNumber, Membership, ReplicaId};
-
-/// The members of one epoch.
-pub(super) struct Generation {
-    epoch: EpochNumber,
-    pub(super) ids: Vec<ReplicaId>,
-    pub(super) voters: usize,
-}
-
-impl Generation {
-    pub(super) fn of_founders(ids: &[ReplicaId]) -> Self {
-        Self { epoch: EpochNumber(0), ids: ids.to_vec(), voters: ids.len() }
-    }
-}
+use vsr_core::{Change, ChangeError, Membership, ReplicaId};
 
 /// How long a new replica may take to fetch what the others have.
 const PATIENCE: Duration = Duration::from_secs(30);

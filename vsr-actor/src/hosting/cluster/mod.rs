@@ -1,6 +1,7 @@
 //! A whole group in one process: to embed it, and to see how a state machine behaves when replicas die and networks break.
 
 mod faults;
+mod generation;
 mod kept;
 mod list;
 mod members;
@@ -19,9 +20,9 @@ use crate::{
     transport::in_process::{InProcess, Network},
     util::{clock::Clock, panics::called},
 };
+use generation::Generation;
 use kept::Kept;
 use list::List;
-use members::Generation;
 use std::{
     fmt,
     path::{Path, PathBuf},

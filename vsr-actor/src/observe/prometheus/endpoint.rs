@@ -1,6 +1,6 @@
 //! An endpoint that Prometheus scrapes: the feature `prometheus`.
 
-use super::{PrometheusError, buckets};
+use super::{PrometheusError, histograms::buckets};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle, PrometheusRecorder};
 use std::{fmt, net::SocketAddr};
 use tokio::runtime::{Builder, Runtime};

@@ -3,12 +3,12 @@
 
 use super::{
     Durability, batch,
-    files::{Files, failed, is_lack},
+    files::{Files, failed, is_lack, tolerant},
     format::{FrameHeader, Identity, SECTOR, SnapshotName, frame_bytes, last_of},
-    marker,
+    marker, names,
     record_file::{RecordFile, Slot},
-    segment::{self, Order, Segment, tolerant},
-    snapshots::{self, Snapshots, name_of},
+    segment::{Order, Segment},
+    snapshots::{Snapshots, name_of},
 };
 use crate::StorageError;
 use std::{
@@ -298,7 +298,7 @@ impl Engine {
             while tail.older.len() > end
                 && let Some((number, _)) = tail.older.front().filter(|(_, op)| *op <= keep)
             {
-                self.retired.push(segment::name(*number));
+                self.retired.push(names::segment(*number));
                 tail.older.pop_front();
             }
         }
@@ -321,7 +321,7 @@ impl Engine {
         };
         let (frame, chain) = header.frame(payload);
         if let Err(error) = tail.segment.file.write_at(tail.offset, &frame) {
-            let name = segment::name(tail.segment.number);
+            let name = names::segment(tail.segment.number);
             return Err(self.fault("write", &name, error));
         }
         if batch.iter().any(|write| write.reset) {
@@ -347,7 +347,7 @@ impl Engine {
         let began = Instant::now();
         let again = if self.is_doubtful { tail.write_again() } else { Ok(()) };
         if let Err(error) = again.and_then(|()| tail.segment.file.sync()) {
-            let name = segment::name(tail.segment.number);
+            let name = names::segment(tail.segment.number);
             self.is_doubtful = true;
             let fault = self.fault("flush", &name, error);
             if let (Fault::Failed(_), Some(record)) = (&fault, self.record.clone())
@@ -379,8 +379,9 @@ impl Engine {
         let mut remove = || -> io::Result<()> {
             if let (true, Journal::Open(tail)) = (self.stale, &self.journal) {
                 for name in self.files.list()? {
-                    let is_old = segment::number(&name).is_some_and(|number| number < tail.segment.number);
-                    if is_old || snapshots::is_snapshot(&name) && !self.snapshots.holds(&name) {
+                    let is_old =
+                        names::segment_number(&name).is_some_and(|number| number < tail.segment.number);
+                    if is_old || names::is_snapshot(&name) && !self.snapshots.holds(&name) {
                         tolerant(self.files.remove(&name))?;
                     }
                 }

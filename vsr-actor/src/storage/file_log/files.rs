@@ -1,6 +1,6 @@
 //! What the engine asks of a directory: so little that a test can put one in its place that remembers what was flushed.
 
-use super::{names::is_own_file, segment::tolerant};
+use super::names::is_own_file;
 use crate::{StorageError, util::random::entropy};
 use std::{
     fmt, fs, io,
@@ -365,5 +365,15 @@ mod tests {
         // Opened by its number, it has had no name from the beginning, like every file of such a file system.
         let nameless = options().open(format!("/proc/self/fd/{number}")).expect("it is open");
         assert!(!OpenFile::new(nameless).expect("it has metadata").is_to_be_freed());
+    }
+}
+
+/// Returns `Ok(false)` if the file is already gone: an earlier attempt removed it, or its last user dropped it
+/// after the directory was listed.
+pub(super) fn tolerant(result: io::Result<()>) -> io::Result<bool> {
+    match result {
+        Ok(()) => Ok(true),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+        Err(error) => Err(error),
     }
 }

@@ -4,9 +4,9 @@ use super::{
     FileLog,
     files::{Files, failed_at},
     format::Identity,
-    lock, marker,
+    lock, marker, names,
     opening::stand_on,
-    record_file::{self, RecordFile},
+    record_file::RecordFile,
     replacement, scan,
     snapshots::{Snapshots, read_alone},
 };
@@ -112,7 +112,7 @@ impl FileLog {
     pub(super) fn look(&self) -> Result<Option<Inspection>, StorageError> {
         let files: Arc<dyn Files> = Arc::new(replacement::current_files(&self.directory));
         let names = files.list().map_err(|error| failed_at(&self.directory.display(), "read", error))?;
-        if !names.iter().any(|name| name == record_file::NAME) {
+        if !names.iter().any(|name| name == names::RECORD) {
             return Ok(None);
         }
         let Some(newest) = RecordFile::open(&*files, &names)?.newest else { return Ok(None) };

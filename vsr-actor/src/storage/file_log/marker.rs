@@ -1,17 +1,15 @@
 //! Whether the log may hold what was never flushed: a file that is there as long as that is so. It names the boot of the machine, and
 //! what the operating system holds of a log survives as long as that.
 
-use super::files::Files;
+use super::{files::Files, names::UNFLUSHED};
 use std::io;
-
-pub(super) const NAME: &str = "unflushed";
 
 /// Whether the log can be read as it is: nobody wrote to it without flushing, or the machine was up ever since.
 pub(super) fn is_trusted(files: &dyn Files, names: &[String], boot: Option<&str>) -> io::Result<bool> {
-    if !names.iter().any(|name| name == NAME) {
+    if !names.iter().any(|name| name == UNFLUSHED) {
         return Ok(true);
     }
-    let file = files.open(NAME)?;
+    let file = files.open(UNFLUSHED)?;
     let mut found = vec![0; file.len()?.min(256) as usize];
     file.read_at(0, &mut found)?;
     Ok(boot.is_some_and(|boot| boot.as_bytes() == found))
@@ -20,14 +18,14 @@ pub(super) fn is_trusted(files: &dyn Files, names: &[String], boot: Option<&str>
 /// From now on the log may hold what was not flushed. Only the name need survive the machine: what else is in the file then, it is not
 /// the boot after that.
 pub(super) fn set(files: &dyn Files, boot: Option<&str>) -> io::Result<()> {
-    let file = files.create(NAME)?;
+    let file = files.create(UNFLUSHED)?;
     file.write_at(0, boot.unwrap_or_default().as_bytes())?;
     files.sync_names()
 }
 
 /// All is flushed.
 pub(super) fn clear(files: &dyn Files, boot: Option<&str>) -> io::Result<()> {
-    match files.remove(NAME) {
+    match files.remove(UNFLUSHED) {
         Ok(()) => files.sync_names().inspect_err(|_| {
             // Gone for the operating system and there on the disk, it would be forgotten, and cost the log after a crash of the machine.
             let _ = set(files, boot);
@@ -40,7 +38,7 @@ pub(super) fn clear(files: &dyn Files, boot: Option<&str>) -> io::Result<()> {
 /// The operating system has failed to keep what was written without a flush, nobody knows since when: if there was such a time, the log
 /// is not trusted any more.
 pub(super) fn distrust(files: &dyn Files) {
-    if files.open(NAME).is_ok() {
+    if files.open(UNFLUSHED).is_ok() {
         // It is the disk that fails: there is nobody left to tell.
         let _ = set(files, None);
     }

@@ -2,6 +2,7 @@
 
 mod backup;
 mod batch;
+mod durability;
 mod engine;
 mod files;
 mod forcing;
@@ -25,6 +26,7 @@ mod writer;
 
 use super::{Appended, LogStorage, Persisted, Stage, StorageError};
 pub(crate) use backup::{read_whole, write_alone};
+pub use durability::Durability;
 use engine::Options;
 pub use files::remove_large_file;
 use files::{Directory, Files};
@@ -34,25 +36,10 @@ use stage::Stages;
 use std::{
     path::{Path, PathBuf},
     sync::Arc,
-    time::Duration,
 };
 use vsr_core::{Record, Restored, Write};
 use work::Work;
 use writer::Writer;
-
-/// What it means that a write is done. The record of which views a replica has promised is always flushed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Durability {
-    /// It survives the machine: it was flushed to the disk. What waits at the same time shares one flush.
-    #[default]
-    Sync,
-    /// It survives the process: the operating system has it, and it is flushed after this time at the latest. A replica whose machine
-    /// went down without a clean end takes its log for lost and gets it back from the others; if the machines of so many go down at
-    /// once that no majority is left with a log, the group stops and what was not on all disks may be gone.
-    Interval(Duration),
-    /// As [`Interval`](Self::Interval), but the operating system flushes when it likes.
-    None,
-}
 
 /// Keeps the log, the record and the snapshots of one replica in a directory of their own.
 ///
@@ -153,7 +140,7 @@ impl FileLog {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
             listed => listed.map_err(|error| files::failed(&files, "read", "", error))?,
         };
-        if !names.iter().any(|name| name == record_file::NAME) {
+        if !names.iter().any(|name| name == names::RECORD) {
             return Ok(None);
         }
         Ok(record_file::RecordFile::open(&files, &names)?.newest.map(|newest| newest.slot.record))
@@ -182,7 +169,7 @@ impl FileLog {
     /// The directory is in use, or cannot be changed.
     pub fn lose_log(&self) -> Result<(), StorageError> {
         self.remove(replacement::finish, |name| {
-            segment::number(name).is_some() || snapshots::is_snapshot(name)
+            names::segment_number(name).is_some() || names::is_snapshot(name)
         })
     }
 
@@ -200,7 +187,7 @@ impl FileLog {
         let files = Directory(self.directory.clone());
         let remove = || {
             for name in files.list()?.iter().filter(|name| unwanted(name)) {
-                segment::tolerant(files.remove(name))?;
+                files::tolerant(files.remove(name))?;
             }
             files.sync_names()
         };

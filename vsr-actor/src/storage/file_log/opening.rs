@@ -3,14 +3,14 @@
 use super::{
     Durability,
     engine::{Ahead, Engine, Journal, Options, Sum, Tail},
-    files::{Files, failed, is_lack},
+    files::{Files, failed, is_lack, tolerant},
     format::{Identity, SECTOR, SnapshotName, check_counter},
     marker,
+    names::{self, ERASING},
     record_file::{Found, Newest, RecordFile, Slot},
     scan::{self, Log, Scan, Scanned},
-    segment::{self, ERASING, tolerant},
+    segment,
     snapshots::{self, Snapshots},
-    stage,
 };
 use crate::StorageError;
 use std::{collections::VecDeque, io, sync::Arc};
@@ -52,17 +52,17 @@ pub(super) fn open(files: Arc<dyn Files>, options: Options) -> Result<Opened, St
         move |error: io::Error| failed(&*files, what, "", error)
     };
     let names = files.list().map_err(io("list"))?;
-    let unfinished = |name: &&String| segment::is_spare(name) || stage::is_stage(name);
+    let unfinished = |name: &&String| names::is_spare(name) || names::is_stage(name);
     for name in names.iter().filter(unfinished).filter(|name| **name != ERASING) {
         tolerant(files.remove(name)).map_err(|error| failed(&*files, "remove", name, error))?;
     }
-    for number in names.iter().filter_map(|name| segment::number(name)) {
-        check_counter(&files.path(&segment::name(number)), "a segment", number)?;
+    for number in names.iter().filter_map(|name| names::segment_number(name)) {
+        check_counter(&files.path(&names::segment(number)), "a segment", number)?;
     }
     let reading = read(&files, &names, &options)?;
     let from = reading.slot().map_or(1, |slot| slot.log_from.max(1));
     let next_number =
-        names.iter().filter_map(|name| segment::number(name)).fold(from, |next, it| next.max(it + 1));
+        names.iter().filter_map(|name| names::segment_number(name)).fold(from, |next, it| next.max(it + 1));
     let mut opened = match reading.newest.is_some() || has_frames(&reading) {
         true => reading.take(files.clone(), options, next_number)?,
         false => reading.unused(files.clone(), options)?,
@@ -116,7 +116,7 @@ impl Reading {
         }
         // What is left of a first write that was never finished.
         for name in files.list().map_err(|error| failed(&*files, "list", "", error))? {
-            if segment::number(&name).is_some() {
+            if names::segment_number(&name).is_some() {
                 tolerant(files.remove(&name)).map_err(|error| failed(&*files, "remove", &name, error))?;
             }
         }
@@ -235,7 +235,7 @@ fn check_identity(files: &dyn Files, log: &Log, identity: &Identity) -> Result<(
     match log.segments.iter().find(|scanned| !scanned.identity.is_same(identity)) {
         None => Ok(()),
         Some(other) => {
-            let (path, found) = (files.path(&segment::name(other.segment.number)), other.identity);
+            let (path, found) = (files.path(&names::segment(other.segment.number)), other.identity);
             let what = format!(
                 "{path} is of {found}, the record beside it of {identity}: two directories were mixed up; put each file back where it \
                  belongs"
@@ -326,7 +326,7 @@ impl Engine {
                 self.ahead = Ahead::Ready(scanned.segment);
             } else {
                 // One more, if the last process ended before it wrote to the one before.
-                let name = segment::name(scanned.segment.number);
+                let name = names::segment(scanned.segment.number);
                 tolerant(self.files.remove(&name))
                     .map_err(|error| failed(&*self.files, "remove", &name, error))?;
             }
@@ -345,7 +345,7 @@ impl Engine {
     /// Segments that are there again after a crash.
     fn remove_given_up(&self) -> io::Result<()> {
         for name in self.files.list()? {
-            if segment::number(&name).is_some_and(|number| number < self.log_from) {
+            if names::segment_number(&name).is_some_and(|number| number < self.log_from) {
                 tolerant(self.files.remove(&name))?;
             }
         }
@@ -377,7 +377,7 @@ impl Engine {
                 if !is_lack(&error) {
                     marker::distrust(&*self.files);
                 }
-                failed(&*self.files, "write again the end of", &segment::name(segment.number), error)
+                failed(&*self.files, "write again the end of", &names::segment(segment.number), error)
             })?;
         }
         let erased = if erases { tolerant(self.files.remove(ERASING)) } else { Ok(true) };

@@ -2,18 +2,14 @@
 //! other says what was promised (rule F4).
 
 use super::{
-    files::{DataFile, Files, failed},
+    files::{DataFile, Files, failed, tolerant},
     format::{BadPlate, Identity, Plate, VERSION, check_counter},
-    segment::tolerant,
+    names::{NEW_RECORD, RECORD},
 };
 use crate::StorageError;
 use bytes::{Buf, BufMut};
 use std::{io, sync::Arc};
 use vsr_core::Record;
-
-pub(super) const NAME: &str = "record";
-/// The file before the first record is in it: it has its size, so that a full disk is noticed before anything is promised.
-const NEW: &str = "record.new";
 
 /// So far apart that no disk can damage both with one write.
 const SLOT: usize = 4096;
@@ -81,19 +77,20 @@ impl RecordFile {
     /// # Errors
     /// Both copies are damaged: nobody knows what this replica has promised (rule F7).
     pub(super) fn open(files: &dyn Files, names: &[String]) -> Result<Found, StorageError> {
-        if !names.iter().any(|name| name == NAME) {
-            let record_file = Self::create(files).map_err(|error| failed(files, "create", NEW, error))?;
+        if !names.iter().any(|name| name == RECORD) {
+            let record_file =
+                Self::create(files).map_err(|error| failed(files, "create", NEW_RECORD, error))?;
             return Ok(Found { record_file, newest: None, agree: true });
         }
-        let path = files.path(NAME);
+        let path = files.path(RECORD);
         let read = || {
-            let file = files.open(NAME)?;
+            let file = files.open(RECORD)?;
             let mut bytes = vec![0; file.len()?.min(2 * SLOT as u64) as usize];
             file.read_at(0, &mut bytes)?;
             bytes.resize(2 * SLOT, 0);
             Ok((file, bytes))
         };
-        let (file, bytes) = read().map_err(|error| failed(files, "read", NAME, error))?;
+        let (file, bytes) = read().map_err(|error| failed(files, "read", RECORD, error))?;
         let copies = [&bytes[..SLOT], &bytes[SLOT..]].map(Slot::decode);
         for copy in &copies {
             if let Err(BadPlate::Version(found)) = copy {
@@ -123,7 +120,7 @@ impl RecordFile {
     }
 
     fn create(files: &dyn Files) -> io::Result<Self> {
-        let file = files.create(NEW)?;
+        let file = files.create(NEW_RECORD)?;
         file.write_at(0, &[0; 2 * SLOT])?;
         file.sync()?;
         Ok(Self { file, named: false })
@@ -137,7 +134,7 @@ impl RecordFile {
             self.file.sync()?;
         }
         if !self.named {
-            if !tolerant(files.rename(NEW, NAME))? {
+            if !tolerant(files.rename(NEW_RECORD, RECORD))? {
                 // An earlier attempt came that far.
                 self.name_again(files)?;
             }
@@ -160,7 +157,7 @@ impl RecordFile {
 
     /// Gives the file its name once more: the process that made it may have failed to make that durable. The names must be flushed.
     pub(super) fn name_again(&self, files: &dyn Files) -> io::Result<()> {
-        files.rename(NAME, NEW)?;
-        files.rename(NEW, NAME)
+        files.rename(RECORD, NEW_RECORD)?;
+        files.rename(NEW_RECORD, RECORD)
     }
 }

@@ -5,11 +5,9 @@
 
 use super::{
     FileLog,
-    files::{Directory, Files, ReadOnly, failed_at},
+    files::{Directory, Files, ReadOnly, failed_at, tolerant},
     lock::{self, Lock},
-    record_file,
-    segment::tolerant,
-    stage,
+    names,
 };
 use crate::StorageError;
 use std::{
@@ -81,7 +79,7 @@ impl Replacement {
 #[cfg(unix)]
 fn keep_owner(directory: &Path, unfinished: &Path) -> io::Result<()> {
     use std::os::unix::fs::{MetadataExt as _, lchown};
-    let owner = fs::metadata(directory.join(record_file::NAME)).or_else(|_| fs::metadata(directory))?;
+    let owner = fs::metadata(directory.join(names::RECORD)).or_else(|_| fs::metadata(directory))?;
     if fs::metadata(unfinished)?.uid() == owner.uid() {
         return Ok(());
     }
@@ -96,7 +94,7 @@ fn keep_owner(directory: &Path, unfinished: &Path) -> io::Result<()> {
 /// The subdirectory with a complete new group whose files have not begun to move.
 fn whole(directory: &Path) -> Option<PathBuf> {
     let candidates = [WHOLE, LEGACY_WHOLE].map(|name| directory.join(name));
-    candidates.into_iter().find(|below| below.join(record_file::NAME).exists())
+    candidates.into_iter().find(|below| below.join(names::RECORD).exists())
 }
 
 /// The files of the replica, wherever an interruption has left them.
@@ -122,8 +120,8 @@ pub(super) fn is_pending(directory: &Path) -> bool {
 /// Returns whether a restore or a seed was interrupted before its commit point.
 pub(super) fn is_unfinished(directory: &Path) -> bool {
     // Earlier releases build the group in the directory itself. A replica never stages a state before it has a record.
-    let has_stage = || Directory(directory.into()).list().iter().flatten().any(|name| stage::is_stage(name));
-    !directory.join(record_file::NAME).exists()
+    let has_stage = || Directory(directory.into()).list().iter().flatten().any(|name| names::is_stage(name));
+    !directory.join(names::RECORD).exists()
         && !is_pending(directory)
         && (directory.join(UNFINISHED).exists() || has_stage())
 }

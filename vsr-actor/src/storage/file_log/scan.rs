@@ -11,7 +11,8 @@ use super::{
     format::{
         BadPlate, FrameHeader, Identity, SECTOR, SegmentHeader, VERSION, check_counter, is_stamped, is_zero,
     },
-    segment::{self, Segment},
+    names,
+    segment::Segment,
 };
 use crate::StorageError;
 use std::collections::VecDeque;
@@ -82,8 +83,11 @@ pub(super) fn prefix(
     names: &[String],
     from: u64,
 ) -> Result<(Log, Option<String>), StorageError> {
-    let mut numbers: Vec<_> =
-        names.iter().filter_map(|name| segment::number(name)).filter(|number| *number >= from).collect();
+    let mut numbers: Vec<_> = names
+        .iter()
+        .filter_map(|name| names::segment_number(name))
+        .filter(|number| *number >= from)
+        .collect();
     numbers.sort_unstable();
     let mut log = Log::default();
     for number in numbers {
@@ -98,7 +102,7 @@ pub(super) fn prefix(
 
 impl Log {
     fn read(&mut self, files: &dyn Files, number: u64) -> Result<(), Stop> {
-        let name = segment::name(number);
+        let name = names::segment(number);
         let at = files.path(&name);
         if let Some(before) = self.segments.last()
             && before.segment.number + 1 != number

@@ -1,9 +1,9 @@
 //! A segment: a file of a fixed size, full of zeros until frames are written to it.
 
 use super::{
-    files::{DataFile, Files},
+    files::{DataFile, Files, tolerant},
     format::{Identity, SegmentHeader},
-    names::is_hex,
+    names,
 };
 use std::{io, sync::Arc};
 
@@ -16,31 +16,9 @@ pub(super) struct Segment {
     pub(super) file: Arc<dyn DataFile>,
 }
 
-const PREFIX: &str = "log-";
-const SPARE: &str = "spare-";
-
 /// Zeros are written so many at a time. Linux keeps what was written at once together in its cache, and goes through all of that at each
 /// later write to a part of it: after zeros by the megabyte a small frame and its flush cost half as much processor time again.
 const CHUNK: u64 = 64 << 10;
-
-pub(super) fn name(number: u64) -> String {
-    format!("{PREFIX}{number:016x}")
-}
-
-/// The number of a segment, by its name.
-pub(super) fn number(name: &str) -> Option<u64> {
-    let digits = name.strip_prefix(PREFIX).filter(|digits| digits.len() == 16)?;
-    u64::from_str_radix(digits, 16).ok()
-}
-
-/// There as long as what is behind the end of the log is being erased. What a process found erased that died over it may be so in the
-/// memory of the operating system alone: the next one erases it again.
-pub(super) const ERASING: &str = "spare-erasing";
-
-/// Whether it is an unfinished segment, which a crash has left.
-pub(super) fn is_spare(name: &str) -> bool {
-    name == ERASING || name.strip_prefix(SPARE).is_some_and(|number| number.len() == 16 && is_hex(number))
-}
 
 /// What is to be prepared.
 #[derive(Clone, Debug)]
@@ -57,7 +35,7 @@ impl Order {
     /// Writes a segment of zeros, durably, so that what is written to it later changes nothing but its contents. Only then it gets its
     /// name.
     pub(super) fn prepare(&self, files: &dyn Files) -> io::Result<Segment> {
-        let spare = format!("{SPARE}{:016x}", self.number);
+        let spare = names::spare(self.number);
         let prepared = self.try_prepare(files, &spare);
         if prepared.is_err() {
             // It may be what fills the disk.
@@ -90,7 +68,7 @@ impl Order {
         // Once, not in pieces: those lowered the clients' p99 by a seventh, but with values of 16 KiB, whose log fills a segment in a
         // fraction of a second, throughput fell to 0.6 to 0.9.
         file.sync()?;
-        files.rename(spare, &name(number))?;
+        files.rename(spare, &names::segment(number))?;
         files.sync_names()?;
         Ok(Segment { number, bytes, file })
     }
@@ -98,16 +76,7 @@ impl Order {
 
 /// Gives an empty segment its name once more: an earlier process may have failed to make that durable. The names must be flushed.
 pub(super) fn name_again(files: &dyn Files, number: u64) -> io::Result<()> {
-    let (spare, name) = (format!("{SPARE}{number:016x}"), name(number));
+    let (spare, name) = (names::spare(number), names::segment(number));
     files.rename(&name, &spare)?;
     files.rename(&spare, &name)
-}
-
-/// False if the file is gone already: an earlier attempt came that far, or its last user has dropped it since the directory was listed.
-pub(super) fn tolerant(result: io::Result<()>) -> io::Result<bool> {
-    match result {
-        Ok(()) => Ok(true),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-        Err(error) => Err(error),
-    }
 }

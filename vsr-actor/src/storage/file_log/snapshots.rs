@@ -1,10 +1,9 @@
 //! The snapshots: a file each. The two newest are kept, so that damage to the newest does not cost the log.
 
 use super::{
-    files::{DataFile, Files, ReadOnly, data_file, failed, failed_at, unnamed_file},
+    files::{DataFile, Files, ReadOnly, data_file, failed, failed_at, tolerant, unnamed_file},
     format::{BadPlate, DESCRIBED_BACKUP_VERSION, Identity, Plate, SECTOR, SnapshotName, VERSION},
-    names::TYPES,
-    segment::tolerant,
+    names::{self, TYPES},
     stage::{FileBlob, FileStage, STATE_AT},
 };
 use crate::{StorageError, replica::types::Description};
@@ -18,7 +17,6 @@ use std::{
 };
 use vsr_core::{Hash, OpNumber, Snapshot, SnapshotHeader, State, StateDigest, checksum};
 
-const PREFIX: &str = "snapshot-";
 const MAGIC: [u8; 8] = *b"VSR snap";
 
 /// So many are kept.
@@ -26,24 +24,6 @@ const KEPT: usize = 2;
 
 /// So much of a state is in memory at a time.
 const PIECE: usize = 1 << 20;
-
-fn name(snapshot: SnapshotName) -> String {
-    format!("{PREFIX}{:016x}-{:032x}", snapshot.op.0, snapshot.digest)
-}
-
-fn parse(name: &str) -> Option<SnapshotName> {
-    let (op, digest) = name.strip_prefix(PREFIX)?.split_once('-')?;
-    if (op.len(), digest.len()) != (16, 32) {
-        return None;
-    }
-    let op = OpNumber(u64::from_str_radix(op, 16).ok()?);
-    Some(SnapshotName { op, digest: u128::from_str_radix(digest, 16).ok()? })
-}
-
-/// Whether it is a snapshot's.
-pub(super) fn is_snapshot(name: &str) -> bool {
-    parse(name).is_some()
-}
 
 /// What tells a snapshot from others.
 pub(super) fn name_of(snapshot: &Snapshot) -> SnapshotName {
@@ -61,7 +41,7 @@ pub(super) struct Snapshots {
 
 impl Snapshots {
     pub(super) fn new(files: Arc<dyn Files>, names: &[String]) -> Self {
-        let mut kept: Vec<_> = names.iter().filter_map(|name| parse(name)).collect();
+        let mut kept: Vec<_> = names.iter().filter_map(|name| names::parse_snapshot(name)).collect();
         kept.sort_by_key(|snapshot| snapshot.op);
         Self { files, kept, open: Vec::new() }
     }
@@ -93,7 +73,7 @@ impl Snapshots {
                 staged.downcast_ref::<FileBlob>().expect("it was staged here")
             }
         };
-        complete(blob, snapshot, identity, &[], &name(kept))?;
+        complete(blob, snapshot, identity, &[], &names::snapshot(kept))?;
         self.open.push((kept, Arc::downgrade(&blob.file)));
         self.kept.retain(|other| other.op != kept.op);
         self.kept.push(kept);
@@ -121,7 +101,7 @@ impl Snapshots {
         wanted: SnapshotName,
         identity: &Identity,
     ) -> Result<Result<Snapshot, String>, StorageError> {
-        let (files, name) = (&self.files, name(wanted));
+        let (files, name) = (&self.files, names::snapshot(wanted));
         let path = files.path(&name);
         if !self.kept.contains(&wanted) {
             return Ok(Err(format!("{path} is missing")));
@@ -167,7 +147,7 @@ impl Snapshots {
 
     /// Its room is given back by who has it open, in whose way it is not; that is nobody as a rule.
     fn remove(&mut self, snapshot: SnapshotName) -> io::Result<()> {
-        let name = name(snapshot);
+        let name = names::snapshot(snapshot);
         let open = self.open.iter().filter(|open| open.0 == snapshot).find_map(|open| open.1.upgrade());
         // What may not be opened goes all at once.
         let _last = open.or_else(|| self.files.open(&name).ok());
@@ -188,7 +168,7 @@ impl Snapshots {
 
     /// Whether a file is one of its snapshots.
     pub(super) fn holds(&self, file: &str) -> bool {
-        parse(file).is_some_and(|snapshot| self.kept.contains(&snapshot))
+        names::parse_snapshot(file).is_some_and(|snapshot| self.kept.contains(&snapshot))
     }
 }
 
@@ -259,7 +239,7 @@ pub(super) fn read_alone(
     let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let mut types = vec![0; header.types_bytes as usize];
     file.read_at(header.types_at(), &mut types).map_err(failed)?;
-    let description = if types.is_empty() && is_snapshot(&name) {
+    let description = if types.is_empty() && names::is_snapshot(&name) {
         // The snapshot of a replica is described by the file beside it.
         Description::read(&path.with_file_name(TYPES))?
     } else {

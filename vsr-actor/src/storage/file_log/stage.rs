@@ -3,7 +3,7 @@
 use super::{
     files::{DataFile, Files},
     format::SECTOR,
-    names::is_hex,
+    names,
 };
 use crate::{Stage, util::random::entropy};
 use bytes::Bytes;
@@ -18,8 +18,6 @@ use std::{
 };
 use vsr_core::{Blob, BlobError, State, StateDigest};
 
-const PREFIX: &str = "stage-";
-
 /// Where the state begins in the file: behind the snapshot's header.
 pub(super) const STATE_AT: u64 = SECTOR as u64;
 
@@ -31,12 +29,6 @@ pub(super) const FLUSHED_AT_ONCE: usize = 128 << 10;
 /// More, up to this, where every flush takes long: in small pieces a large state would never be done.
 const FLUSHED_AT_ONCE_MAX: usize = 1 << 20;
 const SLOW_FLUSH: Duration = Duration::from_millis(4);
-
-/// Whether it is a temporary file, which a crash has left.
-pub(super) fn is_stage(name: &str) -> bool {
-    // A server writes the backups that it hands out to `stage-backup-<n>`, so that a start removes them.
-    name.strip_prefix(PREFIX).is_some_and(|rest| is_hex(rest.strip_prefix("backup-").unwrap_or(rest)))
-}
 
 /// The stages that one start of a log hands out. Their threads run the user's code, so the log's end does not wait for them. Clones are the same.
 #[derive(Clone, Debug)]
@@ -50,7 +42,7 @@ pub(super) struct Stages {
 
 impl Stages {
     pub(super) fn new(files: Arc<dyn Files>) -> Self {
-        Self { files, prefix: format!("{PREFIX}{:016x}", entropy()), made: Arc::new(Mutex::new(Some(0))) }
+        Self { files, prefix: names::stage_prefix(entropy()), made: Arc::new(Mutex::new(Some(0))) }
     }
 
     pub(super) fn stage(&self) -> FileStage {

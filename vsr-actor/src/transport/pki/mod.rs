@@ -1,50 +1,25 @@
 //! Reads and checks certificate files. The peer transport and the client ports of `vsr-kv` share this module; it is not public API.
 
+mod crypto;
+mod error;
 mod explain;
 mod pem;
 mod trust;
 mod x509;
 
+pub use crypto::provider;
+pub use error::FileError;
 pub use explain::{explain_alert, explain_rejection};
 pub use trust::{Trust, Verifier};
 pub use x509::Certificate;
 
 use std::{
-    fmt, fs,
+    fs,
     path::{Path, PathBuf},
     sync::Arc,
     time::SystemTime,
 };
-use tokio_rustls::rustls::{
-    crypto::{CryptoProvider, ring},
-    sign::{CertifiedKey, SingleCertAndKey},
-};
-
-/// Why a file cannot be used.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FileError {
-    /// The file.
-    pub path: PathBuf,
-    /// The cause, and the next step.
-    pub reason: String,
-}
-
-impl FileError {
-    /// Creates an error for the file at `path`.
-    pub fn new(path: &Path, reason: impl fmt::Display) -> Self {
-        Self { path: path.into(), reason: reason.to_string() }
-    }
-}
-
-/// Returns the cryptography that all TLS connections use.
-#[expect(
-    deprecated,
-    reason = "the other provider adds post-quantum key exchange, but takes a minute to compile"
-)]
-#[must_use]
-pub fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
-}
+use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 
 /// A certificate chain and its private key.
 #[derive(Clone, Debug)]

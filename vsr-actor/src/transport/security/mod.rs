@@ -9,7 +9,7 @@ mod verifiers;
 
 pub use files::CertificateFiles;
 pub use proof::PeerProof;
-pub(crate) use reasons::explain;
+pub(crate) use reasons::{TlsFailure, explain};
 
 use crate::transport::pki::FileError;
 use certified::Certified;

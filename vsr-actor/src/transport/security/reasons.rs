@@ -1,14 +1,22 @@
 //! Explains a failed TLS handshake to the operator.
 
 use crate::{
-    HandshakeError, PeerRefusal, Side,
+    Side,
     transport::pki::{explain_alert, explain_rejection},
 };
 use std::io;
 use tokio_rustls::rustls::{AlertDescription, CertificateError, Error, PeerIncompatible};
 
-/// What TLS says, if it says something.
-pub(crate) fn explain(error: &io::Error) -> Option<HandshakeError> {
+/// Why a TLS handshake failed.
+pub(crate) enum TlsFailure {
+    /// One side did not accept the other's certificate or secret.
+    Untrusted { by: Side, reason: String },
+    /// The other side does not speak TLS, or violated the protocol.
+    Protocol(String),
+}
+
+/// Returns the TLS failure inside `error`, if there is one.
+pub(crate) fn explain(error: &io::Error) -> Option<TlsFailure> {
     let error: &Error = error.get_ref()?.downcast_ref()?;
     let (by, reason) = match error {
         Error::AlertReceived(alert) => (Side::There, of_other_side(*alert)),
@@ -18,9 +26,9 @@ pub(crate) fn explain(error: &io::Error) -> Option<HandshakeError> {
             PeerIncompatible::IncorrectCertificateTypeExtension
             | PeerIncompatible::UnsolicitedCertificateTypeExtension,
         ) => (Side::Here, "one side has a secret, and the other one certificates".into()),
-        _ => return Some(HandshakeError::foreign(error)),
+        _ => return Some(TlsFailure::Protocol(error.to_string())),
     };
-    Some(HandshakeError::Refused { by, refusal: PeerRefusal::Untrusted { reason } })
+    Some(TlsFailure::Untrusted { by, reason })
 }
 
 fn of_this_side(error: &CertificateError) -> String {

@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use vsr_core::{ClusterId, GroupId, Limits, ReplicaId};
 
+/// A connection times out when nothing was received for this many keep-alive intervals.
+pub(super) const SILENT_INTERVALS: u32 = 3;
+
 /// Who a [`Tcp`](crate::Tcp) is, whom it talks to, and its bounds.
 ///
 /// ```

@@ -2,6 +2,7 @@
 
 use super::{
     ConnectionError, TcpConfig,
+    config::SILENT_INTERVALS,
     frame::{self, Frames},
     shared::Shared,
     status::Peer,
@@ -20,9 +21,6 @@ const WRITE_BYTES: usize = 64 << 10;
 
 /// A buffer that a large message made larger than this does not stay so.
 const BUFFER_BYTES_MAX: usize = 1 << 20;
-
-/// A connection is silent when nothing came for so many intervals of keep-alives.
-pub(super) const SILENT_INTERVALS: u32 = 3;
 
 /// Reads and writes until the connection ends; why it did. Dropped, it ends at once.
 pub(super) fn run<'a>(

@@ -5,6 +5,8 @@
 //! goes with this connection, and messages follow in both directions.
 
 use super::side::Side;
+#[cfg(feature = "tls")]
+use crate::transport::security::{TlsFailure, explain};
 use bincode::config;
 use serde::{Deserialize, Serialize};
 use std::{fmt, io, net::SocketAddr};
@@ -217,8 +219,13 @@ fn refused_by(side: &Side) -> &'static str {
 impl From<io::Error> for HandshakeError {
     fn from(error: io::Error) -> Self {
         #[cfg(feature = "tls")]
-        if let Some(error) = crate::transport::security::explain(&error) {
-            return error;
+        if let Some(failure) = explain(&error) {
+            return match failure {
+                TlsFailure::Untrusted { by, reason } => {
+                    Self::Refused { by, refusal: PeerRefusal::Untrusted { reason } }
+                }
+                TlsFailure::Protocol(reason) => Self::foreign(reason),
+            };
         }
         Self::Ended { reason: error.to_string() }
     }
@@ -243,7 +250,7 @@ pub(super) async fn refuse(
 }
 
 impl HandshakeError {
-    pub(crate) fn foreign(reason: impl fmt::Display) -> Self {
+    fn foreign(reason: impl fmt::Display) -> Self {
         Self::Foreign { reason: reason.to_string() }
     }
 }

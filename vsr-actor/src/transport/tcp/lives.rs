@@ -9,7 +9,7 @@
 //!
 //! A refusal holds only while the process that has the connection is still there.
 
-use super::TcpConfig;
+use super::{TcpConfig, config::SILENT_INTERVALS};
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
@@ -60,7 +60,7 @@ impl Lives {
             disconnected_at: None,
             members: BTreeSet::new(),
             redial: config.retry_max,
-            silence: config.keep_alive.saturating_mul(super::connection::SILENT_INTERVALS),
+            silence: config.keep_alive.saturating_mul(SILENT_INTERVALS),
         }
     }
 

@@ -6,7 +6,7 @@ use super::{
     ConnectionError, PeerRefusal,
     directory::{Accepted, Known},
     peer::Keeper,
-    shared::Shared,
+    shared::{Newcomers, Shared},
     status::Peer,
 };
 use std::sync::{Arc, MutexGuard, PoisonError, atomic::Ordering};
@@ -18,9 +18,6 @@ const CALLERS: usize = 4;
 
 /// A replica that joins does not know the members yet, so it has room for the largest group.
 const MEMBERS_MAX: usize = 63;
-
-/// The newcomers and their tasks, oldest first.
-pub(super) type Newcomers = Vec<(Arc<Peer>, AbortHandle)>;
 
 impl Shared {
     /// Adds a member, or turns a newcomer into one.

@@ -4,16 +4,22 @@ use super::{
     AddressBook, ConnectionError, Delivery, TcpConfig,
     directory::Directory,
     handshake::{Hello, Identity, WANTS_ADDRESS},
-    new_peers::Newcomers,
+    status::Peer,
 };
 use crate::{observe::TransportTelemetry, util::random::entropy};
 use std::{
     net::SocketAddr,
     sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, atomic::AtomicBool},
 };
-use tokio::{runtime::Handle, task::JoinSet};
+use tokio::{
+    runtime::Handle,
+    task::{AbortHandle, JoinSet},
+};
 use tokio_util::sync::CancellationToken;
 use vsr_core::ReplicaId;
+
+/// The newcomers and their tasks, oldest first.
+pub(super) type Newcomers = Vec<(Arc<Peer>, AbortHandle)>;
 
 pub(super) struct Shared {
     pub(super) config: TcpConfig,

@@ -9,27 +9,27 @@ use crate::{
 use vsr_core::{Change, ChangeError, Effect, Membership, Now, Place, Replica, ReplicaId};
 
 /// Keeps the transport and the replica's watchers informed about the members.
-pub(super) struct MemberTracker {
+pub(crate) struct MemberTracker {
     ids: Vec<ReplicaId>,
     /// The protocol's `members_version` when they were last informed.
     published: Option<u64>,
 }
 
 impl MemberTracker {
-    pub(super) fn new(founders: Vec<ReplicaId>) -> Self {
+    pub(crate) fn new(founders: Vec<ReplicaId>) -> Self {
         Self { ids: founders, published: None }
     }
 
-    pub(super) fn ids(&self) -> &[ReplicaId] {
+    pub(crate) fn ids(&self) -> &[ReplicaId] {
         &self.ids
     }
 
-    pub(super) fn publish_again(&mut self) {
+    pub(crate) fn publish_again(&mut self) {
         self.published = None;
     }
 
     /// Publishes the members if they have changed.
-    pub(super) fn publish(
+    pub(crate) fn publish(
         &mut self,
         core: &Replica,
         transport: &mut dyn Transport,
@@ -56,7 +56,7 @@ impl MemberTracker {
 }
 
 /// Proposes a change. Returns the membership that it leads to, unless a view change drops it.
-pub(super) fn propose_change(
+pub(crate) fn propose_change(
     core: &mut Replica,
     transport: &mut dyn Transport,
     now: Now,

@@ -1,79 +1,13 @@
-//! The members of a group, as its replicas follow them, and how an operator changes them.
+//! Reads and changes the members of a group through a handle.
 
+use super::{Members, WatchMembers};
 use crate::{
     Handle, StateMachine,
     replica::control::{Control, Order},
-    util::watch_cell::{WatchCell, Watcher},
 };
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 use tokio::sync::oneshot;
-use vsr_core::{
-    Change, ChangeError, FaultTolerance, HandOverError, Membership, Outsider, Replica, ReplicaId,
-};
-
-/// Who belongs to a group, as one replica knows it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Members {
-    /// The newest membership that the replica is in. Empty while it is in no group.
-    pub now: Membership,
-    /// Whether a quorum is in that epoch: then the change that brought it is done.
-    pub settled: bool,
-    /// Replicas that ask for admission here.
-    pub outside: Vec<ReplicaId>,
-    /// Which [version](StateMachine::VERSION) of the state machine the members' programs know, as far as they have said so here: the primary asks them.
-    /// The one in force is that of `now`.
-    pub programs: Vec<(ReplicaId, u32)>,
-    /// How many more failures the group survives right now, and which voters and links are missing. `None` while this replica knows no primary with
-    /// a quorum, and after it has ended.
-    pub fault_tolerance: Option<FaultTolerance>,
-}
-
-impl Members {
-    pub(crate) fn of(core: &Replica) -> Self {
-        Self {
-            now: core.membership().cloned().unwrap_or_default(),
-            settled: core.epoch_is_formed(),
-            outside: core.outsiders().iter().map(|it: &Outsider| it.member.id).collect(),
-            programs: core.builds(),
-            fault_tolerance: core.fault_tolerance().cloned(),
-        }
-    }
-}
-
-/// Follows the members of a group. It returns copies: holding one never holds up the replica.
-///
-/// ```
-/// use vsr_actor::{Members, WatchMembers, prelude::*};
-///
-/// # use vsr_actor::doc_example::Counter;
-/// # #[tokio::main(flavor = "current_thread", start_paused = true)]
-/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let cluster = Cluster::in_process(3, Counter::default).await?;
-/// let mut watch: WatchMembers = cluster.handle(cluster.ids()[0])?.watch_members();
-/// cluster.add().await?;
-/// let mut members: Members = watch.latest();
-/// while members.now.members.len() < 4 {
-///     members = watch.next().await.expect("it runs");
-/// }
-/// # Ok(cluster.shutdown().await?)
-/// # }
-/// ```
-#[derive(Clone, Debug)]
-pub struct WatchMembers(pub(crate) Watcher<Members>);
-
-impl WatchMembers {
-    /// The members as they are now.
-    #[must_use]
-    pub fn latest(&mut self) -> Members {
-        self.0.latest()
-    }
-
-    /// Waits for a change that was not seen through this value yet; `None` when the replica's task is gone. Cancel-safe.
-    pub async fn next(&mut self) -> Option<Members> {
-        self.0.next().await
-    }
-}
+use vsr_core::{Change, ChangeError, HandOverError, Membership, ReplicaId};
 
 /// How long a change that was proposed waits for the quorum of the next epoch.
 const PATIENCE_TIMEOUTS: u32 = 20;
@@ -224,5 +158,3 @@ impl<M: StateMachine> Handle<M> {
         }
     }
 }
-
-pub(crate) type MembersCell = Arc<WatchCell<Members>>;

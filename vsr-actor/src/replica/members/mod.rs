@@ -1,0 +1,75 @@
+//! The members of a group. `tracker` publishes them from the replica's task, and `reconfigure` has the
+//! methods of a handle that read and change them.
+
+mod reconfigure;
+pub(super) mod tracker;
+
+use crate::util::watch_cell::{WatchCell, Watcher};
+use std::sync::Arc;
+use vsr_core::{FaultTolerance, Membership, Outsider, Replica, ReplicaId};
+
+/// Who belongs to a group, as one replica knows it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Members {
+    /// The newest membership that the replica is in. Empty while it is in no group.
+    pub now: Membership,
+    /// Whether a quorum is in that epoch: then the change that brought it is done.
+    pub settled: bool,
+    /// Replicas that ask for admission here.
+    pub outside: Vec<ReplicaId>,
+    /// Which [version](crate::StateMachine::VERSION) of the state machine the members' programs know, as far as they have said so here: the primary asks them.
+    /// The one in force is that of `now`.
+    pub programs: Vec<(ReplicaId, u32)>,
+    /// How many more failures the group survives right now, and which voters and links are missing. `None` while this replica knows no primary with
+    /// a quorum, and after it has ended.
+    pub fault_tolerance: Option<FaultTolerance>,
+}
+
+impl Members {
+    pub(crate) fn of(core: &Replica) -> Self {
+        Self {
+            now: core.membership().cloned().unwrap_or_default(),
+            settled: core.epoch_is_formed(),
+            outside: core.outsiders().iter().map(|it: &Outsider| it.member.id).collect(),
+            programs: core.builds(),
+            fault_tolerance: core.fault_tolerance().cloned(),
+        }
+    }
+}
+
+/// Follows the members of a group. It returns copies: holding one never holds up the replica.
+///
+/// ```
+/// use vsr_actor::{Members, WatchMembers, prelude::*};
+///
+/// # use vsr_actor::doc_example::Counter;
+/// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let cluster = Cluster::in_process(3, Counter::default).await?;
+/// let mut watch: WatchMembers = cluster.handle(cluster.ids()[0])?.watch_members();
+/// cluster.add().await?;
+/// let mut members: Members = watch.latest();
+/// while members.now.members.len() < 4 {
+///     members = watch.next().await.expect("it runs");
+/// }
+/// # Ok(cluster.shutdown().await?)
+/// # }
+/// ```
+#[derive(Clone, Debug)]
+pub struct WatchMembers(pub(crate) Watcher<Members>);
+
+impl WatchMembers {
+    /// The members as they are now.
+    #[must_use]
+    pub fn latest(&mut self) -> Members {
+        self.0.latest()
+    }
+
+    /// Waits for a change that was not seen through this value yet; `None` when the replica's task is gone. Cancel-safe.
+    pub async fn next(&mut self) -> Option<Members> {
+        self.0.next().await
+    }
+}
+
+pub(crate) type MembersCell = Arc<WatchCell<Members>>;
