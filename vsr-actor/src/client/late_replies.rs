@@ -4,7 +4,7 @@ use crate::{RequestError, state_machine::replies::ReplyReceiver};
 use std::collections::BTreeMap;
 
 /// By the requests' serial numbers. Of both kinds the newest `max` are kept.
-pub(super) struct Kept<R> {
+pub(super) struct LateReplies<R> {
     max: usize,
     /// Replies that nobody has taken: there already, or on their way.
     replies: BTreeMap<u64, ReplyReceiver<R>>,
@@ -24,7 +24,7 @@ pub(super) enum Found<R> {
     Forgotten,
 }
 
-impl<R> Kept<R> {
+impl<R> LateReplies<R> {
     pub(super) fn new(max: usize) -> Self {
         Self { max, replies: BTreeMap::new(), errors: BTreeMap::new(), complete_from: 0 }
     }
@@ -77,29 +77,29 @@ mod tests {
 
     #[test]
     fn the_newest_are_kept_and_what_is_forgotten_is_not_called_executed() {
-        let mut kept = Kept::new(2);
-        assert!(kept.keep_reply(1, late(10)).is_none());
-        assert!(kept.keep_reply(3, late(30)).is_none());
-        assert!(kept.keep_reply(2, late(20)).is_some(), "the oldest goes");
-        assert!(matches!(kept.find(1), Found::Nothing), "no error is known: executed");
-        assert!(matches!(kept.find(2), Found::Reply(_)));
-        assert!(matches!(kept.find(2), Found::Nothing), "handed out once");
+        let mut late_replies = LateReplies::new(2);
+        assert!(late_replies.keep_reply(1, late(10)).is_none());
+        assert!(late_replies.keep_reply(3, late(30)).is_none());
+        assert!(late_replies.keep_reply(2, late(20)).is_some(), "the oldest goes");
+        assert!(matches!(late_replies.find(1), Found::Nothing), "no error is known: executed");
+        assert!(matches!(late_replies.find(2), Found::Reply(_)));
+        assert!(matches!(late_replies.find(2), Found::Nothing), "handed out once");
         for serial in 4..=6 {
-            assert!(kept.keep_error(serial, RequestError::SessionEvicted).is_none());
+            assert!(late_replies.keep_error(serial, RequestError::SessionEvicted).is_none());
         }
-        assert!(matches!(kept.find(4), Found::Forgotten));
-        assert!(matches!(kept.find(5), Found::Error(RequestError::SessionEvicted)));
-        assert!(matches!(kept.find(5), Found::Error(_)), "as often as it is asked for");
-        assert!(matches!(kept.find(3), Found::Reply(_)), "a reply is a reply");
-        assert!(matches!(kept.find(7), Found::Nothing));
+        assert!(matches!(late_replies.find(4), Found::Forgotten));
+        assert!(matches!(late_replies.find(5), Found::Error(RequestError::SessionEvicted)));
+        assert!(matches!(late_replies.find(5), Found::Error(_)), "as often as it is asked for");
+        assert!(matches!(late_replies.find(3), Found::Reply(_)), "a reply is a reply");
+        assert!(matches!(late_replies.find(7), Found::Nothing));
     }
 
     #[test]
     fn an_error_replaces_the_hope_for_a_reply_but_no_reply_replaces_an_error() {
-        let mut kept = Kept::new(2);
-        assert!(kept.keep_reply(1, late(10)).is_none());
-        assert!(kept.keep_error(1, RequestError::SessionEvicted).is_some());
-        assert!(kept.keep_reply(1, late(11)).is_some());
-        assert!(matches!(kept.find(1), Found::Error(_)));
+        let mut late_replies = LateReplies::new(2);
+        assert!(late_replies.keep_reply(1, late(10)).is_none());
+        assert!(late_replies.keep_error(1, RequestError::SessionEvicted).is_some());
+        assert!(late_replies.keep_reply(1, late(11)).is_some());
+        assert!(matches!(late_replies.find(1), Found::Error(_)));
     }
 }

@@ -3,7 +3,7 @@
 //! The first `window` requests have numbers and may be sent. Later ones wait in a backlog, and the queue
 //! itself moves them up. So a caller whose future is not polled holds up no other caller.
 
-use super::{late_replies::Kept, queued_request::QueuedRequest};
+use super::{late_replies::LateReplies, queued_request::QueuedRequest};
 use crate::{
     Outcome, PrimaryHint, ReplyTo, RequestError, RequestId,
     state_machine::replies::{ReplyReceiver, Waiting},
@@ -32,7 +32,7 @@ pub(super) struct RequestQueue<R> {
     /// By serial. Empty unless the window is full.
     backlog: BTreeMap<u64, Waiter<R>>,
     /// Outcomes that `resolve` may still ask for.
-    pub(super) kept: Kept<R>,
+    pub(super) late_replies: LateReplies<R>,
     /// No deadline in the queue is earlier.
     earliest_deadline: Option<Instant>,
 }
@@ -130,7 +130,7 @@ impl<R> RequestQueue<R> {
             window: VecDeque::new(),
             window_max,
             backlog: BTreeMap::new(),
-            kept: Kept::new(window_max),
+            late_replies: LateReplies::new(window_max),
             earliest_deadline: None,
         }
     }
@@ -290,7 +290,7 @@ impl<R> RequestQueue<R> {
         if let Some(mut request) = self.window.remove(index) {
             *sent -= usize::from(index < *sent);
             let error = RequestError::TooLarge { bytes: request.operation.len(), bytes_max };
-            fail(&mut request, error, &mut self.kept, &mut released);
+            fail(&mut request, error, &mut self.late_replies, &mut released);
         }
         (self.refill(released), number_is_free)
     }
@@ -307,7 +307,7 @@ impl<R> RequestQueue<R> {
             return released;
         }
         let (unsent, was_sent) = (self.first_unsent(), *sent);
-        let Self { client, window, backlog, kept, .. } = self;
+        let Self { client, window, backlog, late_replies, .. } = self;
         let (mut earliest, mut indices) = (None, 0..);
         let mut has_passed = |deadline: Option<Instant>| {
             earliest = earlier(earliest, deadline.filter(|deadline| now < *deadline));
@@ -321,7 +321,7 @@ impl<R> RequestQueue<R> {
             request.deadline = None;
             let waited = now - request.submitted;
             if index >= unsent {
-                fail(request, context.not_executed(waited, request.refusal), kept, &mut released);
+                fail(request, context.not_executed(waited, request.refusal), late_replies, &mut released);
                 *sent -= usize::from(index < was_sent);
                 return false;
             }
@@ -329,7 +329,7 @@ impl<R> RequestQueue<R> {
                 if to.is_caller() {
                     let (waiting, late) = Waiting::caller();
                     request.to = Some(ReplyTo::Waiter(waiting));
-                    released.outdated.extend(kept.keep_reply(request.serial, late));
+                    released.outdated.extend(late_replies.keep_reply(request.serial, late));
                 }
                 released.errors.push((to, context.unknown(waited, RequestId::new(*client, request.serial))));
             }
@@ -340,7 +340,7 @@ impl<R> RequestQueue<R> {
             match backlog.remove(&serial) {
                 Some(Waiter::Request(mut request)) => {
                     let error = RequestError::Overloaded { waited: now - request.submitted };
-                    fail(&mut request, error, kept, &mut released);
+                    fail(&mut request, error, late_replies, &mut released);
                 }
                 Some(Waiter::Submit { wake, .. }) => released.woken.push(wake),
                 None => {}
@@ -358,7 +358,7 @@ impl<R> RequestQueue<R> {
     /// executed request. So a request that was sent only to it was not executed, and never will be.
     pub(super) fn evict(&mut self, witness: Option<u32>) -> Released<R> {
         let mut released = Released::default();
-        let kept = &mut self.kept;
+        let late_replies = &mut self.late_replies;
         // A session's requests are executed in order. All before an answered one were executed, and none
         // after one that was not.
         let mut executed = self.window.iter().rposition(|it| it.answered).map_or(0, |index| index + 1);
@@ -371,7 +371,7 @@ impl<R> RequestQueue<R> {
             if was_not_executed {
                 request.start_over();
             } else if !request.answered {
-                fail(request, RequestError::SessionEvicted, kept, &mut released);
+                fail(request, RequestError::SessionEvicted, late_replies, &mut released);
             }
             was_not_executed
         });
@@ -411,10 +411,10 @@ impl<R> RequestQueue<R> {
 fn fail<R>(
     request: &mut QueuedRequest<R>,
     error: RequestError,
-    kept: &mut Kept<R>,
+    late_replies: &mut LateReplies<R>,
     released: &mut Released<R>,
 ) {
-    released.outdated.extend(kept.keep_error(request.serial, error.clone()));
+    released.outdated.extend(late_replies.keep_error(request.serial, error.clone()));
     released.errors.extend(request.to.take().map(|to| (to, error)));
 }
 

@@ -52,7 +52,7 @@ impl<R> SessionOwner<R> {
         let reply = {
             let mut state = self.session.state();
             let serial = request.serial_at(state.queue.client()).ok_or(RequestError::Foreign { request })?;
-            match state.queue.kept.find(serial) {
+            match state.queue.late_replies.find(serial) {
                 Found::Reply(reply) => reply,
                 Found::Error(error) => return Err(error),
                 Found::Forgotten => return Err(RequestError::Forgotten { request }),

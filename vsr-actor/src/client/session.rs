@@ -204,7 +204,7 @@ impl<R> Session<R> {
         let _outdated = {
             let mut state = self.state();
             match request.serial_at(state.queue.client()) {
-                Some(serial) => state.queue.kept.keep_reply(serial, reply),
+                Some(serial) => state.queue.late_replies.keep_reply(serial, reply),
                 None => Some(reply),
             }
         };

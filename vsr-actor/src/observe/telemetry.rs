@@ -7,7 +7,7 @@ use super::{
     observers::{Listeners, Observers},
     value::status_name,
 };
-use crate::{ErrorChain, Members, ReplicaError, storage::News, util::clock::Clock};
+use crate::{ErrorChain, Members, ReplicaError, storage::StorageEvents, util::clock::Clock};
 use std::time::Duration;
 use tracing::{Level, Span, level_filters::LevelFilter};
 use vsr_core::{
@@ -416,16 +416,16 @@ impl Telemetry {
     }
 
     /// What the storage has told since it was asked last.
-    pub(crate) fn storage(&mut self, core: &Replica, news: &News) {
-        self.stalled = news.stalled.is_some();
-        for (bytes, duration) in news.flushes.iter().copied() {
+    pub(crate) fn storage(&mut self, core: &Replica, events: &StorageEvents) {
+        self.stalled = events.stalled.is_some();
+        for (bytes, duration) in events.flushes.iter().copied() {
             self.tell(Source::Now(core), &Event::StorageFlushed { bytes, duration });
         }
-        for what in &news.notes {
+        for what in &events.notes {
             self.tell(Source::Now(core), &Event::StorageNoticed { what });
         }
-        match &news.stalled {
-            _ if !news.stall_changed => {}
+        match &events.stalled {
+            _ if !events.stall_changed => {}
             Some(error) => {
                 self.tell(
                     Source::Now(core),

@@ -30,7 +30,7 @@ table! {
     /// assert!(TRANSPORT_EVENTS.iter().all(|row| row.name.starts_with("vsr.transport.")));
     /// assert!(TRANSPORT_METRICS.iter().all(|metric| metric.name.starts_with("vsr_transport_")));
     /// ```
-    TransportEvent in TRANSPORT_EVENTS, TransportMeters, |side: &This| {
+    TransportEvent in TRANSPORT_EVENTS, TransportMeters, |side: &LocalSide| {
         cluster = side.cluster.0,
         node_id = side.id.plain(),
     }
@@ -109,7 +109,7 @@ meters! {
 }
 
 /// Which side tells.
-pub(super) struct This {
+pub(super) struct LocalSide {
     cluster: ClusterId,
     id: ReplicaId,
 }
@@ -118,7 +118,7 @@ type TransportObserver = Arc<dyn Fn(&TransportEvent) + Send + Sync>;
 
 /// Tells tracing, metrics and observers what happens to the connections of one transport.
 pub(crate) struct TransportTelemetry {
-    this: This,
+    this: LocalSide,
     meters: Mutex<TransportMeters>,
     observers: Mutex<Vec<TransportObserver>>,
 }
@@ -140,7 +140,7 @@ impl TransportTelemetry {
             &[("cluster", cluster.0.to_string()), ("replica", id.0.to_string())].into(),
         );
         meters.transport_info.take(1.0);
-        Self { this: This { cluster, id }, meters: Mutex::new(meters), observers: Mutex::default() }
+        Self { this: LocalSide { cluster, id }, meters: Mutex::new(meters), observers: Mutex::default() }
     }
 
     pub(crate) fn counters(&self, peer: ReplicaId) -> PeerCounters {

@@ -4,7 +4,7 @@ use crate::{
     Handle, ReplicaError, RequestError, StateMachine, StorageError,
     replica::{
         background::Job,
-        control::{Control, Copy},
+        control::{Control, FrozenBackup},
         force_new_group::check_version,
         state_machine::restore,
         state_reader::StateReader,
@@ -122,8 +122,8 @@ impl<M: StateMachine> Handle<M> {
             return Err(BackupError::Exists { path });
         }
         self.client().read_linearizable(|_| ()).await.map_err(BackupError::NotCurrent)?;
-        let Copy { record, part, frozen, types } = loop {
-            match self.ask(Control::Copy).await? {
+        let FrozenBackup { record, part, frozen, types } = loop {
+            match self.ask(Control::FreezeForBackup).await? {
                 Some(copy) => break copy,
                 // It is between two epochs, or takes over a snapshot.
                 None => self.timers().sleep(self.heartbeat_timeout() / 10).await,

@@ -324,7 +324,7 @@ impl<M: StateMachine> ReplicaBuilder<M> {
             user: UserCode {
                 machine: Machine::new(machine),
                 host,
-                transport: transport.unwrap_or_else(|| Box::new(Nowhere)),
+                transport: transport.unwrap_or_else(|| Box::new(NoTransport)),
                 replies: replies.unwrap_or_else(|| Box::new(InProcessReplies)),
             },
             storage,
@@ -390,9 +390,9 @@ async fn host<M: StateMachine>(
 }
 
 /// The transport of a replica that was given none.
-struct Nowhere;
+struct NoTransport;
 
-impl Transport for Nowhere {
+impl Transport for NoTransport {
     fn send_vsr(&mut self, _to: ReplicaId, _message: Message) {}
 }
 

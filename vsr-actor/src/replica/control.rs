@@ -1,14 +1,14 @@
-//! What the owner of a replica tells its task.
+//! The commands that the owner of a replica sends to its task.
 
 use crate::{Dump, Frozen, LogStorage, ReplicaError, ReplyTo, RequestError};
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::{Notify, oneshot};
 use vsr_core::{Change, ChangeError, HandOverError, Membership, ProtocolPart, Record, ReplicaId};
 
-/// Where the outcome of an order is waited for.
+/// Receives the outcome of a command.
 pub(crate) type Done = oneshot::Sender<Result<(), ReplicaError>>;
 
-/// An order for a replica's task.
+/// A command for a replica's task.
 pub(crate) enum Control<R> {
     /// End; first hand the view over to another replica, if that is asked for.
     Shutdown { hand_over: bool },
@@ -19,15 +19,15 @@ pub(crate) enum Control<R> {
     /// Be this replica of the group of these members, and join it; once only.
     SetCluster(ReplicaId, Vec<ReplicaId>, Done),
     /// Something about the members of the group.
-    Members(Order),
+    Members(MembersCommand),
     /// Tell everything about itself.
     Dump(oneshot::Sender<Dump>),
     /// Freeze the state for a backup, if there is one.
-    Copy(oneshot::Sender<Option<Copy>>),
+    FreezeForBackup(oneshot::Sender<Option<FrozenBackup>>),
 }
 
-/// What a replica gives away for a backup.
-pub(crate) struct Copy {
+/// The frozen state and the metadata that a backup is written from.
+pub(crate) struct FrozenBackup {
     /// Whose state it is.
     pub(crate) record: Record,
     pub(crate) part: ProtocolPart,
@@ -35,14 +35,14 @@ pub(crate) struct Copy {
     pub(crate) types: crate::replica::types::TypeCheck,
 }
 
-/// What an operator tells a replica's task.
-pub(crate) enum Order {
+/// An operator's command about the members of the group.
+pub(crate) enum MembersCommand {
     /// Ask the members for a sign of life, ahead of a change.
     Confirm,
     /// Propose a change, and answer with the membership that it leads to.
     Change(Change, oneshot::Sender<Result<Membership, ChangeError>>),
-    /// Tell the transport the members again, in place of the address from a refused change.
-    TellTransport,
+    /// Give the members to the transport again, to replace the address from a refused change.
+    RepublishToTransport,
     HandOver(Option<ReplicaId>, oneshot::Sender<Result<ReplicaId, HandOverError>>),
 }
 

@@ -34,7 +34,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         match effect {
             Effect::Send { to, message } if message.is_loaded() => self.send(to, message)?,
             // A snapshot chunk, which must first be read from the storage.
-            Effect::Send { to, message } => self.background.pieces.read(to, message),
+            Effect::Send { to, message } => self.background.chunks.read(to, message),
             Effect::Append(write) => self.append(write)?,
             Effect::Commit { entry, range } => {
                 self.timed("handle_commit", type_name::<M::Operation>(), |task| task.commit(&entry, range))?;

@@ -258,7 +258,7 @@ impl<M: StateMachine> JoiningReplica<M> {
                 let _ = done.send(Ok(()));
             }
             // It has no state yet.
-            Control::Copy(tell) => drop(tell.send(None)),
+            Control::FreezeForBackup(tell) => drop(tell.send(None)),
             // Whoever asks hears that this replica decides nothing.
             Control::Members(order) => drop(order),
             Control::Dump(tell) => {

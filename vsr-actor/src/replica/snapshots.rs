@@ -1,7 +1,7 @@
 //! Takes and restores snapshots. The task only freezes the state; other threads write and read it.
 
 use super::{background::Job, state_machine::restore, state_reader::StateReader, task::ReplicaTask};
-use crate::{ReplicaError, StateMachine, replica::control::Copy, util::panics::called};
+use crate::{ReplicaError, StateMachine, replica::control::FrozenBackup, util::panics::called};
 use std::{any::type_name, future::pending, sync::Arc, time::Instant};
 use vsr_core::{Incarnation, Input, Now, OpNumber, Record, Snapshot};
 
@@ -22,7 +22,7 @@ impl<M: StateMachine> ReplicaTask<M> {
     }
 
     /// Freezes the state for a backup. Returns `None` if there is no state yet.
-    pub(super) fn copy_state(&mut self) -> Result<Option<Copy>, ReplicaError> {
+    pub(super) fn freeze_for_backup(&mut self) -> Result<Option<FrozenBackup>, ReplicaError> {
         let part = self.core.part_of_copy().filter(|_| self.restoring.is_none());
         let (Some(part), Some(membership)) = (part, self.core.membership()) else { return Ok(None) };
         let status = self.core.status();
@@ -40,7 +40,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         };
         self.user.machine.version = membership.version;
         let frozen = self.timed("snapshot", type_name::<M>(), |task| task.user.machine.freeze())?;
-        Ok(Some(Copy { record, part, frozen, types: self.user.machine.types().clone() }))
+        Ok(Some(FrozenBackup { record, part, frozen, types: self.user.machine.types().clone() }))
     }
 
     /// Steps the protocol with the background work that has finished since the last turn.
@@ -56,7 +56,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         if let Some(staged) = self.background.staging.take() {
             self.core.step(now, staged, &mut self.effects);
         }
-        while let Some((to, message)) = self.background.pieces.take() {
+        while let Some((to, message)) = self.background.chunks.take() {
             match message {
                 Ok(message) => self.send(to, message)?,
                 Err(reason) => self.telemetry.piece_unreadable(&self.core, to, &reason),

@@ -18,7 +18,7 @@ use crate::{
     encoding,
     observe::Telemetry,
     replica::{
-        control::{Control, Order, Pause},
+        control::{Control, MembersCommand, Pause},
         members::Members,
         status::{Health, Publisher},
     },
@@ -244,25 +244,25 @@ impl<M: StateMachine> ReplicaTask<M> {
             Control::SetCluster(_, _, done) => {
                 drop(done.send(Err(AlreadyRunning { what: "the cluster" }.into())))
             }
-            Control::Members(Order::Change(change, result)) => {
+            Control::Members(MembersCommand::Change(change, result)) => {
                 let Self { core, user, effects, .. } = self;
                 drop(result.send(propose_change(core, &mut *user.transport, now, &change, effects)?));
             }
-            Control::Members(Order::Confirm) => self.core.confirm_members(now, &mut self.effects),
-            Control::Members(Order::TellTransport) => self.members.publish_again(),
-            Control::Members(Order::HandOver(to, result)) => {
+            Control::Members(MembersCommand::Confirm) => self.core.confirm_members(now, &mut self.effects),
+            Control::Members(MembersCommand::RepublishToTransport) => self.members.publish_again(),
+            Control::Members(MembersCommand::HandOver(to, result)) => {
                 drop(result.send(self.core.hand_over(now, to, &mut self.effects)));
             }
             Control::Dump(result) => drop(result.send(self.dump())),
-            Control::Copy(result) => drop(result.send(self.copy_state()?)),
+            Control::FreezeForBackup(result) => drop(result.send(self.freeze_for_backup()?)),
         }
         Ok(())
     }
 
     fn take_storage_progress(&mut self, now: Now) -> Result<(), ReplicaError> {
-        if let Some(news) = self.writes.persisted.take_news() {
-            self.telemetry.storage(&self.core, &news);
-            self.writes.stalled = news.stalled;
+        if let Some(events) = self.writes.persisted.take_events() {
+            self.telemetry.storage(&self.core, &events);
+            self.writes.stalled = events.stalled;
         }
         if let Some(error) = self.writes.persisted.error() {
             return Err(error.clone().into());

@@ -12,11 +12,11 @@ use tokio::sync::mpsc;
 /// A waker that knows whether it was used. A source that has not used it has nothing, and still has the waker: it need not be polled again,
 /// which would cost as much as receiving a message.
 pub(crate) struct WakeFlag {
-    shared: Arc<Shared>,
+    shared: Arc<FlagState>,
     waker: Waker,
 }
 
-struct Shared {
+struct FlagState {
     is_set: AtomicBool,
     task: Waker,
 }
@@ -45,7 +45,7 @@ impl WakeFlags {
 impl WakeFlag {
     /// A new one is set: nothing was polled yet.
     fn new(task: &Waker) -> Self {
-        let shared = Arc::new(Shared { is_set: AtomicBool::new(true), task: task.clone() });
+        let shared = Arc::new(FlagState { is_set: AtomicBool::new(true), task: task.clone() });
         Self { waker: Waker::from(shared.clone()), shared }
     }
 
@@ -89,13 +89,13 @@ impl WakeFlag {
     }
 }
 
-impl Shared {
+impl FlagState {
     fn set(&self) {
         self.is_set.store(true, Ordering::Release);
     }
 }
 
-impl Wake for Shared {
+impl Wake for FlagState {
     fn wake(self: Arc<Self>) {
         self.wake_by_ref();
     }

@@ -24,15 +24,15 @@ impl<R> ReplyTo<R> {
     /// Whether somebody may still want the reply.
     pub(crate) fn is_awaited(&self) -> bool {
         match self {
-            Self::Waiter(Waiting(Who::Caller(caller))) => !caller.is_closed(),
-            Self::Waiter(Waiting(Who::Callback(_))) | Self::Custom(_) => true,
+            Self::Waiter(Waiting(Recipient::Caller(caller))) => !caller.is_closed(),
+            Self::Waiter(Waiting(Recipient::Callback(_))) | Self::Custom(_) => true,
             Self::Nobody => false,
         }
     }
 
     /// Whether it is a caller of a client that can resolve the request later.
     pub(crate) fn is_caller(&self) -> bool {
-        matches!(self, Self::Waiter(Waiting(Who::Caller(_))))
+        matches!(self, Self::Waiter(Waiting(Recipient::Caller(_))))
     }
 
     /// Answers a waiter; does nothing for the others. A caller that is gone is no error.
@@ -44,9 +44,9 @@ impl<R> ReplyTo<R> {
 }
 
 /// Somebody of this process that waits.
-pub struct Waiting<R>(Who<R>);
+pub struct Waiting<R>(Recipient<R>);
 
-enum Who<R> {
+enum Recipient<R> {
     Caller(oneshot::Sender<Compact<R>>),
     Callback(Box<dyn FnOnce(Result<R, RequestError>) + Send>),
 }
@@ -55,19 +55,19 @@ impl<R> Waiting<R> {
     /// A caller, and where it waits.
     pub(crate) fn caller() -> (Self, ReplyReceiver<R>) {
         let (caller, reply) = oneshot::channel();
-        (Self(Who::Caller(caller)), ReplyReceiver(reply))
+        (Self(Recipient::Caller(caller)), ReplyReceiver(reply))
     }
 
     /// Whoever is told by a call.
     pub(crate) fn callback(told: impl FnOnce(Result<R, RequestError>) + Send + 'static) -> Self {
-        Self(Who::Callback(Box::new(told)))
+        Self(Recipient::Callback(Box::new(told)))
     }
 
     /// Answers it, if it still waits.
     pub fn send(self, reply: Result<R, RequestError>) {
         match self.0 {
-            Who::Caller(caller) => drop(caller.send(reply.map_err(Box::new))),
-            Who::Callback(told) => told(reply),
+            Recipient::Caller(caller) => drop(caller.send(reply.map_err(Box::new))),
+            Recipient::Callback(told) => told(reply),
         }
     }
 }

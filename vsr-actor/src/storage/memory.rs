@@ -32,10 +32,10 @@ use vsr_core::{Entry, LogState, OpNumber, Record, Restored, Snapshot, Write};
 /// # }
 /// ```
 #[derive(Clone, Default)]
-pub struct MemoryStorage(Arc<Mutex<Kept>>);
+pub struct MemoryStorage(Arc<Mutex<Stored>>);
 
 #[derive(Default)]
-struct Kept {
+struct Stored {
     record: Option<Record>,
     snapshot: Option<Arc<Snapshot>>,
     entries: VecDeque<Entry>,
@@ -43,7 +43,7 @@ struct Kept {
     log: LogState,
 }
 
-impl Kept {
+impl Stored {
     /// What a write changes before it adds entries.
     fn replace(
         &mut self,
@@ -77,17 +77,17 @@ impl Kept {
 impl MemoryStorage {
     /// Forgets everything. The replica that uses it must be stopped.
     pub fn wipe(&self) {
-        *self.kept() = Kept::default();
+        *self.stored() = Stored::default();
     }
 
     /// Forgets the log, but not who the replica is and what it promised about views: it will get its log back from the others. The
     /// replica that uses it must be stopped.
     pub fn lose_log(&self) {
-        let mut kept = self.kept();
-        *kept = Kept { record: kept.record.take(), log: LogState::Lost, ..Kept::default() };
+        let mut stored = self.stored();
+        *stored = Stored { record: stored.record.take(), log: LogState::Lost, ..Stored::default() };
     }
 
-    fn kept(&self) -> MutexGuard<'_, Kept> {
+    fn stored(&self) -> MutexGuard<'_, Stored> {
         // Every write below leaves the contents whole at each step, so a panic elsewhere does not make them unusable.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -96,29 +96,29 @@ impl MemoryStorage {
 #[async_trait::async_trait]
 impl LogStorage for MemoryStorage {
     async fn open(&mut self, _persisted: Persisted) -> Result<Restored, StorageError> {
-        let kept = self.kept();
+        let stored = self.stored();
         Ok(Restored {
-            record: kept.record.clone(),
-            snapshot: kept.snapshot.clone(),
-            entries: kept.entries.iter().cloned().collect(),
-            commit: kept.commit,
-            log: kept.log,
+            record: stored.record.clone(),
+            snapshot: stored.snapshot.clone(),
+            entries: stored.entries.iter().cloned().collect(),
+            commit: stored.commit,
+            log: stored.log,
         })
     }
 
     fn append(&mut self, write: Write) -> Result<Appended, StorageError> {
-        let mut kept = self.kept();
+        let mut stored = self.stored();
         let Write { reset, record, snapshot, truncate_above, entries, trim_through, commit, .. } = write;
         if reset || record.is_some() || snapshot.is_some() || truncate_above.is_some() {
-            kept.replace(reset, record, snapshot, truncate_above);
+            stored.replace(reset, record, snapshot, truncate_above);
         }
         for entry in entries {
-            kept.entries.push_back(entry);
+            stored.entries.push_back(entry);
         }
         if let Some(through) = trim_through {
-            kept.trim(through);
+            stored.trim(through);
         }
-        kept.commit = kept.commit.max(commit);
+        stored.commit = stored.commit.max(commit);
         Ok(Appended::Done)
     }
 
@@ -129,12 +129,12 @@ impl LogStorage for MemoryStorage {
 
 impl fmt::Debug for MemoryStorage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let kept = self.kept();
+        let stored = self.stored();
         f.debug_struct("MemoryStorage")
-            .field("record", &kept.record)
-            .field("snapshot", &kept.snapshot.as_ref().map(|snapshot| snapshot.op()))
-            .field("entries", &kept.entries.len())
-            .field("commit", &kept.commit)
+            .field("record", &stored.record)
+            .field("snapshot", &stored.snapshot.as_ref().map(|snapshot| snapshot.op()))
+            .field("entries", &stored.entries.len())
+            .field("commit", &stored.commit)
             .finish()
     }
 }

@@ -180,7 +180,7 @@ struct Watermark {
     sequence: AtomicU64,
     error: OnceLock<StorageError>,
     /// What an observer hears of, and nobody else.
-    news: Mutex<News>,
+    events: Mutex<StorageEvents>,
     /// Whether there is any: asked in each turn.
     has_news: AtomicBool,
     notify: Arc<Notify>,
@@ -188,7 +188,7 @@ struct Watermark {
 
 /// What happened in a storage since the replica last looked.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct News {
+pub(crate) struct StorageEvents {
     /// Flushes: how many bytes each, and how long it took.
     pub(crate) flushes: Vec<(u64, Duration)>,
     pub(crate) notes: Vec<String>,
@@ -204,41 +204,41 @@ impl Persisted {
     /// This write and all before it are durable. If the storage had [stalled](Self::stalled), it goes on.
     pub fn advance(&self, write: WriteId) {
         self.0.sequence.fetch_max(write.sequence, Ordering::AcqRel);
-        let mut news = self.news();
-        news.stall_changed |= news.stalled.take().is_some();
-        drop(news);
+        let mut events = self.events();
+        events.stall_changed |= events.stalled.take().is_some();
+        drop(events);
         self.0.notify.notify_one();
     }
 
     /// Writes wait for something that may come back by itself: room on the disk. The replica stops acknowledging, goes on reading, and
     /// is as before when the next write is durable.
     pub fn stalled(&self, error: StorageError) {
-        let mut news = self.news();
-        news.stall_changed |= news.stalled.is_none();
-        news.stalled = Some(error);
-        drop(news);
+        let mut events = self.events();
+        events.stall_changed |= events.stalled.is_none();
+        events.stalled = Some(error);
+        drop(events);
         self.0.notify.notify_one();
     }
 
     /// So many bytes were flushed, and it took so long: for the metrics.
     pub fn flushed(&self, bytes: u64, took: Duration) {
-        let mut news = self.news();
-        if news.flushes.len() < FLUSHES_MAX {
-            news.flushes.push((bytes, took));
+        let mut events = self.events();
+        if events.flushes.len() < FLUSHES_MAX {
+            events.flushes.push((bytes, took));
         }
     }
 
     /// Something that an operator should know: what was found damaged, and what was done about it.
     pub fn note(&self, what: impl Into<String>) {
-        self.news().notes.push(what.into());
+        self.events().notes.push(what.into());
         self.0.notify.notify_one();
     }
 
-    fn news(&self) -> MutexGuard<'_, News> {
+    fn events(&self) -> MutexGuard<'_, StorageEvents> {
         // Every change under it is a single assignment.
-        let news = self.0.news.lock().unwrap_or_else(PoisonError::into_inner);
+        let events = self.0.events.lock().unwrap_or_else(PoisonError::into_inner);
         self.0.has_news.store(true, Ordering::Release);
-        news
+        events
     }
 
     /// A pending write failed: the replica stops. Only the first error counts.
@@ -249,19 +249,19 @@ impl Persisted {
 
     /// What is new since the last time, if anything is.
     #[inline]
-    pub(crate) fn take_news(&self) -> Option<News> {
+    pub(crate) fn take_events(&self) -> Option<StorageEvents> {
         if !self.0.has_news.load(Ordering::Acquire) {
             return None;
         }
-        let mut news = self.news();
+        let mut events = self.events();
         self.0.has_news.store(false, Ordering::Release);
-        let stalled = news.stalled.clone();
-        Some(std::mem::replace(&mut *news, News { stalled, ..News::default() }))
+        let stalled = events.stalled.clone();
+        Some(std::mem::replace(&mut *events, StorageEvents { stalled, ..StorageEvents::default() }))
     }
 
     /// Why the storage waits, if it does.
     pub(crate) fn why_stalled(&self) -> Option<StorageError> {
-        self.news().stalled.clone()
+        self.events().stalled.clone()
     }
 
     /// The sequence of the latest durable write; 0 before the first. For whoever tests a storage.

@@ -53,7 +53,7 @@ where
     if parts.size_hint().0 <= FEW {
         return;
     }
-    let place = Place::take();
+    let place = ThreadSlot::take();
     if place.0 < THREADS_MAX {
         // Without a thread the closure is dropped here, and the parts with it.
         let _ = thread::Builder::new().name("vsr-free".into()).spawn(move || {
@@ -76,15 +76,15 @@ fn drop_slowly(parts: impl Iterator) {
 }
 
 /// One thread that frees something, by how many there were before it.
-struct Place(usize);
+struct ThreadSlot(usize);
 
-impl Place {
+impl ThreadSlot {
     fn take() -> Self {
         Self(THREADS.fetch_add(1, Ordering::Relaxed))
     }
 }
 
-impl Drop for Place {
+impl Drop for ThreadSlot {
     fn drop(&mut self) {
         THREADS.fetch_sub(1, Ordering::Relaxed);
     }

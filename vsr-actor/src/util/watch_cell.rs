@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 /// What is shown, and who waits for it to change.
 #[derive(Debug)]
 pub(crate) struct WatchCell<T> {
-    shown: Mutex<Shown<T>>,
+    shown: Mutex<Versioned<T>>,
     /// Somebody may wait for the next change.
     awaited: AtomicBool,
     changed: Notify,
@@ -20,7 +20,7 @@ pub(crate) struct WatchCell<T> {
 }
 
 #[derive(Debug)]
-struct Shown<T> {
+struct Versioned<T> {
     value: T,
     /// Counts changes.
     version: u64,
@@ -38,7 +38,7 @@ pub(crate) struct Watcher<T> {
 impl<T: Clone> WatchCell<T> {
     pub(crate) fn new(value: T) -> Arc<Self> {
         Arc::new(Self {
-            shown: Mutex::new(Shown { value, version: 0, ended: false }),
+            shown: Mutex::new(Versioned { value, version: 0, ended: false }),
             awaited: AtomicBool::new(false),
             changed: Notify::new(),
             ended: Notify::new(),
@@ -86,7 +86,7 @@ impl<T: Clone> WatchCell<T> {
         Watcher { cell: self.clone(), seen: 0 }
     }
 
-    fn shown(&self) -> MutexGuard<'_, Shown<T>> {
+    fn shown(&self) -> MutexGuard<'_, Versioned<T>> {
         // Every change under it is a single assignment.
         self.shown.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -1,6 +1,6 @@
 //! What tests can do to an in-process cluster.
 
-use super::{Cluster, kept::Kept};
+use super::{Cluster, storage::ReplicaStorage};
 use crate::{ClusterError, Rule, StateMachine, StorageError, Verdict};
 use vsr_core::{Message, ReplicaId};
 
@@ -67,7 +67,7 @@ impl<M: StateMachine> Cluster<M> {
     /// # Errors
     /// There is no such replica, it runs, or its directory cannot be emptied.
     pub fn wipe(&self, id: ReplicaId) -> Result<(), ClusterError> {
-        self.change_storage(id, Kept::wipe)
+        self.change_storage(id, ReplicaStorage::wipe)
     }
 
     /// Takes the log of a crashed replica, as if it had kept it in memory only. What it promised about views stays, as it must.
@@ -77,13 +77,13 @@ impl<M: StateMachine> Cluster<M> {
     /// # Errors
     /// There is no such replica, it runs, or its directory cannot be changed.
     pub fn lose_log(&self, id: ReplicaId) -> Result<(), ClusterError> {
-        self.change_storage(id, Kept::lose_log)
+        self.change_storage(id, ReplicaStorage::lose_log)
     }
 
     fn change_storage(
         &self,
         id: ReplicaId,
-        change: impl FnOnce(&Kept) -> Result<(), StorageError>,
+        change: impl FnOnce(&ReplicaStorage) -> Result<(), StorageError>,
     ) -> Result<(), ClusterError> {
         let slot = self.slot_of(id)?;
         let Ok(_changing) = slot.changing.try_lock() else { return Err(ClusterError::Running { id }) };

@@ -2,9 +2,9 @@
 
 mod faults;
 mod generation;
-mod kept;
 mod list;
 mod members;
+mod storage;
 mod waiting;
 
 use crate::{
@@ -21,7 +21,6 @@ use crate::{
     util::{clock::Clock, panics::called},
 };
 use generation::Generation;
-use kept::Kept;
 use list::List;
 use std::{
     fmt,
@@ -32,6 +31,7 @@ use std::{
     },
     time::Duration,
 };
+use storage::ReplicaStorage;
 use tokio::{runtime::Handle as Runtime, sync::mpsc, time::timeout};
 use vsr_core::{Message, ReplicaId, StatusName, StopReason};
 
@@ -91,7 +91,7 @@ struct Slot<M: StateMachine> {
     joins: AtomicBool,
     /// The group has removed it.
     has_left: AtomicBool,
-    storage: Kept,
+    storage: ReplicaStorage,
     state: Mutex<SlotState<M>>,
     /// Held while the replica is going down or coming up: its storage must never serve two tasks.
     changing: tokio::sync::Mutex<()>,
@@ -385,7 +385,7 @@ impl<M: StateMachine> Slot<M> {
             id,
             joins: joins.into(),
             has_left: false.into(),
-            storage: Kept::new(data_dir, id),
+            storage: ReplicaStorage::new(data_dir, id),
             state: Mutex::new(SlotState { handle: None, last: None, starts: 0 }),
             changing: tokio::sync::Mutex::new(()),
         }
@@ -508,7 +508,7 @@ impl<M: StateMachine> ClusterBuilder<M> {
         config.core(ReplicaId(0), members.clone(), 0).validate().map_err(crate::ConfigError::Protocol)?;
         if let Some(directory) = &data_dir {
             let first = members[0];
-            let known = Kept::members_in(directory);
+            let known = ReplicaStorage::members_in(directory);
             let known = known.map_err(|error| ClusterError::Replica { id: first, error: error.into() })?;
             // Since its last start the group may have got others.
             members = if known.is_empty() { members } else { known };

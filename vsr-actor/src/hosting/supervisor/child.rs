@@ -38,11 +38,11 @@ use tokio::sync::watch;
 /// ```
 pub struct Child<M: StateMachine> {
     name: Arc<str>,
-    state: watch::Receiver<Life<M>>,
+    state: watch::Receiver<ChildState<M>>,
 }
 
 /// What is known of a child.
-pub(super) struct Life<M: StateMachine> {
+pub(super) struct ChildState<M: StateMachine> {
     handle: Option<Handle<M>>,
     restarts: u64,
     error: Option<ReplicaError>,
@@ -50,9 +50,9 @@ pub(super) struct Life<M: StateMachine> {
 
 impl<M: StateMachine> Child<M> {
     /// A child that does not run yet, and the place where its lives are shown.
-    pub(super) fn new(name: Arc<str>) -> (Self, Shown<M>) {
-        let (shown, state) = watch::channel(Life { handle: None, restarts: 0, error: None });
-        (Self { name, state }, Shown(shown))
+    pub(super) fn new(name: Arc<str>) -> (Self, ChildPublisher<M>) {
+        let (shown, state) = watch::channel(ChildState { handle: None, restarts: 0, error: None });
+        (Self { name, state }, ChildPublisher(shown))
     }
 
     /// As it was called when it was started.
@@ -72,7 +72,7 @@ impl<M: StateMachine> Child<M> {
     #[must_use]
     pub fn handles(&self) -> Handles<M> {
         let mut seen = None;
-        Handles(Changes::new(self.state.clone(), move |life: &Life<M>| {
+        Handles(Changes::new(self.state.clone(), move |life: &ChildState<M>| {
             let news = life.handle.as_ref().filter(|_| seen != Some(life.restarts))?;
             seen = Some(life.restarts);
             Some(news.clone())
@@ -128,9 +128,9 @@ impl<M: StateMachine> Stream for Handles<M> {
 }
 
 /// The writing end. Dropped, it takes a replica with it that runs.
-pub(super) struct Shown<M: StateMachine>(watch::Sender<Life<M>>);
+pub(super) struct ChildPublisher<M: StateMachine>(watch::Sender<ChildState<M>>);
 
-impl<M: StateMachine> Shown<M> {
+impl<M: StateMachine> ChildPublisher<M> {
     pub(super) fn runs(&self, handle: Handle<M>) {
         self.0.send_modify(|life| life.handle = Some(handle));
     }
@@ -153,7 +153,7 @@ impl<M: StateMachine> Shown<M> {
     }
 }
 
-impl<M: StateMachine> Drop for Shown<M> {
+impl<M: StateMachine> Drop for ChildPublisher<M> {
     fn drop(&mut self) {
         let left = self.0.borrow().handle.clone();
         if let Some(handle) = left {

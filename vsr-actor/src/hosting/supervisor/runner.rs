@@ -1,6 +1,6 @@
 //! One child: start it, wait for its end, start it again.
 
-use super::{Restart, SupervisorConfig, child::Shown, events};
+use super::{Restart, SupervisorConfig, child::ChildPublisher, events};
 use crate::{
     Handle, ReplicaError, StateMachine, Stop,
     util::{backoff::Backoff, panics},
@@ -13,14 +13,14 @@ pub(super) struct Runner<M: StateMachine, F> {
     pub(super) name: Arc<str>,
     pub(super) restart: Restart,
     pub(super) factory: F,
-    pub(super) shown: Shown<M>,
+    pub(super) shown: ChildPublisher<M>,
     /// Cancelled when the child is to be shut down.
     pub(super) stop: CancellationToken,
     pub(super) history: History,
 }
 
 /// How a child came to its last end.
-pub(super) enum End {
+pub(super) enum ChildExit {
     /// It was not to be started again.
     Over,
     /// It was told to.
@@ -30,7 +30,7 @@ pub(super) enum End {
 }
 
 /// One life.
-enum Lived {
+enum RunOutcome {
     /// The error is for its owner.
     Ended(Option<ReplicaError>),
     ShutDown {
@@ -45,45 +45,45 @@ where
     S: Future<Output = Result<Handle<M>, E>>,
     E: Into<ReplicaError>,
 {
-    pub(super) async fn run(mut self) -> End {
+    pub(super) async fn run(mut self) -> ChildExit {
         loop {
             let error = match self.live().await {
-                Lived::Ended(error) => error,
-                Lived::ShutDown { in_time } => return End::ShutDown { in_time },
+                RunOutcome::Ended(error) => error,
+                RunOutcome::ShutDown { in_time } => return ChildExit::ShutDown { in_time },
             };
             self.shown.ended(error.clone());
             if !self.restart.follows(error.is_some()) {
                 events::over(&self.name, error.as_ref());
-                return End::Over;
+                return ChildExit::Over;
             }
             if !self.history.allows(Instant::now()) {
-                return End::GivenUp { restarts: self.history.config.restarts_max, error };
+                return ChildExit::GivenUp { restarts: self.history.config.restarts_max, error };
             }
             let wait = self.history.backoff.wait();
             let restarts = self.shown.again();
             events::restart(&self.name, restarts, wait, error.as_ref());
             tokio::select! {
                 biased;
-                () = self.stop.cancelled() => return End::ShutDown { in_time: true },
+                () = self.stop.cancelled() => return ChildExit::ShutDown { in_time: true },
                 () = sleep(wait) => {}
             }
         }
     }
 
-    async fn live(&mut self) -> Lived {
+    async fn live(&mut self) -> RunOutcome {
         let handle = tokio::select! {
             biased;
-            () = self.stop.cancelled() => return Lived::ShutDown { in_time: true },
+            () = self.stop.cancelled() => return RunOutcome::ShutDown { in_time: true },
             started = started(&mut self.factory) => match started {
                 Ok(handle) => handle,
-                Err(error) => return Lived::Ended(failure(error)),
+                Err(error) => return RunOutcome::Ended(failure(error)),
             },
         };
         self.shown.runs(handle.clone());
         tokio::select! {
             biased;
             () = self.stop.cancelled() => {}
-            ended = handle.join() => return Lived::Ended(ended.err()),
+            ended = handle.join() => return RunOutcome::Ended(ended.err()),
         }
         let bound = self.history.config.shutdown_timeout;
         // What ended at the same moment by itself has ended.
@@ -94,7 +94,7 @@ where
             let _ = timeout(bound, handle.join()).await;
         }
         self.shown.ended(None);
-        Lived::ShutDown { in_time }
+        RunOutcome::ShutDown { in_time }
     }
 }
 

@@ -1,6 +1,6 @@
 //! The supervisor's own task: hears of ends, and stops what is left when its time has come.
 
-use super::{SupervisorConfig, SupervisorError, events, runner::End};
+use super::{SupervisorConfig, SupervisorError, events, runner::ChildExit};
 use std::{future::Future, panic::resume_unwind, pin::Pin, sync::Arc};
 use tokio::{
     sync::mpsc,
@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 pub(super) struct Admission {
     pub(super) name: Arc<str>,
     pub(super) stop: CancellationToken,
-    pub(super) life: Pin<Box<dyn Future<Output = End> + Send>>,
+    pub(super) life: Pin<Box<dyn Future<Output = ChildExit> + Send>>,
 }
 
 /// Dropped, it aborts all children: each one's life is a task of the set.
@@ -21,13 +21,13 @@ pub(super) struct Task {
     admissions: mpsc::Receiver<Admission>,
     /// Cancelled when everything is to be shut down.
     end: CancellationToken,
-    lives: JoinSet<(u64, End)>,
+    lives: JoinSet<(u64, ChildExit)>,
     /// In the order in which they were started.
-    children: Vec<Known>,
+    children: Vec<ChildEntry>,
     started: u64,
 }
 
-struct Known {
+struct ChildEntry {
     number: u64,
     name: Arc<str>,
     stop: CancellationToken,
@@ -56,7 +56,7 @@ impl Task {
                 () = self.end.cancelled() => return Ok(()),
                 Some(ended) = self.lives.join_next() => {
                     let (child, end) = self.forget(ended);
-                    if let End::GivenUp { restarts, error } = end {
+                    if let ChildExit::GivenUp { restarts, error } = end {
                         events::given_up(&child, restarts, error.as_ref());
                         let period = self.config.period;
                         return Err(SupervisorError::GivenUp { child, restarts, period, error });
@@ -71,7 +71,7 @@ impl Task {
     fn admit(&mut self, Admission { name, stop, life }: Admission) {
         let number = self.started;
         self.started += 1;
-        self.children.push(Known { number, name, stop });
+        self.children.push(ChildEntry { number, name, stop });
         self.lives.spawn(async move { (number, life.await) });
     }
 
@@ -82,7 +82,7 @@ impl Task {
             last.stop.cancel();
             let Some(ended) = self.lives.join_next().await else { break };
             let (child, end) = self.forget(ended);
-            if let End::ShutDown { in_time: false } = end {
+            if let ChildExit::ShutDown { in_time: false } = end {
                 let timeout = self.config.shutdown_timeout;
                 events::aborted(&child, timeout);
                 result = result.and(Err(SupervisorError::ShutdownTimedOut { child, timeout }));
@@ -92,7 +92,7 @@ impl Task {
     }
 
     /// One child is no more.
-    fn forget(&mut self, ended: Result<(u64, End), JoinError>) -> (Arc<str>, End) {
+    fn forget(&mut self, ended: Result<(u64, ChildExit), JoinError>) -> (Arc<str>, ChildExit) {
         // Code of the user is caught in there, and nobody else aborts it: a panic is this library's own.
         let (number, end) = ended.unwrap_or_else(|error| resume_unwind(error.into_panic()));
         let index = self.children.binary_search_by_key(&number, |child| child.number);

@@ -1,14 +1,14 @@
 //! What a replica does beside its task, on threads that may wait for a disk: states are written out, received, and read to be sent.
 //! Heartbeats and commits go on meanwhile.
 
+mod chunks;
 mod job;
-mod pieces;
 mod replaced;
 mod snapshots;
 mod staging;
 
+use chunks::ChunkReader;
 pub(crate) use job::Job;
-use pieces::Pieces;
 use replaced::Replaced;
 use snapshots::Snapshots;
 pub(crate) use snapshots::write_state;
@@ -27,7 +27,7 @@ pub(crate) struct Background {
     /// The state of a snapshot that arrives.
     pub(crate) staging: Staging,
     /// Pieces that others asked for.
-    pub(crate) pieces: Pieces,
+    pub(crate) chunks: ChunkReader,
     /// Snapshots to be freed.
     pub(crate) replaced: Replaced,
 }
@@ -35,18 +35,18 @@ pub(crate) struct Background {
 impl Background {
     /// Whether anything is under way.
     pub(crate) fn is_busy(&self) -> bool {
-        self.snapshots.is_writing() || self.staging.is_busy() || self.pieces.is_busy()
+        self.snapshots.is_writing() || self.staging.is_busy() || self.chunks.is_busy()
     }
 
     /// Waits until one of them has got something done. Cancel-safe.
     pub(crate) async fn done(&mut self) {
-        let Self { snapshots, staging, pieces, replaced: _ } = self;
-        let (mut snapshots, mut staging, mut pieces) =
-            (pin!(snapshots.done()), pin!(staging.done()), pin!(pieces.done()));
+        let Self { snapshots, staging, chunks, replaced: _ } = self;
+        let (mut snapshots, mut staging, mut chunks) =
+            (pin!(snapshots.done()), pin!(staging.done()), pin!(chunks.done()));
         poll_fn(|context| {
             let done = snapshots.as_mut().poll(context).is_ready()
                 | staging.as_mut().poll(context).is_ready()
-                | pieces.as_mut().poll(context).is_ready();
+                | chunks.as_mut().poll(context).is_ready();
             if done { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;

@@ -3,7 +3,7 @@
 use super::{Members, WatchMembers};
 use crate::{
     Handle, StateMachine,
-    replica::control::{Control, Order},
+    replica::control::{Control, MembersCommand},
 };
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -66,7 +66,7 @@ impl<M: StateMachine> Handle<M> {
         let timeout = self.heartbeat_timeout();
         let proposed = self.propose(&change, timeout).await;
         if proposed.is_err() && !change.places().places.is_empty() {
-            self.tell(Control::Members(Order::TellTransport)).await;
+            self.tell(Control::Members(MembersCommand::RepublishToTransport)).await;
         }
         let intended = proposed?;
         let epoch = intended.epoch;
@@ -93,10 +93,10 @@ impl<M: StateMachine> Handle<M> {
     /// Some answers are true only now: who was asked a moment ago may have answered by then.
     async fn propose(&self, change: &Change, timeout: Duration) -> Result<Membership, ChangeError> {
         let (mut retries, mut pause) = (0..RETRIES_MAX, timeout / 200);
-        self.tell(Control::Members(Order::Confirm)).await;
+        self.tell(Control::Members(MembersCommand::Confirm)).await;
         loop {
             let (tell, told) = oneshot::channel();
-            self.tell(Control::Members(Order::Change(change.clone(), tell))).await;
+            self.tell(Control::Members(MembersCommand::Change(change.clone(), tell))).await;
             // A replica that has ended knows nobody who could.
             let Ok(answer) = told.await else { return Err(ChangeError::NotPrimary { primary: None }) };
             let may_pass = matches!(
@@ -140,7 +140,7 @@ impl<M: StateMachine> Handle<M> {
     /// Why this replica keeps its role, or that it has none.
     pub async fn hand_over(&self, to: Option<ReplicaId>) -> Result<ReplicaId, HandOverError> {
         let (tell, told) = oneshot::channel();
-        self.tell(Control::Members(Order::HandOver(to, tell))).await;
+        self.tell(Control::Members(MembersCommand::HandOver(to, tell))).await;
         let successor = told.await.unwrap_or(Err(HandOverError::Nobody))?;
         let mut watch = self.watch_status();
         let led = async {

@@ -13,7 +13,7 @@ const TRUNCATE: u8 = 8;
 
 /// One write, as it is read.
 #[derive(Clone, Debug)]
-pub(super) struct Kept {
+pub(super) struct DecodedWrite {
     pub(super) record: Option<Record>,
     reset: bool,
     snapshot: Option<OpNumber>,
@@ -48,7 +48,7 @@ pub(super) fn put(out: &mut Vec<u8>, write: &Write) {
 }
 
 /// The writes of a payload. Its checksum was right, so an error says that two versions of this code disagree.
-pub(super) fn take_all(payload: Vec<u8>) -> Result<Vec<Kept>, DecodeError> {
+pub(super) fn take_all(payload: Vec<u8>) -> Result<Vec<DecodedWrite>, DecodeError> {
     let mut bytes = Bytes::from(payload);
     let mut all = Vec::new();
     while bytes.has_remaining() {
@@ -57,7 +57,7 @@ pub(super) fn take_all(payload: Vec<u8>) -> Result<Vec<Kept>, DecodeError> {
     Ok(all)
 }
 
-fn take(bytes: &mut Bytes) -> Result<Kept, DecodeError> {
+fn take(bytes: &mut Bytes) -> Result<DecodedWrite, DecodeError> {
     let short = |missing: bytes::TryGetError| DecodeError::Short { missing: missing.requested as u64 };
     let flags = bytes.try_get_u8().map_err(short)?;
     let record = if flags & RECORD != 0 {
@@ -78,7 +78,7 @@ fn take(bytes: &mut Bytes) -> Result<Kept, DecodeError> {
     let (snapshot, truncate_above) = (op(SNAPSHOT)?, op(TRUNCATE)?);
     let count = bytes.try_get_u32_le().map_err(short)?;
     let entries = (0..count).map(|_| Entry::decode(bytes)).collect::<Result<_, _>>()?;
-    Ok(Kept { record, reset: flags & RESET != 0, snapshot, truncate_above, entries })
+    Ok(DecodedWrite { record, reset: flags & RESET != 0, snapshot, truncate_above, entries })
 }
 
 /// What the frames of a log add up to. Nothing is taken off at the front: an older snapshot may need it.
@@ -95,7 +95,7 @@ pub(super) struct Contents {
 
 impl Contents {
     /// Adds a frame.
-    pub(super) fn apply(&mut self, header: &FrameHeader, writes: Vec<Kept>) {
+    pub(super) fn apply(&mut self, header: &FrameHeader, writes: Vec<DecodedWrite>) {
         for write in writes {
             if write.reset {
                 self.entries.clear();

@@ -3,11 +3,11 @@
 
 use super::{
     Durability, batch,
-    files::{Files, failed, is_lack, tolerant},
+    files::{Files, failed, ignore_not_found, is_lack},
     format::{FrameHeader, Identity, SECTOR, SnapshotName, frame_bytes, last_of},
     marker, names,
     record_file::{RecordFile, Slot},
-    segment::{Order, Segment},
+    segment::{Segment, SegmentPlan},
     snapshots::{Snapshots, name_of},
 };
 use crate::StorageError;
@@ -61,14 +61,14 @@ pub(super) struct Engine {
     /// The number of the last frame, or of the last record that was written without one.
     pub(super) sequence: u64,
     /// What holds after the last frame.
-    pub(super) now: Sum,
+    pub(super) now: FrameSummary,
     /// The number of the next segment that is prepared.
     pub(super) next_number: u64,
     /// Segments to be given up when the next one is prepared.
     pub(super) retired: Vec<String>,
     /// Whether there are files that the first frame of a new log makes useless.
     pub(super) stale: bool,
-    pub(super) ahead: Ahead,
+    pub(super) ahead: NextSegment,
     /// Whether the last frame, or the next one, is the first of its segment, and the record does not say so yet.
     pub(super) begins: bool,
     /// Whether the frame of a batch is written, but not all that belongs to it was done.
@@ -111,13 +111,13 @@ pub(super) struct Tail {
 
 /// What every frame says.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Sum {
+pub(super) struct FrameSummary {
     pub(super) commit: OpNumber,
     pub(super) trim: OpNumber,
     pub(super) snapshot: SnapshotName,
 }
 
-impl Sum {
+impl FrameSummary {
     fn add(&mut self, write: &Write) {
         if write.reset {
             *self = Self::default();
@@ -132,13 +132,13 @@ impl Sum {
 
 /// The next segment.
 #[derive(Debug)]
-pub(super) enum Ahead {
+pub(super) enum NextSegment {
     None,
     Ready(Segment),
     UnderWay(JoinHandle<io::Result<Segment>>),
 }
 
-impl Ahead {
+impl NextSegment {
     /// Waits for it, if it is under way.
     fn take(&mut self) -> Option<io::Result<Segment>> {
         match mem::replace(self, Self::None) {
@@ -246,14 +246,14 @@ impl Engine {
         self.journal = Journal::Open(tail);
         self.begins = true;
         if self.options.prepare_ahead {
-            let (order, files) = (self.order(identity), self.files.clone());
+            let (plan, files) = (self.plan(identity), self.files.clone());
             self.ahead = match thread::Builder::new()
                 .name("vsr-log-ahead".into())
-                .spawn(move || order.prepare(&*files))
+                .spawn(move || plan.prepare(&*files))
             {
-                Ok(thread) => Ahead::UnderWay(thread),
+                Ok(thread) => NextSegment::UnderWay(thread),
                 // Then it is prepared when it is needed.
-                Err(_) => Ahead::None,
+                Err(_) => NextSegment::None,
             };
         }
         Ok(())
@@ -269,9 +269,9 @@ impl Engine {
             Some(segment) if segment.bytes >= needed => segment,
             // A single frame may be larger than a segment is by default.
             _ => {
-                let mut order = self.order(identity);
-                order.bytes = order.bytes.max(needed).next_multiple_of(SECTOR as u64);
-                let prepared = order.prepare(&*self.files);
+                let mut plan = self.plan(identity);
+                plan.bytes = plan.bytes.max(needed).next_multiple_of(SECTOR as u64);
+                let prepared = plan.prepare(&*self.files);
                 let segment = prepared.map_err(|error| self.not_prepared(error))?;
                 self.retired.clear();
                 segment
@@ -289,7 +289,7 @@ impl Engine {
     }
 
     /// The next segment, and what may be given up for it.
-    fn order(&mut self, identity: Identity) -> Order {
+    fn plan(&mut self, identity: Identity) -> SegmentPlan {
         // What follows the older of two snapshots stays: the newer one may turn out to be damaged.
         let keep = self.now.trim.min(self.snapshots.older());
         if let Journal::Open(tail) = &mut self.journal {
@@ -303,11 +303,11 @@ impl Engine {
             }
         }
         let bytes = self.options.segment_bytes.next_multiple_of(SECTOR as u64).max(2 * SECTOR as u64);
-        Order { identity, number: self.next_number, bytes, retired: self.retired.clone() }
+        SegmentPlan { identity, number: self.next_number, bytes, retired: self.retired.clone() }
     }
 
     /// Writes a frame.
-    fn append(&mut self, payload: &[u8], sum: Sum, batch: &[Write]) -> Result<(), Fault> {
+    fn append(&mut self, payload: &[u8], sum: FrameSummary, batch: &[Write]) -> Result<(), Fault> {
         let Journal::Open(tail) = &mut self.journal else { return Ok(()) };
         let header = FrameHeader {
             sequence: self.sequence + 1,
@@ -382,7 +382,7 @@ impl Engine {
                     let is_old =
                         names::segment_number(&name).is_some_and(|number| number < tail.segment.number);
                     if is_old || names::is_snapshot(&name) && !self.snapshots.holds(&name) {
-                        tolerant(self.files.remove(&name))?;
+                        ignore_not_found(self.files.remove(&name))?;
                     }
                 }
                 self.stale = false;

@@ -99,7 +99,7 @@ impl Directory {
     /// Removes the files of the log, durably.
     pub(super) fn remove_all(&self) -> io::Result<()> {
         for name in self.list()? {
-            tolerant(self.remove(&name))?;
+            ignore_not_found(self.remove(&name))?;
         }
         self.sync_names()
     }
@@ -370,7 +370,7 @@ mod tests {
 
 /// Returns `Ok(false)` if the file is already gone: an earlier attempt removed it, or its last user dropped it
 /// after the directory was listed.
-pub(super) fn tolerant(result: io::Result<()>) -> io::Result<bool> {
+pub(super) fn ignore_not_found(result: io::Result<()>) -> io::Result<bool> {
     match result {
         Ok(()) => Ok(true),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),

@@ -41,18 +41,18 @@ pub(super) fn check_counter(path: &str, of: &str, number: u64) -> Result<(), Sto
 }
 
 /// A header that is a sector: magic, version, its fields, and the checksum of all that at its end.
-pub(super) struct Plate;
+pub(super) struct SectorHeader;
 
 /// What is wrong with a header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum BadPlate {
+pub(super) enum HeaderError {
     /// It is not what was written.
     Damaged,
     /// Another version of this library wrote it.
     Version(u32),
 }
 
-impl Plate {
+impl SectorHeader {
     /// `fields` in a block of `size` bytes, by a replica in this epoch.
     pub(super) fn encode(
         magic: [u8; 8],
@@ -72,20 +72,20 @@ impl Plate {
     }
 
     /// The fields, with the zeros behind them.
-    pub(super) fn decode(magic: [u8; 8], block: &[u8]) -> Result<&[u8], BadPlate> {
+    pub(super) fn decode(magic: [u8; 8], block: &[u8]) -> Result<&[u8], HeaderError> {
         Self::decode_up_to(VERSION, magic, block)
     }
 
     /// Like [`decode`](Self::decode), for a kind of file whose newest version is `newest`.
-    pub(super) fn decode_up_to(newest: u32, magic: [u8; 8], block: &[u8]) -> Result<&[u8], BadPlate> {
-        let (fields, mut sum) = block.split_at_checked(block.len() - 8).ok_or(BadPlate::Damaged)?;
+    pub(super) fn decode_up_to(newest: u32, magic: [u8; 8], block: &[u8]) -> Result<&[u8], HeaderError> {
+        let (fields, mut sum) = block.split_at_checked(block.len() - 8).ok_or(HeaderError::Damaged)?;
         if sum.get_u64_le() != checksum(fields) || fields[..8] != magic {
-            return Err(BadPlate::Damaged);
+            return Err(HeaderError::Damaged);
         }
         let mut rest = &fields[8..];
         match rest.get_u32_le() {
             known if (FIRST_EPOCH_VERSION..=newest).contains(&known) => Ok(rest),
-            other => Err(BadPlate::Version(other)),
+            other => Err(HeaderError::Version(other)),
         }
     }
 }
@@ -166,15 +166,15 @@ const SEGMENT_MAGIC: [u8; 8] = *b"VSR log\0";
 
 impl SegmentHeader {
     pub(super) fn encode(&self) -> Vec<u8> {
-        Plate::encode(SEGMENT_MAGIC, SECTOR, self.identity.version(), |out| {
+        SectorHeader::encode(SEGMENT_MAGIC, SECTOR, self.identity.version(), |out| {
             self.identity.encode(out);
             out.put_u64_le(self.number);
             out.put_u64_le(self.bytes);
         })
     }
 
-    pub(super) fn decode(sector: &[u8]) -> Result<Self, BadPlate> {
-        let mut fields = Plate::decode(SEGMENT_MAGIC, sector)?;
+    pub(super) fn decode(sector: &[u8]) -> Result<Self, HeaderError> {
+        let mut fields = SectorHeader::decode(SEGMENT_MAGIC, sector)?;
         let identity = Identity::decode(&mut fields);
         Ok(Self { identity, number: fields.get_u64_le(), bytes: fields.get_u64_le() })
     }

@@ -187,7 +187,7 @@ impl FileLog {
         let files = Directory(self.directory.clone());
         let remove = || {
             for name in files.list()?.iter().filter(|name| unwanted(name)) {
-                files::tolerant(files.remove(name))?;
+                files::ignore_not_found(files.remove(name))?;
             }
             files.sync_names()
         };

@@ -2,8 +2,8 @@
 
 use super::{
     Durability,
-    engine::{Ahead, Engine, Journal, Options, Sum, Tail},
-    files::{Files, failed, is_lack, tolerant},
+    engine::{Engine, FrameSummary, Journal, NextSegment, Options, Tail},
+    files::{Files, failed, ignore_not_found, is_lack},
     format::{Identity, SECTOR, SnapshotName, check_counter},
     marker,
     names::{self, ERASING},
@@ -37,7 +37,7 @@ struct Reading {
 }
 
 /// What the log stands on.
-pub(super) struct Ground {
+pub(super) struct LogBase {
     pub(super) snapshot: Option<Arc<Snapshot>>,
     pub(super) entries: Vec<Entry>,
 }
@@ -54,7 +54,7 @@ pub(super) fn open(files: Arc<dyn Files>, options: Options) -> Result<Opened, St
     let names = files.list().map_err(io("list"))?;
     let unfinished = |name: &&String| names::is_spare(name) || names::is_stage(name);
     for name in names.iter().filter(unfinished).filter(|name| **name != ERASING) {
-        tolerant(files.remove(name)).map_err(|error| failed(&*files, "remove", name, error))?;
+        ignore_not_found(files.remove(name)).map_err(|error| failed(&*files, "remove", name, error))?;
     }
     for number in names.iter().filter_map(|name| names::segment_number(name)) {
         check_counter(&files.path(&names::segment(number)), "a segment", number)?;
@@ -117,7 +117,8 @@ impl Reading {
         // What is left of a first write that was never finished.
         for name in files.list().map_err(|error| failed(&*files, "list", "", error))? {
             if names::segment_number(&name).is_some() {
-                tolerant(files.remove(&name)).map_err(|error| failed(&*files, "remove", &name, error))?;
+                ignore_not_found(files.remove(&name))
+                    .map_err(|error| failed(&*files, "remove", &name, error))?;
             }
         }
         let engine = self.engine(files, options, 1);
@@ -135,13 +136,13 @@ impl Reading {
             journal: Journal::None { lost: false },
             snapshots: self.snapshots,
             sequence,
-            now: Sum::default(),
+            now: FrameSummary::default(),
             next_number,
             retired: Vec::new(),
             stale: true,
             begins: false,
             begun: false,
-            ahead: Ahead::None,
+            ahead: NextSegment::None,
             unflushed: 0,
             flushed: 0,
             is_doubtful: false,
@@ -253,7 +254,7 @@ fn find_ground(
     snapshots: &mut Snapshots,
     identity: &Identity,
     notes: &mut Vec<String>,
-) -> Result<Result<Ground, String>, StorageError> {
+) -> Result<Result<LogBase, String>, StorageError> {
     let contents = &log.contents;
     let follow =
         |pair: (&Entry, &Entry)| pair.1.first() == pair.0.last().next() && pair.1.parent() == pair.0.hash();
@@ -286,7 +287,7 @@ fn find_ground(
 }
 
 /// What follows `snapshot`, if nothing is missing up to the log's end.
-pub(super) fn stand_on(log: &Log, snapshot: Option<Arc<Snapshot>>) -> Option<Ground> {
+pub(super) fn stand_on(log: &Log, snapshot: Option<Arc<Snapshot>>) -> Option<LogBase> {
     let contents = &log.contents;
     let at = snapshot.as_ref().map_or(OpNumber(0), |snapshot| snapshot.op());
     let hash = snapshot.as_ref().map_or_else(Default::default, |snapshot| snapshot.hash());
@@ -299,7 +300,7 @@ pub(super) fn stand_on(log: &Log, snapshot: Option<Arc<Snapshot>>) -> Option<Gro
     };
     let unneeded = contents.trim.min(at);
     let entries = contents.entries.iter().filter(|entry| entry.last() > unneeded).cloned().collect();
-    meets.then_some(Ground { snapshot, entries })
+    meets.then_some(LogBase { snapshot, entries })
 }
 
 impl Engine {
@@ -308,8 +309,11 @@ impl Engine {
         self.write_again(&log)?;
         let Log { segments, contents, sequence, chain, end: (last, offset), .. } = log;
         (self.sequence, self.flushed) = (sequence, sequence);
-        self.now =
-            Sum { commit: contents.commit, trim: contents.trim, snapshot: snapshot.unwrap_or_default() };
+        self.now = FrameSummary {
+            commit: contents.commit,
+            trim: contents.trim,
+            snapshot: snapshot.unwrap_or_default(),
+        };
         let mut older = VecDeque::new();
         let mut tail = None;
         for (index, scanned) in segments.into_iter().enumerate() {
@@ -323,11 +327,11 @@ impl Engine {
             } else if index == last + 1 {
                 // The next one, prepared.
                 self.next_number = scanned.segment.number;
-                self.ahead = Ahead::Ready(scanned.segment);
+                self.ahead = NextSegment::Ready(scanned.segment);
             } else {
                 // One more, if the last process ended before it wrote to the one before.
                 let name = names::segment(scanned.segment.number);
-                tolerant(self.files.remove(&name))
+                ignore_not_found(self.files.remove(&name))
                     .map_err(|error| failed(&*self.files, "remove", &name, error))?;
             }
         }
@@ -346,7 +350,7 @@ impl Engine {
     fn remove_given_up(&self) -> io::Result<()> {
         for name in self.files.list()? {
             if names::segment_number(&name).is_some_and(|number| number < self.log_from) {
-                tolerant(self.files.remove(&name))?;
+                ignore_not_found(self.files.remove(&name))?;
             }
         }
         Ok(())
@@ -380,7 +384,7 @@ impl Engine {
                 failed(&*self.files, "write again the end of", &names::segment(segment.number), error)
             })?;
         }
-        let erased = if erases { tolerant(self.files.remove(ERASING)) } else { Ok(true) };
+        let erased = if erases { ignore_not_found(self.files.remove(ERASING)) } else { Ok(true) };
         erased.map(|_| ()).map_err(|error| failed(&*self.files, "remove", ERASING, error))
     }
 
@@ -390,7 +394,7 @@ impl Engine {
             // Before the second frame nobody knows whether the first write has come to its end.
             self.record_file.name_again(&*self.files)?;
         }
-        if let Ahead::Ready(segment) = &self.ahead {
+        if let NextSegment::Ready(segment) = &self.ahead {
             segment::name_again(&*self.files, segment.number)?;
         }
         self.files.sync_names()?;

@@ -22,10 +22,10 @@ pub(super) fn is_paused() -> bool {
 
 /// Keeps the clock where it is while writes are under way. Clones are the same.
 #[derive(Clone, Default)]
-pub(super) struct Hold(Arc<Mutex<State>>);
+pub(super) struct Hold(Arc<Mutex<HoldState>>);
 
 #[derive(Default)]
-enum State {
+enum HoldState {
     #[default]
     Free,
     Held {
@@ -38,7 +38,7 @@ enum State {
 }
 
 impl Hold {
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, HoldState> {
         // Every change under it is a single assignment.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -47,32 +47,32 @@ impl Hold {
     pub(super) fn until(&self, write: WriteId) {
         let mut state = self.state();
         match &mut *state {
-            State::Free => {
+            HoldState::Free => {
                 let (task, ended) = mpsc::channel::<()>();
                 tokio::task::spawn_blocking(move || ended.recv());
-                *state = State::Held { until: write, _task: task };
+                *state = HoldState::Held { until: write, _task: task };
             }
-            State::Held { until, .. } => *until = write,
-            State::Over => {}
+            HoldState::Held { until, .. } => *until = write,
+            HoldState::Over => {}
         }
     }
 
     /// All up to this one is done.
     pub(super) fn done(&self, write: WriteId) {
         let mut state = self.state();
-        if matches!(&*state, State::Held { until, .. } if until.sequence <= write.sequence) {
-            *state = State::Free;
+        if matches!(&*state, HoldState::Held { until, .. } if until.sequence <= write.sequence) {
+            *state = HoldState::Free;
         }
     }
 
     /// Nobody knows when the disk will take more.
     pub(super) fn let_go(&self) {
-        *self.state() = State::Free;
+        *self.state() = HoldState::Free;
     }
 
     /// Nothing will be written any more.
     pub(super) fn end(&self) {
-        *self.state() = State::Over;
+        *self.state() = HoldState::Over;
     }
 }
 

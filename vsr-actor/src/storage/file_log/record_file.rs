@@ -2,8 +2,8 @@
 //! other says what was promised (rule F4).
 
 use super::{
-    files::{DataFile, Files, failed, tolerant},
-    format::{BadPlate, Identity, Plate, VERSION, check_counter},
+    files::{DataFile, Files, failed, ignore_not_found},
+    format::{HeaderError, Identity, SectorHeader, VERSION, check_counter},
     names::{NEW_RECORD, RECORD},
 };
 use crate::StorageError;
@@ -44,7 +44,7 @@ pub(super) struct Newest {
 impl Slot {
     fn encode(&self) -> Vec<u8> {
         let record = self.record.encode();
-        Plate::encode(MAGIC, SLOT, Identity::of(&self.record).version(), |out| {
+        SectorHeader::encode(MAGIC, SLOT, Identity::of(&self.record).version(), |out| {
             out.put_u64_le(self.sequence);
             out.put_u64_le(self.log_from);
             out.put_u32_le(record.len() as u32);
@@ -52,12 +52,12 @@ impl Slot {
         })
     }
 
-    fn decode(bytes: &[u8]) -> Result<Self, BadPlate> {
-        let mut fields = Plate::decode(MAGIC, bytes)?;
+    fn decode(bytes: &[u8]) -> Result<Self, HeaderError> {
+        let mut fields = SectorHeader::decode(MAGIC, bytes)?;
         let (sequence, log_from) = (fields.get_u64_le(), fields.get_u64_le());
         let length = fields.get_u32_le() as usize;
         let record = fields.get(..length).and_then(|record| Record::decode(record).ok());
-        Ok(Self { sequence, log_from, record: record.ok_or(BadPlate::Damaged)? })
+        Ok(Self { sequence, log_from, record: record.ok_or(HeaderError::Damaged)? })
     }
 }
 
@@ -93,7 +93,7 @@ impl RecordFile {
         let (file, bytes) = read().map_err(|error| failed(files, "read", RECORD, error))?;
         let copies = [&bytes[..SLOT], &bytes[SLOT..]].map(Slot::decode);
         for copy in &copies {
-            if let Err(BadPlate::Version(found)) = copy {
+            if let Err(HeaderError::Version(found)) = copy {
                 let what = format!(
                     "{path} was written by version {found} of the format, this program knows versions up to {VERSION}: start the one that wrote it"
                 );
@@ -134,7 +134,7 @@ impl RecordFile {
             self.file.sync()?;
         }
         if !self.named {
-            if !tolerant(files.rename(NEW_RECORD, RECORD))? {
+            if !ignore_not_found(files.rename(NEW_RECORD, RECORD))? {
                 // An earlier attempt came that far.
                 self.name_again(files)?;
             }

@@ -5,7 +5,7 @@
 
 use super::{
     FileLog,
-    files::{Directory, Files, ReadOnly, failed_at, tolerant},
+    files::{Directory, Files, ReadOnly, failed_at, ignore_not_found},
     lock::{self, Lock},
     names,
 };
@@ -214,7 +214,7 @@ pub(super) fn remove_subdirectories(directory: &Path) -> Result<(), StorageError
     // A new group that is half removed must not look complete.
     finish(directory)?;
     let remove = || {
-        tolerant(fs::remove_dir_all(directory.join(UNFINISHED)))?;
+        ignore_not_found(fs::remove_dir_all(directory.join(UNFINISHED)))?;
         for entry in fs::read_dir(directory)? {
             let entry = entry?;
             if entry.file_name().to_str().is_some_and(is_aside) && entry.file_type()?.is_dir() {

@@ -9,7 +9,8 @@ use super::{
     batch::{Contents, take_all},
     files::{DataFile, Files, failed},
     format::{
-        BadPlate, FrameHeader, Identity, SECTOR, SegmentHeader, VERSION, check_counter, is_stamped, is_zero,
+        FrameHeader, HeaderError, Identity, SECTOR, SegmentHeader, VERSION, check_counter, is_stamped,
+        is_zero,
     },
     names,
     segment::Segment,
@@ -113,13 +114,13 @@ impl Log {
         let bytes = read_all(&*file).map_err(|error| failed(files, "read", &name, error))?;
         let header = match bytes.get(..SECTOR).map(SegmentHeader::decode) {
             Some(Ok(header)) => header,
-            Some(Err(BadPlate::Version(found))) => {
+            Some(Err(HeaderError::Version(found))) => {
                 let what = format!(
                     "{at} was written by version {found} of the format, this program knows versions up to {VERSION}: start the one that wrote it"
                 );
                 return Err(Stop::Error(StorageError::new(what).for_a_person()));
             }
-            Some(Err(BadPlate::Damaged)) | None => {
+            Some(Err(HeaderError::Damaged)) | None => {
                 return Err(Stop::Suspect(format!("the header of {at} is damaged")));
             }
         };

@@ -1,7 +1,7 @@
 //! A segment: a file of a fixed size, full of zeros until frames are written to it.
 
 use super::{
-    files::{DataFile, Files, tolerant},
+    files::{DataFile, Files, ignore_not_found},
     format::{Identity, SegmentHeader},
     names,
 };
@@ -22,7 +22,7 @@ const CHUNK: u64 = 64 << 10;
 
 /// What is to be prepared.
 #[derive(Clone, Debug)]
-pub(super) struct Order {
+pub(super) struct SegmentPlan {
     pub(super) identity: Identity,
     pub(super) number: u64,
     pub(super) bytes: u64,
@@ -31,7 +31,7 @@ pub(super) struct Order {
     pub(super) retired: Vec<String>,
 }
 
-impl Order {
+impl SegmentPlan {
     /// Writes a segment of zeros, durably, so that what is written to it later changes nothing but its contents. Only then it gets its
     /// name.
     pub(super) fn prepare(&self, files: &dyn Files) -> io::Result<Segment> {
@@ -48,10 +48,10 @@ impl Order {
         let mut reused = false;
         if let Some((last, rest)) = self.retired.split_last() {
             for name in rest {
-                tolerant(files.remove(name))?;
+                ignore_not_found(files.remove(name))?;
                 files.sync_names()?;
             }
-            reused = tolerant(files.rename(last, spare))?;
+            reused = ignore_not_found(files.rename(last, spare))?;
             files.sync_names()?;
         }
         let file = if reused { files.open(spare)? } else { files.create(spare)? };

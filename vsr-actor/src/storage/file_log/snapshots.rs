@@ -1,8 +1,8 @@
 //! The snapshots: a file each. The two newest are kept, so that damage to the newest does not cost the log.
 
 use super::{
-    files::{DataFile, Files, ReadOnly, data_file, failed, failed_at, tolerant, unnamed_file},
-    format::{BadPlate, DESCRIBED_BACKUP_VERSION, Identity, Plate, SECTOR, SnapshotName, VERSION},
+    files::{DataFile, Files, ReadOnly, data_file, failed, failed_at, ignore_not_found, unnamed_file},
+    format::{DESCRIBED_BACKUP_VERSION, HeaderError, Identity, SECTOR, SectorHeader, SnapshotName, VERSION},
     names::{self, TYPES},
     stage::{FileBlob, FileStage, STATE_AT},
 };
@@ -23,7 +23,7 @@ const MAGIC: [u8; 8] = *b"VSR snap";
 const KEPT: usize = 2;
 
 /// So much of a state is in memory at a time.
-const PIECE: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 
 /// What tells a snapshot from others.
 pub(super) fn name_of(snapshot: &Snapshot) -> SnapshotName {
@@ -85,9 +85,9 @@ impl Snapshots {
         let mut stage = FileStage::new(self.files.clone());
         let mut offset = 0;
         while offset < state.len() {
-            let piece = state.read(offset, PIECE).map_err(io::Error::other)?;
-            stage.write_all(&piece)?;
-            offset += piece.len() as u64;
+            let chunk = state.read(offset, CHUNK_BYTES).map_err(io::Error::other)?;
+            stage.write_all(&chunk)?;
+            offset += chunk.len() as u64;
         }
         stage.finish_file()
     }
@@ -117,13 +117,13 @@ impl Snapshots {
         self.open.push((wanted, Arc::downgrade(&file)));
         let header = match Header::decode(&sector, VERSION) {
             Ok(header) => header,
-            Err(BadPlate::Version(found)) => {
+            Err(HeaderError::Version(found)) => {
                 let what = format!(
                     "{path} was written by version {found} of the format, this program knows versions up to {VERSION}: start the one that wrote it"
                 );
                 return Err(StorageError::new(what).for_a_person());
             }
-            Err(BadPlate::Damaged) => return Ok(Err(format!("the header of {path} is damaged"))),
+            Err(HeaderError::Damaged) => return Ok(Err(format!("the header of {path} is damaged"))),
         };
         if !header.identity.is_same(identity) {
             let found = header.identity;
@@ -152,7 +152,7 @@ impl Snapshots {
         // What may not be opened goes all at once.
         let _last = open.or_else(|| self.files.open(&name).ok());
         self.open.retain(|open| open.0 != snapshot);
-        tolerant(self.files.remove(&name)).map(drop)
+        ignore_not_found(self.files.remove(&name)).map(drop)
     }
 
     /// Gives one up: it is damaged.
@@ -211,10 +211,10 @@ pub(super) fn read_alone(
     }
     sector.resize(SECTOR, 0);
     let header = Header::decode(&sector, DESCRIBED_BACKUP_VERSION).map_err(|bad| match bad {
-        BadPlate::Version(found) => refused(&format!(
+        HeaderError::Version(found) => refused(&format!(
             "was written by version {found} of the format, this program knows versions up to {DESCRIBED_BACKUP_VERSION}"
         )),
-        BadPlate::Damaged => refused("is no snapshot, or its beginning is damaged"),
+        HeaderError::Damaged => refused("is no snapshot, or its beginning is damaged"),
     })?;
     let expected = header.types_at().saturating_add(header.types_bytes);
     if !file.metadata().map_err(failed)?.is_file() {
@@ -276,7 +276,7 @@ impl Header {
 
     fn encode(&self) -> Vec<u8> {
         let version = if self.types_bytes > 0 { DESCRIBED_BACKUP_VERSION } else { self.identity.version() };
-        Plate::encode(MAGIC, SECTOR, version, |out| {
+        SectorHeader::encode(MAGIC, SECTOR, version, |out| {
             self.identity.encode(out);
             out.put_u64_le(self.snapshot.op.0);
             out.put_u128_le(self.snapshot.hash.0);
@@ -290,8 +290,8 @@ impl Header {
         })
     }
 
-    fn decode(sector: &[u8], newest: u32) -> Result<Self, BadPlate> {
-        let mut fields = Plate::decode_up_to(newest, MAGIC, sector)?;
+    fn decode(sector: &[u8], newest: u32) -> Result<Self, HeaderError> {
+        let mut fields = SectorHeader::decode_up_to(newest, MAGIC, sector)?;
         let identity = Identity::decode(&mut fields);
         let snapshot = SnapshotHeader {
             op: OpNumber(fields.get_u64_le()),
@@ -324,11 +324,11 @@ impl Header {
         let mut protocol = vec![0; protocol_bytes as usize];
         file.read_at(STATE_AT + state_bytes, &mut protocol)?;
         let (mut digest, mut offset) = (StateDigest::new(), 0);
-        let mut piece = vec![0; PIECE.min(state_bytes as usize)];
+        let mut chunk = vec![0; CHUNK_BYTES.min(state_bytes as usize)];
         while offset < state_bytes {
-            let length = (state_bytes - offset).min(PIECE as u64) as usize;
-            file.read_at(STATE_AT + offset, &mut piece[..length])?;
-            digest.update(&piece[..length]);
+            let length = (state_bytes - offset).min(CHUNK_BYTES as u64) as usize;
+            file.read_at(STATE_AT + offset, &mut chunk[..length])?;
+            digest.update(&chunk[..length]);
             offset += length as u64;
         }
         if digest.finish() != self.state_digest || checksum(&protocol) != self.protocol_sum {

@@ -159,7 +159,7 @@ impl TcpConfig {
         }
         if self.queue_bytes_max < self.frame_bytes_max {
             let Self { queue_bytes_max, frame_bytes_max, .. } = *self;
-            return Err(TcpConfigError::Queue { queue_bytes_max, frame_bytes_max });
+            return Err(TcpConfigError::SendQueue { queue_bytes_max, frame_bytes_max });
         }
         if self.retry_max < self.retry_min {
             let Self { retry_min, retry_max, .. } = *self;
@@ -192,7 +192,7 @@ pub enum TcpConfigError {
     #[error(
         "queue_bytes_max must be at least frame_bytes_max; they are {queue_bytes_max} and {frame_bytes_max}"
     )]
-    Queue {
+    SendQueue {
         /// As configured.
         queue_bytes_max: usize,
         /// As configured.

@@ -4,7 +4,7 @@ use super::{
     ConnectionError, TcpConfig,
     config::SILENT_INTERVALS,
     frame::{self, Frames},
-    shared::Shared,
+    state::TransportState,
     status::Peer,
     stream::Stream,
 };
@@ -26,7 +26,7 @@ const BUFFER_BYTES_MAX: usize = 1 << 20;
 pub(super) fn run<'a>(
     stream: Stream,
     peer: &'a Peer,
-    shared: &'a Shared,
+    shared: &'a TransportState,
 ) -> Pin<Box<dyn Future<Output = ConnectionError> + Send + 'a>> {
     match stream {
         // Its halves need no lock.
@@ -51,7 +51,7 @@ pub(super) async fn both_ways(
     reader: impl AsyncRead + Unpin,
     writer: impl AsyncWrite + Unpin,
     peer: &Peer,
-    shared: &Shared,
+    shared: &TransportState,
 ) -> ConnectionError {
     select! {
         ended = read(reader, peer, shared) => ended,
@@ -65,7 +65,7 @@ fn ticks(period: Duration) -> Interval {
     ticks
 }
 
-async fn read(mut stream: impl AsyncRead + Unpin, peer: &Peer, shared: &Shared) -> ConnectionError {
+async fn read(mut stream: impl AsyncRead + Unpin, peer: &Peer, shared: &TransportState) -> ConnectionError {
     let keep_alive = shared.config.keep_alive;
     let mut frames = Frames::new(shared.config.frame_bytes_max);
     let mut ticks = ticks(keep_alive);
@@ -95,7 +95,7 @@ async fn read(mut stream: impl AsyncRead + Unpin, peer: &Peer, shared: &Shared) 
 }
 
 /// Hands in all messages that have arrived whole.
-fn deliver(frames: &mut Frames, peer: &Peer, shared: &Shared) -> Result<(), ConnectionError> {
+fn deliver(frames: &mut Frames, peer: &Peer, shared: &TransportState) -> Result<(), ConnectionError> {
     let delivery = shared.delivery();
     let mut last_sender = None;
     while let Some(message) = frames.next()? {

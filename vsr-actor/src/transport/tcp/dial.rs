@@ -3,8 +3,8 @@
 use super::{
     AddressBook, AddressError, ConnectionError, HandshakeError, PeerRefusal,
     handshake::{self, Hello},
-    shared::Shared,
     side::Side,
+    state::TransportState,
     status::Peer,
     stream::Stream,
 };
@@ -33,7 +33,11 @@ pub(super) struct Dialled {
 /// Dials the peer at every known address until a handshake succeeds. `number` counts the connections to this peer.
 ///
 /// The group's addresses come before those of the address book, which still has the former address of a replica that has moved.
-pub(super) async fn dial(peer: &Peer, shared: &Shared, number: u64) -> Result<Dialled, ConnectionError> {
+pub(super) async fn dial(
+    peer: &Peer,
+    shared: &TransportState,
+    number: u64,
+) -> Result<Dialled, ConnectionError> {
     let places = peer.places().for_next_dial();
     let sources: Vec<_> = places.iter().map(|it| it as &dyn AddressBook).chain([&*shared.book]).collect();
     Attempt { peer, shared, number, tried: Mutex::default() }.race(&sources).await
@@ -41,7 +45,7 @@ pub(super) async fn dial(peer: &Peer, shared: &Shared, number: u64) -> Result<Di
 
 struct Attempt<'a> {
     peer: &'a Peer,
-    shared: &'a Shared,
+    shared: &'a TransportState,
     number: u64,
     /// Sources usually agree, and an address is dialled once.
     tried: Mutex<BTreeSet<SocketAddr>>,
@@ -131,7 +135,7 @@ fn progress(error: &ConnectionError) -> u8 {
 async fn look_up(
     source: &dyn AddressBook,
     peer: &Peer,
-    shared: &Shared,
+    shared: &TransportState,
 ) -> Result<Vec<SocketAddr>, AddressError> {
     let patience = shared.config.dial_timeout;
     match timeout(patience, caught_future(source.address(peer.id))).await {
@@ -143,7 +147,7 @@ async fn look_up(
     }
 }
 
-async fn connect(address: SocketAddr, shared: &Shared) -> io::Result<TcpStream> {
+async fn connect(address: SocketAddr, shared: &TransportState) -> io::Result<TcpStream> {
     let patience = shared.config.dial_timeout;
     let slow = |_| io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {patience:?}"));
     let stream = timeout(patience, TcpStream::connect(address)).await.map_err(slow)??;
@@ -156,7 +160,7 @@ async fn greet(
     stream: TcpStream,
     address: SocketAddr,
     peer: &Peer,
-    shared: &Shared,
+    shared: &TransportState,
     number: u64,
 ) -> Result<Dialled, ConnectionError> {
     let patience = shared.config.handshake_timeout;

@@ -1,6 +1,6 @@
 //! All peers of a transport, by id. Members of a group change, and with them whom its replicas talk to.
 
-use super::{handshake::Heard, status::Peer, stream::Stream};
+use super::{handshake::IncomingHello, status::Peer, stream::Stream};
 use std::{
     collections::BTreeMap,
     net::SocketAddr,
@@ -16,15 +16,15 @@ use vsr_core::ReplicaId;
 pub(super) struct Accepted {
     pub(super) stream: Stream,
     pub(super) address: SocketAddr,
-    pub(super) heard: Heard,
+    pub(super) heard: IncomingHello,
 }
 
 /// All peers as they were at one moment: all that a replica's end holds on to.
-pub(super) type Peers = BTreeMap<ReplicaId, Known>;
+pub(super) type Peers = BTreeMap<ReplicaId, PeerEntry>;
 
 /// A peer, and where connections go that it has dialled.
 #[derive(Clone)]
-pub(super) struct Known {
+pub(super) struct PeerEntry {
     pub(super) peer: Arc<Peer>,
     pub(super) callers: mpsc::Sender<Accepted>,
 }
@@ -50,7 +50,7 @@ impl Directory {
         self.peers().get(&id).map(|known| known.peer.clone())
     }
 
-    pub(super) fn add(&self, id: ReplicaId, known: Known) {
+    pub(super) fn add(&self, id: ReplicaId, known: PeerEntry) {
         let mut peers = self.peers.write().unwrap_or_else(PoisonError::into_inner);
         Arc::make_mut(&mut peers).insert(id, known);
         self.version.fetch_add(1, Ordering::Release);

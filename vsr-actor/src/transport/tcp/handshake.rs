@@ -327,7 +327,7 @@ pub(super) async fn confirm(
 
 /// A dialler who was heard, and what it has seen of this side's connections.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Heard {
+pub(super) struct IncomingHello {
     pub(super) hello: Hello,
     pub(super) seen: u64,
     /// The address that its listener is bound to, if it said so.
@@ -342,7 +342,7 @@ pub(super) async fn answer<S: AsyncRead + AsyncWrite + Unpin>(
     identity: &Identity,
     answer: impl FnOnce(&Hello) -> Result<Hello, PeerRefusal>,
     caller: &mut Option<Hello>,
-) -> Result<Heard, HandshakeError> {
+) -> Result<IncomingHello, HandshakeError> {
     let hello = match read(stream).await? {
         Packet::Hello(hello) => hello,
         Packet::Refused(refusal) => return Err(HandshakeError::Refused { by: Side::There, refusal }),
@@ -355,8 +355,8 @@ pub(super) async fn answer<S: AsyncRead + AsyncWrite + Unpin>(
     accept(stream, own.clone().map(drop)).await?;
     write(stream, &Packet::Hello(own.expect("else it was refused"))).await?;
     match read(stream).await? {
-        Packet::Ready { seen } => Ok(Heard { hello, seen, listens_at: None }),
-        Packet::ReadyAt { seen, address } => Ok(Heard { hello, seen, listens_at: Some(address) }),
+        Packet::Ready { seen } => Ok(IncomingHello { hello, seen, listens_at: None }),
+        Packet::ReadyAt { seen, address } => Ok(IncomingHello { hello, seen, listens_at: Some(address) }),
         Packet::Refused(refusal) => Err(HandshakeError::Refused { by: Side::There, refusal }),
         Packet::Hello(_) => Err(HandshakeError::foreign("it says hello twice")),
     }

@@ -3,9 +3,9 @@
 use super::{
     ConnectionError, HandshakeError,
     directory::Accepted,
-    handshake::{self, Heard, Hello},
+    handshake::{self, Hello, IncomingHello},
     identify,
-    shared::Shared,
+    state::TransportState,
     stream::Stream,
 };
 use crate::observe::TransportEvent;
@@ -21,8 +21,8 @@ use tokio::{
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Lets in who dials, until the transport is shut down.
-pub(super) async fn listen(listener: TcpListener, shared: Arc<Shared>) {
-    let mut strangers = Strangers::new(shared.config.strangers_max);
+pub(super) async fn listen(listener: TcpListener, shared: Arc<TransportState>) {
+    let mut handshakes = PendingHandshakes::new(shared.config.strangers_max);
     loop {
         let accepted = select! {
             biased;
@@ -30,7 +30,7 @@ pub(super) async fn listen(listener: TcpListener, shared: Arc<Shared>) {
             accepted = listener.accept() => accepted,
         };
         match accepted {
-            Ok((stream, address)) => strangers.add(meet(stream, address, shared.clone())),
+            Ok((stream, address)) => handshakes.add(meet(stream, address, shared.clone())),
             Err(error) => {
                 shared.telemetry.tell(&TransportEvent::AcceptFailed { reason: error.to_string() });
                 sleep(PAUSE).await;
@@ -40,13 +40,13 @@ pub(super) async fn listen(listener: TcpListener, shared: Arc<Shared>) {
 }
 
 /// A bounded number of handshakes; the oldest makes room, for those that mean well are short.
-struct Strangers {
+struct PendingHandshakes {
     max: usize,
     tasks: JoinSet<()>,
     by_age: VecDeque<AbortHandle>,
 }
 
-impl Strangers {
+impl PendingHandshakes {
     fn new(max: usize) -> Self {
         Self { max, tasks: JoinSet::new(), by_age: VecDeque::new() }
     }
@@ -64,7 +64,7 @@ impl Strangers {
 }
 
 /// Hears who it is, and gives the connection to whoever keeps that peer's.
-async fn meet(stream: TcpStream, address: SocketAddr, shared: Arc<Shared>) {
+async fn meet(stream: TcpStream, address: SocketAddr, shared: Arc<TransportState>) {
     let patience = shared.config.handshake_timeout;
     let mut caller = None;
     let meeting = async {
@@ -87,15 +87,15 @@ async fn meet(stream: TcpStream, address: SocketAddr, shared: Arc<Shared>) {
     }
 }
 
-fn admit(shared: &Shared, accepted: Accepted) {
-    let Heard { hello, .. } = accepted.heard;
+fn admit(shared: &TransportState, accepted: Accepted) {
+    let IncomingHello { hello, .. } = accepted.heard;
     // A peer that dials faster than it is looked at loses a connection, and dials again.
     if let Some(known) = shared.directory.peers().get(&hello.from) {
         let _ = known.callers.try_send(accepted);
     }
 }
 
-fn turn_away(hello: Option<Hello>, address: SocketAddr, error: HandshakeError, shared: &Shared) {
+fn turn_away(hello: Option<Hello>, address: SocketAddr, error: HandshakeError, shared: &TransportState) {
     if hello.is_some_and(|hello| identify::is_answer(&hello, &error)) {
         return;
     }

@@ -1,6 +1,6 @@
 //! Messages over TCP: one connection for each pair of replicas, or of nodes.
 
-mod book;
+mod address_book;
 mod config;
 mod connection;
 mod count;
@@ -12,22 +12,22 @@ mod frame;
 mod handshake;
 mod identify;
 mod listener;
-mod lives;
 mod new_peers;
-mod peer;
+mod peer_task;
 mod places;
 mod probe;
-mod queue;
+mod processes;
 #[cfg(feature = "tls")]
 mod renewal;
-mod shared;
+mod send_queue;
 mod side;
+mod state;
 mod status;
 mod stream;
 #[cfg(test)]
 mod tests;
 
-pub use book::{AddressBook, AddressError, DnsAddresses, StaticAddresses};
+pub use address_book::{AddressBook, AddressError, DnsAddresses, StaticAddresses};
 pub use config::{TcpConfig, TcpConfigError};
 pub use delivery::{Deliver, Delivery};
 pub use error::ConnectionError;
@@ -41,7 +41,7 @@ pub use status::{TcpConnection, TcpPeer};
 use crate::{Handle, ReplicaBuilder, ReplicaError, StateMachine, Transport, observe::TransportEvent};
 use directory::{Directory, Peers};
 use places::Place;
-use shared::Shared;
+use state::TransportState;
 use std::{
     collections::BTreeMap,
     fmt, io,
@@ -93,7 +93,7 @@ use vsr_core::{Incarnation, Membership, Message, ReplicaId};
 ///
 /// It owns its tasks: dropped, they end at once, and what is sent afterwards is lost.
 pub struct Tcp {
-    shared: Arc<Shared>,
+    shared: Arc<TransportState>,
 }
 
 /// Why a [`Tcp`] cannot start.
@@ -161,7 +161,7 @@ impl Tcp {
     ) -> Result<Self, TcpError> {
         config.validate()?;
         let local = listener.local_addr().map_err(|source| TcpError::Listen { address: None, source })?;
-        let shared = Arc::new(Shared::new(config, book, local));
+        let shared = Arc::new(TransportState::new(config, book, local));
         shared.config.members.iter().for_each(|id| drop(shared.add(*id)));
         shared.spawn(listener::listen(listener, shared.clone()));
         #[cfg(feature = "tls")]
@@ -282,7 +282,7 @@ impl fmt::Debug for Tcp {
 /// ```
 #[derive(Clone)]
 pub struct TcpTransport {
-    shared: Weak<Shared>,
+    shared: Weak<TransportState>,
     directory: Arc<Directory>,
     /// That of `peers`.
     version: u64,

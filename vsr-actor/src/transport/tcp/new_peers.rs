@@ -4,9 +4,9 @@
 
 use super::{
     ConnectionError, PeerRefusal,
-    directory::{Accepted, Known},
-    peer::Keeper,
-    shared::{Newcomers, Shared},
+    directory::{Accepted, PeerEntry},
+    peer_task::PeerTask,
+    state::{Newcomers, TransportState},
     status::Peer,
 };
 use std::sync::{Arc, MutexGuard, PoisonError, atomic::Ordering};
@@ -19,7 +19,7 @@ const CALLERS: usize = 4;
 /// A replica that joins does not know the members yet, so it has room for the largest group.
 const MEMBERS_MAX: usize = 63;
 
-impl Shared {
+impl TransportState {
     /// Adds a member, or turns a newcomer into one.
     pub(super) fn add(self: &Arc<Self>, id: ReplicaId) -> Option<Arc<Peer>> {
         let mut newcomers = self.newcomers();
@@ -69,7 +69,7 @@ impl Shared {
         let mut tasks = self.tasks();
         // Those of forgotten newcomers.
         while tasks.try_join_next().is_some() {}
-        let task = tasks.spawn_on(Keeper::new(peer.clone(), self.clone(), accepted).run(), &self.runtime);
+        let task = tasks.spawn_on(PeerTask::new(peer.clone(), self.clone(), accepted).run(), &self.runtime);
         Some((peer, task))
     }
 
@@ -82,7 +82,7 @@ impl Shared {
     pub(super) fn know(&self, id: ReplicaId) -> (Arc<Peer>, mpsc::Receiver<Accepted>) {
         let (callers, accepted) = mpsc::channel(CALLERS);
         let peer = Arc::new(Peer::new(id, &self.config, self.telemetry.clone()));
-        self.directory.add(id, Known { peer: peer.clone(), callers });
+        self.directory.add(id, PeerEntry { peer: peer.clone(), callers });
         (peer, accepted)
     }
 }

@@ -1,12 +1,12 @@
 //! Reloads the certificate files while the transport runs, and reports when the certificates expire.
 
-use super::shared::Shared;
+use super::state::TransportState;
 use crate::{PeerSecurity, observe::TransportEvent};
 use std::{path::Path, sync::Arc};
 use tokio::{task::spawn_blocking, time::sleep};
 
 /// Checks the files periodically, until the transport shuts down.
-pub(super) async fn keep(security: PeerSecurity, shared: Arc<Shared>) {
+pub(super) async fn keep(security: PeerSecurity, shared: Arc<TransportState>) {
     let replica = (shared.config.cluster, shared.config.id);
     let mut reported = None;
     loop {

@@ -1,8 +1,8 @@
 //! How things stand with one peer: kept where its tasks and its owner can see it.
 
 use super::{
-    ConnectionError, PeerRefusal, TcpConfig, count::Count, handshake::Hello, lives::Lives, places::Places,
-    queue::Queue, side::Side,
+    ConnectionError, PeerRefusal, TcpConfig, count::Count, handshake::Hello, places::Places,
+    processes::PeerProcesses, send_queue::SendQueue, side::Side,
 };
 use crate::observe::{PeerCounters, TransportEvent, TransportTelemetry};
 use serde::{Serialize, Serializer};
@@ -104,25 +104,25 @@ fn as_text<S: Serializer>(error: &Option<ConnectionError>, serializer: S) -> Res
 /// One peer: its queue, and what is known of its connection.
 pub(super) struct Peer {
     pub(super) id: ReplicaId,
-    pub(super) queue: Queue,
+    pub(super) queue: SendQueue,
     pub(super) messages_out: Count,
     pub(super) bytes_out: Count,
     pub(super) messages_in: Count,
     pub(super) bytes_in: Count,
     pub(super) forged: Count,
     telemetry: Arc<TransportTelemetry>,
-    state: Mutex<State>,
+    state: Mutex<ConnectionState>,
     places: Mutex<Places>,
 }
 
 #[derive(Debug)]
-struct State {
+struct ConnectionState {
     connected: Option<Connected>,
     listens_at: Option<SocketAddr>,
     failed: u32,
     connections: u64,
     last_error: Option<ConnectionError>,
-    lives: Lives,
+    processes: PeerProcesses,
 }
 
 #[derive(Debug)]
@@ -139,20 +139,20 @@ impl Peer {
             telemetry.counters(id);
         Self {
             id,
-            queue: Queue::new(config.queue_messages_max, config.queue_bytes_max, Count::new(dropped)),
+            queue: SendQueue::new(config.queue_messages_max, config.queue_bytes_max, Count::new(dropped)),
             messages_out: Count::new(messages_out),
             bytes_out: Count::new(bytes_out),
             messages_in: Count::new(messages_in),
             bytes_in: Count::new(bytes_in),
             forged: Count::new(forged),
             telemetry,
-            state: Mutex::new(State {
+            state: Mutex::new(ConnectionState {
                 connected: None,
                 listens_at: None,
                 failed: 0,
                 connections: 0,
                 last_error: None,
-                lives: Lives::new(config),
+                processes: PeerProcesses::new(config),
             }),
             places: Mutex::default(),
         }
@@ -171,7 +171,7 @@ impl Peer {
             state.connected = Some(Connected { address, dialled, since: Instant::now(), incarnation });
             state.connections += 1;
             state.listens_at = listens_at;
-            state.lives.connected(hello.boot);
+            state.processes.connected(hello.boot);
             state.failed = 0;
         }
         self.telemetry.tell(&TransportEvent::Connected { peer: self.id, address, dialled, incarnation });
@@ -187,17 +187,17 @@ impl Peer {
 
     /// Records a message that arrived.
     pub(super) fn heard(&self, group: GroupId, incarnation: Incarnation) {
-        self.state().lives.heard(group, incarnation);
+        self.state().processes.heard(group, incarnation);
     }
 
     /// Records that one group lists this peer as `now`, and no longer as `before`.
     pub(super) fn listed(&self, before: Option<Incarnation>, now: Incarnation) {
-        self.state().lives.listed(before, now);
+        self.state().processes.listed(before, now);
     }
 
     /// Whether the process that says hello may speak for this peer.
     pub(super) fn check(&self, hello: &Hello) -> Result<(), PeerRefusal> {
-        match self.state().lives.is_refused(hello.boot) {
+        match self.state().processes.is_refused(hello.boot) {
             true => Err(PeerRefusal::SecondProcess { id: self.id }),
             false => Ok(()),
         }
@@ -220,7 +220,7 @@ impl Peer {
         let duration = {
             let mut state = self.state();
             let Some(connected) = state.connected.take() else { return };
-            state.lives.disconnected();
+            state.processes.disconnected();
             state.last_error = Some(error.clone());
             connected.since.elapsed()
         };
@@ -262,7 +262,7 @@ impl Peer {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, ConnectionState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

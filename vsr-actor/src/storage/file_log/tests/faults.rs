@@ -5,7 +5,7 @@ use super::{
         Durability,
         engine::{Engine, Fault, Options},
         files::Files,
-        format::Plate,
+        format::SectorHeader,
         opening,
     },
     Memory, SEGMENT, holds,
@@ -278,7 +278,7 @@ fn a_flush_is_for_all_that_waits_and_a_later_one_only_where_it_is_wanted() {
 /// The same header, of the next version.
 fn newer(block: &[u8]) -> Vec<u8> {
     let magic = block[..8].try_into().expect("it is a header");
-    Plate::encode(magic, block.len(), super::super::format::VERSION + 1, |out| {
+    SectorHeader::encode(magic, block.len(), super::super::format::VERSION + 1, |out| {
         out.put_slice(&block[12..block.len() - 8])
     })
 }

@@ -55,7 +55,7 @@ fn a_large_state_is_flushed_as_it_is_written() {
 fn a_slow_disk_is_given_more_at_a_time() {
     let (quick, slow) = (Duration::from_millis(1), Duration::from_millis(10));
     let after =
-        |took: &[Duration]| took.iter().fold(FLUSHED_AT_ONCE, |piece, took| after_a_flush(piece, *took));
+        |took: &[Duration]| took.iter().fold(FLUSHED_AT_ONCE, |chunk, took| after_a_flush(chunk, *took));
     assert_eq!(after(&[quick; 3]), FLUSHED_AT_ONCE);
     assert_eq!(after(&[slow]), 2 * FLUSHED_AT_ONCE);
     assert_eq!(after(&[slow; 9]), 1 << 20, "the log waits for it");

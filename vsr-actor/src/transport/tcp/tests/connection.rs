@@ -5,7 +5,7 @@ use crate::transport::tcp::{
     ConnectionError, Delivery, FrameError,
     connection::both_ways,
     frame::{Frames, KEEP_ALIVE, put},
-    shared::Shared,
+    state::TransportState,
 };
 use std::{
     sync::{Arc, Mutex},
@@ -20,7 +20,7 @@ use vsr_core::{DecodeError, Message, ReplicaId};
 
 /// A connection of `TO` with `FROM`, and the other end of it.
 struct Pair {
-    shared: Arc<Shared>,
+    shared: Arc<TransportState>,
     running: JoinHandle<ConnectionError>,
     there: DuplexStream,
     arrived: Arc<Mutex<Vec<Message>>>,
@@ -132,7 +132,7 @@ impl Pair {
     async fn ended_while_hanging(self) -> ConnectionError {
         let Self { running, there, .. } = self;
         let (_held, mut writer) = split(there);
-        let lives = async {
+        let processes = async {
             for _ in 0..3600 {
                 tokio::time::sleep(Duration::from_secs(1)).await;
                 let _ = writer.write_all(&KEEP_ALIVE).await;
@@ -140,7 +140,7 @@ impl Pair {
         };
         tokio::select! {
             ended = running => ended.expect("no panic"),
-            () = lives => panic!("it is waited for an hour"),
+            () = processes => panic!("it is waited for an hour"),
         }
     }
 }

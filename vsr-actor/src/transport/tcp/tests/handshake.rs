@@ -3,7 +3,7 @@
 use crate::{
     transport::tcp::{
         HandshakeError, PeerRefusal, Side,
-        handshake::{Heard, Hello, Identity, answer, confirm, dial},
+        handshake::{Hello, Identity, IncomingHello, answer, confirm, dial},
     },
     util::random::mix,
 };
@@ -26,7 +26,7 @@ async fn meet(
     dialler: &Identity,
     to: ReplicaId,
     dialled: &Identity,
-) -> (Result<Hello, HandshakeError>, Result<Heard, HandshakeError>, Option<ReplicaId>) {
+) -> (Result<Hello, HandshakeError>, Result<IncomingHello, HandshakeError>, Option<ReplicaId>) {
     let (mut near, mut far) = duplex(1024);
     let mut caller = None;
     let calling = async {
@@ -46,7 +46,7 @@ async fn both_sides_hear_who_the_other_is() {
     let (a, b) = (identity(A), identity(B));
     let (called, answered, caller) = meet(&a, B, &b).await;
     assert_eq!(called, Ok(hello(&b, A, 0)));
-    let Heard { hello: heard, seen, .. } = answered.expect("they belong together");
+    let IncomingHello { hello: heard, seen, .. } = answered.expect("they belong together");
     assert_eq!((heard, seen, caller), (hello(&a, B, 7), 3, Some(A)));
     assert_eq!(heard.incarnation, Some(Incarnation(9)));
 }
@@ -123,7 +123,7 @@ fn known(own: &Identity, heard: &Hello) -> Result<Hello, PeerRefusal> {
 }
 
 /// What the dialled side comes to when it is sent these bytes, and what it answers.
-async fn answered(bytes: &[u8]) -> (Result<Heard, HandshakeError>, Vec<u8>) {
+async fn answered(bytes: &[u8]) -> (Result<IncomingHello, HandshakeError>, Vec<u8>) {
     let (mut near, mut far) = duplex(1024);
     near.write_all(bytes).await.expect("there is room");
     near.shutdown().await.expect("it is open");

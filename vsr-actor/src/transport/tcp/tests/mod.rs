@@ -3,11 +3,11 @@
 mod connection;
 mod frame;
 mod handshake;
-mod keeper;
-mod queue;
+mod peer_task;
+mod send_queue;
 mod streams;
 
-use super::{TcpConfig, book::StaticAddresses, shared::Shared};
+use super::{TcpConfig, address_book::StaticAddresses, state::TransportState};
 use bytes::Bytes;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use vsr_core::{
@@ -69,8 +69,8 @@ pub(super) fn message(bytes: usize) -> Message {
 }
 
 /// One side of the two, as a transport keeps it.
-fn shared(id: ReplicaId) -> Shared {
-    let shared = Shared::new(TcpConfig::new(id, [FROM, TO]), StaticAddresses::new([]), LOCAL);
+fn shared(id: ReplicaId) -> TransportState {
+    let shared = TransportState::new(TcpConfig::new(id, [FROM, TO]), StaticAddresses::new([]), LOCAL);
     [FROM, TO].into_iter().filter(|peer| *peer != id).for_each(|peer| drop(shared.know(peer)));
     shared
 }

@@ -38,7 +38,7 @@ struct Process {
 
 /// The processes of one peer that have connected.
 #[derive(Debug)]
-pub(super) struct Lives {
+pub(super) struct PeerProcesses {
     /// In the order of their first connections.
     processes: Vec<Process>,
     /// The index of the process that connected last.
@@ -52,7 +52,7 @@ pub(super) struct Lives {
     silence: Duration,
 }
 
-impl Lives {
+impl PeerProcesses {
     pub(super) fn new(config: &TcpConfig) -> Self {
         Self {
             processes: Vec::new(),
@@ -134,14 +134,14 @@ mod tests {
     use vsr_core::ReplicaId;
 
     /// After these connections, each given as a boot number and the incarnation of its messages.
-    fn after(connections: &[(u64, u64)]) -> Lives {
-        let mut lives = Lives::new(&TcpConfig::new(ReplicaId(0), []));
+    fn after(connections: &[(u64, u64)]) -> PeerProcesses {
+        let mut processes = PeerProcesses::new(&TcpConfig::new(ReplicaId(0), []));
         for (boot, incarnation) in connections {
-            assert!(!lives.is_refused(*boot), "{boot} in {connections:?}");
-            lives.connected(*boot);
-            lives.heard(GroupId(0), Incarnation(*incarnation));
+            assert!(!processes.is_refused(*boot), "{boot} in {connections:?}");
+            processes.connected(*boot);
+            processes.heard(GroupId(0), Incarnation(*incarnation));
         }
-        lives
+        processes
     }
 
     #[test]
@@ -152,38 +152,38 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_copy_is_refused_while_the_original_or_its_restart_is_connected() {
-        let mut lives = after(&[(1, 7), (2, 7), (1, 7)]);
+        let mut processes = after(&[(1, 7), (2, 7), (1, 7)]);
         advance(Duration::from_secs(3600)).await;
-        assert!(lives.is_refused(2) && !lives.is_refused(1));
-        lives.disconnected();
-        assert!(lives.is_refused(2), "the original may be dialling");
+        assert!(processes.is_refused(2) && !processes.is_refused(1));
+        processes.disconnected();
+        assert!(processes.is_refused(2), "the original may be dialling");
         assert!(after(&[(1, 7), (2, 7), (1, 7), (3, 7)]).is_refused(2));
-        advance(lives.redial).await;
-        assert!(!lives.is_refused(2));
+        advance(processes.redial).await;
+        assert!(!processes.is_refused(2));
     }
 
     #[tokio::test(start_paused = true)]
     async fn an_empty_storage_is_refused_only_while_the_member_sends_messages() {
-        let mut lives = after(&[(1, 7), (2, 8), (1, 7)]);
-        lives.listed(None, Incarnation(7));
+        let mut processes = after(&[(1, 7), (2, 8), (1, 7)]);
+        processes.listed(None, Incarnation(7));
         for _ in 0..RETURNS_MAX {
-            lives.connected(2);
-            lives.connected(1);
+            processes.connected(2);
+            processes.connected(1);
         }
-        assert!(lives.is_refused(2));
-        advance(lives.silence).await;
-        assert!(!lives.is_refused(2));
+        assert!(processes.is_refused(2));
+        advance(processes.silence).await;
+        assert!(!processes.is_refused(2));
     }
 
     #[test]
     fn a_replaced_process_may_disturb_its_successor_a_few_times() {
-        let mut lives = after(&[(1, 7), (2, 8)]);
-        lives.listed(None, Incarnation(7));
-        lives.listed(Some(Incarnation(7)), Incarnation(8));
+        let mut processes = after(&[(1, 7), (2, 8)]);
+        processes.listed(None, Incarnation(7));
+        processes.listed(Some(Incarnation(7)), Incarnation(8));
         for boot in [[1, 2]; RETURNS_MAX as usize].concat() {
-            assert!(!lives.is_refused(boot));
-            lives.connected(boot);
+            assert!(!processes.is_refused(boot));
+            processes.connected(boot);
         }
-        assert!(lives.is_refused(1));
+        assert!(processes.is_refused(1));
     }
 }

@@ -8,12 +8,12 @@ use std::{
 use vsr_core::{Membership, ReplicaId};
 
 /// The place of one replica.
-pub(super) enum Kept {
+pub(super) enum ReplicaStorage {
     Memory(MemoryStorage),
     Directory(PathBuf),
 }
 
-impl Kept {
+impl ReplicaStorage {
     pub(super) fn new(data_dir: Option<&Path>, id: ReplicaId) -> Self {
         let own = |directory: &Path| Self::Directory(directory.join(format!("replica-{}", id.0)));
         data_dir.map_or_else(|| Self::Memory(MemoryStorage::default()), own)

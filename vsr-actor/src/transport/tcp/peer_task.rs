@@ -9,9 +9,9 @@ use super::{
     ConnectionError, HandshakeError, connection,
     dial::{Dialled, dial},
     directory::Accepted,
-    handshake::{Heard, Hello, WANTS_ADDRESS, confirm},
-    shared::Shared,
+    handshake::{Hello, IncomingHello, WANTS_ADDRESS, confirm},
     side::Side,
+    state::TransportState,
     status::Peer,
     stream::Stream,
 };
@@ -52,9 +52,9 @@ pub(super) fn goes_with(arbiter: bool, boot: u64, seen: u64, current: Option<Cur
     !arbiter || !current.is_some_and(on_its_way)
 }
 
-pub(super) struct Keeper {
+pub(super) struct PeerTask {
     peer: Arc<Peer>,
-    shared: Arc<Shared>,
+    shared: Arc<TransportState>,
     accepted: mpsc::Receiver<Accepted>,
     backoff: Backoff,
     /// No attempt before then.
@@ -70,8 +70,12 @@ enum Attempt {
     Dialled(Result<Dialled, ConnectionError>),
 }
 
-impl Keeper {
-    pub(super) fn new(peer: Arc<Peer>, shared: Arc<Shared>, accepted: mpsc::Receiver<Accepted>) -> Self {
+impl PeerTask {
+    pub(super) fn new(
+        peer: Arc<Peer>,
+        shared: Arc<TransportState>,
+        accepted: mpsc::Receiver<Accepted>,
+    ) -> Self {
         let config = &shared.config;
         let seed = mix(config.seed.unwrap_or_else(entropy) ^ u64::from(peer.id.0));
         let backoff = Backoff::new(config.retry_min, config.retry_max, seed);
@@ -161,7 +165,7 @@ impl Keeper {
 
     /// The connection to go with, if it is this one.
     fn admit(&mut self, accepted: Accepted, current: Option<Current>) -> Option<Link> {
-        let Accepted { stream, address, heard: Heard { hello, seen, mut listens_at } } = accepted;
+        let Accepted { stream, address, heard: IncomingHello { hello, seen, mut listens_at } } = accepted;
         let arbiter = self.shared.identity.id < self.peer.id;
         if !goes_with(arbiter, hello.boot, seen, current) {
             return None;

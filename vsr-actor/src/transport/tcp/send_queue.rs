@@ -11,7 +11,7 @@ use std::{
 use tokio::sync::Notify;
 use vsr_core::{Incarnation, Message};
 
-pub(super) struct Queue {
+pub(super) struct SendQueue {
     messages_max: usize,
     bytes_max: usize,
     waiting: Mutex<Waiting>,
@@ -37,7 +37,7 @@ pub(super) struct Depth {
     pub(super) dropped: u64,
 }
 
-impl Queue {
+impl SendQueue {
     pub(super) fn new(messages_max: usize, bytes_max: usize, dropped: Count) -> Self {
         Self { messages_max, bytes_max, waiting: Mutex::default(), filled: Notify::new(), dropped }
     }

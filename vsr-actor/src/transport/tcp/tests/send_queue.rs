@@ -2,16 +2,16 @@
 
 use super::{beat, numbered};
 use crate::observe::TransportTelemetry;
-use crate::transport::tcp::{count::Count, queue::*};
+use crate::transport::tcp::{count::Count, send_queue::*};
 use tokio::{spawn, task::yield_now};
 use vsr_core::{ClusterId, Incarnation, ReplicaId};
 
-fn queue(messages_max: usize, bytes_max: usize) -> Queue {
+fn queue(messages_max: usize, bytes_max: usize) -> SendQueue {
     let counters = TransportTelemetry::new(ClusterId(0), ReplicaId(0)).counters(ReplicaId(1));
-    Queue::new(messages_max, bytes_max, Count::new(counters.dropped))
+    SendQueue::new(messages_max, bytes_max, Count::new(counters.dropped))
 }
 
-async fn popped(queue: &Queue, bytes_max: usize) -> Vec<u64> {
+async fn popped(queue: &SendQueue, bytes_max: usize) -> Vec<u64> {
     let mut batch = Vec::new();
     assert!(queue.pop(bytes_max, &mut batch).await);
     batch.iter().map(beat).collect()

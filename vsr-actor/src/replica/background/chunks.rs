@@ -1,15 +1,15 @@
-//! Pieces of snapshots whose states are not in memory are read before they are sent: transports never wait for a disk.
+//! Reads the chunks of a snapshot from disk before they are sent, so that transports never wait for a disk.
 
 use crate::util::panics::caught;
 use std::future::pending;
 use tokio::task::JoinSet;
 use vsr_core::{BlobError, Message, ReplicaId};
 
-/// The pieces that are being read: one for each replica that asks, so that slow disks are not asked ever more.
+/// Reads at most one chunk at a time for each replica, so that requests do not pile up on a slow disk.
 #[derive(Default)]
-pub(crate) struct Pieces {
+pub(crate) struct ChunkReader {
     reading: JoinSet<Loaded>,
-    /// Who waits for one.
+    /// The replicas that wait for a chunk.
     asking: Vec<ReplicaId>,
     /// One that was waited for, and came.
     arrived: Option<Loaded>,
@@ -18,7 +18,7 @@ pub(crate) struct Pieces {
 /// To whom, and the message as it can be sent.
 type Loaded = (ReplicaId, Result<Message, BlobError>);
 
-impl Pieces {
+impl ChunkReader {
     /// Reads what is missing in `message`. One for a replica that waits for another already is dropped: it asks again.
     pub(crate) fn read(&mut self, to: ReplicaId, mut message: Message) {
         if self.asking.contains(&to) {

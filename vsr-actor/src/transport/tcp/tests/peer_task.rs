@@ -5,9 +5,9 @@ use crate::{
     observe::tests::alone,
     transport::tcp::{
         ConnectionError, HandshakeError, PeerRefusal, Side, TcpConfig,
-        book::StaticAddresses,
-        peer::{Current, Keeper, goes_with},
-        shared::Shared,
+        address_book::StaticAddresses,
+        peer_task::{Current, PeerTask, goes_with},
+        state::TransportState,
     },
 };
 use std::{sync::Arc, time::Duration};
@@ -35,21 +35,21 @@ fn the_arbiter_goes_with_what_is_dialled_to_it_unless_its_own_is_on_its_way() {
     assert!(goes_with(true, BOOT + 1, 0, current(BOOT, Some(4))), "the peer was restarted");
 }
 
-fn keeper(seed: u64, peer: ReplicaId) -> (Keeper, Arc<Shared>) {
+fn peer_task(seed: u64, peer: ReplicaId) -> (PeerTask, Arc<TransportState>) {
     let mut config = TcpConfig::new(ReplicaId(0), [FROM, TO]);
     config.seed = Some(seed);
     config.retry_min = Duration::from_millis(100);
     config.retry_max = Duration::from_secs(10);
-    let shared = Arc::new(Shared::new(config, StaticAddresses::new([]), LOCAL));
+    let shared = Arc::new(TransportState::new(config, StaticAddresses::new([]), LOCAL));
     let (peer, accepted) = shared.know(peer);
-    (Keeper::new(peer, shared.clone(), accepted), shared)
+    (PeerTask::new(peer, shared.clone(), accepted), shared)
 }
 
 /// The waits after failures of this kind.
-fn waits(keeper: &mut Keeper, count: usize, error: &ConnectionError) -> Vec<Duration> {
+fn waits(peer_task: &mut PeerTask, count: usize, error: &ConnectionError) -> Vec<Duration> {
     let wait = |_| {
-        keeper.failed(error.clone());
-        keeper.not_before - Instant::now()
+        peer_task.failed(error.clone());
+        peer_task.not_before - Instant::now()
     };
     (0..count).map(wait).collect()
 }
@@ -67,10 +67,14 @@ fn refused() -> ConnectionError {
 #[tokio::test(start_paused = true)]
 async fn waits_double_up_to_the_bound_and_are_a_function_of_the_seed() {
     let _alone = alone().await;
-    let first = waits(&mut keeper(1, FROM).0, 10, &unreachable());
-    assert_eq!(first, waits(&mut keeper(1, FROM).0, 10, &unreachable()));
-    assert_ne!(first, waits(&mut keeper(2, FROM).0, 10, &unreachable()));
-    assert_ne!(first, waits(&mut keeper(1, TO).0, 10, &unreachable()), "peers are not dialled all at once");
+    let first = waits(&mut peer_task(1, FROM).0, 10, &unreachable());
+    assert_eq!(first, waits(&mut peer_task(1, FROM).0, 10, &unreachable()));
+    assert_ne!(first, waits(&mut peer_task(2, FROM).0, 10, &unreachable()));
+    assert_ne!(
+        first,
+        waits(&mut peer_task(1, TO).0, 10, &unreachable()),
+        "peers are not dialled all at once"
+    );
     for (index, wait) in first.into_iter().enumerate() {
         let step = (Duration::from_millis(100) * (1 << index)).min(Duration::from_secs(10));
         assert!(wait <= step && wait >= step.mul_f64(0.75), "{index}: {wait:?} of {step:?}");
@@ -80,35 +84,35 @@ async fn waits_double_up_to_the_bound_and_are_a_function_of_the_seed() {
 #[tokio::test(start_paused = true)]
 async fn who_was_refused_waits_as_long_as_it_may_at_once() {
     let _alone = alone().await;
-    let first = waits(&mut keeper(1, FROM).0, 3, &refused());
+    let first = waits(&mut peer_task(1, FROM).0, 3, &refused());
     assert!(first.iter().all(|wait| *wait >= Duration::from_millis(7500)), "{first:?}");
     let foreign = HandshakeError::Foreign { reason: "a browser".into() };
     let error = ConnectionError::Handshake { address: ([127, 0, 0, 1], 1).into(), error: foreign };
-    let first = waits(&mut keeper(1, FROM).0, 1, &error);
+    let first = waits(&mut peer_task(1, FROM).0, 1, &error);
     assert!(first[0] >= Duration::from_millis(7500), "{first:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_peer_whose_connection_lasted_is_dialled_again_at_once() {
     let _alone = alone().await;
-    let (mut keeper, _shared) = keeper(1, FROM);
-    waits(&mut keeper, 10, &unreachable());
-    keeper.ended_after(Duration::from_secs(3600));
-    let wait = keeper.not_before - Instant::now();
+    let (mut peer_task, _shared) = peer_task(1, FROM);
+    waits(&mut peer_task, 10, &unreachable());
+    peer_task.ended_after(Duration::from_secs(3600));
+    let wait = peer_task.not_before - Instant::now();
     assert!(wait <= Duration::from_millis(100), "{wait:?}");
-    keeper.ended_after(Duration::from_millis(1));
-    keeper.ended_after(Duration::from_millis(1));
-    let wait = keeper.not_before - Instant::now();
+    peer_task.ended_after(Duration::from_millis(1));
+    peer_task.ended_after(Duration::from_millis(1));
+    let wait = peer_task.not_before - Instant::now();
     assert!(wait >= Duration::from_millis(150), "{wait:?}: one that breaks at once is no better than none");
 }
 
 #[tokio::test(start_paused = true)]
 async fn what_waited_for_a_failed_attempt_is_dropped() {
     let _alone = alone().await;
-    let (mut keeper, shared) = keeper(1, FROM);
+    let (mut peer_task, shared) = peer_task(1, FROM);
     (0..5)
         .for_each(|number| shared.directory.get(FROM).expect("it is a member").queue.push(numbered(number)));
-    keeper.failed(unreachable());
+    peer_task.failed(unreachable());
     let status = shared.directory.get(FROM).expect("it is a member").status();
     assert_eq!((status.queued, status.queued_bytes, status.dropped), (0, 0, 5));
     assert_eq!(status.last_error, Some(unreachable()));

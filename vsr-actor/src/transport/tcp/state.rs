@@ -21,7 +21,7 @@ use vsr_core::ReplicaId;
 /// The newcomers and their tasks, oldest first.
 pub(super) type Newcomers = Vec<(Arc<Peer>, AbortHandle)>;
 
-pub(super) struct Shared {
+pub(super) struct TransportState {
     pub(super) config: TcpConfig,
     pub(super) identity: Identity,
     pub(super) directory: Arc<Directory>,
@@ -40,7 +40,7 @@ pub(super) struct Shared {
     pub(super) stop: CancellationToken,
 }
 
-impl Shared {
+impl TransportState {
     pub(super) fn new(config: TcpConfig, book: impl AddressBook, local: SocketAddr) -> Self {
         let telemetry = Arc::new(TransportTelemetry::new(config.cluster, config.id));
         let identity = Identity {
