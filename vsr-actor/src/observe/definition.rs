@@ -10,7 +10,7 @@ pub struct Definition {
     pub name: &'static str,
     /// The target of the tracing event.
     pub target: &'static str,
-    /// Who should hear of it: an operator (INFO and above), who looks for a fault (DEBUG), who wants every operation (TRACE).
+    /// INFO and above is for operators, DEBUG for troubleshooting, and TRACE for every operation.
     pub level: Level,
     /// What it says.
     pub meaning: &'static str,

@@ -8,7 +8,7 @@ use crate::util::watch_cell::{WatchCell, Watcher};
 use std::sync::Arc;
 use vsr_core::{FaultTolerance, Membership, Outsider, Replica, ReplicaId};
 
-/// Who belongs to a group, as one replica knows it.
+/// The members of a group, as one replica knows them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Members {
@@ -18,8 +18,8 @@ pub struct Members {
     pub settled: bool,
     /// Replicas that ask for admission here.
     pub outside: Vec<ReplicaId>,
-    /// Which [version](crate::StateMachine::VERSION) of the state machine the members' programs know, as far as they have said so here: the primary asks them.
-    /// The one in force is that of `now`.
+    /// The [version](crate::StateMachine::VERSION) of the state machine that each member's binary supports,
+    /// if it was reported to this replica. Only the primary asks for it. The active version is in `now`.
     pub programs: Vec<(ReplicaId, u32)>,
     /// How many more failures the group survives right now, and which voters and links are missing. `None` while this replica knows no primary with
     /// a quorum, and after it has ended.

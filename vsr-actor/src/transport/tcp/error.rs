@@ -10,7 +10,7 @@ pub enum ConnectionError {
     /// The address book had no address.
     #[error(transparent)]
     Address(#[from] AddressError),
-    /// Nobody could be reached there.
+    /// The TCP connection could not be established.
     #[error("cannot connect to {address}: {reason}")]
     Dial {
         /// The address, the last one if there are several.
@@ -18,7 +18,7 @@ pub enum ConnectionError {
         /// What the system says, or that it took too long.
         reason: String,
     },
-    /// Somebody was reached, and the two did not come together.
+    /// The TCP connection was established, but the handshake failed.
     #[error("{address} was reached, in vain: {error}")]
     Handshake {
         /// The address.
