@@ -76,10 +76,10 @@ impl<'a, X, R: StringReader, O: ReadObserver> Guarded<'a, X, R, O> {
         Guarded { inner, depth: self.depth, strings: self.strings, observer }
     }
 
-    /// Wraps the deserializer of a value that is one level deeper.
+    /// Wraps the deserializer or accessor for the content of a value, which is one level deeper.
     #[inline]
-    fn descend<'de, D: Deserializer<'de>>(&self, inner: D) -> Result<Guarded<'a, D, R, O>, D::Error> {
-        Ok(Guarded { depth: self.depth.descend::<D::Error>()?, ..self.wrap(inner, self.observer) })
+    fn descend<Y, E: Error>(&self, inner: Y) -> Result<Guarded<'a, Y, R, O>, E> {
+        Ok(Guarded { depth: self.depth.descend::<E>()?, ..self.wrap(inner, self.observer) })
     }
 
     /// Reports a value without parts.
@@ -96,7 +96,7 @@ impl<'de, S: DeserializeSeed<'de>, R: StringReader, O: ReadObserver> Deserialize
 
     #[inline]
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<S::Value, D::Error> {
-        let deserializer = self.descend(deserializer)?;
+        let deserializer = self.wrap(deserializer, self.observer);
         self.inner.deserialize(deserializer)
     }
 }
@@ -256,27 +256,27 @@ impl<'de, V: Visitor<'de>, R: StringReader, O: ReadObserver> Visitor<'de> for Gu
     }
 
     fn visit_some<D: Deserializer<'de>>(self, deserializer: D) -> Result<V::Value, D::Error> {
-        let deserializer = self.descend(deserializer)?;
+        let deserializer = self.descend::<_, D::Error>(deserializer)?;
         self.inner.visit_some(deserializer)
     }
 
     fn visit_newtype_struct<D: Deserializer<'de>>(self, deserializer: D) -> Result<V::Value, D::Error> {
-        let deserializer = self.descend(deserializer)?;
+        let deserializer = self.descend::<_, D::Error>(deserializer)?;
         self.inner.visit_newtype_struct(deserializer)
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, parts: A) -> Result<V::Value, A::Error> {
-        let parts = self.wrap(parts, self.observer);
+        let parts = self.descend::<_, A::Error>(parts)?;
         self.inner.visit_seq(parts).inspect(|_| self.observer.end())
     }
 
     fn visit_map<A: MapAccess<'de>>(self, parts: A) -> Result<V::Value, A::Error> {
-        let parts = self.wrap(parts, self.observer);
+        let parts = self.descend::<_, A::Error>(parts)?;
         self.inner.visit_map(parts)
     }
 
     fn visit_enum<A: EnumAccess<'de>>(self, variant: A) -> Result<V::Value, A::Error> {
-        let variant = self.wrap(variant, self.observer);
+        let variant = self.descend::<_, A::Error>(variant)?;
         self.inner.visit_enum(variant)
     }
 }

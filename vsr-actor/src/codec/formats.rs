@@ -48,7 +48,7 @@ pub(super) const OPERATION_BYTES_MAX: usize = 64 << 20;
 
 impl Operation {
     pub(super) fn config() -> impl Config {
-        config::standard().with_fixed_int_encoding().with_limit::<OPERATION_BYTES_MAX>()
+        config::standard().with_fixed_int_encoding()
     }
 
     /// Returns the value at the start of `from`, and its length in bytes.
@@ -58,7 +58,13 @@ impl Operation {
         depth: DepthLimit<'_>,
         observer: impl ReadObserver,
     ) -> Result<(T, usize), DecodeError> {
-        bincode::serde::seed_decode_from_slice(Guarded::seed(depth, Borrowed, observer), from, Self::config())
+        // bincode's own limit is checked at every byte, which makes byte arrays five times slower.
+        let allowed = &from[..from.len().min(OPERATION_BYTES_MAX)];
+        let seed = Guarded::seed(depth, Borrowed, observer);
+        bincode::serde::seed_decode_from_slice(seed, allowed, Self::config()).map_err(|error| match error {
+            DecodeError::UnexpectedEnd { .. } if allowed.len() < from.len() => DecodeError::LimitExceeded,
+            error => error,
+        })
     }
 }
 

@@ -23,7 +23,7 @@ const TOO_DEEP: &str = "it is nested more than";
 /// The number of levels that a decoder may still enter.
 #[derive(Clone, Copy)]
 pub(super) struct DepthLimit<'a> {
-    /// Includes one level for the outermost value.
+    /// Includes one level for an innermost value without content, such as an empty list.
     levels: u32,
     /// An error alone would not show that the limit was exceeded, because a type may catch errors.
     exceeded: Option<&'a Cell<bool>>,
@@ -42,8 +42,6 @@ impl DepthLimit<'_> {
         }
     }
 
-    // Kept out of `descend`, which runs for every byte of a `Vec<u8>` and must be small enough to inline.
-    #[inline(never)]
     fn error<E: serde::de::Error>(self) -> E {
         self.exceeded.inspect(|exceeded| exceeded.set(true));
         E::custom(too_deep(READ_MAX))

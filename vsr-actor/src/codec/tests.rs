@@ -80,8 +80,15 @@ struct Lenient {
 /// Asserts that plain and wrapped bincode return the same value or error, and returns it as text.
 fn both<T: DeserializeOwned + Debug>(bytes: &[u8]) -> String {
     let shown = |read: Result<(T, usize), DecodeError>| format!("{read:?}");
-    let theirs = shown(bincode::serde::decode_from_slice(bytes, Operation::config()));
+    // Plain bincode needs its limit, or it would allocate any announced length.
+    let limited = bincode::config::standard().with_fixed_int_encoding().with_limit::<OPERATION_BYTES_MAX>();
+    let theirs = shown(bincode::serde::decode_from_slice(bytes, limited));
     let ours = shown(read_nested(|depth| Operation::read_prefix(bytes, depth, ())));
+    // A length beyond both the limit and the input may be reported as either.
+    if theirs == "Err(LimitExceeded)" && bytes.len() <= OPERATION_BYTES_MAX {
+        assert!(ours.starts_with("Err(UnexpectedEnd"), "{ours}");
+        return theirs;
+    }
     assert_eq!(ours, theirs, "{} bytes: {:?}", bytes.len(), &bytes[..bytes.len().min(200)]);
     theirs
 }
@@ -137,21 +144,19 @@ fn everything_is_read_as_bincode_reads_it() {
 }
 
 #[test]
-fn a_type_that_catches_errors_is_read_as_bincode_reads_it() {
-    is_read_like_bincode(&Lenient { name: "a".into(), other: "b".into(), number: 7 });
+fn a_type_that_catches_errors_skips_a_length_that_is_too_long() {
     let limit = OPERATION_BYTES_MAX as u64;
-    for lengths in [
-        [limit, 0],
-        [limit - 20, 0],
-        [limit - 21, 0],
-        [limit / 2, limit / 2],
-        [u64::MAX, 0],
-        [u64::MAX - 8, 0],
-        [9, limit - 30],
-    ] {
+    for lengths in
+        [[50, 0], [limit - 21, 0], [limit, 0], [limit / 2, limit / 2], [u64::MAX, 0], [u64::MAX - 8, 0]]
+    {
         let mut bytes: Vec<u8> = lengths.iter().flat_map(|length| length.to_le_bytes()).collect();
         bytes.extend(7_u32.to_le_bytes());
-        both::<Lenient>(&bytes);
+        let read = read_nested(|depth| Operation::read_prefix::<Lenient>(&bytes, depth, ()));
+        assert_eq!(
+            format!("{read:?}"),
+            r#"Ok((Lenient { name: "", other: "", number: 7 }, 20))"#,
+            "{lengths:?}"
+        );
     }
 }
 
