@@ -364,6 +364,12 @@ impl<R> SessionReady<R> {
         Some(SessionRef { session, generation, connection: self.connection })
     }
 
+    /// Returns how many requests the session has not sent.
+    pub(crate) fn unsent(&self) -> usize {
+        let state = self.session.as_ref().map(|session| session.state());
+        state.map_or(0, |state| state.queue.len() - state.sent)
+    }
+
     /// Returns whether the session has requests that the last [`take`](Self::take) left.
     pub(crate) fn has_more(&self) -> bool {
         self.session.is_some()

@@ -47,8 +47,6 @@ pub(crate) struct Inbox<C, S, J> {
     clock: Clock,
     /// When the last turn began. A deadline that is not after it is due.
     pub(crate) now: Time,
-    /// The last turn that took requests took more than one, so more are likely to follow.
-    expects_requests: bool,
 }
 
 impl<C, S, J> Inbox<C, S, J> {
@@ -66,7 +64,6 @@ impl<C, S, J> Inbox<C, S, J> {
             timer: None,
             clock,
             now: Time(0),
-            expects_requests: false,
         }
     }
 
@@ -85,18 +82,6 @@ impl<C, S, J> Inbox<C, S, J> {
         }
         self.arm(deadline);
         poll_fn(|context| self.poll(context, has_room, &mut others)).await;
-        if self.expects_requests {
-            // The callers that the last replies have woken are about to send their next requests. One yield
-            // lets those join this turn's batch.
-            yield_once().await;
-            self.top_up();
-        }
-    }
-
-    pub(crate) fn took_requests(&mut self, count: usize) {
-        if count > 0 {
-            self.expects_requests = count > 1;
-        }
     }
 
     #[inline]
@@ -263,23 +248,6 @@ mod tests {
         assert_eq!((&inbox.control[..], &inbox.reads[..]), (&[1][..], &[3][..]));
     }
 
-    /// Whether others go first, though there is something to do.
-    fn yields(senders: &Senders, inbox: &mut Inbox<u32, u32, u32>) -> bool {
-        senders.reads.try_send(1).expect("there is room");
-        pin!(inbox.ready(Time(u64::MAX), true, |_| false))
-            .poll(&mut Context::from_waker(Waker::noop()))
-            .is_pending()
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn more_requests_are_waited_for_after_several() {
-        let (senders, mut inbox) = inbox();
-        for (count, waits) in [(1, false), (2, true), (0, true), (1, false)] {
-            inbox.took_requests(count);
-            assert_eq!(yields(&senders, &mut inbox), waits, "{count}");
-        }
-    }
-
     #[tokio::test(start_paused = true)]
     async fn the_deadline_and_others_end_the_wait() {
         let (_senders, mut inbox) = inbox();
@@ -333,22 +301,5 @@ mod tests {
         inbox.clients.push(1);
         inbox.ready(FAR, true, |_| false).await;
         assert_eq!(inbox.clients.len(), CLIENTS_MAX);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_crowded_turn_takes_what_comes_while_others_go_first() {
-        let (senders, mut inbox) = inbox();
-        for crowded in [false, true] {
-            inbox.expects_requests = crowded;
-            senders.control.try_send(1).expect("the queue has room");
-            let reads = senders.reads.clone();
-            let other = tokio::spawn(async move { reads.send(2).await });
-            inbox.ready(FAR, true, |_| false).await;
-            assert_eq!(inbox.reads.len(), usize::from(crowded));
-            other.await.expect("it does not panic").expect("the queue is open");
-            inbox.top_up();
-            assert_eq!(inbox.reads, [2], "nothing is taken twice, nothing is lost");
-            (inbox.control, inbox.reads) = (Vec::new(), Vec::new());
-        }
     }
 }

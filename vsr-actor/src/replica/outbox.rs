@@ -13,11 +13,12 @@ pub(super) struct Outbox<R> {
     /// `None` where the caller has already received an answer.
     callers: Vec<Option<ReplyTo<R>>>,
     replies: Vec<Result<R, RequestError>>,
+    sent_count: usize,
 }
 
 impl<R> Outbox<R> {
     pub(super) fn new() -> Self {
-        Self { callers: Vec::new(), replies: Vec::new() }
+        Self { callers: Vec::new(), replies: Vec::new(), sent_count: 0 }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -47,7 +48,13 @@ impl<R> Outbox<R> {
         assert_eq!(self.callers.len(), self.replies.len(), "each reply has its own caller");
     }
 
+    /// Returns how many replies were sent since the last call.
+    pub(super) fn take_sent_count(&mut self) -> usize {
+        std::mem::take(&mut self.sent_count)
+    }
+
     pub(super) fn drain(&mut self) -> impl Iterator<Item = (ReplyTo<R>, Result<R, RequestError>)> {
+        self.sent_count = self.sent_count.saturating_add(self.replies.len());
         self.callers.drain(..).zip(self.replies.drain(..)).filter_map(|(to, reply)| Some((to?, reply)))
     }
 }

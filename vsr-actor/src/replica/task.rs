@@ -29,7 +29,11 @@ use crate::{
     },
 };
 use std::{future::Future, pin::pin, sync::Arc, task::Context, time::Duration};
+use tokio::task::yield_now;
 use vsr_core::{Body, Effect, Input, Now, Replica, ReplicaId, Snapshot, StatusName, StopReason, Time};
+
+/// How long a turn waits for a larger batch at most. Other tasks of the runtime may be slow.
+const GATHER_MAX: Duration = Duration::from_millis(4);
 
 /// The channels into a replica's task.
 pub(crate) type Mailbox<R> = inbox::Mailbox<Control<R>, SessionReady<R>, ReadJob>;
@@ -183,6 +187,32 @@ impl<M: StateMachine> ReplicaTask<M> {
             has_callback | (background.is_busy() && pin!(background.done()).poll(context).is_ready())
         };
         inbox.ready(deadline, takes_requests, poll_others).await;
+        if takes_requests && !self.inbox.clients.is_empty() {
+            self.gather_batch().await;
+        }
+    }
+
+    /// Lets the callers that were just answered queue their next requests, for as long as more arrive.
+    /// Otherwise the first callers to run would get batch after batch, while the others wait for a thread.
+    async fn gather_batch(&mut self) {
+        let expected = self.requests.outbox.take_sent_count();
+        let queued =
+            |inbox: &Inbox<_, SessionReady<_>, _>| inbox.clients.iter().map(SessionReady::unsent).sum();
+        if expected <= queued(&self.inbox) {
+            return;
+        }
+        let until = self.clock.now().monotonic.after(GATHER_MAX);
+        let mut before = 0;
+        yield_once().await;
+        loop {
+            self.inbox.top_up();
+            let count: usize = queued(&self.inbox);
+            if count >= expected || count == before || self.clock.now().monotonic >= until {
+                return;
+            }
+            before = count;
+            yield_now().await;
+        }
     }
 
     fn requests_held_back_until(&self) -> Option<Time> {
@@ -292,7 +322,6 @@ impl<M: StateMachine> ReplicaTask<M> {
         }
         let Self { core, inbox, requests, effects, telemetry, .. } = self;
         let count = requests.take(&mut inbox.clients, now, core, effects, telemetry);
-        inbox.took_requests(count);
         self.send_replies()?;
         Ok(count)
     }
