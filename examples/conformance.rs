@@ -1,4 +1,4 @@
-//! The transport of `custom_transport.rs` keeps the duties of a transport, and the storage of `log_on_disk.rs` its word.
+//! Runs the conformance suites on the transport of `custom_transport.rs` and the storage of `log_on_disk.rs`.
 
 #[path = "custom_transport.rs"]
 #[expect(dead_code, reason = "only its transport is used here")]
@@ -17,7 +17,7 @@ use tokio::{
 use vsr_actor::{Message, ReplicaId};
 use vsr_test::transport_conformance::{Inbox, Network};
 
-/// The wires are there from the start; who reads them comes and goes.
+/// The channels exist from the start, while their receivers come and go.
 struct Channels {
     wires: Vec<mpsc::Sender<Bytes>>,
     ends: Vec<Arc<Mutex<mpsc::Receiver<Bytes>>>>,
@@ -59,7 +59,7 @@ impl Network for Channels {
 
 vsr_test::transport_conformance!(Channels::new, start_paused = true);
 
-/// The storage of `log_on_disk.rs` keeps its word.
+/// Tests the storage of `log_on_disk.rs`.
 mod storage {
     use super::log_on_disk::LogOnDisk;
     use std::{
@@ -68,7 +68,7 @@ mod storage {
     };
     use vsr_test::storage_conformance::Place;
 
-    /// A file that goes with the test.
+    /// A file that is deleted when the test ends.
     struct OneFile(PathBuf);
 
     impl OneFile {

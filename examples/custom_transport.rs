@@ -1,5 +1,6 @@
-//! The counter again, its replicas started one by one and connected by a transport that carries bytes: here over channels, with
-//! sockets it looks the same. `cargo run -p vsr-examples --example custom_transport`.
+//! The counter with a custom transport that carries bytes over channels. Sockets work the same way.
+//!
+//! Run it with `cargo run -p vsr-examples --example custom_transport`.
 use bytes::Bytes;
 use tokio::sync::mpsc;
 use vsr_actor::{Message, ReplicaBuilder, ReplicaId, Transport, prelude::*};
@@ -22,7 +23,7 @@ pub(crate) struct Wires(pub(crate) Vec<mpsc::Sender<Bytes>>);
 
 impl Transport for Wires {
     fn send_vsr(&mut self, to: ReplicaId, message: Message) {
-        // Never waits: a message for which there is no room is lost, and the protocol repairs it.
+        // This must not block. If the channel is full, the message is dropped and the protocol resends it.
         let _ = self.0[to.0 as usize].try_send(message.encode());
     }
 }
@@ -38,7 +39,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         replicas.push(replica.clone());
         tokio::spawn(async move {
             while let Some(bytes) = end.recv().await {
-                // What cannot be decoded is dropped, too.
+                // A message that cannot be decoded is dropped too.
                 if let Ok(message) = Message::decode(bytes) {
                     replica.deliver(message);
                 }

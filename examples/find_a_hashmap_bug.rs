@@ -1,5 +1,5 @@
-//! A reply that depends on the order of a `HashMap`: each replica has an order of its own. No test of one machine sees it, and in
-//! production replicas would drift apart in silence. The simulation finds it and names the operation.
+//! A simulation finds a reply that depends on the iteration order of a `HashMap`. That order differs between
+//! replicas, so they would diverge in production, while a test with one replica would pass.
 //!
 //! `cargo run -p vsr-examples --example find_a_hashmap_bug` exits with 0 because the bug is found.
 use std::{collections::HashMap, process::ExitCode};
@@ -17,7 +17,7 @@ enum Operation {
         name: String,
         amount: u64,
     },
-    /// Takes one coin of the first who has any.
+    /// Takes one coin from the first account that has any.
     CollectTax,
 }
 
@@ -31,7 +31,7 @@ impl StateMachine for Purses {
                 None
             }
             Operation::CollectTax => {
-                // The bug: who is first? A `BTreeMap` would be the cure.
+                // The bug: the first account differs between replicas. A `BTreeMap` would fix it.
                 let (name, coins) = self.money.iter_mut().find(|(_, coins)| **coins > 0)?;
                 *coins -= 1;
                 Some(name.clone())
@@ -56,7 +56,7 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
         Err(failure) if failure.property == "determinism" => {
-            println!("found, as it should be:\n{failure}");
+            println!("found the bug:\n{failure}");
             ExitCode::SUCCESS
         }
         Err(failure) => {

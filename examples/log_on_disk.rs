@@ -1,8 +1,10 @@
-//! A storage of one's own: a replica's log in a file, one line of JSON for each write, behind the key-value store. Three replicas are
-//! stopped and started again from their files: state, sessions and log are back. `cargo run -p vsr-examples --example log_on_disk`.
+//! A custom storage that appends one line of JSON per write. Three replicas of the key-value store restart
+//! from their files, and keep their state and sessions. Run it with
+//! `cargo run -p vsr-examples --example log_on_disk`.
 //!
-//! It shows what [`LogStorage`] asks for: writes durable in their order, each whole or not at all, and no word before they are. It syncs
-//! every write and checks no more than a line's checksum; a storage for production groups writes and looks closer at damage.
+//! It shows what [`LogStorage`] requires: writes become durable in order, each is atomic, and none is
+//! reported before it is durable. A production storage would also batch its fsyncs and check more than a
+//! checksum per line.
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -21,7 +23,7 @@ use vsr_actor::{
 };
 use vsr_kv::store::{Condition, Expiry, Operation, Reply, Store};
 
-/// One write, as it is in the file.
+/// One write, as it is stored in the file.
 #[derive(Serialize, Deserialize)]
 struct Line {
     record: Option<Box<Record>>,
@@ -36,7 +38,7 @@ struct Line {
 impl Line {
     fn of(write: Write) -> io::Result<Self> {
         let Write { record, reset, snapshot, truncate_above, entries, trim_through, commit, .. } = write;
-        // A snapshot is its header and its bytes; one piece holds both.
+        // One chunk holds both the header and the bytes of a snapshot.
         let piece = |snapshot: Arc<Snapshot>| {
             let state = snapshot.state().read(0, usize::MAX).map_err(io::Error::other)?;
             let bytes = Bytes::from([&snapshot.protocol()[..], &state[..]].concat());
@@ -73,7 +75,7 @@ impl Line {
     }
 }
 
-/// The file, and its contents as they are after all its lines.
+/// The file, and the result of applying all its lines.
 pub(crate) struct LogOnDisk {
     path: PathBuf,
     contents: MemoryStorage,
@@ -85,7 +87,8 @@ impl LogOnDisk {
         Self { path: path.into(), contents: MemoryStorage::default(), writer: None }
     }
 
-    /// Reads the file. A last line without its end was never reported as durable: it is cut. Any other damage is refused.
+    /// Reads the file. An incomplete last line was never reported as durable, so it is discarded. Any other
+    /// damage is an error.
     fn read(&mut self) -> Result<(), StorageError> {
         let text = match fs::read_to_string(&self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -115,11 +118,11 @@ impl LogStorage for LogOnDisk {
     async fn open(&mut self, persisted: Persisted) -> Result<Restored, StorageError> {
         self.read()?;
         let restored = self.contents.open(persisted.clone()).await?;
-        // What was cut is gone before anything is added, and the file begins with one line for all.
+        // Rewrite the file as one line, so that nothing is appended after an incomplete line.
         let file = rewrite(&self.path, &restored).map_err(|error| self.failed("write", error))?;
         let (writer, writes) = mpsc::channel();
         let path = self.path.clone();
-        // It ends when the replica lets go of its storage.
+        // The thread exits when the replica drops its storage.
         thread::Builder::new()
             .name("log".into())
             .spawn(move || write_all(&path, file, writes, &persisted))
@@ -135,7 +138,7 @@ impl LogStorage for LogOnDisk {
     }
 }
 
-/// The thread: a line for each write, synced, then reported. The file only grows; the next start begins it anew.
+/// Appends, fsyncs and reports each write. The file grows until the next start compacts it.
 fn write_all(path: &Path, mut file: File, writes: mpsc::Receiver<Write>, persisted: &Persisted) {
     for write in writes {
         let id = write.id;
@@ -144,7 +147,8 @@ fn write_all(path: &Path, mut file: File, writes: mpsc::Receiver<Write>, persist
         match done {
             Ok(()) => persisted.advance(id),
             Err(error) => {
-                // What is in the file now nobody knows: the replica stops, and reads it again when it starts.
+                // The file's content is now unknown, so the replica stops. It reads the file again when it
+                // restarts.
                 let what = format!("cannot write {}", path.display());
                 return persisted.fail(StorageError::caused_by(what, error));
             }
@@ -152,7 +156,7 @@ fn write_all(path: &Path, mut file: File, writes: mpsc::Receiver<Write>, persist
     }
 }
 
-/// Puts a file with everything in one line in the place of the old one.
+/// Atomically replaces the file with one that holds everything in a single line.
 fn rewrite(path: &Path, restored: &Restored) -> io::Result<File> {
     let Restored { record, snapshot, entries, commit, .. } = restored.clone();
     let all = Write {
@@ -216,17 +220,17 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let directory = std::env::temp_dir().join(format!("vsr-log-on-disk-{}", std::process::id()));
     fs::create_dir_all(&directory)?;
     assert_eq!(set_and_count(&directory, "hello").await?, (Reply::Nil, Reply::Int(1)));
-    // Every replica is gone. What is left is three files.
+    // All replicas have stopped. Only their three files remain.
     assert_eq!(set_and_count(&directory, "again").await?, (Reply::Bulk("hello".into()), Reply::Int(2)));
-    // A crash in the middle of a write leaves half a line: it was never reported as durable, so nobody misses it.
+    // A crash during a write leaves half a line. That write was never acknowledged, so nothing is lost.
     let torn = directory.join("replica-0.log");
     OpenOptions::new().append(true).open(&torn)?.write_all(b"0123456789abcdef {\"rec")?;
     assert_eq!(set_and_count(&directory, "still").await?, (Reply::Bulk("again".into()), Reply::Int(3)));
-    // Damage inside of the log is refused, with what to do.
+    // Damage in the middle of the log is an error that says what to do.
     let text = fs::read_to_string(&torn)?.replacen("\"reset\":false", "\"reset\":true ", 1);
     fs::write(&torn, text)?;
     let error = set_and_count(&directory, "never").await.expect_err("the line does not match its checksum");
-    println!("as it should: {error}");
+    println!("refused, as expected: {error}");
     fs::remove_dir_all(&directory)?;
     Ok(())
 }

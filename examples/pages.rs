@@ -1,4 +1,4 @@
-//! What the pages show is what is compiled: the guide's blocks of code, the figures of the README, and where links lead.
+//! Checks that the code in the docs is the code that is compiled, and that all links have a target.
 use std::{
     collections::BTreeMap,
     fs,
@@ -29,11 +29,32 @@ fn files(directory: &Path, ending: &str) -> Vec<PathBuf> {
     found
 }
 
-/// The targets of a page's links, without their fragments; those to elsewhere left out.
-fn links(page: &str) -> Vec<&str> {
+/// Returns the targets of a page's links within the repository, each as a path and a fragment.
+fn links(page: &str) -> Vec<(&str, &str)> {
     let targets = page.split("](").skip(1).filter_map(|rest| rest.split(')').next());
-    let targets = targets.filter(|target| !target.contains("://"));
-    targets.filter_map(|target| target.split('#').next()).filter(|target| !target.is_empty()).collect()
+    let local = targets.filter(|target| !target.contains("://"));
+    local.map(|target| target.split_once('#').unwrap_or((target, ""))).collect()
+}
+
+/// Returns the lines of a page that are outside its code blocks.
+fn prose(page: &str) -> impl Iterator<Item = &str> {
+    page.split("```").step_by(2).flat_map(str::lines)
+}
+
+/// Returns the fragments that link to the headings of a page.
+fn anchors(page: &str) -> Vec<String> {
+    let headings = prose(page).filter(|line| line.starts_with('#'));
+    let anchor = |heading: &str| {
+        let text = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+        text.chars().filter(|letter| letter.is_alphanumeric() || "-_".contains(*letter)).collect()
+    };
+    headings.map(anchor).collect()
+}
+
+fn all_pages() -> Vec<PathBuf> {
+    let mut pages = files(&root().join("docs"), ".md");
+    pages.extend(["README.md", "CHANGELOG.md"].map(|name| root().join(name)));
+    pages
 }
 
 /// What stands between ```rust and ```.
@@ -42,7 +63,8 @@ fn rust_blocks(page: &str) -> Vec<&str> {
     blocks.map(|rest| rest.split("```").next().expect("a block has an end")).collect()
 }
 
-/// Whether all lines of `block` are in `source`, in this order, others between them: for a file that grows from chapter to chapter.
+/// Whether all lines of `block` are in `source`, in this order, others between them: for a file that grows
+/// from chapter to chapter.
 fn grows_into(block: &str, source: &str) -> bool {
     let mut lines = source.lines();
     block.lines().all(|line| lines.any(|other| other == line))
@@ -61,7 +83,7 @@ fn the_guide_shows_programs_that_are_compiled_and_all_of_them() {
         let page = read(&path);
         let linked: Vec<_> = links(&page)
             .into_iter()
-            .filter_map(|link| path.with_file_name(link).canonicalize().ok())
+            .filter_map(|(link, _)| path.with_file_name(link).canonicalize().ok())
             .collect();
         for block in rust_blocks(&page) {
             let shown = programs.iter().find(|(source, program)| {
@@ -106,12 +128,26 @@ fn the_chapter_on_tcp_shows_what_is_compiled() {
 }
 
 #[test]
-fn links_lead_somewhere() {
-    let mut pages = files(&root().join("docs"), ".md");
-    pages.push(root().join("README.md"));
-    for path in pages {
-        for link in links(&read(&path)) {
-            assert!(path.with_file_name(link).exists(), "{} links to {link}", path.display());
+fn links_lead_to_files_and_headings_that_exist() {
+    let mut broken = Vec::new();
+    for path in all_pages() {
+        for (link, fragment) in links(&read(&path)) {
+            let target = if link.is_empty() { path.clone() } else { path.with_file_name(link) };
+            let has_heading = || anchors(&read(&target)).iter().any(|anchor| anchor == fragment);
+            if !(target.exists() && (fragment.is_empty() || has_heading())) {
+                broken.push(format!("{} links to {link}#{fragment}", path.display()));
+            }
         }
+    }
+    assert!(broken.is_empty(), "{broken:#?}");
+}
+
+#[test]
+fn the_index_lists_every_page() {
+    let index = read(root().join("docs/README.md"));
+    for path in files(&root().join("docs"), ".md") {
+        let name = path.file_name().and_then(|name| name.to_str()).expect("the name is text");
+        let is_chapter = path.parent().is_some_and(|parent| parent.ends_with("guide"));
+        assert!(is_chapter || name == "README.md" || index.contains(&format!("({name})")), "{name}");
     }
 }

@@ -1,4 +1,4 @@
-//! What the documentation promises about the examples.
+//! Checks what the documentation says about the examples.
 mod pages;
 
 /// Lines that are neither blank nor a comment.

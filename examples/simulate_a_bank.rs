@@ -1,4 +1,5 @@
-//! A bank whose total never changes, on five replicas that crash, are cut off and lose messages; one seed is one such life.
+//! Simulates a bank on five replicas with crashes, partitions and lost messages, and checks that its total
+//! never changes.
 //!
 //! `cargo run -p vsr-examples --example simulate_a_bank`
 use vsr_actor::{linearizability::Model, prelude::*};
@@ -54,7 +55,7 @@ impl StateMachine for Bank {
     }
 }
 
-/// What clients may believe: one bank, one transfer after the other.
+/// The model: one bank that executes one transfer at a time.
 struct OneBank;
 
 impl Model for OneBank {
@@ -90,6 +91,6 @@ fn main() -> Result<(), Failure> {
             .run()?;
         println!("{name:8} {report}");
     }
-    println!("and no coin was lost or made");
+    println!("no coin was lost or created");
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! Replicas that fall and come back by themselves: three under a supervisor, on a machine that fails now and then for no fault of the
-//! operation. The program's own token shuts them down in order.
+//! A supervisor restarts three replicas that fail now and then, and shuts them down when a token is
+//! cancelled.
 //!
 //! `cargo run -p vsr-examples --example supervised`
 use std::sync::{
@@ -11,7 +11,7 @@ use tokio_stream::StreamExt;
 use tokio_util::sync::CancellationToken;
 use vsr_actor::{Child, OpNumber, Restart, Supervisor, prelude::*};
 
-/// How often the machine will fail yet: no part of the replicated state, so it does not come back with it.
+/// How many more failures to inject. It is not replicated, so a restart does not reset it.
 #[derive(Clone, Default)]
 struct Weather(Arc<AtomicU32>);
 
@@ -40,7 +40,7 @@ impl StateMachine for Counter {
 
 const STORMS: u64 = 4;
 
-/// Waits until a child has caught up, in this life or the next.
+/// Waits until a child has caught up, even across restarts.
 async fn stands(child: &Child<Counter>, op: OpNumber) {
     let mut lives = child.handles();
     while let Some(replica) = lives.next().await {
@@ -67,7 +67,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut children = Vec::new();
     for id in cluster.ids().to_vec() {
         let cluster = cluster.clone();
-        // Called for each start: here it is the cluster that keeps the log, with replicas of their own it would be a disk.
+        // Called for each start. Here the cluster keeps the log; a standalone replica would reopen its
+        // directory.
         let start = move || {
             let cluster = cluster.clone();
             async move { cluster.running(id).await }
@@ -78,7 +79,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     let counter = cluster.client();
     for storm in 1..=STORMS {
-        // Each child is given up by its sixth fall within a minute: these are fewer.
+        // The supervisor gives up at a child's sixth failure within a minute, and these are fewer.
         weather.0.store(1, Ordering::Relaxed);
         let total = counter.request(1).await?; // one replica falls over it, the others answer
         assert_eq!(total, storm);
@@ -86,12 +87,12 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
             stands(child, counter.token().op()).await;
         }
         let falls = children.iter().map(|child| child.restarts()).sum::<u64>();
-        println!("{total} counted, {falls} falls so far, all stand");
+        println!("total {total}, {falls} failures so far, all replicas are up");
         assert_eq!(falls, storm);
     }
     for child in &children {
         let error = child.last_error().map(|error| error.to_string());
-        println!("{} fell {} times; at last: {error:?}", child.name(), child.restarts());
+        println!("{} was restarted {} times; last error: {error:?}", child.name(), child.restarts());
     }
     assert_eq!(counter.read_linearizable(|counter| counter.total).await?, STORMS);
 

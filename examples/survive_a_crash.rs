@@ -1,4 +1,5 @@
-//! Eight writers keep writing while the primary is crashed and restarted three times; at the end every write is there exactly once.
+//! Eight writers keep writing while the primary crashes and restarts three times. Each write is executed
+//! exactly once.
 //!
 //! `cargo run -p vsr-examples --example survive_a_crash`
 use std::time::{Duration, Instant};
@@ -24,7 +25,7 @@ const CRASHES: usize = 3;
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut config = Config::default();
-    // Five times faster than the default, so that the story is short.
+    // Five times faster than the default, to keep the example short.
     config.heartbeat_interval = Duration::from_millis(20);
     config.heartbeat_timeout = Duration::from_millis(100);
     let cluster = Cluster::builder(3, Counter::default).config(config).start().await?;
@@ -51,7 +52,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         let primary = cluster.primary().await?;
         println!("{primary} is primary: crash it");
         cluster.crash(primary).await?;
-        // Answered by the replica that takes over.
+        // The new primary answers this.
         let total = counter.request(0).await?;
         println!("{} took over at {total}; restart {primary}", cluster.primary().await?);
         cluster.restart(primary).await?;

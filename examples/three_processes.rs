@@ -1,4 +1,5 @@
-//! Three processes, each with a directory: in three terminals, `cargo run -p vsr-examples --example three_processes -- 0`, `-- 1`, `-- 2`.
+//! The counter as three processes with a directory each. Run
+//! `cargo run -p vsr-examples --example three_processes -- ID` in three terminals, with the ids 0, 1 and 2.
 use std::{env, io::*, iter, process::*, sync::mpsc, thread, time::Duration};
 use vsr_actor::{ReplicaBuilder, ReplicaId, StaticAddresses, Tcp, TcpConfig, prelude::*};
 
@@ -29,7 +30,7 @@ async fn main() -> std::result::Result<(), Box<dyn std::error::Error>> {
     Ok(counter.join().await?)
 }
 
-/// Without an argument: all three, until each has said something, or one has ended without a word.
+/// Starts all three, and waits until each has printed a line or one has exited.
 fn start_all() -> std::result::Result<(), Box<dyn std::error::Error>> {
     let run = |id: i32| Command::new(env::current_exe()?).arg(format!("{id}")).stdout(Stdio::piped()).spawn();
     let mut all = (0..3).map(run).collect::<Result<Vec<_>>>()?;

@@ -1,4 +1,4 @@
-//! Chapter 10: the bank of the second month.
+//! Chapter 10: the bank with a second currency.
 use std::collections::BTreeMap;
 use vsr_actor::prelude::*;
 

@@ -1,5 +1,5 @@
-//! Chapter 9: three branches of the bank, each a process with a directory and a port of its own. `cargo run -p vsr-examples --example
-//! guide_9` starts all three, kills them, and starts them again.
+//! Chapter 9: three branches of the bank, each a process with its own directory and port.
+//! `cargo run -p vsr-examples --example guide_9` starts, kills and restarts them.
 #![expect(dead_code, unreachable_pub, reason = "the bank of the other chapters, as it is there")]
 mod bank;
 mod process;
@@ -53,14 +53,14 @@ async fn main() -> Result<(), Box<dyn Error>> {
     assert_eq!(branches[0].say("Ada 500").await?, "Ada has 500");
 
     for branch in &mut branches {
-        branch.0.kill().await?; // all of them at once, without a word
+        branch.0.kill().await?; // SIGKILL
     }
     let mut branches = all(&data)?;
     assert_eq!(branches[1].say("Ada 20").await?, "Ada has 520");
     println!("chapter 9: Ada has 520");
 
     for mut branch in branches {
-        drop(branch.0.stdin.take()); // the end of its input: it leaves in order
+        drop(branch.0.stdin.take()); // ends its input, so it shuts down
         assert!(branch.0.wait().await?.success());
     }
     Ok(std::fs::remove_dir_all(&data)?)

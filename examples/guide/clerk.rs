@@ -6,7 +6,7 @@ use vsr_actor::prelude::*;
 #[derive(Default, Serialize, Deserialize)]
 pub struct Plan {
     bank: Bank,
-    /// By the replicated time at which they are due, in nanoseconds since 1970.
+    /// Keyed by the replicated time when they are due, in nanoseconds since 1970.
     orders: BTreeMap<u64, Vec<Operation>>,
 }
 
@@ -19,7 +19,7 @@ pub enum Order {
 #[derive(Default)]
 pub struct Clerk {
     plan: Plan,
-    /// Beside the replicated state.
+    /// Local to this replica.
     rate: Option<u32>,
     looks: u32,
     waiting: Vec<(Until, ReplyToken<u64>)>,
@@ -39,7 +39,7 @@ impl StateMachine for Clerk {
                 self.plan.orders.entry(due).or_default().push(operation);
             }
         }
-        self.answer_who_waits();
+        self.answer_waiting();
     }
 
     fn next_tick(&self) -> Option<u64> {
@@ -52,12 +52,12 @@ impl StateMachine for Clerk {
                 self.plan.bank.apply(operation);
             }
         }
-        self.answer_who_waits();
+        self.answer_waiting();
     }
 }
 
 impl Snapshot for Clerk {
-    delegate_snapshot!(plan, after_restore = Self::answer_who_waits);
+    delegate_snapshot!(plan, after_restore = Self::answer_waiting);
 }
 
 #[derive(Clone)]
@@ -74,7 +74,7 @@ impl VsrServer for Clerk {
 }
 
 async fn ask_the_central_bank() -> Rate {
-    // In life: a request to another service.
+    // A real program would call another service here.
     Rate(2)
 }
 
@@ -92,7 +92,7 @@ impl HandleInfo<Look> for Clerk {
     }
 }
 
-/// Answered when Bob has so much.
+/// Answered once Bob has this many cents.
 pub struct Until(u64);
 
 impl HandleCall<Until> for Clerk {
@@ -100,13 +100,13 @@ impl HandleCall<Until> for Clerk {
 
     fn handle_call(&mut self, until: Until, from: ReplyToken<u64>, _: &mut Context<Self>) -> Next {
         self.waiting.push((until, from));
-        self.answer_who_waits();
+        self.answer_waiting();
         Next::Wait
     }
 }
 
 impl Clerk {
-    fn answer_who_waits(&mut self) {
+    fn answer_waiting(&mut self) {
         let has = self.plan.bank.balance("Bob");
         for (_, from) in self.waiting.extract_if(.., |(until, _)| until.0 <= has) {
             from.reply(has);
@@ -114,7 +114,7 @@ impl Clerk {
     }
 }
 
-/// Answered with what this replica's clerk has seen.
+/// Answered with this replica's local state.
 pub struct Report;
 
 impl HandleCall<Report> for Clerk {

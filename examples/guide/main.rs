@@ -1,4 +1,4 @@
-//! The program of the guide, from its second chapter on: `cargo run -p vsr-examples --example guide`. The pages are in `docs/guide`.
+//! Chapters 2 to 8 of `docs/guide`. Run it with `cargo run -p vsr-examples --example guide`.
 #![expect(unreachable_pub, reason = "the reader types `pub`, and gets no such warning")]
 mod bank;
 mod clerk;

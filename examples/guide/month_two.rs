@@ -1,5 +1,5 @@
-//! Chapter 10: the branches of chapter 9 get a new program, one after the other, while customers pay in. `cargo build -p vsr-examples --examples`
-//! builds both programs, `cargo run -p vsr-examples --example guide_10` upgrades.
+//! Chapter 10: a rolling upgrade of the branches of chapter 9. Build both binaries with
+//! `cargo build -p vsr-examples --examples`, and run `cargo run -p vsr-examples --example guide_10`.
 #![expect(unreachable_pub, reason = "the reader types `pub`, and gets no such warning")]
 mod bank_in_two_currencies;
 mod process;
@@ -47,11 +47,11 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let start = |program, id| Process::start(program, id, &data);
     let mut branches = IDS.into_iter().map(|id| start(&old, id)).collect::<Result<Vec<_>, _>>()?;
 
-    assert_eq!(branches[0].say("Ada 1").await?, "Ada has 1"); // by now all three are there
+    assert_eq!(branches[0].say("Ada 1").await?, "Ada has 1"); // all three have started
     let mut paid = 1;
     for id in IDS {
         let mut leaving = branches.remove(0);
-        drop(leaving.0.stdin.take()); // the end of its input: it hands over, and leaves
+        drop(leaving.0.stdin.take()); // ends its input, so it hands over and exits
         for customer in 0..100 {
             paid += 1;
             branches[customer % 2].say("Ada 1").await?;

@@ -1,10 +1,10 @@
-//! Chapters 9 and 10: a branch in a process of its own.
+//! Chapters 9 and 10: runs a branch as a child process.
 use std::{error::Error, path::Path, process::Stdio};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 use vsr_actor::ReplicaId;
 
-/// A branch in a process of its own, and what it prints.
+/// A branch's process and its output.
 pub struct Process(pub Child, Lines<BufReader<ChildStdout>>);
 
 impl Process {
@@ -19,6 +19,6 @@ impl Process {
     pub async fn say(&mut self, line: &str) -> Result<String, Box<dyn Error>> {
         let input = self.0.stdin.as_mut().ok_or("no input")?;
         input.write_all(format!("{line}\n").as_bytes()).await?;
-        Ok(self.1.next_line().await?.ok_or("it has ended")?)
+        Ok(self.1.next_line().await?.ok_or("the process has exited")?)
     }
 }

@@ -1,4 +1,4 @@
-//! Chapter 2: what a reply promises, and what an error says.
+//! Chapter 2: replies, errors and reads.
 use crate::bank::{Bank, Receipt, deposit, transfer};
 use std::{error::Error, time::Duration};
 use vsr_actor::{Outcome, Verdict, prelude::*};
@@ -13,12 +13,12 @@ pub async fn run() -> Result<(), Box<dyn Error>> {
     let primary = cluster.primary().await?;
     let (paid, crashed) = tokio::join!(bank.request(transfer("Ada", "Bob", 200)), cluster.crash(primary));
     crashed?;
-    assert_eq!(paid?, Receipt::Balance(200)); // once, whichever of the two came first
+    assert_eq!(paid?, Receipt::Balance(200)); // once, whether or not the crash came first
 
     let network_is_down = cluster.rule(|_from, _to, _message| Verdict::Drop);
     let hasty = bank.with_deadline(Duration::from_millis(50));
     let asked = hasty.request(deposit("Ada", 1)).await;
-    let Err(error) = asked else { panic!("nobody could confirm it: {asked:?}") };
+    let Err(error) = asked else { panic!("no replica could confirm it: {asked:?}") };
     println!("chapter 2: {error} ({:?})", error.outcome());
 
     drop(network_is_down);

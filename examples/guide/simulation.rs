@@ -5,7 +5,7 @@ use vsr_test::{Failure, Faults, Prng, Simulation};
 
 const NAMES: [&str; 3] = ["Ada", "Bob", "Eve"];
 
-/// What clients ask for.
+/// Returns a random operation.
 fn anything(random: &mut Prng, _client: usize) -> Operation {
     let cents = random.range(1, 100) as u32;
     match random.below(3) {
@@ -14,7 +14,7 @@ fn anything(random: &mut Prng, _client: usize) -> Operation {
     }
 }
 
-/// What clients may believe: one bank, one operation after the other.
+/// One bank that executes one operation at a time.
 struct OneBank;
 
 impl Model for OneBank {

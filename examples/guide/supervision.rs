@@ -1,4 +1,4 @@
-//! Chapter 5: replicas that come back by themselves, and an orderly end.
+//! Chapter 5: automatic restarts and graceful shutdown.
 use crate::bank::{Bank, Receipt, deposit};
 use std::{error::Error, sync::Arc};
 use tokio::task::JoinSet;
@@ -25,10 +25,10 @@ pub async fn run() -> Result<(), Box<dyn Error>> {
     bank.request(deposit("Ada", 500)).await?;
 
     let primary = cluster.primary().await?;
-    let mut lives = children[primary.0 as usize].handles();
-    lives.next().await.expect("it lives");
+    let mut handles = children[primary.0 as usize].handles();
+    handles.next().await.expect("it is running");
     cluster.crash(primary).await?;
-    let again = lives.next().await.expect("it is started again");
+    let again = handles.next().await.expect("it is restarted");
     println!("chapter 5: {} is back", again.id());
     assert_eq!(bank.request(deposit("Ada", 20)).await?, Receipt::Balance(520));
 

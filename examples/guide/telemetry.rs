@@ -1,4 +1,4 @@
-//! Chapter 6: what happens inside, told to whoever wants to know.
+//! Chapter 6: events and observers.
 use crate::bank::{Bank, deposit};
 use std::error::Error;
 use tokio::sync::mpsc;
@@ -9,7 +9,7 @@ use vsr_actor::{
     prelude::*,
 };
 
-/// Tells an operator who leads, and for how long somebody did.
+/// Reports which replica is the primary, and for how long it was.
 struct Leaders(mpsc::UnboundedSender<String>);
 
 impl Observer for Leaders {
@@ -28,7 +28,7 @@ impl Observer for Leaders {
     }
 }
 
-/// Tells a developer which callback held up its replica.
+/// Reports callbacks that block their replica.
 fn slow(record: &Record<'_>) {
     if let Event::CallbackSlow { callback, duration, .. } = record.event {
         println!("{}: {callback} took {duration:?}", record.common.node_id);
@@ -38,14 +38,14 @@ fn slow(record: &Record<'_>) {
 pub async fn run() -> Result<(), Box<dyn Error>> {
     tracing_subscriber::fmt().with_env_filter(EnvFilter::from_default_env()).init();
 
-    let (tell, mut news) = mpsc::unbounded_channel();
-    let cluster = Cluster::builder(3, Bank::default).observer(Leaders(tell)).observer(slow).start().await?;
+    let (sender, mut news) = mpsc::unbounded_channel();
+    let cluster = Cluster::builder(3, Bank::default).observer(Leaders(sender)).observer(slow).start().await?;
     cluster.client().request(deposit("Ada", 500)).await?;
-    println!("chapter 6: {}", news.recv().await.expect("somebody leads"));
+    println!("chapter 6: {}", news.recv().await.expect("there is a primary"));
 
     cluster.handle(cluster.primary().await?)?.shutdown().await?; // hands over
     for _ in 0..2 {
-        println!("chapter 6: {}", news.recv().await.expect("somebody else leads"));
+        println!("chapter 6: {}", news.recv().await.expect("there is a new primary"));
     }
     Ok(cluster.shutdown().await?)
 }

@@ -5,9 +5,9 @@ use vsr_actor::{CallError, prelude::*};
 
 #[derive(Default)]
 pub struct Teller {
-    /// Replicated: equal on all replicas.
+    /// Replicated: the same on all replicas.
     bank: Bank,
-    /// Beside it: this replica's own.
+    /// Local to this replica.
     waiting: Vec<Waiting>,
     visitors: u64,
 }
@@ -18,7 +18,7 @@ struct Waiting {
 }
 
 impl Snapshot for Teller {
-    delegate_snapshot!(bank, after_restore = Self::answer_who_waits);
+    delegate_snapshot!(bank, after_restore = Self::answer_waiting);
 }
 
 impl StateMachine for Teller {
@@ -27,7 +27,7 @@ impl StateMachine for Teller {
 
     fn handle_commit(&mut self, _commit: &Commit, operation: Operation) -> Receipt {
         let receipt = self.bank.apply(operation);
-        self.answer_who_waits();
+        self.answer_waiting();
         receipt
     }
 }
@@ -43,7 +43,7 @@ impl HandleCall<Operation> for Teller {
     }
 }
 
-/// A call that is answered at once.
+/// A call that is answered immediately.
 pub struct Visitors;
 
 impl HandleCall<Visitors> for Teller {
@@ -55,7 +55,7 @@ impl HandleCall<Visitors> for Teller {
     }
 }
 
-/// A call that is answered later: when somebody has saved so much.
+/// A call that is answered later, once the account holds this many cents.
 pub struct Savings {
     name: String,
     cents: u64,
@@ -66,13 +66,13 @@ impl HandleCall<Savings> for Teller {
 
     fn handle_call(&mut self, wanted: Savings, from: ReplyToken<u64>, _: &mut Context<Self>) -> Next {
         self.waiting.push(Waiting { wanted, from });
-        self.answer_who_waits();
+        self.answer_waiting();
         Next::Wait
     }
 }
 
 impl Teller {
-    fn answer_who_waits(&mut self) {
+    fn answer_waiting(&mut self) {
         let bank = &self.bank;
         let rich = |waiting: &mut Waiting| bank.balance(&waiting.wanted.name) >= waiting.wanted.cents;
         for Waiting { wanted, from } in self.waiting.extract_if(.., rich) {
@@ -81,7 +81,7 @@ impl Teller {
     }
 }
 
-/// A cast: nobody waits for it.
+/// A cast: the sender expects no answer.
 pub struct Visit;
 
 impl HandleCast<Visit> for Teller {
@@ -91,7 +91,7 @@ impl HandleCast<Visit> for Teller {
     }
 }
 
-/// An info: something that happened.
+/// An info: an event that the actor reacts to.
 pub struct ClosingTime;
 
 impl HandleInfo<ClosingTime> for Teller {
@@ -120,7 +120,7 @@ pub async fn run() -> Result<(), Box<dyn Error>> {
     assert_eq!(there.server().call(Visitors).await?, 0); // not replicated
 
     teller.info(ClosingTime).await?;
-    here.join().await?; // it has handed over and ended
+    here.join().await?; // it has handed over and stopped
     assert_eq!(teller.call(Visitors).await, Err(CallError::Stopped));
     assert_eq!(there.server().call(deposit("Ada", 1)).await?, Receipt::Balance(801));
     Ok(branch.shutdown().await?)

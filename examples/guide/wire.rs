@@ -1,4 +1,4 @@
-//! Chapter 7: a transport and replies of one's own.
+//! Chapter 7: a custom transport, and custom replies.
 use crate::bank::{Bank, Operation, Receipt, deposit, transfer};
 use std::error::Error;
 use tokio::sync::mpsc;
@@ -8,7 +8,7 @@ type Letters = mpsc::Sender<Vec<u8>>;
 
 pub struct Branch {
     bank: Bank,
-    /// One wire to each replica, in the order of their ids.
+    /// One channel to each replica, ordered by id.
     peers: Vec<Letters>,
     /// Where receipts are printed.
     printer: mpsc::UnboundedSender<String>,
@@ -17,7 +17,7 @@ pub struct Branch {
 impl VsrServer for Branch {
     fn send_vsr(&mut self, to: ReplicaId, message: Message, _: &mut dyn Transport) {
         let letter = message.encode().to_vec();
-        let _ = self.peers[to.0 as usize].try_send(letter); // no room: lost
+        let _ = self.peers[to.0 as usize].try_send(letter); // dropped if the channel is full
     }
 
     fn send_reply(

@@ -1,1 +1,1 @@
-//! The examples are the files beside this directory; this library holds nothing.
+//! An empty library. The examples are the files in the parent directory.

@@ -1,7 +1,8 @@
-//! A replicated counter whose replicas talk JSON over HTTP: a transport of one's own, complete.
+//! A replicated counter with a complete custom transport: JSON over HTTP.
 //!
-//! - [`transport`] sends: [`Peers`](transport::Peers) is the `Transport`, and the route `POST /vsr` takes in.
-//! - [`node`] is one replica with its server: `POST /request` adds to the counter, `GET /status` tells how the replica is.
+//! - [`transport`] sends messages with [`Peers`](transport::Peers), and receives them at `POST /vsr`.
+//! - [`node`] is one replica with its server. `POST /request` adds to the counter, and `GET /status` returns
+//!   the replica's status.
 
 pub mod node;
 pub mod transport;

@@ -1,6 +1,8 @@
-//! `vsr-http` starts three replicas on loopback, asks each, kills one, and goes on: it runs to its end. `vsr-http ID ADDRESS…` is one
-//! replica, number ID of those at the addresses; start one for each, and `curl -d 5 -H 'content-type: application/json'
-//! http://ADDRESS/request` adds 5.
+//! Without arguments, `vsr-http` starts three replicas on loopback, sends each a request, kills one, and
+//! sends more requests.
+//!
+//! `vsr-http ID ADDRESS…` runs one replica, which listens on the address at position ID. Then `curl -d 5 -H
+//! 'content-type: application/json' http://ADDRESS/request` adds 5.
 
 use axum::{body::Bytes, http::Request};
 use http_body_util::{BodyExt, Full};
@@ -21,7 +23,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let own = addresses
         .iter()
         .find(|(other, _)| *other == id)
-        .ok_or("the id is the place of an address in the list")?;
+        .ok_or("the id must be the position of an address in the list")?;
     println!("replica {} at http://{}", id.0, own.1);
     Node::start(id, TcpListener::bind(own.1).await?, &addresses).await?.join().await
 }
@@ -53,7 +55,7 @@ async fn story() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Asks over HTTP, as any client would, and checks the answer.
+/// Sends a request over HTTP and checks the reply.
 async fn add(at: SocketAddr, number: i64, total: i64) -> Result<String, Box<dyn Error>> {
     let request = Request::post(format!("http://{at}/request"))
         .header("content-type", "application/json")

@@ -13,7 +13,7 @@ use std::{error::Error, io, net::SocketAddr};
 use tokio::{net::TcpListener, sync::oneshot, task::JoinSet};
 use vsr_actor::{Client, Handle, ReplicaBuilder, ReplicaId, prelude::*, vsr_core::Status};
 
-/// What is replicated.
+/// The replicated state.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Counter {
     total: i64,
@@ -28,8 +28,8 @@ impl StateMachine for Counter {
     }
 }
 
-/// A replica that runs, and its server. Dropping it ends both without handing the view over: the server at once, the replica with the
-/// last connection, which is told to close.
+/// A running replica and its server. Dropping it stops the server immediately, and aborts the replica once
+/// the last connection has closed.
 #[derive(Debug)]
 pub struct Node {
     replica: Handle<Counter>,
@@ -37,7 +37,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// Starts replica `id` of those at `addresses`. It listens before it speaks.
+    /// Starts replica `id`. It listens before it sends anything.
     pub async fn start(
         id: ReplicaId,
         listener: TcpListener,
@@ -54,26 +54,26 @@ impl Node {
         Ok(Self { replica, server })
     }
 
-    /// Stops in good order: the replica hands its view over, then the server ends.
+    /// Shuts down gracefully: first the replica, which hands over if it is the primary, and then the server.
     pub async fn shutdown(self) -> Result<(), Box<dyn Error>> {
         self.replica.shutdown().await?;
         Ok(self.server.shutdown().await?)
     }
 
-    /// Ends when the server does: never, unless it fails.
+    /// Waits until the server fails.
     pub async fn join(self) -> Result<(), Box<dyn Error>> {
         Ok(self.server.join().await?)
     }
 }
 
-/// What the replica's clients use.
+/// Returns the routes for clients.
 fn routes(replica: &Handle<Counter>) -> Router {
     Router::new()
         .route("/request", post(request).with_state(replica.client()))
         .route("/status", get(status).with_state(replica.clone()))
 }
 
-/// Adds a number. The client forwards to the primary, tries again, and has everything executed at most once.
+/// Adds a number. The `Client` handles forwarding and retries, and executes the request at most once.
 async fn request(State(client): State<Client<Counter>>, Json(add): Json<i64>) -> Response {
     match client.request(add).await {
         Ok(total) => Json(json!({ "total": total })).into_response(),
@@ -88,32 +88,32 @@ async fn status(State(replica): State<Handle<Counter>>) -> Json<Status> {
     Json(replica.status().protocol)
 }
 
-/// An HTTP server that ends with its connections.
+/// An HTTP server that closes its connections when it stops.
 #[derive(Debug)]
 pub struct Server {
     stop: Option<oneshot::Sender<()>>,
-    /// One task; aborted if it is not joined.
+    /// The server's task, which is aborted on drop.
     task: JoinSet<io::Result<()>>,
 }
 
 impl Server {
-    /// Serves these routes from now on.
+    /// Starts serving `routes`.
     pub fn start(listener: TcpListener, routes: Router) -> Self {
         let (stop, stopped) = oneshot::channel();
-        // A sender that is dropped stops the server, too.
+        // Dropping the sender also stops the server.
         let stopped = async move { drop(stopped.await) };
         let mut task = JoinSet::new();
         task.spawn(async { axum::serve(listener, routes).with_graceful_shutdown(stopped).await });
         Self { stop: Some(stop), task }
     }
 
-    /// Lets requests under way end, and closes all connections.
+    /// Finishes the requests in flight, and closes all connections.
     pub async fn shutdown(mut self) -> io::Result<()> {
         drop(self.stop.take());
         self.join().await
     }
 
-    /// Ends when the server does.
+    /// Waits until the server stops.
     pub async fn join(mut self) -> io::Result<()> {
         self.task
             .join_next()

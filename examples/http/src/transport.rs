@@ -1,4 +1,4 @@
-//! Messages as JSON over HTTP: `POST /vsr` at the address of the replica they are for.
+//! Sends each message as JSON to `POST /vsr` at the address of its replica.
 
 use axum::{
     Json, Router,
@@ -16,14 +16,14 @@ use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 use tokio::{sync::mpsc, task::JoinSet, time::timeout};
 use vsr_actor::{Message, ReplicaId, Transport};
 
-/// Messages that wait for one peer; what comes on top is dropped, as networks do.
+/// How many messages may wait for one peer. Further ones are dropped.
 const QUEUE: usize = 1024;
 
-/// How long a peer may take for one message. The largest have some ten megabytes: time enough, and an end for a peer that hangs.
+/// The timeout for one message. It allows for the largest messages, which have tens of megabytes.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// The way to the other replicas. Each has a queue and a task of its own: one that is gone or hangs does not hold up the others.
-/// The tasks end when this is dropped.
+/// Sends messages to the other replicas. Each peer has its own queue and task, so one that hangs does not
+/// delay the others. Dropping this aborts the tasks.
 #[derive(Debug)]
 pub struct Peers {
     queues: BTreeMap<ReplicaId, mpsc::Sender<Message>>,
@@ -31,7 +31,7 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// The way to the replicas at these addresses.
+    /// Creates a transport to the replicas at these addresses.
     pub fn new(addresses: &[(ReplicaId, SocketAddr)]) -> Self {
         let mut tasks = JoinSet::new();
         let mut queues = BTreeMap::new();
@@ -47,13 +47,13 @@ impl Peers {
 impl Transport for Peers {
     fn send_vsr(&mut self, to: ReplicaId, message: Message) {
         if let Some(queue) = self.queues.get(&to) {
-            // Never waits. It is encoded on the peer's task, not on the replica's.
+            // This must not block, so the message is encoded on the peer's task.
             let _ = queue.try_send(message);
         }
     }
 }
 
-/// Posts one message after the other over a connection that is kept, and made again when it broke.
+/// Posts messages in order over one connection, and reconnects if it breaks.
 async fn post_all(address: SocketAddr, mut waiting: mpsc::Receiver<Message>) {
     let client: Client<HttpConnector, Full<Bytes>> = Client::builder(TokioExecutor::new()).build_http();
     while let Some(message) = waiting.recv().await {
@@ -62,18 +62,18 @@ async fn post_all(address: SocketAddr, mut waiting: mpsc::Receiver<Message>) {
             .header(CONTENT_TYPE, "application/json")
             .body(Full::from(body))
             .expect("an address makes a valid URI");
-        // Whether it arrived is the protocol's business: it sends again what matters.
+        // Errors are ignored, because the protocol resends what it needs.
         let _ = timeout(PATIENCE, client.request(request)).await;
     }
 }
 
-/// The route that takes in what the others post, and hands it to `deliver`.
+/// Returns the route that receives messages and passes them to `deliver`.
 pub fn route(deliver: impl Fn(Message) + Clone + Send + Sync + 'static) -> Router {
     let take = move |Json(message): Json<Message>| async move {
         deliver(message);
         StatusCode::NO_CONTENT
     };
-    // A message has up to `Limits::frame_bytes_max` bytes, about twice as many as JSON: the framework's limit of 2 MB would lose the
-    // largest ones each time.
+    // A message has up to `Limits::frame_bytes_max` bytes, and about twice that as JSON. axum's default limit
+    // of 2 MB would reject the largest ones every time.
     Router::new().route("/vsr", post(take)).layer(DefaultBodyLimit::max(80 << 20))
 }

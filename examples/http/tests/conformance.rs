@@ -1,4 +1,4 @@
-//! The transport keeps the duties of a transport, over real sockets.
+//! Runs the transport conformance suite over real sockets.
 
 use axum::{
     extract::Request,
