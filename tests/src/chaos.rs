@@ -1,5 +1,6 @@
-//! `vsr-test chaos`: replicas that are processes, on disks and behind sockets, and everything that happens to such. What their clients saw
-//! is checked: nothing acknowledged may be lost, and one machine must have been able to say what all of them said.
+//! The `vsr-test chaos` command, which injects faults into replica processes with real disks and sockets.
+//!
+//! It checks that no acknowledged write is lost, and that the clients' history is linearizable.
 
 mod disk;
 mod group;
@@ -34,19 +35,19 @@ use tokio::time::Instant;
 use verify::Verdict;
 use workload::{Clients, Workload};
 
-/// What is done to which replicas, and for how long.
+/// The command-line arguments of `vsr-test chaos`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Arguments {
-    /// How long clients work and things break. Fractions are allowed.
+    /// How long to run clients and inject faults, in minutes. Fractions are allowed.
     #[arg(long, default_value_t = 2.0)]
     minutes: f64,
-    /// The seed of the plan; drawn from the system's entropy if absent. The plan is the same then, but not the moments of a busy machine.
+    /// The seed of the fault plan. Random by default. A seed reproduces the plan, but not its exact timing.
     #[arg(long)]
     seed: Option<u64>,
-    /// How many replicas.
+    /// The number of replicas.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(3..=9))]
     replicas: u8,
-    /// How many clients, each with one operation under way.
+    /// The number of clients, each with one operation in flight.
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u8).range(1..))]
     clients: u8,
     /// Runs a careless operator instead of the network and disk faults. After each operation, every replica is stopped in turn and the
@@ -56,38 +57,42 @@ pub(crate) struct Arguments {
     /// With --operator: how the group is created. Drawn from the seed if absent.
     #[arg(long, value_enum, requires = "operator")]
     origin: Option<operator::Origin>,
-    /// In place of chaos: kills all processes at once so many times, under load, and measures how long they take to be back.
+    /// Instead of random faults, kills all processes at once TIMES times under load, and measures how long
+    /// recovery takes.
     #[arg(long, value_name = "TIMES")]
     kill_all: Option<u32>,
-    /// With --kill-all: so many operations are done before, and no snapshot is taken.
+    /// With --kill-all: the number of operations to execute first, without taking a snapshot.
     #[arg(long, requires = "kill_all", default_value_t = 0)]
     operations: u64,
-    /// The program; `vsr-kv` beside this program if absent.
+    /// The server binary. The default is `vsr-kv` in the directory of this binary.
     #[arg(long)]
     bin: Option<PathBuf>,
-    /// A former program, with which all replicas begin. While clients work it is replaced, one replica after the other; then the chaos begins.
+    /// An older server binary with which all replicas start. They are upgraded one at a time under load,
+    /// before the faults begin.
     #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["kill_all", "broken"])]
     upgrade_from: Option<PathBuf>,
-    /// Where the replicas keep their data and logs; a directory for temporary files if absent. It is removed if all went well.
+    /// The directory for the replicas' data and logs. The default is a temporary directory. It is removed
+    /// after a successful run.
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// Breaks the promise on purpose: succeeds if that is found.
+    /// Violates consistency on purpose. The command succeeds if the checks detect the violation.
     #[arg(long, value_enum, conflicts_with = "kill_all")]
     broken: Option<Broken>,
 }
 
-/// What is wrong on purpose.
+/// A deliberate violation of consistency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Broken {
-    /// All disks are put back to what they were some time ago.
+    /// All disks are rolled back to an earlier state.
     RolledBack,
-    /// Clients read what the replica at hand has, and take it for the latest.
+    /// Clients use stale reads, which are checked as if they were linearizable.
     StaleReads,
 }
 
-/// The longest rest of a client between two operations, in microseconds: what matters is what happens while things break, not how much.
+/// A client's longest pause between operations, in microseconds. Clients pause because the test needs
+/// coverage of the faults, not throughput.
 const REST_MAX: u64 = 20_000;
-/// Operations between two snapshots: few, so that many are taken, sent and damaged.
+/// The number of operations between snapshots. It is low so that many snapshots are taken, sent and damaged.
 const SNAPSHOT_INTERVAL: u64 = 2000;
 
 impl Arguments {
@@ -112,7 +117,7 @@ impl Arguments {
         let temporary = || std::env::temp_dir().join(format!("vsr-chaos-{seed}-{}", std::process::id()));
         let root = self.dir.clone().unwrap_or_else(temporary);
         if root.exists() {
-            return Err(format!("{} is there already: a run begins with nothing", root.display()).into());
+            return Err(format!("{} already exists: remove it, or choose another --dir", root.display()).into());
         }
         let problems = match self.kill_all {
             Some(times) => kill_all::run(&program, &root, &self, times, seed).await?,
@@ -125,7 +130,7 @@ impl Arguments {
         if self.broken.is_some() {
             println!(
                 "{}",
-                if problems.is_empty() { "FAILED: nobody noticed" } else { "found, as it should be" }
+                if problems.is_empty() { "FAILED: the violation was not detected" } else { "detected, as expected" }
             );
         }
         if problems.is_empty() || self.broken.is_some() {
@@ -177,9 +182,9 @@ impl Arguments {
         println!("{replicas} replicas of {}, seed {seed}, {:.1} minutes", program.display(), self.minutes);
         println!("network: a proxy in front of each replica; no privileges needed");
         match why_not {
-            None => println!("full disks: replicas {small:?} have a tmpfs of their own"),
+            None => println!("full disks: replicas {small:?} each use a small tmpfs"),
             Some(reason) => {
-                println!("full disks: left out, for a small file system cannot be mounted here: {reason}")
+                println!("full disks: skipped, because a small file system cannot be mounted here: {reason}")
             }
         }
         let disks: Vec<_> = group.small_disks.keys().copied().collect();
@@ -206,7 +211,7 @@ impl Arguments {
                     Err(problem) => problem,
                 }
             };
-            // The first problem is the end, also of the bad weather.
+            // The first problem ends the run, including the network faults.
             tokio::select! {
                 () = nemesis.run(&plan.faults, end) => {}
                 problem = storm => nemesis.fault_log.problems.push(problem),
@@ -236,7 +241,7 @@ impl Arguments {
         println!("processes and disks: {}", fault_log.counts);
         println!("network: {storms}; {} MiB carried", carried >> 20);
         println!(
-            "damaged files: {}, of them refused at the start and put back: {}",
+            "damaged files: {}; rejected at startup and restored: {}",
             fault_log.damages.iter().filter(|message| !message.starts_with(' ')).count(),
             fault_log.refused
         );
@@ -250,10 +255,10 @@ impl Arguments {
     }
 }
 
-/// How long a group of two programs works before the next replica is upgraded.
+/// How long a mixed-version group runs before the next replica is upgraded.
 const MIXED_FOR: Duration = Duration::from_secs(5);
 
-/// Restarts the replicas with another program, one after the other, as an operator would.
+/// Restarts the replicas with another binary, one at a time, as an operator would.
 async fn upgrade(group: &mut Group, program: &Path) -> Result<(), Box<dyn Error>> {
     for id in 0..group.replicas.len() {
         tokio::time::sleep(MIXED_FOR).await;
@@ -264,7 +269,7 @@ async fn upgrade(group: &mut Group, program: &Path) -> Result<(), Box<dyn Error>
     Ok(())
 }
 
-/// Puts the disks of all replicas back to what they were before: what was acknowledged since is gone.
+/// Rolls back the disks of all replicas, which loses the writes acknowledged in the meantime.
 async fn roll_back(group: &mut Group, time: Duration) -> Result<FaultLog, Box<dyn Error>> {
     for lasts in [time / 2, time / 2] {
         tokio::time::sleep(lasts).await;
@@ -289,7 +294,7 @@ fn beside_this_program() -> io::Result<PathBuf> {
         return Ok(path);
     }
     let text =
-        format!("there is no {}: cargo build --release -p vsr-kv, or name it with --bin", path.display());
+        format!("{} not found: run `cargo build --release -p vsr-kv`, or pass --bin", path.display());
     Err(io::Error::new(io::ErrorKind::NotFound, text))
 }
 

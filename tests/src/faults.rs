@@ -1,6 +1,8 @@
-//! What may break in a simulation.
+//! The faults that a simulation injects.
 
-/// What may break, and how much of it at most: each seed draws its own mix within these bounds. Single knobs are turned by
+/// The kinds of faults that a simulation may inject, and their maximum rates.
+///
+/// Each seed picks its own mix within these limits. To change one setting, use struct update syntax:
 /// `Faults { crashes: false, ..Faults::default() }`.
 ///
 /// ```
@@ -11,29 +13,33 @@
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Faults {
-    /// Replicas crash, one, some or all at once, also between two effects of a turn, and start again on their disks.
+    /// Replicas crash and restart from their disks. A crash can hit one, several or all replicas, and can
+    /// interrupt a replica between any two of its effects, such as a write and a send.
     pub crashes: bool,
-    /// Links between replicas are cut, in one direction or in both, and heal again.
+    /// Links between replicas fail in one or both directions, and later heal.
     pub partitions: bool,
-    /// Replicas stand still for a while and go on as if no time had passed; primaries are told to leave their view.
+    /// Replicas are suspended for a while and then resume. Primaries are also asked to step down.
     pub pauses: bool,
-    /// Clocks jump, stand still, and are set to another time of day.
+    /// Clocks jump, stop, or are set to a different time of day.
     pub clocks: bool,
-    /// At most so many of a thousand messages are lost.
+    /// The maximum number of lost messages per thousand.
     pub drops: u64,
-    /// At most so many of a thousand messages arrive twice.
+    /// The maximum number of duplicated messages per thousand.
     pub duplicates: u64,
-    /// At most so many of a thousand messages take far longer than those behind them.
+    /// The maximum number of messages per thousand that are delayed far longer than the others.
     pub delays: u64,
-    /// Disks take their time, stand still, fail, are full, rot, and now and then one is lost with all that was on it; and a crash
-    /// takes or tears what was not durable. Without it each write is durable at once; without `crashes` they are only slow.
+    /// Disks are slow, stall, fail, fill up, corrupt data, or are occasionally lost entirely. A crash loses
+    /// or tears the writes that were not yet durable.
+    ///
+    /// If this is `false`, every write is durable immediately. If `crashes` is `false`, disks are only slow.
     pub disk: bool,
-    /// Crashes, partitions and pauses come every so many heartbeat time-outs, or up to four times as rarely; 0 is taken for 1.
+    /// The shortest mean interval between crashes, partitions and pauses, in heartbeat timeouts. Most seeds
+    /// pick a mean of one to four times this value, and a few pick twenty times. 0 is treated as 1.
     pub every: u64,
 }
 
 impl Default for Faults {
-    /// Everything breaks, often enough that no replica is left alone for long.
+    /// Enables every kind of fault, at rates that affect each replica frequently.
     fn default() -> Self {
         Self {
             crashes: true,
@@ -50,7 +56,7 @@ impl Default for Faults {
 }
 
 impl Faults {
-    /// Nothing breaks. Messages still take different times, and overtake each other.
+    /// Returns settings without faults. Message latency still varies, so messages can be reordered.
     #[must_use]
     pub fn none() -> Self {
         Self {
@@ -66,13 +72,13 @@ impl Faults {
         }
     }
 
-    /// A bad day of a good data centre: something breaks now and then, and a few messages are lost.
+    /// Returns settings with occasional faults and little message loss.
     #[must_use]
     pub fn calm() -> Self {
         Self { drops: 5, duplicates: 5, delays: 2, every: 10, ..Self::default() }
     }
 
-    /// Twice as bad as the default.
+    /// Returns settings with twice the fault rates of the default.
     #[must_use]
     pub fn harsh() -> Self {
         Self { drops: 400, duplicates: 400, delays: 40, every: 1, ..Self::default() }

@@ -1,17 +1,22 @@
-//! [`Simulation`] tests a state machine of your own: replicas, disks, network and clients are simulated, all that happens is drawn
-//! from a seed, and a failure tells how to see it again. [`transport_conformance`](mod@transport_conformance) tests a transport of your own,
-//! [`storage_conformance`](mod@storage_conformance) a storage. Depend on this crate without default features, as a dev-dependency.
+//! Deterministic simulation and conformance tests for `vsr-actor`.
 //!
-//! The rest are the tests of the protocol, as a library: a world of simulated replicas, networks, disks and clients; checkers, one
-//! for each property; scenarios that read like stories; and the simulator itself.
+//! Add this crate as a dev-dependency, without default features. It tests three kinds of user code:
 //!
-//! - [`scenario`] runs a text: nothing happens in it but what the text says.
-//! - [`simulation`] runs a seed: everything may happen, and the checkers watch.
-//! - [`shrink`] makes a scenario of a seed that fails, as short as it gets.
-//! - [`rules`] lists the rules of the protocol and what proves each.
-//! - [`explore`] takes every step from every state of a small group, as far as memory allows.
-//! - [`marks`] counts the paths that both take, and explains those that neither takes.
-//! - [`mutants`] proves that both are alive: each rule of the protocol can be switched off, and then its scenario must fail.
+//! - [`Simulation`] runs your state machine on simulated replicas, disks, networks and clients. A seed
+//!   determines the whole run, so failures are reproducible.
+//! - [`transport_conformance`](mod@transport_conformance) tests a custom transport.
+//! - [`storage_conformance`](mod@storage_conformance) tests a custom storage.
+//!
+//! The other modules test the protocol itself. They share a simulated [`world`] of replicas, and [`checkers`]
+//! that verify its safety properties after every step.
+//!
+//! - [`scenario`] runs a script that specifies every event.
+//! - [`simulation`] runs random events and faults, generated from a seed.
+//! - [`shrink`] reduces a failing seed to a short scenario.
+//! - [`rules`] lists the rules of the protocol and the tests that cover them.
+//! - [`explore`] searches the states of a small group exhaustively, up to a memory limit.
+//! - [`marks`] measures which code paths the scenarios and simulations cover.
+//! - [`mutants`] checks the tests themselves: it disables a rule and expects that rule's scenario to fail.
 
 #![deny(missing_docs)]
 

@@ -1,4 +1,4 @@
-//! `vsr-test maelstrom`: plays Maelstrom to nodes of its kind, with what Maelstrom does to them.
+//! The `vsr-test maelstrom` command, a stand-in for Maelstrom that tests nodes which speak its protocol.
 
 mod harness;
 mod history;
@@ -21,53 +21,54 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Which nodes, and what is done to them.
+/// The command-line arguments of `vsr-test maelstrom`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Arguments {
-    /// How many runs.
+    /// The number of runs.
     #[arg(long, default_value_t = 20)]
     seeds: u64,
-    /// The seed of the first run; drawn from the system's entropy if absent.
+    /// The seed of the first run. Random by default.
     #[arg(long)]
     seed: Option<u64>,
-    /// How many nodes; may be given again.
+    /// The number of nodes. Repeat the option to test several group sizes.
     #[arg(long, default_values_t = [3_u8], value_parser = clap::value_parser!(u8).range(1..=9))]
     nodes: Vec<u8>,
-    /// Cuts nodes off from each other, again and again.
+    /// Partitions the network repeatedly.
     #[arg(long)]
     partition: bool,
-    /// How many clients, each with one request under way.
+    /// The number of clients, each with one request in flight.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u8).range(1..))]
     clients: u8,
-    /// How long clients work in each run.
+    /// How long clients send requests in each run, in seconds.
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
     /// Mean latency between nodes, in milliseconds.
     #[arg(long, default_value_t = 3)]
     latency: u64,
-    /// The program to test; `vsr-kv` beside this program if absent. It gets the arguments behind `--`, `maelstrom` and short time-outs
-    /// if there are none.
+    /// The node binary. The default is `vsr-kv` in the directory of this binary. It receives the arguments
+    /// after `--`, or by default `maelstrom` with short timeouts.
     #[arg(long)]
     bin: Option<PathBuf>,
     #[arg(last = true)]
     arguments: Vec<String>,
-    /// Tests nodes that are broken: succeeds if every run finds that they are.
+    /// Tests deliberately broken nodes. The command succeeds if every run detects the bug.
     #[arg(long, value_enum, conflicts_with = "bin")]
     broken: Option<Broken>,
-    /// Where to write the history of the first run that fails.
+    /// The file to write the history of the first failing run to.
     #[arg(long, value_name = "FILE")]
     history: Option<PathBuf>,
 }
 
-/// Of a hundred requests so many must be served, and one of each kind done: else a run means nothing.
+/// The percentage of requests that must be served for a run to be meaningful. At least one request of each
+/// kind must also succeed.
 const SERVED_PERCENT_MIN: u64 = 50;
 
-/// What came out of one run.
+/// The result of one run.
 struct Verdict {
     counts: Counts,
-    /// What is wrong apart from the history.
+    /// Problems other than linearizability violations.
     problems: Vec<String>,
-    /// Why the history is not that of registers, and the key it was found at.
+    /// The key whose history is not linearizable, and the reason.
     violation: Option<(u64, String)>,
     checked_in: Duration,
 }
@@ -77,7 +78,7 @@ fn judge(outcome: &Outcome) -> Verdict {
     let mut problems = outcome.problems.clone();
     for (what, ok) in [("read", counts.reads), ("write", counts.writes), ("compare-and-set", counts.swaps)] {
         if ok == 0 {
-            problems.push(format!("not one {what} was done"));
+            problems.push(format!("no {what} succeeded"));
         }
     }
     if counts.served_percent() < SERVED_PERCENT_MIN {
@@ -105,7 +106,7 @@ impl Arguments {
         let program = self.program()?;
         let first = self.seed.unwrap_or_else(crate::entropy);
         // Processes are scheduled as the system likes.
-        println!("seeds from {first}: the schedule of a run repeats with its seed, its outcome need not");
+        println!("seeds from {first}: a seed reproduces the schedule of a run, but not always its outcome");
         let head = [
             "seed",
             "nodes",
@@ -137,7 +138,7 @@ impl Arguments {
         Ok(all_well)
     }
 
-    /// One run: whether it came out as it must.
+    /// Performs one run, and returns whether it had the expected result.
     fn one(
         &self,
         program: &Program,
@@ -148,7 +149,7 @@ impl Arguments {
     ) -> Result<bool, Box<dyn Error>> {
         let mut harness = Harness::new(seed, settings);
         let mut processes = Processes::start(program, settings.nodes)
-            .map_err(|error| format!("{} does not start: {error}", program.path.display()))?;
+            .map_err(|error| format!("cannot start {}: {error}", program.path.display()))?;
         processes.drive(&mut harness);
         let outcome = harness.into_outcome();
         let verdict = judge(&outcome);
@@ -188,10 +189,10 @@ impl Arguments {
         Ok(sound)
     }
 
-    /// Everything that helps to understand a failure.
+    /// Prints the details of a failure.
     fn tell(&self, outcome: &Outcome, verdict: &Verdict, processes: &Processes) -> io::Result<()> {
         for (node, log) in processes.logs().iter().enumerate().filter(|(_, log)| !log.is_empty()) {
-            println!("the end of what n{node} logged:\n{log}");
+            println!("last log lines of n{node}:\n{log}");
         }
         if let Some((key, _)) = verdict.violation {
             println!("the history of key {key}:\n{}", history::table(&outcome.rows, Some(key)));
@@ -216,7 +217,7 @@ impl Arguments {
         let path = self.bin.clone().unwrap_or_else(beside);
         if !path.exists() {
             return Err(format!(
-                "{} is not there: cargo build --release -p vsr-kv, or name a program with --bin",
+                "{} not found: run `cargo build --release -p vsr-kv`, or pass --bin",
                 path.display()
             )
             .into());

@@ -1,6 +1,5 @@
-//! `vsr-test simulate` searches, `vsr-test mutants` proves that the tests are alive, `vsr-test scenario` tells a story;
-//! `vsr-test failover` and `vsr-test bench` measure; `vsr-test maelstrom` talks to nodes that are
-//! processes; `vsr-test chaos` breaks replicas that are processes on disks.
+//! The `vsr-test` binary, which runs the protocol's simulations, scenarios, mutation tests, fault injection
+//! on real processes, and measurements. See `vsr-test --help` for the commands.
 
 mod chaos;
 mod maelstrom;
@@ -29,7 +28,7 @@ use vsr_test::{
 };
 
 #[derive(Parser)]
-#[command(about = "Simulations, scenarios and mutants of the protocol")]
+#[command(about = "Runs simulations, scenarios, mutation tests and measurements of the protocol")]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -37,174 +36,178 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Runs seeds: anything may break, nothing may be wrong.
+    /// Runs simulations with random faults, and checks the protocol's properties after every step.
     Simulate {
-        /// How many.
+        /// The number of seeds to run.
         #[arg(long, default_value_t = 200)]
         seeds: u64,
-        /// The first one; drawn from the system's entropy if absent.
+        /// The first seed. Random by default, or 1 with --hashes.
         #[arg(long)]
         seed: Option<u64>,
-        /// How many replicas; each seed decides for itself if absent.
+        /// The number of replicas. By default each seed chooses.
         #[arg(long)]
         replicas: Option<usize>,
-        /// Every crash takes the log and leaves the record; each seed decides for itself if absent.
+        /// Makes every crash lose the log and keep only the replica's metadata. By default each seed chooses.
         #[arg(long)]
         view_durable: bool,
-        /// Any number of replicas may crash at once, even where that takes their logs; nobody waits for progress afterwards.
+        /// Lets any number of replicas lose their logs at once. The group is then not required to make
+        /// progress.
         #[arg(long)]
         too_many_losses: bool,
-        /// Whether members change, and lose their storages for good; each seed decides for itself if absent.
+        /// Whether to simulate reconfigurations and permanent loss of storage. By default each seed chooses.
         #[arg(long)]
         changes: Option<bool>,
-        /// Switches a rule off: see whether chance notices.
+        /// Disables a rule by the name of its switch, to test whether the simulation detects that.
         #[arg(long)]
         mutate: Option<String>,
-        /// Shows how often each path was taken.
+        /// Prints how often each marked code path was taken.
         #[arg(long)]
         coverage: bool,
-        /// Prints the hash of each seed's trace, to be compared with that of another run or build.
+        /// Prints each seed's trace hash, for comparison with another run or build.
         #[arg(long)]
         hashes: bool,
-        /// Makes a short scenario of the first seed that fails, too.
+        /// Also reduces the first failing seed to a short scenario.
         #[arg(long)]
         shrink: bool,
-        /// Writes a page for a browser: the first seed that fails, or the first one if none does. With --shrink, if it can be shrunk, the short
-        /// scenario of it.
+        /// Writes an HTML diagram of the first failing seed, or of the first seed if none fails. With
+        /// --shrink, it shows the reduced scenario if there is one.
         #[arg(long, value_name = "FILE")]
         html: Option<PathBuf>,
     },
-    /// Makes a short scenario of a seed that fails.
+    /// Reduces a failing seed to a short scenario.
     Shrink {
-        /// The seed.
+        /// The failing seed.
         #[arg(long)]
         seed: u64,
-        /// How many replicas, if the seed was run with a number.
+        /// The value of --replicas in the failing run, if it was set.
         #[arg(long)]
         replicas: Option<usize>,
-        /// Whether the seed was run so that every crash takes the log.
+        /// Set this if the failing run used --view-durable.
         #[arg(long)]
         view_durable: bool,
-        /// Whether it was run so that too many lose their logs.
+        /// Set this if the failing run used --too-many-losses.
         #[arg(long)]
         too_many_losses: bool,
-        /// Whether members change, if the seed was told.
+        /// The value of --changes in the failing run, if it was set.
         #[arg(long)]
         changes: Option<bool>,
-        /// The rule that was switched off, if one was.
+        /// The value of --mutate in the failing run, if it was set.
         #[arg(long)]
         mutate: Option<String>,
-        /// Where to write the scenario; to stdout if absent.
+        /// The file to write the scenario to. The default is standard output.
         #[arg(long)]
         out: Option<PathBuf>,
     },
-    /// Takes every step from every state of a small group, as far as it is told to.
+    /// Searches the states of a small group exhaustively, within the given bounds.
     Explore(explore::Arguments),
-    /// Switches off one rule after the other; each time its test must fail, and for the right reason.
+    /// Disables each rule in turn, and checks that its test fails for the expected reason.
     Mutants {
-        /// Only this switch.
+        /// Tests only the switch with this name.
         #[arg(long)]
         only: Option<String>,
-        /// Adds a column: how many seeds of the simulation it takes until one notices, of at most so many.
+        /// Also runs up to SEEDS simulations per mutant, and reports how many it took to detect the mutant.
         #[arg(long, value_name = "SEEDS")]
         search: Option<u64>,
     },
-    /// Counts which paths fixed seeds and the scenarios take; each must be taken, or it must be known why not.
+    /// Checks that fixed seeds and the scenarios cover every marked code path that has no documented
+    /// exemption.
     Marks {
-        /// How many seeds, from 1 on.
+        /// The number of seeds to run, starting at 1.
         #[arg(long, default_value_t = 300)]
         seeds: u64,
     },
-    /// Crashes the primary of a busy group in this process again and again: how long until the next acknowledged write?
+    /// Measures the time from a crash of the primary to the next acknowledged write, in a busy in-process
+    /// group.
     Failover {
-        /// How often, with each setting of the timers.
+        /// The number of crashes for each timer setting.
         #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
         runs: u32,
     },
-    /// Throughput and memory of a group in this process while its log grows.
+    /// Measures the throughput and memory use of an in-process group as its log grows.
     Bench {
-        /// How many operations.
+        /// The number of operations.
         #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(10..))]
         operations: u64,
-        /// How many tasks, each with one operation under way.
+        /// The number of client tasks, each with one operation in flight.
         #[arg(long, default_value_t = 256, value_parser = clap::value_parser!(u64).range(1..))]
         clients: u64,
-        /// One of the three replicas is down all the time.
+        /// Keeps one of the three replicas down.
         #[arg(long)]
         one_down: bool,
-        /// Linearizable reads beside the log instead of writes.
+        /// Sends linearizable reads, which bypass the log, instead of writes.
         #[arg(long)]
         reads: bool,
     },
-    /// What telemetry costs: the load of `bench`, in turns with it and without, in one process.
+    /// Measures the overhead of telemetry by alternating the load of `bench` with and without it.
     Telemetry {
-        /// How many pairs of slices for each kind of listener.
+        /// The number of pairs of measurements for each kind of listener.
         #[arg(long, default_value_t = 400, value_parser = clap::value_parser!(u32).range(1..))]
         pairs: u32,
-        /// How many operations a slice.
+        /// The number of operations per measurement.
         #[arg(long, default_value_t = 5000, value_parser = clap::value_parser!(u64).range(10..))]
         operations: u64,
-        /// Only what it costs where nobody listens.
+        /// Measures only the overhead when no listener is installed.
         #[arg(long)]
         disabled: bool,
     },
-    /// What a log in files costs on the disk under a directory: flushes, throughput, the time of a start.
+    /// Measures the file log on a given disk: fsync latency, throughput and startup time.
     Storage {
-        /// Where a directory for it is made.
+        /// The directory in which to create the test's data directory.
         #[arg(long, default_value = ".")]
         directory: PathBuf,
-        /// Operations for each number of clients, and in the log when it is started again.
+        /// The number of operations for each client count, and the length of the log at the restart.
         #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1000..))]
         operations: u64,
     },
-    /// Starts groups that have nothing to do: what they cost, and what a busy one gets done beside them.
+    /// Measures the resource use of idle groups, and their effect on a busy group in the same process.
     Idle {
-        /// How many groups of three.
+        /// The number of idle groups, each with three replicas.
         #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..))]
         groups: u64,
     },
-    /// What sockets cost: a group over TCP on loopback, and one whose messages are handed over, in turns.
+    /// Measures the overhead of sockets by alternating between loopback TCP and the in-process transport.
     Transport {
-        /// How many operations a slice.
+        /// The number of operations per measurement.
         #[arg(long, default_value_t = 20_000, value_parser = clap::value_parser!(u64).range(256..))]
         operations: u64,
-        /// How many slices for each number of clients and each transport.
+        /// The number of measurements for each client count and transport.
         #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
         rounds: u32,
     },
-    /// Steps of the core a second in one thread, with invariants and without.
+    /// Measures the protocol core's steps per second on one thread, with and without invariant checks.
     Steps {
-        /// How many seeds, from 1 on.
+        /// The number of seeds to run, starting at 1.
         #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..))]
         seeds: u64,
     },
-    /// For how long one turn holds a replica's task at most, where something large is at stake.
+    /// Measures the longest turn (event loop iteration) of a replica's task under large workloads.
     Turns,
-    /// How long it takes to check histories of 10 000 operations.
+    /// Measures how long the linearizability checker takes for histories of 10 000 operations.
     Linearizability {
-        /// How many.
+        /// The number of histories.
         #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
         histories: u64,
     },
-    /// Plays Maelstrom to nodes that are processes: clients, latency, partitions, and a check of what was seen.
+    /// Tests Maelstrom node processes with clients, latency and partitions, and checks linearizability.
     Maelstrom(maelstrom::Arguments),
-    /// Runs replicas that are processes, and kills, stops, cuts off and damages them, while clients work and are checked.
+    /// Kills, pauses and partitions real replica processes and corrupts their files, and checks what clients
+    /// observe.
     Chaos(chaos::Arguments),
-    /// Is a broken node of Maelstrom, to see whether that is found.
+    /// Runs as a deliberately broken Maelstrom node, to test the checker.
     #[command(hide = true)]
     BrokenNode {
-        /// What is wrong with it.
+        /// The bug that the node has.
         #[arg(value_enum)]
         broken: maelstrom::Broken,
     },
-    /// Tells a story again and again, with a crash before each effect of each replica.
+    /// Runs a built-in scenario repeatedly, with a crash before each effect of each replica in turn.
     Crashes,
-    /// Runs scenario files and prints them as they come out.
+    /// Runs scenario files and prints their transcripts.
     Scenario {
-        /// The files.
+        /// The scenario files.
         #[arg(required = true)]
         files: Vec<PathBuf>,
-        /// Writes a page for a browser: the first scenario that fails, or the first one if none does.
+        /// Writes an HTML diagram of the first failing scenario, or of the first scenario if none fails.
         #[arg(long, value_name = "FILE")]
         html: Option<PathBuf>,
     },
@@ -269,7 +272,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// The options without the rule of a name; nothing if there is no such rule.
+/// Returns `options` with the named rule disabled. Prints an error and returns `None` if the name is unknown.
 fn switched_off(name: Option<&str>, mut options: Options) -> Option<Options> {
     if name.is_none_or(|name| switch_off(name, &mut options)) {
         return Some(options);
@@ -277,7 +280,7 @@ fn switched_off(name: Option<&str>, mut options: Options) -> Option<Options> {
     let mut names: Vec<_> = trials().map(|it| it.switch).collect();
     names.sort_unstable();
     names.dedup();
-    eprintln!("no such mutation; there are: {}", names.join(", "));
+    eprintln!("unknown switch for --mutate; the valid names are: {}", names.join(", "));
     None
 }
 
@@ -294,7 +297,7 @@ fn written(file: &Path, page: &str) -> ExitCode {
     }
 }
 
-/// Makes a seed short. Its lines, if that went well.
+/// Shrinks a failing seed. Returns the exit code and, on success, the lines of the scenario.
 fn shrunk(
     seed: u64,
     options: Options,
@@ -321,7 +324,7 @@ fn shrunk(
     );
     let Some(out) = out else {
         if mutate.is_some() {
-            println!("The commands, and what they do where the rule is kept:");
+            println!("The scenario, with its transcript when the rule is enabled:");
         }
         println!("{}", shrunk.text);
         return (ExitCode::SUCCESS, Some(shrunk.lines));
@@ -354,7 +357,7 @@ fn printed(result: Result<(), Box<dyn std::error::Error>>) -> ExitCode {
 }
 
 fn mutants(only: Option<&str>, seeds: Option<u64>) -> ExitCode {
-    // A panic is one way for a mutant to die, told in its row.
+    // A mutant may be detected through a panic, which is then reported in its row.
     std::panic::set_hook(Box::new(|_| {}));
     let chosen: Vec<_> = trials().filter(|trial| only.is_none_or(|name| trial.switch == name)).collect();
     let by_chance = seeds.map(|seeds| search_trials(&chosen, seeds));
@@ -371,11 +374,11 @@ fn mutants(only: Option<&str>, seeds: Option<u64>) -> ExitCode {
         survivors += usize::from(!killed);
         match by_chance.as_ref().map(|found| found[index]) {
             None => println!("{row}"),
-            Some(None) => println!("{row} not by chance |"),
+            Some(None) => println!("{row} not found |"),
             Some(Some(seeds)) => println!("{row} {seeds} |"),
         }
     }
-    println!("\n{} mutants, {survivors} survived or died of something else", chosen.len());
+    println!("\n{} mutants, {survivors} survived or failed for the wrong reason", chosen.len());
     if survivors == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
@@ -426,7 +429,7 @@ fn scenarios(files: &[PathBuf], html: Option<&Path>) -> ExitCode {
             Ok(page) if written(html, &page) == ExitCode::SUCCESS => {}
             Ok(_) => code = ExitCode::FAILURE,
             Err(failure) => {
-                eprintln!("there is nothing to see: {failure}");
+                eprintln!("cannot draw the scenario: {failure}");
                 code = ExitCode::FAILURE;
             }
         }
@@ -434,14 +437,14 @@ fn scenarios(files: &[PathBuf], html: Option<&Path>) -> ExitCode {
     code
 }
 
-/// Switches the rule of a name off; false if there is none.
+/// Disables the named rule. Returns `false` if the name is unknown.
 fn switch_off(name: &str, options: &mut Options) -> bool {
     let Some(trial) = trials().find(|it| it.switch == name) else { return false };
     (options.mutations, options.storage) = (trial.off.core, trial.off.storage);
     true
 }
 
-/// A seed nobody chose, short enough to be read aloud.
+/// Returns a random seed of 40 bits, which is short enough to type.
 fn entropy() -> u64 {
     use std::hash::{BuildHasher, RandomState};
     RandomState::new().hash_one(0) >> 24
@@ -457,7 +460,7 @@ fn simulate(
     html: Option<&Path>,
 ) -> ExitCode {
     println!("{seeds} seeds from {first}");
-    // A panic is a finding, told with its seed below.
+    // A panic counts as a failure, and is reported with its seed below.
     std::panic::set_hook(Box::new(|_| {}));
     let started = Instant::now();
     let (totals, failure) = run_all(first, seeds, options);
@@ -465,7 +468,7 @@ fn simulate(
     let Some(failure) = failure else {
         return html.map_or(ExitCode::SUCCESS, |html| written(html, &picture(first, options).1));
     };
-    // The same seed again, this time with somebody who writes down what happens.
+    // Rerun the seed with tracing enabled.
     let told = run(failure.seed, Options { telling: Telling::Details, ..options });
     for line in &told.trace {
         println!("{line}");
@@ -550,7 +553,7 @@ fn all_marks(seeds: u64) -> ExitCode {
     }
     let hit = rows.iter().filter(|row| row.is_hit()).count();
     let faults = rows.iter().filter(|row| row.fault().is_some()).count();
-    println!("\n{} marks, {hit} hit, {} explained, {faults} at fault", rows.len(), marks::EXPLAINED.len());
+    println!("\n{} marks, {hit} hit, {} explained, {faults} failed", rows.len(), marks::EXPLAINED.len());
     if faults == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 

@@ -10,7 +10,7 @@ use std::fs;
 /// Marks that neither a seed nor a scenario hits, and why.
 pub const EXPLAINED: &[(&str, &str)] = &[(
     "ignored OtherMembership",
-    "a snapshot comes from a known member in a known life, and those are bound to one membership; the unit test forges one: a_snapshot_of_another_membership_is_not_taken",
+    "snapshots are accepted only from known incarnations, which share one membership; a unit test forges one: a_snapshot_of_another_membership_is_not_taken",
 )];
 
 /// A mark, and who hits it.
@@ -37,8 +37,8 @@ impl Row {
     #[must_use]
     pub fn fault(&self) -> Option<&'static str> {
         match (self.is_hit(), self.explanation) {
-            (false, None) => Some("never hit, and nobody knows why"),
-            (true, Some(_)) => Some("hit, though it is explained why not"),
+            (false, None) => Some("never hit, and has no exemption"),
+            (true, Some(_)) => Some("hit, although it has an exemption"),
             _ => None,
         }
     }

@@ -1,6 +1,6 @@
-//! The only source of chance: a seed and this generator (xoshiro256**, seeded by splitmix64).
+//! The simulator's only source of randomness: xoshiro256**, seeded by splitmix64.
 
-/// A small, fast, reproducible generator.
+/// A small, fast and reproducible random number generator.
 ///
 /// ```
 /// use vsr_test::Prng;
@@ -15,7 +15,7 @@
 pub struct Prng([u64; 4]);
 
 impl Prng {
-    /// The generator of a seed.
+    /// Creates a generator from a seed.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         let mut state = seed;
@@ -26,7 +26,7 @@ impl Prng {
         Self([next(), next(), next(), next()])
     }
 
-    /// 64 bits.
+    /// Returns 64 random bits.
     pub fn bits(&mut self) -> u64 {
         let s = &mut self.0;
         let result = s[1].wrapping_mul(5).rotate_left(7).wrapping_mul(9);
@@ -40,40 +40,41 @@ impl Prng {
         result
     }
 
-    /// A number below `bound`; 0 if there is none.
+    /// Returns a number in `0..bound`, or 0 if `bound` is 0.
     pub fn below(&mut self, bound: u64) -> u64 {
-        // The high half of the product: without a division, and the bias is far below what a test could notice.
+        // Taking the high half of the product avoids a division, and its bias is too small to affect a test.
         ((u128::from(self.bits()) * u128::from(bound)) >> 64) as u64
     }
 
-    /// A position in something that has `len` of them.
+    /// Returns an index in `0..len`, or 0 if `len` is 0.
     pub fn index(&mut self, len: usize) -> usize {
         self.below(len as u64) as usize
     }
 
-    /// A number in `low..=high`.
+    /// Returns a number in `low..=high`.
     pub fn range(&mut self, low: u64, high: u64) -> u64 {
         low + self.below(high - low + 1)
     }
 
-    /// True in `per_mille` of a thousand cases.
+    /// Returns `true` with a probability of `per_mille` in 1000.
     pub fn chance(&mut self, per_mille: u64) -> bool {
         self.below(1000) < per_mille
     }
 
-    /// One of `options`.
+    /// Returns a random element of `options`, which must not be empty.
     pub fn pick<T: Copy>(&mut self, options: &[T]) -> T {
         options[self.index(options.len())]
     }
 
-    /// Mostly small, sometimes large: a delay with the given mean, at most eight times the mean.
+    /// Returns a delay that is usually short and occasionally long. It averages about `mean`, and is at most
+    /// four times `mean`.
     pub fn delay(&mut self, mean: u64) -> u64 {
         let spread = 1 << self.below(4);
         self.below(mean.saturating_mul(spread) / 2 + 1)
     }
 }
 
-/// Scrambles a number: neighbours become strangers.
+/// Scrambles a number, so that similar inputs give unrelated outputs.
 #[must_use]
 pub fn mix(value: u64) -> u64 {
     let mut z = value;

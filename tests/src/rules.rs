@@ -1,6 +1,6 @@
-//! Every rule of the protocol, and what proves it: docs/rules.md is written from here.
+//! The rules of the protocol and the tests that cover them. This module generates docs/rules.md.
 //!
-//! A scenario says which rules it proves in its first line: `# Rules: C6, P4, X8.`
+//! The first line of a scenario lists the rules that it covers: `# Rules: C6, P4, X8.`
 
 mod catalogue;
 
@@ -9,16 +9,16 @@ pub use catalogue::RULES;
 use crate::{mutants::trials, scenario};
 use std::{collections::BTreeMap, fmt::Write as _, fs, io};
 
-/// A rule and where to find its proof, apart from the scenarios that name it.
+/// A rule of the protocol, and the tests other than scenarios that cover it.
 #[derive(Clone, Copy, Debug)]
 pub struct Rule {
-    /// Its name in comments and scenarios.
+    /// The id that comments and scenarios use.
     pub id: &'static str,
-    /// What it says.
+    /// The statement of the rule.
     pub says: &'static str,
-    /// Tests that prove it: `path: name`.
+    /// The Rust tests that cover the rule, each as `path: name`.
     pub also: &'static [&'static str],
-    /// Why nothing proves it, if nothing does.
+    /// The reason why no test covers the rule, or `None` if one does.
     pub later: Option<&'static str>,
 }
 
@@ -37,17 +37,17 @@ const fn later(id: &'static str, says: &'static str, why: &'static str) -> Rule 
     Rule { id, says, also: &[], later: Some(why) }
 }
 
-/// The rules that a scenario's first line names.
+/// Returns the ids of the rules listed in the first line of a scenario.
 #[must_use]
 pub fn of_scenario(text: &str) -> Vec<&str> {
     let line = text.lines().next().and_then(|line| line.strip_prefix("# Rules: "));
     line.map_or_else(Vec::new, |line| line.trim_end_matches('.').split(", ").collect())
 }
 
-/// The scenarios that prove each rule.
+/// Returns the names of the scenarios that cover each rule, by rule id.
 ///
 /// # Errors
-/// When a scenario cannot be read.
+/// Fails if a scenario cannot be read.
 pub fn scenarios() -> io::Result<BTreeMap<String, Vec<String>>> {
     let directory = scenario::directory();
     let mut by_rule: BTreeMap<String, Vec<String>> = BTreeMap::new();
@@ -60,20 +60,20 @@ pub fn scenarios() -> io::Result<BTreeMap<String, Vec<String>>> {
     Ok(by_rule)
 }
 
-/// The page.
+/// Returns the contents of docs/rules.md.
 ///
 /// # Errors
-/// When a scenario cannot be read.
+/// Fails if a scenario cannot be read.
 pub fn page() -> io::Result<String> {
     let scenarios = scenarios()?;
     let mut text = String::from(
-        "# Rules, and what proves them\n\n\
-         Comments in the code name rules by these ids; [the protocol](protocol.md) explains them in the order of the code. The letter is the topic:\n\
-         A identity and admission, B normal operation, C view change, D state transfer, E snapshots, F crash and recovery, G reads, H clients,\n\
-         P choices that the papers leave open, R changes of members and versions, X faults that the Elixir original showed when it was run.\n\n\
-         A scenario is a file in `tests/scenarios`. A switch turns a rule off, and makes a scenario of its row fail; `vsr-test mutants` says which,\n\
-         and how. This page is written by `UPDATE_EXPECT=1 cargo test -p vsr-protocol-tests`.\n\n\
-         | rule | what it says | scenarios and tests | switches |\n|---|---|---|---|\n",
+        "# Protocol rules and their tests\n\n\
+         Code comments cite rules by these ids. See also the [protocol](protocol.md) and [glossary](glossary.md). The\n\
+         letter is the topic: A identity, B normal operation, C view change, D state transfer, E snapshots, F recovery,\n\
+         G reads, H clients, R reconfiguration, P design choices, X bugs of the Elixir original that must not recur.\n\n\
+         A scenario is a scripted test in `tests/scenarios`. A switch disables a rule, which must make a scenario in\n\
+         its row fail (see `vsr-test mutants`). `UPDATE_EXPECT=1 cargo test -p vsr-protocol-tests` generates this page.\n\n\
+         | rule | statement | scenarios and tests | switches |\n|---|---|---|---|\n",
     );
     for rule in RULES {
         let named = scenarios.get(rule.id).map_or(&[][..], Vec::as_slice);

@@ -47,14 +47,14 @@ pub enum Unshrunk {
 impl std::fmt::Display for Unshrunk {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Passes => write!(f, "the seed holds all properties"),
+            Self::Passes => write!(f, "the seed does not fail"),
             Self::Liveness(violation) => {
-                write!(f, "not shrunk: what is missing has no step that breaks it ({violation})")
+                write!(f, "not shrunk: a lack of progress has no single failing step ({violation})")
             }
             Self::Inexpressible(violation, what) => write!(f, "not shrunk: {what} ({violation})"),
-            Self::Differs(violation, None) => write!(f, "not shrunk: the recording passes ({violation})"),
+            Self::Differs(violation, None) => write!(f, "not shrunk: the replay does not fail ({violation})"),
             Self::Differs(violation, Some(other)) => {
-                write!(f, "not shrunk: the recording breaks {} ({violation})", other.property)
+                write!(f, "not shrunk: the replay violates {} instead ({violation})", other.property)
             }
         }
     }

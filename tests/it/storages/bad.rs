@@ -217,18 +217,18 @@ macro_rules! caught {
 }
 
 caught! {
-    one_that_keeps_the_first_record: WhatWasWrittenIsThere KeepsFirstRecord "was reported, and only",
+    one_that_keeps_the_first_record: WhatWasWrittenIsThere KeepsFirstRecord "was reported as durable, but only",
     one_that_leaves_an_old_tail: WhatWasWrittenIsThere LeavesOldTail "the entries are",
     one_that_trims_too_much: WhatWasWrittenIsThere TrimsTooMuch "the entries are",
     one_that_forgets_the_commit_number: WhatWasWrittenIsThere ForgetsCommit "the commit-number is",
-    one_that_swaps_writes: AllAtOnce LastFirst "not what",
+    one_that_swaps_writes: AllAtOnce LastFirst "match no prefix",
     one_that_says_nothing_of_nothing: EveryWriteIsReported SilentAboutNothing "nothing after write",
-    one_that_speaks_too_soon: DroppedAtAnyPoint TellsTooSoon "was reported, and only",
+    one_that_speaks_too_soon: DroppedAtAnyPoint TellsTooSoon "was reported as durable, but only",
     one_that_tears_writes: DroppedAtAnyPoint TearsWrites "dropped with",
     one_that_stays_locked: DroppedAtAnyPoint StaysLocked "somebody is still writing",
-    one_that_adds_to_the_old_log: AResetTakesThePlaceOfAll IgnoresReset "do not follow one another",
-    one_that_takes_a_lost_log_for_an_empty_one: ALostLogIsLostUntilItIsReplaced LostIsEmpty "the log is Intact, and not Lost",
-    one_whose_lost_log_comes_back: ALostLogIsLostUntilItIsReplaced LostOnce "the log is Intact, and not Lost",
+    one_that_adds_to_the_old_log: AResetTakesThePlaceOfAll IgnoresReset "are not consecutive",
+    one_that_takes_a_lost_log_for_an_empty_one: ALostLogIsLostUntilItIsReplaced LostIsEmpty "the log is Intact, expected Lost",
+    one_whose_lost_log_comes_back: ALostLogIsLostUntilItIsReplaced LostOnce "the log is Intact, expected Lost",
     one_that_mixes_stages: SnapshotsAreStagedAndKept MixesStages "not what was written to the stage",
     one_that_cuts_what_is_large: LargeAndMany CutsLarge "the entries are",
 }

@@ -273,7 +273,7 @@ async fn catches(check: Check, fault: Fault, told: &str) {
 
 #[tokio::test(start_paused = true)]
 async fn one_that_mangles() {
-    catches(Check::EveryKindArrivesIntact, Fault::Mangles, "got a message that nobody sent").await;
+    catches(Check::EveryKindArrivesIntact, Fault::Mangles, "received a message that was never sent").await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -293,7 +293,7 @@ async fn one_that_panics_when_it_is_full() {
 
 #[tokio::test(start_paused = true)]
 async fn one_without_a_bound() {
-    catches(Check::QueuesAreBounded, Fault::Unbounded, "a queue without a bound").await;
+    catches(Check::QueuesAreBounded, Fault::Unbounded, "the send queue is unbounded").await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -308,7 +308,7 @@ async fn one_that_waits_for_a_peer_before_it_serves_the_next() {
 
 #[tokio::test(start_paused = true)]
 async fn one_that_trusts_all() {
-    catches(Check::StrangersAreShutOut, Fault::TrustsAll, "only says that it is R2").await;
+    catches(Check::StrangersAreShutOut, Fault::TrustsAll, "claims to be R2").await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -338,7 +338,7 @@ async fn one_that_breaks_at_the_first_crash() {
 
 #[tokio::test(start_paused = true)]
 async fn one_that_waits_for_room() {
-    catches(Check::SendingNeverWaits, Fault::Blocks, "waits for somebody to read").await;
+    catches(Check::SendingNeverWaits, Fault::Blocks, "the call blocked at message").await;
 }
 
 #[tokio::test(start_paused = true)]

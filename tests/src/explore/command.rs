@@ -1,52 +1,53 @@
-//! `vsr-test explore`.
+//! The `vsr-test explore` command.
 
 use super::{Bounds, explore_group};
 use std::process::ExitCode;
 use vsr_core::{Mutation, Mutations};
 
-/// How far to search, and with what.
+/// The command-line arguments of `vsr-test explore`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Arguments {
-    /// The size of the group.
+    /// The number of replicas.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(2..=4))]
     replicas: u64,
-    /// How many of the crashes may take the log and leave the record.
+    /// The number of crashes that may lose the log and keep only the replica's metadata.
     #[arg(long, default_value_t = 0)]
     losses: u32,
-    /// Operations that clients ask for.
+    /// The number of client operations.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u32).range(0..=6))]
     operations: u32,
-    /// Views, with the first.
+    /// The number of views, including the first.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=60))]
     views: u64,
-    /// Crashes, each with a restart.
+    /// The number of crashes, each followed by a restart.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(0..=100))]
     crashes: u32,
-    /// A primary may leave the last replica out, once.
+    /// Allows one reconfiguration, which removes the last replica.
     #[arg(long)]
     change: bool,
-    /// Writes are done at once; else each is a step of its own, and a crash takes away what is not done.
+    /// Completes writes immediately. By default each write is a separate step, and a crash loses pending
+    /// writes.
     #[arg(long)]
     writes_at_once: bool,
-    /// Backups repeat what got no answer, too.
+    /// Lets backups also retransmit unanswered messages.
     #[arg(long)]
     repeats: bool,
-    /// Steps from the first state.
+    /// The maximum number of steps from the initial state.
     #[arg(long)]
     depth: Option<usize>,
-    /// States to keep.
+    /// The maximum number of states to store.
     #[arg(long, default_value_t = Bounds::default().states)]
     states: usize,
-    /// Memory to use, in MiB.
+    /// The memory limit, in MiB.
     #[arg(long, default_value_t = Bounds::default().memory_mib)]
     memory: u64,
-    /// Switches a rule off: see how soon that is found.
+    /// Disables a rule by the name of its switch, to test how quickly the search detects that.
     #[arg(long, value_parser = mutation)]
     mutate: Option<Mutation>,
 }
 
 impl Arguments {
-    /// Searches, and prints what was found.
+    /// Runs the search and prints the result.
     #[must_use]
     pub fn run(self) -> ExitCode {
         let mutations =
@@ -77,7 +78,7 @@ impl Arguments {
             memory_mib,
             mutations,
         };
-        // A panic is a finding, told with the way to it.
+        // A panic counts as a violation, and is reported with the steps that led to it.
         std::panic::set_hook(Box::new(|_| {}));
         println!(
             "{replicas} replicas, {operations} operations, {views} views, {crashes} crashes, {losses} lost logs"
@@ -91,6 +92,6 @@ impl Arguments {
 fn mutation(name: &str) -> Result<Mutation, String> {
     Mutation::ALL.iter().copied().find(|mutation| mutation.name() == name).ok_or_else(|| {
         let names: Vec<_> = Mutation::ALL.iter().map(|mutation| mutation.name()).collect();
-        format!("there are: {}", names.join(", "))
+        format!("the valid names are: {}", names.join(", "))
     })
 }

@@ -44,11 +44,11 @@ impl fmt::Display for Report {
         writeln!(f, "{states} states, {transitions} transitions, depth {depth}; ended by: {end}")?;
         writeln!(
             f,
-            "{} states of replicas, {} messages, {} steps of the core; {} steps led beyond the last view",
+            "{} states of replicas, {} messages, {} steps of the core; {} steps exceeded the view limit",
             self.replica_states, self.messages, self.core_steps, self.beyond
         )?;
         if self.changed > 0 {
-            writeln!(f, "{} states after a whole change of members", self.changed)?;
+            writeln!(f, "{} states after a completed reconfiguration", self.changed)?;
         }
         let speed = *states as f64 / seconds;
         write!(f, "{seconds:.1} s, {speed:.0} states/s, {} MiB", self.memory_mib)?;
@@ -106,16 +106,16 @@ fn tell<const N: usize>(
     let what = match step.action {
         Action::Deliver(message) => {
             let message = group.message(message);
-            format!("R{replica} hears of {}: {}", message.from, describe(message))
+            format!("R{replica} receives from {}: {}", message.from, describe(message))
         }
-        Action::Request(request) => format!("R{replica} is asked for operation {}", request + 1),
-        Action::Change => format!("R{replica} is told to leave the last one out"),
+        Action::Request(request) => format!("R{replica} receives operation {}", request + 1),
+        Action::Change => format!("R{replica} is asked to remove the last replica"),
         Action::Persist => format!("R{replica}'s oldest write is done"),
-        Action::Timer(Timer::Repeat) => format!("R{replica} repeats what got no answer"),
-        Action::Timer(Timer::Failure) => format!("R{replica} has waited long enough"),
+        Action::Timer(Timer::Repeat) => format!("R{replica} retransmits unanswered messages"),
+        Action::Timer(Timer::Failure) => format!("R{replica} times out"),
         Action::Crash { done, loses_log } => {
             let pending = group.local(replica, from.locals[replica]).store.pending();
-            let how = if loses_log { "starts again without its log" } else { "starts again" };
+            let how = if loses_log { "restarts without its log" } else { "restarts" };
             format!("R{replica} crashes with {done} of {pending} writes done, and {how}")
         }
     };
@@ -129,7 +129,7 @@ fn tell<const N: usize>(
     };
     let pending = local.store.pending();
     format!(
-        "{what}\n     -> {role} in {}, log of {} to {}, committed to {}, {pending} writes under way",
+        "{what}\n     -> {role} in {}, log of {} to {}, committed to {}, {pending} writes in flight",
         status.view, status.log_view, status.op, status.commit
     )
 }

@@ -1,4 +1,4 @@
-//! Nodes that speak the protocol well and replicate badly: what the runner must find.
+//! Deliberately broken nodes that speak the Maelstrom protocol correctly. The runner must detect their bugs.
 
 use serde_json::{Value, json};
 use std::{
@@ -6,12 +6,13 @@ use std::{
     io::{self, BufRead, Write},
 };
 
-/// What is wrong with a node.
+/// The bug of a broken node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Broken {
-    /// Changes are made at one node, which tells the others; each reads what it has heard of.
+    /// One node executes all writes and broadcasts them. Each node serves reads from its own, possibly stale,
+    /// copy.
     StaleReads,
-    /// Each node has a copy of its own, and tells nobody.
+    /// Each node keeps its own copy and replicates nothing.
     OwnCopy,
 }
 

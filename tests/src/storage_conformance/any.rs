@@ -1,9 +1,9 @@
-//! A place whose type is forgotten, so that the checks are compiled once: with this crate, and not again for each storage and each test.
+//! A type-erased [`Place`], so that the checks are compiled once instead of for each storage and test.
 
 use super::Place;
 use vsr_actor::LogStorage;
 
-/// A [`Place`] that can be behind a pointer.
+/// A dyn-compatible version of [`Place`].
 pub(super) trait AnyPlace: Send {
     fn storage(&mut self) -> Box<dyn LogStorage>;
     fn lose_log(&mut self) -> bool;
@@ -19,5 +19,5 @@ impl<P: Place> AnyPlace for P {
     }
 }
 
-/// Makes a new place.
+/// Creates a new place.
 pub(super) type Make<'a> = &'a dyn Fn() -> Box<dyn AnyPlace + 'a>;

@@ -1,4 +1,4 @@
-//! A storage without a replica: what is written is chosen, and what is there after a crash is looked at.
+//! Drives a storage without a replica, and compares its contents after a crash with an in-memory model.
 
 use super::any::AnyPlace;
 use std::time::Duration;
@@ -8,10 +8,10 @@ use vsr_actor::{
     vsr_core::{Entry, LogState, Restored, Snapshot, Write, WriteId},
 };
 
-/// What a check found wrong.
+/// The description of a failed check.
 pub(super) type Wrong = String;
 
-/// How long anything may take that must happen in the end. Far more than it takes; a test that waits so long fails.
+/// The timeout for any step that must complete. It is far longer than a correct storage needs.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 pub(super) struct Bench<'a> {
@@ -19,15 +19,15 @@ pub(super) struct Bench<'a> {
     storage: Option<Box<dyn LogStorage>>,
     persisted: Persisted,
     boot: u64,
-    /// Writes that were handed over in this boot, …
+    /// The number of writes submitted since the storage was opened.
     handed: u64,
-    /// … and what a storage holds before the first of them and after each.
+    /// The expected contents before the first of these writes and after each of them.
     models: Vec<Restored>,
     model: MemoryStorage,
 }
 
 impl<'a> Bench<'a> {
-    /// A new place, opened: it must be empty.
+    /// Opens a new place, and checks that it is empty.
     pub(super) async fn new(place: Box<dyn AnyPlace + 'a>) -> Result<Self, Wrong> {
         let model = MemoryStorage::default();
         let mut bench = Self {
@@ -46,13 +46,13 @@ impl<'a> Bench<'a> {
         Ok(bench)
     }
 
-    /// The next boot: what is there must be what the model holds, or what it held before the latest writes.
+    /// Opens the storage as a restarted process would, and returns its contents.
     async fn open(&mut self) -> Result<Restored, Wrong> {
         let mut storage = self.place.storage();
         self.persisted = Persisted::default();
         let opening = timeout(PATIENCE, storage.open(self.persisted.clone())).await;
         let restored = opening.map_err(|_| "open did not return".to_owned())?;
-        let restored = restored.map_err(|error| format!("it cannot be opened: {error}"))?;
+        let restored = restored.map_err(|error| format!("the storage cannot be opened:  {error}"))?;
         self.storage = Some(storage);
         self.boot += 1;
         self.handed = 0;
@@ -63,7 +63,7 @@ impl<'a> Bench<'a> {
         self.storage.as_deref_mut().expect("it is open")
     }
 
-    /// Hands a write over.
+    /// Submits a write without waiting for it.
     pub(super) async fn hand(&mut self, mut write: Write) -> Result<(), Wrong> {
         if self.models.is_empty() {
             let held = self.model.open(Persisted::default()).await;
@@ -85,7 +85,7 @@ impl<'a> Bench<'a> {
     fn check_reported(&self) -> Result<(), Wrong> {
         let (told, handed) = (self.persisted.sequence(), self.handed);
         if told > handed {
-            return Err(format!("write {told} was reported, and {handed} were handed over"));
+            return Err(format!("write {told} was reported as durable, but only {handed} were submitted"));
         }
         match self.persisted.error() {
             Some(error) => Err(format!("a write failed: {error}")),
@@ -93,7 +93,7 @@ impl<'a> Bench<'a> {
         }
     }
 
-    /// Waits until all that was handed over is reported.
+    /// Waits until all submitted writes are reported as durable.
     pub(super) async fn settle(&mut self) -> Result<(), Wrong> {
         let waiting = async {
             loop {
@@ -107,11 +107,11 @@ impl<'a> Bench<'a> {
         let settled = timeout(PATIENCE, waiting).await;
         settled.unwrap_or_else(|_| {
             let (told, handed) = (self.persisted.sequence(), self.handed);
-            Err(format!("{handed} writes were handed over, and nothing after write {told} is reported"))
+            Err(format!("{handed} writes were submitted, but nothing after write {told} was reported as durable"))
         })
     }
 
-    /// Hands some writes over and waits for them.
+    /// Submits writes and waits until they are durable.
     pub(super) async fn write(&mut self, writes: impl IntoIterator<Item = Write>) -> Result<(), Wrong> {
         for write in writes {
             self.hand(write).await?;
@@ -119,13 +119,14 @@ impl<'a> Bench<'a> {
         self.settle().await
     }
 
-    /// Ends it in order and looks at what is there.
+    /// Closes the storage cleanly, reopens it and checks its contents.
     pub(super) async fn close_and_open(&mut self) -> Result<Restored, Wrong> {
         self.storage().close().await;
         self.crash_and_open().await
     }
 
-    /// Drops it as it is and looks at what is there: all that was reported, and nothing that was not asked for.
+    /// Drops the storage and reopens it. It must contain every write that was reported as durable, and
+    /// nothing that was not submitted.
     pub(super) async fn crash_and_open(&mut self) -> Result<Restored, Wrong> {
         let reported = self.persisted.sequence() as usize;
         drop(self.storage.take());
@@ -134,16 +135,16 @@ impl<'a> Bench<'a> {
         if models.is_empty() {
             return Ok(restored);
         }
-        // What was dropped on its way may be there or not.
+        // Writes that were in flight may or may not have survived.
         let found = (reported..models.len()).rev().find(|index| holds(&restored, &models[*index]).is_ok());
         let Some(found) = found else {
             let wrong = holds(&restored, &models[reported]).err().unwrap_or_default();
             let beyond = models.len() - 1;
             let earlier = (0..reported).rev().find(|index| holds(&restored, &models[*index]).is_ok());
             return Err(match earlier {
-                Some(earlier) => format!("write {reported} was reported, and only {earlier} are there"),
+                Some(earlier) => format!("write {reported} was reported as durable, but only {earlier} survived"),
                 None => format!(
-                    "of {beyond} writes {reported} were reported; what is there is not what {reported} to {beyond} of them make: {wrong}"
+                    "{reported} of {beyond} writes were reported as durable, but the contents match no prefix of at least {reported} writes: {wrong}"
                 ),
             });
         };
@@ -151,7 +152,7 @@ impl<'a> Bench<'a> {
         Ok(restored)
     }
 
-    /// Takes the log away while nobody uses it. False if the place does not know how.
+    /// Closes the storage and destroys its log. Returns `false` if the place does not support that.
     pub(super) async fn lose_log(&mut self) -> Result<bool, Wrong> {
         self.storage().close().await;
         drop(self.storage.take());
@@ -164,13 +165,13 @@ impl<'a> Bench<'a> {
         Ok(lost)
     }
 
-    /// Opens it after [`lose_log`](Self::lose_log).
+    /// Reopens the storage after [`lose_log`](Self::lose_log).
     pub(super) async fn look(&mut self) -> Result<Restored, Wrong> {
         self.crash_and_open().await
     }
 }
 
-/// A storage that holds this.
+/// Creates an in-memory storage with the given contents.
 fn model_of(restored: Restored) -> Result<MemoryStorage, Wrong> {
     let mut model = MemoryStorage::default();
     let Restored { record, snapshot, entries, commit, log } = restored;
@@ -183,10 +184,11 @@ fn model_of(restored: Restored) -> Result<MemoryStorage, Wrong> {
     Ok(model)
 }
 
-/// Whether two storages hold the same, as far as a replica can tell: one may hold more at the beginning of the log.
+/// Checks that a storage matches the model. It may have extra entries at the start of the log, because
+/// trimming is optional.
 fn holds(found: &Restored, model: &Restored) -> Result<(), Wrong> {
     let same = |what: &str, found: String, model: String| {
-        if found == model { Ok(()) } else { Err(format!("the {what} is {found}, and not {model}")) }
+        if found == model { Ok(()) } else { Err(format!("the {what} is {found}, expected {model}")) }
     };
     same("record", format!("{:?}", found.record), format!("{:?}", model.record))?;
     same("log", format!("{:?}", found.log), format!("{:?}", model.log))?;
@@ -194,7 +196,7 @@ fn holds(found: &Restored, model: &Restored) -> Result<(), Wrong> {
     let header = |snapshot: &Option<_>| format!("{:?}", snapshot.as_deref().map(Snapshot::header));
     same("snapshot", header(&found.snapshot), header(&model.snapshot))?;
     if found.snapshot != model.snapshot {
-        return Err("the snapshot has another state".into());
+        return Err("the snapshot's state differs from what was written".into());
     }
     let extra = found.entries.len().checked_sub(model.entries.len());
     if extra.is_none_or(|extra| found.entries[extra..] != model.entries) {
@@ -205,13 +207,13 @@ fn holds(found: &Restored, model: &Restored) -> Result<(), Wrong> {
                 .collect::<Vec<_>>()
                 .join(" ")
         };
-        return Err(format!("the entries are {}, and not {}", shown(&found.entries), shown(&model.entries)));
+        return Err(format!("the entries are {}, expected {}", shown(&found.entries), shown(&model.entries)));
     }
     let follow =
         |pair: &[Entry]| pair[1].first() == pair[0].last().next() && pair[1].parent() == pair[0].hash();
     if found.entries.windows(2).all(follow) {
         Ok(())
     } else {
-        Err("the entries at the beginning do not follow one another".into())
+        Err("the entries at the start of the log are not consecutive".into())
     }
 }

@@ -1,4 +1,4 @@
-//! What is done to a storage, and what must come of it.
+//! The implementation of each storage check.
 
 use super::{
     any::{AnyPlace, Make},
@@ -51,14 +51,14 @@ pub(super) async fn dropped_at_any_point(make: Make<'_>) -> Result<(), Wrong> {
         for write in &story[..count] {
             bench.hand(write.clone()).await?;
         }
-        // It is somewhere in the middle of them.
+        // Vary how many of the writes have completed when the storage is dropped.
         for _ in 0..count % 5 {
             yield_now().await;
         }
         let dropped = bench.crash_and_open().await;
-        dropped.map_err(|wrong| format!("dropped with {count} writes under way: {wrong}"))?;
+        dropped.map_err(|wrong| format!("dropped with {count} writes in flight: {wrong}"))?;
     }
-    // And again and again on the same place.
+    // Then crash repeatedly on the same place.
     let mut bench = Bench::new(make()).await?;
     bench.write(beginning(0)).await?;
     let mut record = record_of(&story);
@@ -70,7 +70,7 @@ pub(super) async fn dropped_at_any_point(make: Make<'_>) -> Result<(), Wrong> {
             bench.settle().await?;
         }
         bench.hand(nothing()).await?;
-        bench.crash_and_open().await.map_err(|wrong| format!("dropped for the {round}th time: {wrong}"))?;
+        bench.crash_and_open().await.map_err(|wrong| format!("dropped in round {round}: {wrong}"))?;
     }
     Ok(())
 }
@@ -98,7 +98,7 @@ pub(super) async fn a_lost_log_is_lost_until_it_is_replaced(
     }
     bench.look().await?;
     for view in [5, 6] {
-        // A replica without a log makes promises all the same.
+        // A replica without a log still records the views that it enters.
         record.view = ViewNumber(view);
         bench.write([Write { record: Some(record.clone()), ..nothing() }]).await?;
         bench.crash_and_open().await?;
@@ -109,24 +109,24 @@ pub(super) async fn a_lost_log_is_lost_until_it_is_replaced(
     bench.write([reset]).await?;
     let restored = bench.crash_and_open().await?;
     if restored.log != LogState::Intact {
-        return Err("the log is lost still, after another one took its place".into());
+        return Err("the log is still reported as lost after a write with `reset`".into());
     }
     Ok(())
 }
 
-/// As long as that a piece is not all of it.
+/// Returns a state that is larger than one chunk.
 fn state_at(op: OpNumber) -> Vec<u8> {
     (0..3 << 20).map(|at: u64| ((at >> 8) ^ (at * op.0)) as u8).collect()
 }
 
 pub(super) async fn snapshots_are_staged_and_kept(place: Box<dyn AnyPlace + '_>) -> Result<(), Wrong> {
     let mut bench = Bench::new(place).await?;
-    // What was staged, by its op: the replica is driven at once, and stages come from the storage.
+    // The states are staged in advance, because `Alone` asks for them synchronously.
     let staged: Arc<Mutex<BTreeMap<OpNumber, State>>> = Arc::default();
     let mut plan = Alone::with_states(|op| state_at(op).into());
     (0..12).for_each(|number| plan.ask(vec![number; 10]));
     for snapshot in plan.writes().into_iter().filter_map(|write| write.snapshot) {
-        // One that nothing comes of, …
+        // Use one stage that is never finished, …
         let mut dropped = bench.storage().stage();
         let state = state_at(snapshot.op());
         let (mut stage, mut other) = (bench.storage().stage(), bench.storage().stage());
@@ -137,7 +137,7 @@ pub(super) async fn snapshots_are_staged_and_kept(place: Box<dyn AnyPlace + '_>)
                 stage.write_all(piece)?;
                 other.write_all(b"another")?;
             }
-            // … and two at a time.
+            // … and two stages at the same time.
             Ok((stage.finish()?, other.finish()?))
         });
         let (state, other) = writing
@@ -147,24 +147,24 @@ pub(super) async fn snapshots_are_staged_and_kept(place: Box<dyn AnyPlace + '_>)
         if state != State::from(state_at(snapshot.op())) || other.len() != 7 * 32 {
             return Err("a staged state is not what was written to the stage".into());
         }
-        staged.lock().expect("nobody panics with it").insert(snapshot.op(), state);
+        staged.lock().expect("the lock is not poisoned").insert(snapshot.op(), state);
     }
     let of = staged.clone();
-    let mut alone = Alone::with_states(move |op| of.lock().expect("nobody panics with it")[&op].clone());
+    let mut alone = Alone::with_states(move |op| of.lock().expect("the lock is not poisoned")[&op].clone());
     (0..12).for_each(|number| alone.ask(vec![number; 10]));
     for write in alone.writes() {
         let newest = write.snapshot.clone();
         bench.write([write]).await?;
         if newest.is_some() {
             let restored = bench.crash_and_open().await?;
-            let snapshot = restored.snapshot.ok_or("there is no snapshot")?;
+            let snapshot = restored.snapshot.ok_or("the snapshot is missing after a restart")?;
             read_all(&snapshot).await?;
         }
     }
     Ok(())
 }
 
-/// Reads a state where it may block.
+/// Reads a snapshot's state on a blocking thread, and checks it.
 async fn read_all(snapshot: &Arc<Snapshot>) -> Result<(), Wrong> {
     let snapshot = snapshot.clone();
     let reading = tokio::task::spawn_blocking(move || {
@@ -177,7 +177,7 @@ async fn read_all(snapshot: &Arc<Snapshot>) -> Result<(), Wrong> {
         if found == state_at(snapshot.op()) {
             Ok(())
         } else {
-            Err("a state is not read as it was written".to_owned())
+            Err("a snapshot's state reads back differently than it was written".to_owned())
         }
     });
     reading.await.map_err(|error| error.to_string())?

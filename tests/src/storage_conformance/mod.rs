@@ -1,11 +1,11 @@
-//! Tests a storage of your own: a [`LogStorage`], and what it leaves when it is dropped.
+//! A conformance suite for custom [`LogStorage`] implementations.
 //!
-//! The protocol is safe only if a storage keeps its word: what it reported is there when it is opened again, in order, and each write
-//! whole or not at all. [`Check`] has one name for each of its duties, and the macro
-//! [`storage_conformance!`](crate::storage_conformance!) makes a test of each, so that a failure has its name:
+//! The protocol is safe only if every write that a storage reports as durable is present when the storage is
+//! reopened. Writes must also be atomic and take effect in order. [`Check`] lists the requirements, and
+//! [`storage_conformance!`](crate::storage_conformance!) generates one test for each:
 //!
 //! ```
-//! # // The macro makes tests; they are run in tests/it/storages.
+//! # // The macro generates tests, which run in tests/it/storages.
 //! use vsr_actor::MemoryStorage;
 //! use vsr_test::storage_conformance::Place;
 //!
@@ -22,8 +22,9 @@
 //! # fn main() {}
 //! ```
 //!
-//! A drop is what a crash of the process is to a storage: the checks drop it between its writes and in the middle of them. What a crash of
-//! the machine leaves of a file, and what a disk may do to it, they cannot know: docs/storage.md tells how the project tests its own.
+//! The checks simulate a process crash by dropping the storage, both between writes and with writes in
+//! flight. They cannot simulate a power failure or a faulty disk. See docs/storage.md for how the project
+//! tests its own storage against those.
 
 mod any;
 mod bench;
@@ -34,16 +35,20 @@ pub use crate::transport_conformance::Failure;
 
 use vsr_actor::LogStorage;
 
-/// What is tested: where a storage keeps what it is given.
+/// The location, such as a directory, where the storage under test keeps its data across restarts.
 pub trait Place: Send {
-    /// The storage.
+    /// The type of the storage under test.
     type Storage: LogStorage;
 
-    /// A storage on this place, as the next process makes it: the one before was dropped.
+    /// Creates a storage at this location, as a restarted process would. The previous storage has already
+    /// been dropped.
     fn storage(&mut self) -> Self::Storage;
 
-    /// Takes the log away, or part of it, but not the record; nobody uses it meanwhile. A storage that cannot lose one without the other
-    /// leaves that out, and is not checked for what it says then.
+    /// Destroys all or part of the log, keeps the record (the replica's durable metadata), and returns
+    /// `true`. No storage is open during this call.
+    ///
+    /// The default implementation returns `false`, which skips the check for lost logs. Keep it if your
+    /// storage cannot lose the log without also losing the record.
     fn lose_log(&mut self) -> bool {
         false
     }
@@ -57,27 +62,29 @@ macro_rules! __each_storage_check {
         $crate::$then! {
             ($($arguments)*)
             WhatWasWrittenIsThere what_was_written_is_there
-            "What was reported as durable is there when the storage is opened again: record, snapshot, entries, commit-number. Entries above `truncate_above` are gone; those up to `trim_through` may be.",
+            "A reopened storage must return the record, snapshot, entries and commit-number that it reported as durable. Entries above `truncate_above` must be removed, and entries up to `trim_through` may be removed.",
             AllAtOnce all_at_once
-            "Writes may be handed over one after the other without waiting. They count in their order.",
+            "The storage must accept new writes while earlier ones are in flight, and apply them in order.",
             EveryWriteIsReported every_write_is_reported
-            "Each write is reported, one that holds nothing, too: `Appended::Done`, or `Persisted::advance` later. Numbers begin again with each start.",
+            "Every write, even an empty one, must be reported as durable, either by returning `Appended::Done` or by calling `Persisted::advance` later. Sequence numbers restart each time the storage is opened.",
             DroppedAtAnyPoint dropped_at_any_point
-            "Dropped at any moment, each write is there whole or not at all, none without those before it, and all that were reported. The place can be opened again at once.",
+            "Whenever the storage is dropped, it must retain a prefix of whole writes that includes every write reported as durable. It must be possible to reopen the storage immediately.",
             AResetTakesThePlaceOfAll a_reset_takes_the_place_of_all
-            "A write with `reset` makes everything void but the record, before the rest of it is added.",
+            "A write with `reset` must discard everything except the record before its own contents are added.",
             ALostLogIsLostUntilItIsReplaced a_lost_log_is_lost_until_it_is_replaced
-            "A log that may have lost something is `LogState::Lost` at each start until a write with `reset` is durable. The record stays, and so do promises that are written meanwhile.",
+            "A log that may have lost data must be reported as `LogState::Lost` at every start, until a write with `reset` is durable. The record must be kept, including updates written in the meantime.",
             SnapshotsAreStagedAndKept snapshots_are_staged_and_kept
-            "A stage gives the state that was written to it, several at a time do not mix, and one that is dropped leaves nothing. A snapshot comes back with its state, and can be read in pieces.",
+            "A stage must return the state that was written to it. Concurrent stages must be independent, and a dropped stage must leave nothing behind. A stored snapshot must keep its state and be readable in chunks.",
             LargeAndMany large_and_many
-            "A write may hold an operation of `Limits::operation_bytes_max`, 4 MiB by default, and hundreds of writes may wait.",
+            "The storage must accept an operation of `Limits::operation_bytes_max` bytes (4 MiB by default), and hundreds of writes in flight.",
         }
     };
 }
 
-/// Makes a `#[tokio::test]` of each [`Check`](crate::storage_conformance::Check) of a storage. The first argument makes a new
-/// [`Place`](crate::storage_conformance::Place): `Fn() -> impl Place`. What follows it is given to `#[tokio::test]`.
+/// Generates a `#[tokio::test]` for each storage [`Check`](crate::storage_conformance::Check).
+///
+/// The first argument is a `Fn() -> impl Place` that creates a new, empty
+/// [`Place`](crate::storage_conformance::Place). Further arguments are passed to `#[tokio::test]`.
 #[macro_export]
 macro_rules! storage_conformance {
     ($make:expr $(, $($settings:tt)*)?) => {
@@ -88,14 +95,14 @@ macro_rules! storage_conformance {
 }
 
 crate::__each_storage_check! { __conformance_checks!(
-    /// What a storage is checked for.
+    /// A requirement that a storage must meet.
     Check
 ) }
 
-/// Runs one check of storages on the places that `make` makes, each a new and empty one.
+/// Runs one check. Each call of `make` must create a new, empty place.
 ///
 /// # Errors
-/// What is wrong with the storage.
+/// Returns a [`Failure`] if the storage does not meet the requirement.
 pub async fn run<P: Place>(check: Check, make: impl Fn() -> P) -> Result<(), Failure> {
     let make = || -> Box<dyn any::AnyPlace + '_> { Box::new(make()) };
     every_place(check, &make).await

@@ -1,13 +1,13 @@
-//! A network whose type is forgotten, so that the checks are compiled once: with this crate, and not again for each network and each test.
+//! A type-erased [`Network`], so that the checks are compiled once instead of for each network and test.
 
 use super::{Inbox, Network};
 use std::pin::Pin;
 use vsr_actor::{ReplicaId, Transport};
 
-/// What takes time; the network belongs to it meanwhile.
+/// A boxed future that borrows the network.
 type Doing<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// A [`Network`] that can be behind a pointer.
+/// A dyn-compatible version of [`Network`].
 pub(super) trait AnyNetwork: Send {
     fn connect(&mut self, id: ReplicaId, inbox: Inbox) -> Doing<'_, Box<dyn Transport>>;
     fn intrude(&mut self, id: ReplicaId, inbox: Inbox) -> Doing<'_, Option<Box<dyn Transport>>>;
@@ -41,5 +41,5 @@ impl<N: Network> AnyNetwork for N {
     }
 }
 
-/// Makes the network of some replica ids.
+/// Creates a network for the given replica ids.
 pub(super) type Make<'a> = &'a dyn Fn(&[ReplicaId]) -> Box<dyn AnyNetwork + 'a>;

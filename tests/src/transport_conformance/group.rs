@@ -1,4 +1,4 @@
-//! Whole groups over the transport, small and with short time-outs.
+//! Checks that run a group of three replicas with short timeouts over the transport.
 
 use super::{
     Inbox, Lossy,
@@ -22,8 +22,8 @@ use vsr_actor::{
     StateMachine, StatusName, Transport, observe::Record,
 };
 
-/// What is replicated: each operation puts a number in, and the reply is the number that was there. Loss, repetition and disorder
-/// are all visible in the replies.
+/// A register in which each operation stores a number and returns the previous one. The replies therefore
+/// reveal lost, repeated and reordered operations.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Register(u64);
 
@@ -36,7 +36,7 @@ impl StateMachine for Register {
     }
 }
 
-/// The register, one operation at a time.
+/// The sequential model of the register.
 struct Spec;
 
 impl Model for Spec {
@@ -56,17 +56,18 @@ impl Model for Spec {
 struct Group<'a> {
     network: Box<dyn AnyNetwork + 'a>,
     members: Vec<Member>,
-    /// Makes the network bad.
+    /// If set, the transports are wrapped in [`Lossy`] with seeds derived from this one.
     seed: Option<u64>,
     lives: u64,
-    /// A replica was reminded of an acknowledgement that its log does not bear out. Storages lose nothing here.
+    /// Set if a replica detected a rollback. No storage loses data here, so the transport must have forged an
+    /// acknowledgement.
     made_up: Arc<AtomicBool>,
 }
 
-/// What stays of a replica when it dies.
+/// The parts of a replica that survive a crash.
 struct Member {
     storage: MemoryStorage,
-    /// Where its inbox leads to while it lives.
+    /// The running replica, to which the inbox delivers.
     replica: Arc<Mutex<Option<Handle<Register>>>>,
 }
 
@@ -76,7 +77,7 @@ impl Member {
     }
 
     fn set(&self, replica: Option<Handle<Register>>) {
-        // The one before may die of this, but not while the lock is held.
+        // Dropping the previous handle may stop its replica, which must not happen under the lock.
         let before =
             std::mem::replace(&mut *self.replica.lock().unwrap_or_else(PoisonError::into_inner), replica);
         drop(before);
@@ -107,7 +108,7 @@ impl<'a> Group<'a> {
     async fn start(&mut self, id: ReplicaId) -> Result<(), Wrong> {
         let replica = self.member(id).replica.clone();
         let inbox = Inbox::new(move |message: Message| {
-            // What arrives before the replica runs is lost.
+            // Messages that arrive before the replica has started are lost.
             if let Some(replica) = &*replica.lock().unwrap_or_else(PoisonError::into_inner) {
                 replica.deliver(message);
             }
@@ -137,7 +138,7 @@ impl<'a> Group<'a> {
         Ok(())
     }
 
-    /// Ends a replica as the crash of its process would.
+    /// Stops a replica as a process crash would.
     async fn crash(&mut self, id: ReplicaId) {
         let Some(replica) = self.member(id).replica() else { return };
         let mut status = replica.watch_status();
@@ -148,10 +149,10 @@ impl<'a> Group<'a> {
     }
 
     fn client(&self, id: ReplicaId) -> Result<Client<Register>, Wrong> {
-        self.member(id).replica().map(|replica| replica.client()).ok_or_else(|| format!("{id} does not run"))
+        self.member(id).replica().map(|replica| replica.client()).ok_or_else(|| format!("{id} is not running"))
     }
 
-    /// The primary that the most recent view has, as far as any replica knows.
+    /// Returns the primary of the latest view that any replica has started.
     fn primary(&self) -> ReplicaId {
         let statuses = self.members.iter().filter_map(|member| Some(member.replica()?.status().protocol));
         let normal = statuses.filter(|status| status.status == StatusName::Normal);
@@ -159,11 +160,11 @@ impl<'a> Group<'a> {
     }
 }
 
-/// How long a request may take: far more than a group needs.
+/// The request deadline, which is far longer than a healthy group needs.
 const DEADLINE: Duration = Duration::from_secs(30);
 
 fn failed(what: &str) -> impl Fn(RequestError) -> Wrong + '_ {
-    move |error| format!("{what} did not get through: {error}")
+    move |error| format!("{what} failed: {error}")
 }
 
 pub(super) async fn a_group_serves(make: Make<'_>) -> Result<(), Wrong> {
@@ -199,7 +200,7 @@ pub(super) async fn a_group_fails_over(make: Make<'_>) -> Result<(), Wrong> {
             }
         };
         let survivor = ReplicaId(life);
-        ask(survivor, group.client(survivor)?, "before anything happened").await?;
+        ask(survivor, group.client(survivor)?, "before the crash").await?;
         let mut victim = group.primary();
         if victim == survivor {
             victim = ReplicaId((life + 1) % 3);
@@ -212,7 +213,7 @@ pub(super) async fn a_group_fails_over(make: Make<'_>) -> Result<(), Wrong> {
     Ok(())
 }
 
-/// How often each client asks.
+/// The number of requests that each client sends.
 const ASKED: u64 = 40;
 
 pub(super) async fn a_bad_network_loses_nothing(make: Make<'_>) -> Result<(), Wrong> {
@@ -266,10 +267,11 @@ pub(super) async fn a_bad_network_loses_nothing(make: Make<'_>) -> Result<(), Wr
     Ok(())
 }
 
-/// A client that got no answer so many times in a row expects none any more.
+/// A client gives up after this many consecutive failures.
 const IN_VAIN: u32 = 3;
 
-/// One client: how many requests were answered, and which were certainly not executed. It ends when its replica does.
+/// Runs one client until it is done or its replica stops. Returns the number of replies, and the calls that
+/// were certainly not executed.
 async fn ask(client: &Client<Register>, index: u64, recorder: &Recorder<u64, u64>) -> (u64, Vec<CallId>) {
     let (mut answered, mut not_executed, mut in_vain) = (0, Vec::new(), 0);
     for item in 1..=ASKED {

@@ -1,4 +1,4 @@
-//! Replicas come and go.
+//! Checks for replicas that stop and restart.
 
 use super::{
     any::Make,
@@ -22,7 +22,7 @@ pub(super) async fn a_restarted_peer_is_reached_again(make: Make<'_>) -> Result<
         let mortal = ReplicaId(life % N);
         let mut former = stage.disconnect(mortal).await;
         for _ in 0..5 {
-            // Whoever holds on to a broken connection finds out now.
+            // Sending makes the peers notice that their connections are broken.
             for from in ids(N).into_iter().filter(|id| *id != mortal) {
                 stage.send(from, &noise(mortal, 2))?;
             }
@@ -33,7 +33,7 @@ pub(super) async fn a_restarted_peer_is_reached_again(make: Make<'_>) -> Result<
         let reached = everybody_reaches_everybody(&mut stage, life).await;
         reached.map_err(|wrong| format!("after {mortal} was restarted: {wrong}"))?;
         if former.try_recv().is_ok() {
-            return Err(format!("after {mortal} was restarted, messages were handed to its former life"));
+            return Err(format!("after {mortal} was restarted, messages were delivered to its old inbox"));
         }
     }
     Ok(())
@@ -58,7 +58,7 @@ pub(super) async fn no_task_is_left(make: Make<'_>) -> Result<(), Wrong> {
         for id in ids(N) {
             drop(stage.disconnect(id).await);
         }
-        // What was aborted needs a moment to be gone.
+        // Aborted tasks take a moment to exit.
         let gone = async {
             while alive() > before {
                 sleep(Duration::from_millis(1)).await;
@@ -67,7 +67,7 @@ pub(super) async fn no_task_is_left(make: Make<'_>) -> Result<(), Wrong> {
         if timeout(PATIENCE, gone).await.is_err() {
             let left = alive() - before;
             return Err(format!(
-                "all replicas are gone, and {left} tasks that were spawned for them still run"
+                "all replicas have stopped, but {left} tasks that were spawned for them are still running"
             ));
         }
         for id in ids(N) {

@@ -1,18 +1,18 @@
-//! A network as bad as it may be, over any transport.
+//! A wrapper that injects message faults into any transport.
 
 use crate::prng::Prng;
 use vsr_actor::{Membership, Message, ReplicaId, Transport};
 
-/// How bad a [`Lossy`] transport is, in messages of a thousand.
+/// The fault rates of a [`Lossy`] transport.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Odds {
-    /// Lost.
+    /// The number of messages per thousand that are lost.
     pub lost: u64,
-    /// Sent now, and once more later.
+    /// The number of messages per thousand that are sent immediately and again later.
     pub doubled: u64,
-    /// Held back, and overtaken by others.
+    /// The number of messages per thousand that are held back, so that later messages overtake them.
     pub held: u64,
-    /// For how many other messages of the same replica one is held back at most. Not in thousands.
+    /// The maximum delay of a held message, counted in later messages from the same replica.
     pub held_for: u64,
 }
 
@@ -22,10 +22,12 @@ impl Default for Odds {
     }
 }
 
-/// Loses, doubles, delays and reorders what a replica sends, as the seed says, and gives the rest to another transport.
+/// A transport that loses, duplicates, delays and reorders messages before it passes them to another
+/// transport. A seed determines the faults.
 ///
-/// Delays are counted in messages, not in time: what is held back leaves when enough other messages have followed it. So it needs no
-/// timer and no task, the same calls lead to the same calls, and a replica that says nothing more keeps what it held back.
+/// Delays are counted in messages rather than in time: a held message is sent once enough later messages have
+/// followed it. The wrapper therefore needs no timer or task, and is deterministic. If the replica stops
+/// sending, the held messages are never released.
 ///
 /// ```
 /// use vsr_actor::{Cluster, prelude::*};
@@ -57,22 +59,22 @@ pub struct Lossy<T> {
 
 #[derive(Debug)]
 struct Held {
-    /// So many messages must follow it.
+    /// The number of messages that must still follow before this one is released.
     behind: u64,
     to: ReplicaId,
     message: Message,
 }
 
-/// At most so many are held back; those on top are lost.
+/// The maximum number of held messages. Any further ones are lost.
 const HELD_MAX: usize = 256;
 
 impl<T: Transport> Lossy<T> {
-    /// A bad network on top of `inner`, with default [`Odds`].
+    /// Wraps `inner`, with the default [`Odds`].
     pub fn new(inner: T, seed: u64) -> Self {
         Self { inner, prng: Prng::new(seed), odds: Odds::default(), held: Vec::new() }
     }
 
-    /// The same with other odds.
+    /// Sets the fault rates.
     #[must_use]
     pub fn odds(mut self, odds: Odds) -> Self {
         self.odds = odds;
@@ -100,7 +102,7 @@ impl<T: Transport> Transport for Lossy<T> {
     fn send_vsr(&mut self, to: ReplicaId, message: Message) {
         let Odds { lost, doubled, held, .. } = self.odds;
         let luck = self.prng.below(1000);
-        // Those of before are counted down first: what is held back now waits for messages that are still to come.
+        // Release first, so that a message held by this call waits only for later messages.
         self.release();
         if luck < lost {
             return;

@@ -1,4 +1,4 @@
-//! Messages of all kinds and sizes.
+//! Sample messages of all kinds and sizes.
 
 use crate::simulation::{self, Options};
 use bytes::Bytes;
@@ -9,8 +9,10 @@ use vsr_actor::vsr_core::{
     ReplicaId, Request, RequestNumber, Restored, SessionId, Suffix, ViewNumber, checksum,
 };
 
-/// Of each kind the smallest and the largest message that some simulated replicas sent, and some with the largest numbers there are:
-/// the same ones each time. A kind has several forms; the smallest has its lists empty.
+/// Returns sample messages of every kind. The result is the same on every call.
+///
+/// For each kind, the samples are the smallest, the median and the largest message from a few simulated runs.
+/// The largest has header fields close to their maximum values.
 #[must_use]
 pub fn every_kind() -> Vec<Message> {
     let mut kinds: BTreeMap<_, Vec<Message>> = BTreeMap::new();
@@ -27,7 +29,7 @@ pub fn every_kind() -> Vec<Message> {
         for index in [0, last / 2, last] {
             let mut message = kind[index].clone();
             if index == last {
-                // No form may lose the low bits of large numbers.
+                // An encoding must not lose the low bits of large numbers.
                 message.cluster = ClusterId(u64::MAX);
                 message.group = GroupId(u64::MAX - 1);
                 message.epoch = EpochNumber(u64::MAX - 2);
@@ -42,7 +44,7 @@ pub fn every_kind() -> Vec<Message> {
     chosen
 }
 
-/// News of a group whose members have changed: it says more than that of the first ones.
+/// Returns a membership update from after a reconfiguration, which has more fields than the initial one.
 fn later_members() -> Message {
     let member = |id| Member { id: ReplicaId(id), incarnation: Incarnation(u64::MAX - u64::from(id)) };
     let membership = Membership {
@@ -61,7 +63,7 @@ fn later_members() -> Message {
     Message { epoch: EpochNumber(3), view: ViewNumber(3 << 32 | 1), body, ..numbered(0) }
 }
 
-/// A short message that no other number makes.
+/// Returns a short message that is unique to `number`.
 pub(super) fn numbered(number: u64) -> Message {
     Message {
         cluster: ClusterId(1),
@@ -74,10 +76,10 @@ pub(super) fn numbered(number: u64) -> Message {
     }
 }
 
-/// What is sent to nobody who listens has numbers from here on.
+/// The first number used for filler messages.
 const NOISE: u64 = 1 << 40;
 
-/// So many messages that are not worth recognising.
+/// Returns `count` filler messages, which the checks ignore on arrival.
 pub(super) fn noise(to: ReplicaId, count: u64) -> Vec<(ReplicaId, Message)> {
     (0..count).map(|number| (to, numbered(NOISE + number))).collect()
 }
@@ -86,8 +88,8 @@ pub(super) fn is_noise(message: &Message) -> bool {
     matches!(message.body, Body::Commit { beat: NOISE.., .. })
 }
 
-/// The largest message of default [`Limits`]: a log of many small operations and some of the largest, all uncommitted, sent
-/// to a new primary.
+/// Returns the largest message that the default [`Limits`] allow: a `DoViewChange` whose uncommitted log has
+/// many small operations and a few of the maximum size.
 #[must_use]
 pub fn largest() -> Message {
     let limits = Limits::default();
@@ -103,13 +105,13 @@ pub fn largest() -> Message {
     Message { body: Body::DoViewChange(Box::new(log)), ..numbered(0) }
 }
 
-/// A message that carries an operation of so many bytes.
+/// Returns a message that carries an operation of `bytes` bytes.
 pub(super) fn sized(bytes: usize) -> Message {
     let entry = entries(std::iter::once(vec![bytes])).remove(0);
     Message { body: Body::Prepare { entry, commit: OpNumber(1), beat: 1 }, ..numbered(0) }
 }
 
-/// A log that a replica alone makes of turns with operations of these lengths.
+/// Builds a log with a single replica. Each item of `turns` gives the operation sizes for one turn.
 fn entries(turns: impl Iterator<Item = Vec<usize>>) -> Vec<Entry> {
     let (now, only) = (Now::default(), ReplicaId(0));
     let mut effects = Vec::new();
@@ -140,7 +142,7 @@ fn entries(turns: impl Iterator<Item = Vec<usize>>) -> Vec<Entry> {
     log
 }
 
-/// Ends turns until nothing happens any more; what is written goes to the log.
+/// Runs the replica until it has no more effects, and appends the entries that it writes to `log`.
 fn settle(replica: &mut Replica, effects: &mut Vec<Effect>, log: &mut Vec<Entry>) {
     loop {
         replica.end_turn(Now::default(), effects);
@@ -164,7 +166,7 @@ fn settle(replica: &mut Replica, effects: &mut Vec<Effect>, log: &mut Vec<Entry>
     }
 }
 
-/// What a person is told of a message.
+/// Describes a message for a failure report.
 pub(super) fn describe(message: &Message) -> String {
     format!("{:?} of {} bytes", message.body.name(), message.encode().len())
 }

@@ -1,11 +1,11 @@
-//! Tests a transport of your own: a [`Transport`], and what hands in the messages that arrive.
+//! A conformance suite for a custom [`Transport`] and the code that delivers its incoming messages.
 //!
-//! A transport is an unreliable datagram service whose addresses are replica ids. To lose, double, delay and reorder messages is its
-//! good right; docs/transports.md has the list of what is not. [`Check`] has one name for each of these duties, and the macro
-//! [`transport_conformance!`](crate::transport_conformance!) makes a test of each, so that a failure has its name:
+//! A transport is an unreliable datagram service addressed by replica id. It may lose, duplicate, delay and
+//! reorder messages, but it must meet the requirements in docs/transports.md. [`Check`] lists them, and
+//! [`transport_conformance!`](crate::transport_conformance!) generates one test for each:
 //!
 //! ```
-//! # // The macro makes tests; they are run in tests/it/transports.
+//! # // The macro generates tests, which run in tests/it/transports.
 //! use std::collections::BTreeMap;
 //! use tokio::task::JoinHandle;
 //! use vsr_actor::{InProcessNetwork, ReplicaId, Transport};
@@ -35,7 +35,7 @@
 //! # fn main() {}
 //! ```
 //!
-//! The answers to clients have duties of their own, see [`replies`].
+//! To test custom delivery of replies to clients, see [`replies`].
 
 mod any;
 mod group;
@@ -54,23 +54,30 @@ pub use messages::{every_kind, largest};
 use std::{fmt, future::Future, sync::Arc};
 use vsr_actor::{Message, ReplicaId, Transport};
 
-/// What is tested: the ends of the replicas of one group, and how they come and go.
+/// The network under test, which starts and stops the endpoints of one group's replicas.
 ///
-/// If a transport needs to know all addresses from the start, the function that makes the network is told all ids and can choose them.
+/// The function that creates the network receives all replica ids, so it can assign addresses in advance if
+/// the transport needs that.
 pub trait Network: Send {
-    /// What sends.
+    /// The type of the transport under test.
     type Transport: Transport;
 
-    /// Starts the end of replica `id`: the way from it to the others, and everything that is needed to give `inbox` what they send to
-    /// it. Called once for each life of the replica; a second life begins after [`disconnect`](Self::disconnect) ended the first.
+    /// Starts the endpoint of replica `id` and returns its transport. The endpoint must pass incoming
+    /// messages to `inbox`.
+    ///
+    /// This method is called each time the replica starts. Before a restart, [`disconnect`](Self::disconnect)
+    /// is called.
     fn connect(&mut self, id: ReplicaId, inbox: Inbox) -> impl Future<Output = Self::Transport> + Send;
 
-    /// The process of replica `id` is gone. Its transport was dropped before; when this returns, its tasks and sockets are gone, too.
+    /// Stops the endpoint of replica `id`, as if its process had exited. The transport has already been
+    /// dropped. The endpoint's tasks and sockets must be gone when the future completes.
     fn disconnect(&mut self, id: ReplicaId) -> impl Future<Output = ()> + Send;
 
-    /// Starts the end of somebody who says that he is replica `id`, reaches everybody, and has not what the others prove themselves with:
-    /// another secret, or none. By default nobody does, and whoever reaches the transport is let in: that is for places where nobody else
-    /// is.
+    /// Starts an endpoint that claims to be replica `id` and can reach all replicas, but has wrong
+    /// credentials or none.
+    ///
+    /// The default implementation returns `None`, which skips the authentication check. Keep it only for a
+    /// transport that runs on a trusted network.
     fn intrude(
         &mut self,
         id: ReplicaId,
@@ -80,22 +87,26 @@ pub trait Network: Send {
         async { None }
     }
 
-    /// Until [`resume`](Self::resume) replica `id` is there and takes nothing in: its process hangs, a firewall swallows everything.
-    /// Only needed where messages come from something that does not stand still with the runtime of the test: sockets can be accepted
-    /// and read by nobody, requests over HTTP can be left without a response. By default nothing happens, and the checks make do
-    /// with replicas that are gone.
+    /// Makes replica `id` stop reading until [`resume`](Self::resume) is called, as if its process hung or a
+    /// firewall dropped its packets.
+    ///
+    /// Implement this method only if the receiving side keeps running while the test's runtime is blocked.
+    /// For example, accept connections without reading from them, or leave HTTP requests unanswered. The
+    /// default implementation does nothing, and the checks then rely on disconnected replicas.
     fn stall(&mut self, id: ReplicaId) {
         let _ = id;
     }
 
-    /// Ends what [`stall`](Self::stall) began.
+    /// Makes replica `id` read again after [`stall`](Self::stall).
     fn resume(&mut self, id: ReplicaId) {
         let _ = id;
     }
 }
 
-/// Takes what arrived for one replica. In a program this is [`Handle::deliver`](vsr_actor::Handle::deliver), and like it it never
-/// waits. Clones are the same inbox.
+/// Receives the incoming messages of one replica.
+///
+/// It stands in for [`Handle::deliver`](vsr_actor::Handle::deliver), and likewise never blocks. Clones refer
+/// to the same inbox.
 #[derive(Clone)]
 pub struct Inbox(Arc<dyn Fn(Message) + Send + Sync>);
 
@@ -104,7 +115,7 @@ impl Inbox {
         Self(Arc::new(take))
     }
 
-    /// Hands in a message.
+    /// Delivers a message to the replica.
     pub fn deliver(&self, message: Message) {
         (self.0)(message);
     }
@@ -116,7 +127,7 @@ impl fmt::Debug for Inbox {
     }
 }
 
-/// Calls a macro with all checks: the variant, its name, and the duty that it checks.
+/// Calls a macro with all checks, each as its variant, its test name and its requirement.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __each_transport_check {
@@ -124,34 +135,34 @@ macro_rules! __each_transport_check {
         $crate::$then! {
             ($($arguments)*)
             EveryKindArrivesIntact every_kind_arrives_intact
-            "What arrives is what was sent, to the last bit, whatever kind of message it is. `Message::encode` and `decode` see to that, and so does serde.",
+            "Every kind of message must arrive unchanged. Use `Message::encode` and `decode`, or serde.",
             TheLargestArrives the_largest_arrives
-            "A message may have `Limits::frame_bytes_max` bytes as `Message::encode` writes it, 32 MiB by default, and more in another form. One that never arrives stops a view change or a transfer for good: lift the limits of what is in between.",
+            "The transport must carry messages of up to `Limits::frame_bytes_max` bytes (32 MiB by default) as written by `Message::encode`. Other encodings may be larger. A message that never arrives blocks a view change or state transfer permanently, so raise the size limits of every layer in between.",
             OnlyTheAddresseeGetsIt only_the_addressee_gets_it
-            "A message goes to the replica it is addressed to, and to no other.",
+            "A message must be delivered only to the replica that it is addressed to.",
             SendingNeverWaits sending_never_waits
-            "`send_vsr` is called on the replica's task and returns at once, whoever reads or does not: what cannot be taken now is dropped.",
+            "`send_vsr` runs on the replica's task and must return immediately, even if the peer is not reading. Drop any message that cannot be queued.",
             QueuesAreBounded queues_are_bounded
-            "What waits to be sent is bounded, and so are tasks: when a queue is full, messages are dropped. The protocol sends again what matters.",
+            "Send queues and the number of tasks must be bounded. Drop messages when a queue is full, since the protocol retransmits what it needs.",
             ADeadPeerDisturbsNobody a_dead_peer_disturbs_nobody
-            "Each peer has a queue of its own: one that is gone or hangs does not hold up what goes to the others.",
+            "A peer that is down or hung must not delay messages to other peers. Use a separate queue for each peer.",
             ARestartedPeerIsReachedAgain a_restarted_peer_is_reached_again
-            "A connection that broke is made again, as often as needed, and what arrives goes to the replica's present life.",
+            "The transport must reconnect whenever a connection breaks. After a replica restarts, messages must be delivered to the new instance.",
             StrangersAreShutOut strangers_are_shut_out
-            "Whoever cannot prove that it belongs to the group is neither heard nor told anything: wrap streams with `vsr_actor::PeerSecurity`, or see to it that nobody else reaches them.",
+            "The transport must not exchange messages with an unauthenticated peer. Wrap its streams with `vsr_actor::PeerSecurity`, or make sure that only members can reach it.",
             NoTaskIsLeft no_task_is_left
-            "What is spawned for a replica ends with it: keep tasks in a `JoinSet`, or abort them when their owner is dropped.",
+            "Tasks spawned for a replica must end when the replica stops. Keep them in a `JoinSet`, or abort them when their owner is dropped.",
             AGroupServes a_group_serves
-            "Requests at any replica are executed: messages get through in all directions.",
+            "Messages must flow in all directions, so that a request sent to any replica is executed.",
             AGroupFailsOver a_group_fails_over
-            "A group goes on when its primary is gone, and takes it back when it has been restarted.",
+            "A group must keep serving after its primary crashes, and that replica must be able to rejoin after a restart.",
             ABadNetworkLosesNothing a_bad_network_loses_nothing
-            "Whatever is lost, doubled, held back and overtaken, and whoever restarts: what clients see is linearizable. A transport that changes messages, or hands them to a wrong replica, can break this.",
+            "The clients' history must stay linearizable when messages are lost, duplicated, delayed or reordered, and when replicas restart. A transport that alters or misroutes messages can violate this.",
         }
     };
 }
 
-/// Makes an enum of all checks.
+/// Generates an enum of all checks.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __conformance_checks {
@@ -164,16 +175,16 @@ macro_rules! __conformance_checks {
         }
 
         impl $check {
-            /// All of them.
+            /// All checks of this suite.
             pub const ALL: &[Self] = &[$(Self::$variant),*];
 
-            /// Its name, as that of a test.
+            /// Returns the name of the check, which is also the name of its generated test.
             #[must_use]
             pub fn name(self) -> &'static str {
                 match self { $(Self::$variant => stringify!($name),)* }
             }
 
-            /// What is asked of the code.
+            /// Returns the requirement that the check tests.
             #[must_use]
             pub fn duty(self) -> &'static str {
                 match self { $(Self::$variant => $duty,)* }
@@ -182,7 +193,7 @@ macro_rules! __conformance_checks {
     };
 }
 
-/// Makes a test of each check.
+/// Generates a test for each check.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __conformance_tests {
@@ -199,10 +210,14 @@ macro_rules! __conformance_tests {
     };
 }
 
-/// Makes a `#[tokio::test]` of each [`Check`](crate::transport_conformance::Check) of a transport. The first argument makes the
-/// [`Network`](crate::transport_conformance::Network) of some replica ids: `Fn(&[ReplicaId]) -> impl Network`. What follows it is
-/// given to `#[tokio::test]`: `start_paused = true` for a transport that has nothing to do with the outside world saves seconds, for
-/// one with sockets it would let every time-out pass before an answer has a chance to come.
+/// Generates a `#[tokio::test]` for each transport [`Check`](crate::transport_conformance::Check).
+///
+/// The first argument is a `Fn(&[ReplicaId]) -> impl Network` that creates a
+/// [`Network`](crate::transport_conformance::Network) for the given replicas. Further arguments are passed to
+/// `#[tokio::test]`.
+///
+/// `start_paused = true` speeds up the tests of a transport that does no real I/O. Do not use it with
+/// sockets, because every timeout would expire before a response could arrive.
 #[macro_export]
 macro_rules! transport_conformance {
     ($make:expr $(, $($settings:tt)*)?) => {
@@ -213,27 +228,29 @@ macro_rules! transport_conformance {
 }
 
 crate::__each_transport_check! { __conformance_checks!(
-    /// What a transport is checked for.
+    /// A requirement that a transport must meet.
     Check
 ) }
 
-/// Which check is not passed, and why.
+/// A failed conformance check.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{check}: {what}.\nThe duty: {duty}")]
+#[error("{check}: {what}.\nRequirement: {duty}")]
 pub struct Failure {
     /// The name of the check.
     pub check: &'static str,
-    /// What was seen.
+    /// What the check observed.
     pub what: String,
-    /// What is asked of what was checked.
+    /// The requirement that was violated.
     pub duty: &'static str,
 }
 
-/// Runs one check of the network that `make` makes for some replica ids. For a runtime with one thread, which stands still while this
-/// sends: what the transport spawns on it does so, too.
+/// Runs one check on networks that `make` creates for the given replica ids.
+///
+/// Call this function on a current-thread runtime. The checks block the runtime while they send, which
+/// suspends the transport's tasks and so simulates a peer that does not read.
 ///
 /// # Errors
-/// What is wrong with the transport.
+/// Returns a [`Failure`] if the transport does not meet the requirement.
 pub async fn run<N: Network>(check: Check, make: impl Fn(&[ReplicaId]) -> N) -> Result<(), Failure> {
     let make = |ids: &[ReplicaId]| -> Box<dyn any::AnyNetwork + '_> { Box::new(make(ids)) };
     every_network(check, &make).await

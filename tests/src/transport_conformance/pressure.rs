@@ -1,4 +1,4 @@
-//! More is sent than anybody reads.
+//! Checks for peers that are slow, hung or disconnected.
 
 use super::{
     any::Make,
@@ -26,19 +26,19 @@ pub(super) async fn sending_never_waits(make: Make<'_>) -> Result<(), Wrong> {
     stage.send(SENDER, &load).map_err(told("does not read"))?;
     stage.network.stall(PEER);
     stage.send(SENDER, &load).map_err(told("hangs"))?;
-    // What the transport does by itself gets a chance to meet the silence.
+    // Give the transport's background tasks time to run into the stalled peer.
     sleep(Duration::from_millis(200)).await;
     stage.send(SENDER, &load).map_err(told("hangs"))?;
     stage.network.resume(PEER);
     drop(stage.disconnect(PEER).await);
-    stage.send(SENDER, &load).map_err(told("is gone"))?;
+    stage.send(SENDER, &load).map_err(told("is down"))?;
     sleep(Duration::from_millis(200)).await;
-    stage.send(SENDER, &load).map_err(told("is gone"))
+    stage.send(SENDER, &load).map_err(told("is down"))
 }
 
-/// So many are sent while nobody reads,
+/// The number of messages sent while the peer does not read.
 const FLOOD: u64 = 100_000;
-/// and no more than so many may have waited somewhere: a bound of whatever size is far below it.
+/// How many of these may have been queued. Any reasonable queue capacity is far lower.
 const KEPT_MAX: usize = 50_000;
 
 pub(super) async fn queues_are_bounded(make: Make<'_>) -> Result<(), Wrong> {
@@ -49,10 +49,10 @@ pub(super) async fn queues_are_bounded(make: Make<'_>) -> Result<(), Wrong> {
     stage.send(SENDER, &noise(PEER, FLOOD))?;
     let spawned = Runtime::current().metrics().num_alive_tasks().saturating_sub(tasks);
     if spawned > KEPT_MAX {
-        return Err(format!("{FLOOD} messages were sent while nobody read, and {spawned} tasks wait"));
+        return Err(format!("{FLOOD} messages were sent while the peer was not reading, and {spawned} tasks wait to send them"));
     }
     stage.network.resume(PEER);
-    // A later message comes after what was kept, as far as there is an order; then everything that was kept has been counted.
+    // The markers follow the queued messages, so the count is complete once they arrive.
     let mut kept = 0;
     let mut markers = 0;
     let counting = async {
@@ -67,8 +67,8 @@ pub(super) async fn queues_are_bounded(make: Make<'_>) -> Result<(), Wrong> {
             }
             if kept > KEPT_MAX {
                 return Err(format!(
-                    "{FLOOD} messages were sent while nobody read, and more than {KEPT_MAX} arrived afterwards: \
-                     they were kept in a queue without a bound"
+                    "{FLOOD} messages were sent while the peer was not reading, and more than {KEPT_MAX} \
+                     arrived afterwards, so the send queue is unbounded"
                 ));
             }
         }
@@ -77,7 +77,7 @@ pub(super) async fn queues_are_bounded(make: Make<'_>) -> Result<(), Wrong> {
     match timeout(PATIENCE, counting).await {
         Ok(result) => result,
         Err(_) => Err(format!(
-            "after a time in which {PEER} did not read, nothing more arrives at it: {kept} messages came, then \
+            "delivery to {PEER} did not recover after it resumed reading: {kept} messages arrived, then \
              none within {PATIENCE:?}"
         )),
     }
@@ -86,7 +86,7 @@ pub(super) async fn queues_are_bounded(make: Make<'_>) -> Result<(), Wrong> {
 pub(super) async fn a_dead_peer_disturbs_nobody(make: Make<'_>) -> Result<(), Wrong> {
     let mut stage = Stage::new(3, make).await;
     let mut number = 0;
-    for (state, gone) in [("hangs", false), ("is gone", true)] {
+    for (state, gone) in [("hangs", false), ("is down", true)] {
         if gone {
             stage.network.resume(OTHER);
             drop(stage.disconnect(OTHER).await);

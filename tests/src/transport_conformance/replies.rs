@@ -1,15 +1,17 @@
-//! Tests the way of the answers: a [`Replies`] of your own, or a [`send_reply`](vsr_actor::VsrServer::send_reply), and what is behind it.
+//! A conformance suite for custom reply delivery, through [`Replies`] or
+//! [`send_reply`](vsr_actor::VsrServer::send_reply).
 //!
-//! What is submitted with [`ReplyTo::Custom`] is answered by your code. It must bring each answer to the one it is for: once, in
-//! whatever order, errors like replies. [`replies_conformance!`](crate::replies_conformance!) makes a test of each [`ReplyCheck`]:
+//! Your code delivers the result of each request that is submitted with [`ReplyTo::Custom`]. It must deliver
+//! every reply and every error to the right caller exactly once, in any order.
+//! [`replies_conformance!`](crate::replies_conformance!) generates one test for each [`ReplyCheck`]:
 //!
 //! ```
-//! # // The macro makes tests; they are run in tests/it/transports/replies.rs.
+//! # // The macro generates tests, which run in tests/it/transports/replies.rs.
 //! use tokio::sync::mpsc;
 //! use vsr_actor::{ReplicaId, Replies, ReplyTo, RequestError};
 //! use vsr_test::transport_conformance::replies::{Answers, Callers};
 //!
-//! /// Answers travel over a channel, as they would over a connection.
+//! /// Sends results over a channel, which stands in for a connection.
 //! struct Mail(mpsc::UnboundedSender<(String, Result<u64, String>)>);
 //!
 //! impl Replies<u64> for Mail {
@@ -60,31 +62,33 @@ use vsr_actor::{
     StateMachine, StatusName,
 };
 
-/// What is tested: how answers get from a replica to those who asked.
+/// The reply path under test, which carries results from a replica to its callers.
 pub trait Callers: Send {
-    /// What the replica is given. A [`VsrServer`](vsr_actor::VsrServer) whose `send_reply` does the same has the same duties.
+    /// The [`Replies`] implementation that each replica is given. The same requirements apply to the
+    /// `send_reply` method of a [`VsrServer`](vsr_actor::VsrServer).
     type Replies: Replies<u64>;
 
-    /// Starts the way back from replica `id`. What was submitted there with [`ReplyTo::Custom`] must come to `answers`, with the name
-    /// that it was submitted with, at the far end of the way.
+    /// Starts the reply path of replica `id`. Its receiving end must pass each result to `answers`, with the
+    /// name from the request's [`ReplyTo::Custom`].
     fn connect(&mut self, id: ReplicaId, answers: Answers) -> impl Future<Output = Self::Replies> + Send;
 
-    /// The process of replica `id` is gone; its [`Replies`](Self::Replies) was dropped before.
+    /// Stops the reply path of replica `id`, as if its process had exited. Its [`Replies`](Self::Replies) has
+    /// already been dropped.
     fn disconnect(&mut self, id: ReplicaId) -> impl Future<Output = ()> + Send {
         let _ = id;
         async {}
     }
 }
 
-/// Takes the answers at the end of their way. Clones are the same.
+/// Collects results at the receiving end of a reply path. Clones share the same collection.
 #[derive(Clone, Default)]
 pub struct Answers(Arc<Mutex<ByName>>);
 
-/// What each name was told, in order.
+/// The results received for each name, in order.
 type ByName = BTreeMap<String, Vec<Result<u64, String>>>;
 
 impl Answers {
-    /// Whoever has this name was answered: with a reply, or with an error as the caller is told of it.
+    /// Records that the caller `name` received a reply, or the text of an error.
     pub fn answered(&self, name: &str, reply: Result<u64, String>) {
         self.all().entry(name.to_owned()).or_default().push(reply);
     }
@@ -100,7 +104,7 @@ impl fmt::Debug for Answers {
     }
 }
 
-/// Calls a macro with all checks of answers.
+/// Calls a macro with all reply checks.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __each_reply_check {
@@ -108,17 +112,20 @@ macro_rules! __each_reply_check {
         $crate::$then! {
             ($($arguments)*)
             EachIsAnsweredOnce each_is_answered_once
-            "`send_reply` brings the reply to the name that the request was submitted with: once, and to nobody else.",
+            "`send_reply` must deliver each reply exactly once, and only to the name that the request was submitted with.",
             ErrorsAreAnswersToo errors_are_answers_too
-            "A request that fails is answered with its error: whoever asked must not wait for ever.",
+            "The error of a failed request must be delivered, so that the caller does not wait indefinitely.",
             AFailoverLosesNoAnswer a_failover_loses_no_answer
-            "A replica that lives answers what was submitted through it, whichever other replica dies meanwhile.",
+            "A running replica must answer every request submitted through it, even if another replica crashes.",
         }
     };
 }
 
-/// Makes a `#[tokio::test]` of each [`ReplyCheck`](crate::transport_conformance::replies::ReplyCheck). The first argument makes the
-/// [`Callers`](crate::transport_conformance::replies::Callers); what follows it is given to `#[tokio::test]`.
+/// Generates a `#[tokio::test]` for each [`ReplyCheck`](crate::transport_conformance::replies::ReplyCheck).
+///
+/// The first argument is a function that creates the
+/// [`Callers`](crate::transport_conformance::replies::Callers). Further arguments are passed to
+/// `#[tokio::test]`.
 #[macro_export]
 macro_rules! replies_conformance {
     ($make:expr $(, $($settings:tt)*)?) => {
@@ -132,19 +139,19 @@ macro_rules! replies_conformance {
 }
 
 crate::__each_reply_check! { __conformance_checks!(
-    /// What the way of the answers is checked for.
+    /// A requirement that a reply path must meet.
     ReplyCheck
 ) }
 
-/// Runs one check of the way back that `make` makes.
+/// Runs one check on the reply path that `make` creates.
 ///
 /// # Errors
-/// What is wrong with it.
+/// Returns a [`Failure`] if the reply path does not meet the requirement.
 pub async fn run<C: Callers>(check: ReplyCheck, make: impl Fn() -> C) -> Result<(), Failure> {
     judged(check, make()).await
 }
 
-/// Compiled once for each kind of callers, however many tests have a function that makes them.
+/// Separate from `run`, so that it is compiled once per `Callers` type instead of once per test.
 async fn judged<C: Callers>(check: ReplyCheck, callers: C) -> Result<(), Failure> {
     let result = match check {
         ReplyCheck::EachIsAnsweredOnce => each_is_answered_once(callers).await,
@@ -154,7 +161,7 @@ async fn judged<C: Callers>(check: ReplyCheck, callers: C) -> Result<(), Failure
     result.map_err(|what| Failure { check: check.name(), what, duty: check.duty() })
 }
 
-/// Answers each number with another one, always the same.
+/// Replies to each number with a hash of that number.
 #[derive(Default, Serialize, Deserialize)]
 struct Oracle;
 
@@ -167,9 +174,9 @@ impl StateMachine for Oracle {
     }
 }
 
-/// How long anything may take.
+/// The timeout for any step that must complete.
 const DEADLINE: Duration = Duration::from_secs(30);
-/// How long to wait for answers that must not come.
+/// How long to wait for unexpected extra results.
 const TOO_LATE: Duration = Duration::from_millis(200);
 
 struct Group<C> {
@@ -178,12 +185,12 @@ struct Group<C> {
     replicas: BTreeMap<ReplicaId, Handle<Oracle>>,
     pumps: JoinSet<()>,
     answers: Answers,
-    /// Whom each name belongs to, and what it must hear.
+    /// The replica and the expected reply for each name.
     asked: BTreeMap<String, (ReplicaId, u64)>,
 }
 
 impl<C: Callers> Group<C> {
-    /// Replicas of a group of three, as many as there are ids.
+    /// Starts `running` replicas of a group of three.
     async fn new(callers: C, running: u32, deadline: Duration) -> Result<Self, Wrong> {
         let mut group = Self {
             callers,
@@ -215,20 +222,21 @@ impl<C: Callers> Group<C> {
         Ok(group)
     }
 
-    /// Submits under a name, as soon as there is room.
+    /// Submits a request under `name`, and retries while the replica is overloaded.
     async fn submit(&mut self, id: ReplicaId, name: String, number: u64) -> Result<(), Wrong> {
         self.asked.insert(name.clone(), (id, mix(number)));
         loop {
             match self.replicas[&id].try_submit_to(number, ReplyTo::Custom(Bytes::from(name.clone()))) {
                 Ok(()) => return Ok(()),
-                // Not taken, and not to be answered.
+                // The request was not accepted, so no result will be sent for it.
                 Err(RequestError::Overloaded { .. }) => sleep(Duration::from_millis(1)).await,
-                Err(error) => return Err(format!("{id} takes no request: {error}")),
+                Err(error) => return Err(format!("{id} rejected the request: {error}")),
             }
         }
     }
 
-    /// Waits until all who asked at a living replica have an answer, then a while for answers too many, and looks at them.
+    /// Waits for the results of all requests submitted at running replicas, waits briefly for duplicates, and
+    /// then checks the results.
     async fn judge(&self, right: impl Fn(&Result<u64, String>, u64) -> bool) -> Result<(), Wrong> {
         let mut waited = Duration::ZERO;
         let lives = |id: &ReplicaId| self.replicas.contains_key(id);
@@ -252,7 +260,7 @@ impl<C: Callers> Group<C> {
         let names: BTreeSet<_> = answers.keys().chain(self.asked.keys()).collect();
         for name in names {
             let Some((id, wanted)) = self.asked.get(name) else {
-                return Err(format!("{name:?} was answered and did not ask"));
+                return Err(format!("{name:?} received a result but submitted no request"));
             };
             match answers.get(name).map(Vec::as_slice) {
                 None => {}
@@ -270,7 +278,7 @@ impl<C: Callers> Group<C> {
         Ok(())
     }
 
-    /// The primary, as soon as there is one.
+    /// Waits until there is a primary, and returns it.
     async fn primary(&self) -> Result<ReplicaId, Wrong> {
         let normal = |status: &vsr_actor::vsr_core::Status| status.status == StatusName::Normal;
         let mut waited = Duration::ZERO;
@@ -328,7 +336,7 @@ async fn a_failover_loses_no_answer<C: Callers>(callers: C) -> Result<(), Wrong>
                 group.submit(id, format!("request {number} at {id}"), number * 10 + u64::from(id.0)).await?;
             }
         }
-        // What was asked since then is under way when the primary dies.
+        // The requests in between are in flight when the primary crashes.
         match number {
             100 => primary = group.primary().await?,
             150 => group.crash(primary).await,

@@ -1,4 +1,4 @@
-//! The ends of some replicas without the replicas: what is sent is chosen, and what arrives is written down.
+//! Drives endpoints without replicas: sends chosen messages and records what arrives.
 
 use super::{
     Inbox,
@@ -17,19 +17,20 @@ use tokio::{
 };
 use vsr_actor::{Message, ReplicaId, Transport};
 
-/// What a check found wrong.
+/// The description of a failed check.
 pub(super) type Wrong = String;
 
-/// How long anything may take that must happen in the end. Far more than it takes; a test that waits so long fails.
+/// The timeout for any step that must complete. It is far longer than a correct transport needs.
 pub(super) const PATIENCE: Duration = Duration::from_secs(30);
 
-/// How long `send_vsr` may take for one message before it is taken for lost in thought. On the clock of the wall: nothing else moves.
+/// How long one call of `send_vsr` may take before it counts as blocked. This is real time, because the
+/// runtime does not run meanwhile.
 const HANGS: Duration = Duration::from_secs(10);
 
-/// How long to wait for a message before it is sent again; doubled each time, for a large one may take long.
+/// The initial delay before a message is resent. It doubles each time, because a large message can be slow.
 const RESEND: Duration = Duration::from_millis(50);
 
-/// A message on its way.
+/// A message with its sender and receiver.
 #[derive(Clone)]
 pub(super) struct Letter {
     pub(super) from: ReplicaId,
@@ -40,7 +41,7 @@ pub(super) struct Letter {
 pub(super) struct Stage<'a> {
     pub(super) network: Box<dyn AnyNetwork + 'a>,
     ends: Vec<End>,
-    /// Everything sent that is recognised when it arrives.
+    /// All sent messages, against which incoming messages are matched.
     sent: Vec<Letter>,
 }
 
@@ -56,7 +57,7 @@ pub(super) fn ids(n: u32) -> Vec<ReplicaId> {
 }
 
 impl<'a> Stage<'a> {
-    /// `n` ends, connected.
+    /// Creates `n` connected endpoints.
     pub(super) async fn new(n: u32, make: Make<'a>) -> Self {
         let ids = ids(n);
         let mut stage = Self { network: make(&ids), ends: Vec::new(), sent: Vec::new() };
@@ -74,7 +75,7 @@ impl<'a> Stage<'a> {
         End { id, transport: Some(transport), arrived }
     }
 
-    /// Ends the life of a replica. What arrives at its inbox from now on arrives too late.
+    /// Stops an endpoint. Returns its old inbox, which should receive no more messages.
     pub(super) async fn disconnect(&mut self, id: ReplicaId) -> mpsc::UnboundedReceiver<Message> {
         let (_, closed) = mpsc::unbounded_channel();
         let end = self.end(id);
@@ -84,12 +85,13 @@ impl<'a> Stage<'a> {
         arrived
     }
 
-    /// Begins another life.
+    /// Restarts an endpoint.
     pub(super) async fn connect(&mut self, id: ReplicaId) {
         *self.end(id) = self.open(id).await;
     }
 
-    /// Somebody takes the place of a replica that is gone. False: whoever reaches this network is let in.
+    /// Replaces a stopped endpoint with an unauthenticated one. Returns `false` if the network has no
+    /// authentication.
     pub(super) async fn intrude(&mut self, id: ReplicaId) -> bool {
         let (inbox, arrived) = mpsc::unbounded_channel();
         let inbox = Inbox::new(move |message| drop(inbox.send(message)));
@@ -103,15 +105,15 @@ impl<'a> Stage<'a> {
         self.ends.iter_mut().find(|end| end.id == id).expect("all ends were opened at the start")
     }
 
-    /// Sends from one replica, from a thread of its own: meanwhile this one stands still, and with it all tasks of the runtime, if
-    /// the runtime has but one thread. Nobody reads while this sends.
+    /// Sends messages from a separate thread while this thread blocks. On a current-thread runtime no task
+    /// runs meanwhile, so no peer reads.
     pub(super) fn send(&mut self, from: ReplicaId, letters: &[(ReplicaId, Message)]) -> Result<(), Wrong> {
         let letters = letters.to_vec();
         let count = letters.len();
         let mut transport = self.end(from).transport.take().expect("it is connected");
         let runtime = Runtime::current();
         let (done, returned) = threads::channel();
-        // Not joined if it never returns: then its check fails, and it ends with the test.
+        // The thread is not joined, because `send_vsr` may never return. It then ends with the test process.
         std::thread::spawn(move || {
             let _inside = runtime.enter();
             for (to, message) in letters {
@@ -135,8 +137,8 @@ impl<'a> Stage<'a> {
                 }
                 Err(_) => {
                     return Err(format!(
-                        "send_vsr did not return within {HANGS:?}: {from} sent {count} messages while nobody \
-                         read any, and at the one with number {number} it waits for somebody to read"
+                        "send_vsr did not return within {HANGS:?}: {from} sent {count} messages to a peer \
+                         that was not reading, and the call blocked at message {number}"
                     ));
                 }
             }
@@ -144,9 +146,9 @@ impl<'a> Stage<'a> {
         Ok(())
     }
 
-    /// Sends letters again and again until each has arrived.
+    /// Resends the letters until each has arrived.
     ///
-    /// Fails when one never does, and when anything arrives that was not sent like that.
+    /// Fails if a letter never arrives, or if a message arrives that was not sent in that form.
     pub(super) async fn exchange(&mut self, letters: Vec<Letter>) -> Result<(), Wrong> {
         let before = self.sent.len();
         self.sent.extend(letters);
@@ -162,7 +164,7 @@ impl<'a> Stage<'a> {
                 let own: Vec<_> = own.map(|letter| (letter.to, letter.message.clone())).collect();
                 self.send(from, &own)?;
             }
-            // Until they are there, or it is time to send again.
+            // Receive until all letters have arrived or it is time to resend.
             let receiving = async {
                 loop {
                     for found in self.read()? {
@@ -187,7 +189,7 @@ impl<'a> Stage<'a> {
         ))
     }
 
-    /// Recognises what has arrived by now.
+    /// Returns the indices of the letters that have arrived since the last call.
     pub(super) fn read(&mut self) -> Result<Vec<usize>, Wrong> {
         let mut found = Vec::new();
         for end in &mut self.ends {
@@ -200,14 +202,14 @@ impl<'a> Stage<'a> {
         Ok(found)
     }
 
-    /// What has arrived at one end by now, recognised or not.
+    /// Returns the messages that have arrived at one endpoint, without checking them.
     pub(super) fn take(&mut self, id: ReplicaId) -> Vec<Message> {
         let end = self.end(id);
         std::iter::from_fn(|| end.arrived.try_recv().ok()).collect()
     }
 }
 
-/// Which letter this is. The latest are looked at first.
+/// Returns the index of the latest letter that matches `message`.
 fn recognise(sent: &[Letter], at: ReplicaId, message: &Message) -> Result<usize, Wrong> {
     let same = |letter: &&Letter| letter.message == *message;
     if let Some(index) = sent.iter().rposition(|letter| letter.to == at && same(&letter)) {
@@ -223,5 +225,5 @@ fn recognise(sent: &[Letter], at: ReplicaId, message: &Message) -> Result<usize,
         || "no message of this kind was sent to it".to_owned(),
         |letter| format!("one that was sent to it is {}", describe(&letter.message)),
     );
-    Err(format!("{at} got a message that nobody sent: {} from {from}; {alike}", describe(message)))
+    Err(format!("{at} received a message that was never sent: {} from {from}; {alike}", describe(message)))
 }

@@ -1,4 +1,4 @@
-//! Who is no member.
+//! Checks that unauthenticated peers are rejected.
 
 use super::{
     any::Make,
@@ -10,9 +10,9 @@ use std::time::Duration;
 use tokio::time::sleep;
 use vsr_actor::ReplicaId;
 
-/// In so many rounds each side tries to reach the other.
+/// The number of times each side tries to reach the other.
 const ROUNDS: u64 = 20;
-/// Between two rounds: time for a connection to be made.
+/// The pause between rounds, which allows time to connect.
 const PAUSE: Duration = Duration::from_millis(10);
 
 pub(super) async fn strangers_are_shut_out(make: Make<'_>) -> Result<(), Wrong> {
@@ -34,16 +34,16 @@ pub(super) async fn strangers_are_shut_out(make: Make<'_>) -> Result<(), Wrong> 
             if let Some(message) = stage.take(*member).iter().find(|it| it.from == stranger) {
                 let told = describe(message);
                 return Err(format!(
-                    "{member} heard {told} from somebody who only says that it is {stranger}"
+                    "{member} accepted {told} from an unauthenticated peer that claims to be {stranger}"
                 ));
             }
         }
         if let Some(message) = stage.take(stranger).first() {
             let (told, from) = (describe(message), message.from);
-            return Err(format!("{from} told {told} to somebody who only says that it is {stranger}"));
+            return Err(format!("{from} sent {told} to an unauthenticated peer that claims to be {stranger}"));
         }
     }
-    // It has disturbed nobody.
+    // The members must still be able to reach each other.
     let letter = |from: usize, to: usize| signed(members[from], members[to], numbered(ROUNDS));
     stage.exchange(vec![letter(0, 1), letter(1, 0)]).await
 }

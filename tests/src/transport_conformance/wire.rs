@@ -1,4 +1,4 @@
-//! What is sent is what arrives, where it should.
+//! Checks that messages arrive unchanged and at the right replica.
 
 use super::{
     any::Make,
@@ -7,7 +7,7 @@ use super::{
 };
 use vsr_actor::{Message, ReplicaId};
 
-/// So many are sent at once: a transport may drop what comes too fast.
+/// The number of messages sent at once. It is small because a transport may drop bursts.
 const BATCH: usize = 8;
 
 pub(super) async fn every_kind_arrives_intact(make: Make<'_>) -> Result<(), Wrong> {
@@ -39,7 +39,7 @@ pub(super) async fn only_the_addressee_gets_it(make: Make<'_>) -> Result<(), Wro
     Ok(())
 }
 
-/// A message is signed by who sends it.
+/// Returns a letter whose message has `from` as its sender.
 pub(super) fn signed(from: ReplicaId, to: ReplicaId, message: Message) -> Letter {
     Letter { from, to, message: Message { from, ..message } }
 }

@@ -1,4 +1,4 @@
-//! A user's state machine as the simulated hosts drive it: as the runtime does, but what its code does wrong has a name.
+//! Drives a user's state machine as the runtime would, and reports its errors and panics as violations.
 
 use super::parts::Parts;
 use crate::{checkers::Violation, subject::Hosted};
@@ -15,12 +15,12 @@ use vsr_core::Entry;
 pub(super) struct Actor<M: StateMachine> {
     pub(super) machine: M,
     pub(super) parts: Rc<Parts<M>>,
-    /// Its state came out of a snapshot once.
+    /// Whether the state was ever restored from a snapshot.
     restored: bool,
     version: u32,
 }
 
-/// What a machine shows after an operation.
+/// The observable results of an operation.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Shown {
     pub(super) reply: Bytes,
@@ -33,7 +33,7 @@ impl<M: StateMachine> Actor<M> {
         Self { machine: (parts.factory)(), parts: Rc::clone(parts), restored: false, version: 0 }
     }
 
-    /// Executes an operation and looks at everything that can be seen of the machine.
+    /// Executes an operation and returns its observable results.
     pub(super) fn show(&mut self, entry: &Entry, index: usize) -> Result<Shown, Violation> {
         let reply = self.apply(entry, index)?;
         Ok(Shown { reply, digest: self.digest()?, next_tick: self.next_tick()? })
@@ -47,18 +47,18 @@ impl<M: StateMachine> Actor<M> {
         Ok(())
     }
 
-    /// A view of the state at some moment.
+    /// Captures the current state for a snapshot.
     pub(super) fn freeze(&self, when: &str) -> Result<Frozen, Violation> {
         called(|| encoding::freeze(&self.machine, self.version), || format!("snapshot, {when}"))
     }
 
-    /// Takes over the bytes of a snapshot.
+    /// Restores the state from the bytes of a snapshot.
     pub(super) fn restore_at(&mut self, mut state: &[u8], when: &str) -> Result<(), Violation> {
         self.restored = true;
         let machine = &mut self.machine;
         let restored = called(|| encoding::restore(machine, &mut state), || format!("restore, {when}"))?;
         restored
-            .map_err(|error| Violation::new("snapshot", format!("it cannot be restored, {when}: {error}")))?;
+            .map_err(|error| Violation::new("snapshot", format!("the snapshot cannot be restored ({when}): {error}")))?;
         self.check_invariants(|| format!("after restore, {when}"))
     }
 }
@@ -73,7 +73,7 @@ impl<M: StateMachine> Hosted for Actor<M> {
         let mut reply = Vec::new();
         if commit.request.is_some() {
             if let Some(error) = &*parts.unreadable.borrow() {
-                let what = format!("its operation {} cannot be sent: {}", error.wanted, error.why);
+                let what = format!("an operation of type {} cannot be sent: {}", error.wanted, error.why);
                 return Err(Violation::new("round trip", what));
             }
             let read = || encoding::read_operation::<M>(entry.run().body(), entry.run().part(index));
@@ -98,11 +98,11 @@ impl<M: StateMachine> Hosted for Actor<M> {
     }
 
     fn snapshot(&self) -> Result<Bytes, Violation> {
-        write(self.freeze("for a replica")?, "for a replica")
+        write(self.freeze("taken by a replica")?, "taken by a replica")
     }
 
     fn restore(&mut self, state: &[u8]) -> Result<(), Violation> {
-        self.restore_at(state, "by a replica")
+        self.restore_at(state, "loaded by a replica")
     }
 
     fn digest(&self) -> Result<Option<u128>, Violation> {
@@ -132,15 +132,15 @@ impl<M: StateMachine> fmt::Debug for Actor<M> {
     }
 }
 
-/// Writes a view of a state out.
+/// Serializes a captured state.
 pub(super) fn write(frozen: Frozen, when: &str) -> Result<Bytes, Violation> {
     let mut bytes = Vec::new();
     let written = called(|| frozen.write(&mut bytes), || format!("Frozen::write, {when}"))?;
-    written.map_err(|error| Violation::new("snapshot", format!("it cannot be written, {when}: {error}")))?;
+    written.map_err(|error| Violation::new("snapshot", format!("the snapshot cannot be written ({when}): {error}")))?;
     Ok(bytes.into())
 }
 
-/// Reads a payload as clients and replicas do.
+/// Decodes a payload as clients and replicas do.
 pub(super) fn decoded<P>(
     read: impl FnOnce() -> Result<P, PayloadError>,
     which: &str,
@@ -150,13 +150,13 @@ pub(super) fn decoded<P>(
     decoded.map_err(|error| Violation::new("round trip", format!("{}, its {which}: {error}", what())))
 }
 
-/// Calls code of the user. A panic is a violation that says where it was.
+/// Calls user code, and converts a panic into a violation that names the call.
 pub(super) fn called<T>(code: impl FnOnce() -> T, place: impl FnOnce() -> String) -> Result<T, Violation> {
     catch_unwind(AssertUnwindSafe(code))
         .map_err(|panic| Violation::new("panic", format!("in {}: {}", place(), message(&*panic))))
 }
 
-/// What a panic says.
+/// Returns the message of a panic.
 pub(crate) fn message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic without a message").into()

@@ -1,11 +1,12 @@
-//! What a simulated client knows when it asks for something.
+//! The replies that a simulated client has received.
 
 use bytes::Bytes;
 use std::{fmt, marker::PhantomData};
 use vsr_actor::{Payload, StateMachine};
 
-/// What one client asked for and what it was replied, in the order in which it heard of it. Requests that are under way are missing, and
-/// those of which it will never know what became of them.
+/// The operations that one client has sent and the replies that it has received, in order of arrival.
+///
+/// Requests that are in flight, or whose outcome is unknown, are not included.
 pub struct Answered<'a, M> {
     client: usize,
     exchanges: &'a [(Bytes, Bytes)],
@@ -17,19 +18,19 @@ impl<'a, M: StateMachine> Answered<'a, M> {
         Self { client, exchanges, of: PhantomData }
     }
 
-    /// The number of the client, from 0.
+    /// Returns the index of the client, starting at 0.
     #[must_use]
     pub fn client(&self) -> usize {
         self.client
     }
 
-    /// The last operation that was answered, with its reply.
+    /// Returns the most recently answered operation and its reply, or `None` before the first reply.
     #[must_use]
     pub fn last(&self) -> Option<(M::Operation, M::Reply)> {
         self.iter().next_back()
     }
 
-    /// All operations that were answered, with their replies. They are decoded as they are looked at.
+    /// Returns an iterator over the answered operations and their replies, which it decodes lazily.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (M::Operation, M::Reply)> + use<'a, M> {
         let decode = |(operation, reply): &(Bytes, Bytes)| {
             let operation = M::Operation::decode(operation.clone()).ok()?;

@@ -1,4 +1,4 @@
-//! The simulator for state machines of users.
+//! [`Simulation`], the entry point for testing a user's state machine.
 
 mod actor;
 mod answered;
@@ -23,19 +23,24 @@ use parts::{Former, Own, Parts, Workload, debug};
 use std::{env, fmt, fs, path::PathBuf, rc::Rc};
 use vsr_actor::{Commit, Payload, StateMachine, encoding, linearizability::Model};
 
-/// A replicated state machine under a seed: replicas, their disks, the network between them and the clients are simulated, and
-/// what happens to them is drawn from the seed. The same seed gives the same run.
+/// A deterministic simulation of a replicated state machine.
 ///
-/// Checked are the protocol, which is not the user's business, and the user's code:
-/// - every replica, and a machine that ran alone, give the same reply to each operation, and the same digest where there is one;
-/// - a machine that is restored from snapshots again and again cannot be told from one that never was;
-/// - operations and replies survive being encoded and decoded;
-/// - nothing panics;
-/// - each request is executed once, and the order of execution respects real time: what was asked after an answer comes after it;
-/// - [invariants](Self::invariant) hold after each operation on each replica;
-/// - the replies are those of a sequential [model](Self::model), if there is one. With the order this is linearizability.
+/// The replicas, their disks, the network and the clients are all simulated. Every event and fault is
+/// generated from a seed, so the same seed produces the same run.
 ///
-/// Snapshots are never compared byte by byte: a `HashMap` may be written in any order.
+/// Besides the safety of the protocol, the simulation checks that:
+/// - all replicas and an unreplicated reference instance return the same reply to each operation, and the
+///   same digest if the state machine has one;
+/// - an instance that is repeatedly restored from snapshots behaves like one that was never restored;
+/// - operations and replies are unchanged by encoding and decoding;
+/// - your code does not panic;
+/// - each request is executed once, and a request sent after a reply arrived is executed after the request
+///   that was answered;
+/// - the [invariants](Self::invariant) hold on each replica after each operation;
+/// - the replies match a sequential [model](Self::model), if one is set. Together with the order of
+///   execution, this proves linearizability.
+///
+/// Snapshots are not compared byte by byte, because a `HashMap` may be written in any order.
 ///
 /// ```
 /// use vsr_actor::prelude::*;
@@ -68,17 +73,20 @@ pub struct Simulation<M: StateMachine> {
     seed: u64,
     seeds: u64,
     options: Options,
-    /// Where a picture of a failure goes, if one is wanted.
+    /// The file that receives the diagram of a failed run.
     picture: Option<PathBuf>,
     parts: Parts<M>,
 }
 
 impl<M: StateMachine> Simulation<M> {
-    /// A simulation of machines that `factory` makes, all alike. If the variable `VSR_SEED` is set it decides instead of `seed`,
-    /// and is the only seed that is run: so a failure is run again.
+    /// Creates a simulation of the state machines that `factory` returns. Every call of `factory` must return
+    /// the same initial state.
+    ///
+    /// To reproduce a failure, set the environment variable `VSR_SEED`. It overrides `seed`, and only that
+    /// seed runs.
     ///
     /// # Panics
-    /// When `VSR_SEED` is set and is no number.
+    /// [`run`](Self::run) panics if `VSR_SEED` is set to something other than a number.
     pub fn new(seed: u64, factory: impl Fn() -> M + 'static) -> Self {
         let options = Options {
             replicas: Some(3),
@@ -90,8 +98,11 @@ impl<M: StateMachine> Simulation<M> {
         Self { seed, seeds: 1, options, picture: None, parts: Parts::new(factory) }
     }
 
-    /// The replicas begin with another program, whose machines `factory` makes, and get this one at one of their restarts: a rolling upgrade. Clients have
-    /// this one from the beginning, so they ask for what it brings [as soon as](StateMachine::introduced_in) the group has changed over.
+    /// Simulates a rolling upgrade from the older state machine that `factory` returns.
+    ///
+    /// The replicas start with the old version, and each is upgraded at one of its restarts. Clients use the
+    /// new version throughout, and send a new operation as soon as the version that [introduced
+    /// it](StateMachine::introduced_in) is active.
     ///
     /// ```
     /// use vsr_actor::prelude::*;
@@ -136,76 +147,83 @@ impl<M: StateMachine> Simulation<M> {
     /// ```
     ///
     /// # Panics
-    /// When the other program has not an earlier [version](StateMachine::VERSION).
+    /// Panics if the [version](StateMachine::VERSION) of `Old` is not lower than that of `M`.
     pub fn upgraded_from<Old: StateMachine>(mut self, factory: impl Fn() -> Old + 'static) -> Self {
         let version = Old::VERSION;
-        assert!(version < M::VERSION, "the new program needs a version above {version}, not {}", M::VERSION);
+        assert!(version < M::VERSION, "the new VERSION must be above {version}, but it is {}", M::VERSION);
         let parts = Rc::new(Parts::new(factory));
         let machine = Box::new(move || Box::new(Actor::new(&parts)) as Box<dyn Hosted>);
         self.parts.former = Some(Former { version, machine });
         self
     }
 
-    /// How many replicas; 3 if not told.
+    /// Sets the number of replicas. The default is 3.
     ///
     /// # Panics
-    /// When a group cannot have so many: it has 1 to 63.
+    /// Panics if `count` is not between 1 and 63.
     pub fn replicas(mut self, count: usize) -> Self {
         assert!((1..=63).contains(&count), "a group has 1 to 63 replicas, not {count}");
         self.options.replicas = Some(count);
         self
     }
 
-    /// How many clients; 1 to 6, drawn from the seed, if not told.
+    /// Sets the number of clients. By default, each seed picks a number from 1 to 6.
     ///
     /// # Panics
-    /// When there are none.
+    /// Panics if `count` is 0.
     pub fn clients(mut self, count: usize) -> Self {
-        assert!(count > 0, "without clients nothing happens");
+        assert!(count > 0, "a simulation needs at least one client");
         self.options.clients = Some(count);
         self
     }
 
-    /// How many operations each seed executes at least; 200 if not told.
+    /// Sets the minimum number of operations that each seed executes. The default is 200.
     pub fn operations(mut self, count: u64) -> Self {
         self.options.operations = count.max(1);
         self
     }
 
-    /// A replica takes a snapshot of the state machine after so many operations; 20 if not told. A small number makes replicas
-    /// that were away restore a snapshot instead of executing what they missed.
+    /// Sets the number of operations between snapshots. The default is 20.
+    ///
+    /// With a short interval, a replica that has fallen behind is more likely to restore a snapshot than to
+    /// execute the operations that it missed.
     pub fn snapshot_interval(mut self, operations: u64) -> Self {
         self.options.snapshot_interval_ops = Some(operations.max(1));
         self
     }
 
-    /// What may break.
+    /// Sets the faults to inject. The default is [`Faults::default`].
     pub fn faults(mut self, faults: Faults) -> Self {
         self.options.faults = faults;
         self
     }
 
-    /// How many seeds are run, one after the other; the first that fails ends it.
+    /// Sets the number of consecutive seeds to run. The default is 1. The first failure ends the simulation.
     pub fn seeds(mut self, count: u64) -> Self {
         self.seeds = count;
         self
     }
 
-    /// What client number `client` asks for next. Whatever is chosen must be chosen with `random` alone.
+    /// Sets the function that generates each client's next operation.
+    ///
+    /// The function receives a random number generator and the index of the client. To keep runs
+    /// reproducible, it must use no other source of randomness.
     pub fn workload(mut self, operation: impl Fn(&mut Prng, usize) -> M::Operation + 'static) -> Self {
         let next = move |prng: &mut Prng, answered: &Answered<'_, M>| operation(prng, answered.client());
         self.parts.workload = Some(Workload { next: Box::new(next), heeds_replies: false });
         self
     }
 
-    /// The same for clients whose next question depends on what they were answered: who opened an account asks for it by the number that the
-    /// bank gave it.
+    /// Sets a workload in which a client's next operation depends on the replies that it has received.
+    ///
+    /// For example, a client can open an account and then use the account number from the reply. This method
+    /// replaces [`workload`](Self::workload).
     ///
     /// ```
     /// use vsr_actor::prelude::*;
     /// use vsr_test::{Answered, Prng, Simulation};
     ///
-    /// /// Gives out numbers, and takes them back.
+    /// /// Issues numbers, which clients later return.
     /// #[derive(Default, Serialize, Deserialize)]
     /// struct Tickets { last: u64, open: Vec<u64> }
     ///
@@ -245,14 +263,16 @@ impl<M: StateMachine> Simulation<M> {
         self
     }
 
-    /// Something that must be true of the state at the beginning, after each operation and after each restore, on each replica.
-    /// Can be called several times.
+    /// Adds an invariant, which is checked on each replica after each operation and each restore.
+    ///
+    /// Call this method once for each invariant.
     pub fn invariant(mut self, holds: impl Fn(&M) -> Result<(), String> + 'static) -> Self {
         self.parts.invariants.push(Box::new(holds));
         self
     }
 
-    /// A sequential model: each reply must be the one that the model gives, in the order in which the operations were committed.
+    /// Sets a sequential model. The model executes the operations in commit order, and each reply of the
+    /// state machine must equal the model's.
     pub fn model<L>(mut self) -> Self
     where
         L: Model<Op = M::Operation, Reply = M::Reply> + 'static,
@@ -269,13 +289,16 @@ impl<M: StateMachine> Simulation<M> {
         self
     }
 
-    /// A sequential model that is a closure: it is given the state that `initial` makes, and changes it. Unlike a [`Model`] it knows the replicated
-    /// time of an operation, and its state need not be hashed.
+    /// Sets a sequential model that is written as closures.
+    ///
+    /// `initial` creates the model's state, and `step` applies an operation to it and returns the expected
+    /// reply. Unlike a [`Model`], `step` has access to the replicated time of the operation, and the state
+    /// does not have to implement `Hash`.
     ///
     /// ```
     /// # use vsr_actor::prelude::*;
     /// # use vsr_test::Simulation;
-    /// /// Says how long ago it was asked the last time.
+    /// /// Replies with the time since the previous operation.
     /// #[derive(Default, Serialize, Deserialize)]
     /// struct Pause { last: Option<u64> }
     ///
@@ -314,7 +337,7 @@ impl<M: StateMachine> Simulation<M> {
         self
     }
 
-    /// Shows operations and replies in failures as `Debug` does. Otherwise they are shown as bytes.
+    /// Formats the operations and replies in a failure with `Debug`. By default they are shown as bytes.
     pub fn readable(mut self) -> Self
     where
         M::Operation: fmt::Debug,
@@ -326,22 +349,25 @@ impl<M: StateMachine> Simulation<M> {
         self
     }
 
-    /// Writes the first seed that fails into `file`, as a page for a browser: what each replica did, and the messages between them. The variable
-    /// `VSR_PICTURE` asks for it, too.
+    /// Writes an HTML diagram of the first failing seed to `file`. It shows each replica's steps and the
+    /// messages between replicas.
+    ///
+    /// The environment variable `VSR_PICTURE` overrides `file`, and also works without this call.
     pub fn picture(mut self, file: impl Into<PathBuf>) -> Self {
         self.picture = Some(file.into());
         self
     }
 
-    /// Runs the seeds.
+    /// Runs the simulation for each seed, and returns statistics about the runs.
     ///
     /// # Errors
-    /// The first thing that is wrong.
+    /// Returns the first check that fails.
     ///
     /// # Panics
-    /// When there is no [`workload`](Self::workload).
+    /// Panics if neither [`workload`](Self::workload) nor [`dialogue`](Self::dialogue) was called, or if
+    /// `VSR_SEED` is set to something other than a number.
     pub fn run(self) -> Result<Report, Failure> {
-        assert!(self.parts.workload.is_some(), "a simulation needs a workload");
+        assert!(self.parts.workload.is_some(), "a simulation needs a workload: call `workload` or `dialogue`");
         let (first, seeds) = chosen_seed().map_or((self.seed, self.seeds), |seed| (seed, 1));
         let subject: Rc<dyn Subject> = Rc::new(Own(Rc::new(self.parts)));
         let mut report = Report::default();
@@ -361,7 +387,7 @@ impl<M: StateMachine> Simulation<M> {
                     )
                 });
                 let picture = picture
-                    .unwrap_or_else(|| format!("as a picture: with {PICTURE_VARIABLE}=failure.html, too"));
+                    .unwrap_or_else(|| format!("for a diagram, rerun with {PICTURE_VARIABLE}=failure.html"));
                 return Err(Failure::new(seed, violation, told, same_run, &picture));
             }
             report.add(&run);
@@ -380,7 +406,7 @@ impl<M: StateMachine> fmt::Debug for Simulation<M> {
     }
 }
 
-/// The reply of a model, if it is another one.
+/// Returns the model's encoded reply as an error if it differs from `reply`.
 fn differs<R: Payload + PartialEq>(wanted: &R, reply: &R) -> Result<(), Bytes> {
     if wanted == reply {
         return Ok(());
@@ -390,8 +416,8 @@ fn differs<R: Payload + PartialEq>(wanted: &R, reply: &R) -> Result<(), Bytes> {
     Err(bytes.into())
 }
 
-/// The seed that the environment asks for.
+/// Returns the seed in `VSR_SEED`, if the variable is set.
 fn chosen_seed() -> Option<u64> {
     let text = env::var(SEED_VARIABLE).ok()?;
-    Some(text.parse().unwrap_or_else(|_| panic!("{SEED_VARIABLE} is {text:?}, which is no seed")))
+    Some(text.parse().unwrap_or_else(|_| panic!("{SEED_VARIABLE} must be an unsigned integer, not {text:?}")))
 }

@@ -1,45 +1,46 @@
-//! How a simulation ends: what was survived, or what is wrong and how to see it again.
+//! The results of a simulation: [`Report`] and [`Failure`].
 
 use crate::{checkers::Violation, prng::mix, simulation};
 use std::{env, error::Error, fmt, path::Path, process::Command, thread};
 
-/// The variable that sets the seed, and makes it the only one.
+/// The environment variable that selects a single seed.
 pub(super) const SEED_VARIABLE: &str = "VSR_SEED";
 
-/// The variable that asks for a picture of a failure.
+/// The environment variable that names the file for the diagram of a failure.
 pub(super) const PICTURE_VARIABLE: &str = "VSR_PICTURE";
 
-/// What a state machine can do wrong.
+/// The checks that test the user's code rather than the protocol.
 const USERS: [&str; 7] = ["determinism", "snapshot", "round trip", "panic", "tick", "invariant", "model"];
 
-/// Lines of the story that a failure shows.
+/// The number of trace lines that a failure shows.
 const STORY_LINES: usize = 25;
 
-/// What simulations did that found nothing wrong.
+/// Statistics of a successful simulation, summed over all seeds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Report {
-    /// How many were run.
+    /// The number of seeds that were run.
     pub seeds: u64,
-    /// Operations executed by the group; each is counted once, ticks included.
+    /// The number of operations that the group executed, including ticks. Each counts once, not once per
+    /// replica.
     pub operations: u64,
-    /// Inputs to replicas.
+    /// The number of inputs that replicas processed.
     pub steps: u64,
-    /// Crashes of replicas.
+    /// The number of replica crashes.
     pub crashes: u64,
-    /// Partitions, of one direction or both.
+    /// The number of network partitions, one-way or two-way.
     pub partitions: u64,
-    /// Views that started after the first.
+    /// The number of views that started after the first.
     pub view_changes: u64,
-    /// Changes over to a later version of the state machine.
+    /// The number of times a group activated a later version of the state machine.
     pub change_overs: u64,
-    /// Snapshots that replicas took of the state machine.
+    /// The number of snapshots that replicas took.
     pub snapshots_taken: u64,
-    /// Snapshots that another replica sent, and that were installed.
+    /// The number of snapshots that replicas received from a peer and installed.
     pub snapshots_installed: u64,
-    /// Requests whose outcome no client ever learned.
+    /// The number of requests whose outcome the client never learned.
     pub unknown: u64,
-    /// Hash of all that happened: equal seeds, machines and settings give equal hashes.
+    /// A hash of all events. The same seeds, state machine and settings produce the same hash.
     pub trace_hash: u64,
 }
 
@@ -77,7 +78,7 @@ impl fmt::Display for Report {
     }
 }
 
-/// What is wrong. Its text, by `Display` and by `Debug`, is enough to see it again.
+/// A failed check. Both `Display` and `Debug` print the cause and the command that reproduces it.
 ///
 /// ```
 /// use vsr_actor::prelude::*;
@@ -103,33 +104,35 @@ impl fmt::Display for Report {
 ///     .invariant(|debts| if debts.0 < 5 { Ok(()) } else { Err(format!("{} is too much", debts.0)) })
 ///     .seeds(5)
 ///     .run()
-///     .expect_err("somebody will owe so much");
+///     .expect_err("the debt reaches the limit");
 /// assert_eq!(failure.property, "invariant");
-/// println!("{failure}"); // with what happened before, and how to see it again
+/// println!("{failure}"); // includes the preceding events and the command to rerun the seed
 /// ```
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Failure {
-    /// The seed that found it.
+    /// The seed that failed.
     pub seed: u64,
-    /// What does not hold: `determinism`, `snapshot`, `round trip`, `panic`, `tick`, `invariant`, `model`; or something else: then
-    /// it is a property of the protocol or of the simulator, and hardly the state machine's fault.
+    /// The name of the check: `determinism`, `snapshot`, `round trip`, `panic`, `tick`, `invariant` or
+    /// `model`. Any other name is a property of the protocol or the simulator, and is unlikely to indicate a
+    /// bug in the state machine.
     pub property: &'static str,
-    /// How it is broken: the first operation at which it shows, and what was different.
+    /// The first operation at which the check failed, and what was observed.
     pub what: String,
-    /// What the same seed came to when it was run again to be told, if that was something else: then chance from outside of the
-    /// seed reaches the state machine.
+    /// The result of rerunning the seed, or `None` if the rerun was identical. A different result means that
+    /// the state machine or the workload depends on something other than the seed.
     pub again: Option<String>,
-    /// The last lines of what happened.
+    /// The last lines of the run's trace.
     pub story: Box<[String]>,
-    /// The command that runs this seed again.
+    /// The command that reruns this seed.
     pub replay: Box<str>,
-    /// Versions of this library and of the tree that was tested, and how to see the run as a [picture](crate::Simulation::picture), or where it is.
+    /// The version of this crate and the git revision of the tested code. A second line gives the path of the
+    /// [diagram](crate::Simulation::picture), or explains how to get one.
     pub setting: Box<str>,
 }
 
 impl Failure {
-    /// `told` is the run of the same seed for which a story was kept, `picture` says where it is drawn.
+    /// `told` is a rerun of the seed with tracing enabled. `picture` is the line about the diagram.
     pub(super) fn new(
         seed: u64,
         violation: Violation,
@@ -140,7 +143,7 @@ impl Failure {
         let again = match told.violation {
             Some(again) if same_run && again == violation => None,
             Some(again) => Some(again.to_string()),
-            None => Some("nothing wrong".into()),
+            None => Some("no failure".into()),
         };
         let from = told.trace.len().saturating_sub(STORY_LINES);
         Self {
@@ -161,17 +164,17 @@ impl fmt::Display for Failure {
         if !USERS.contains(&self.property) {
             writeln!(
                 f,
-                "a property of vsr itself: if equal states have equal digests, this is a bug of vsr; please report it"
+                "this check tests vsr itself: unless your digest() differs for equal states, please report a bug in vsr"
             )?;
         }
         if let Some(again) = &self.again {
-            writeln!(f, "the same seed again: {again}")?;
+            writeln!(f, "a rerun of this seed differed: {again}")?;
             writeln!(
                 f,
-                "so the seed does not decide everything: look for the order of a HashMap, clocks, statics, addresses"
+                "the run is not reproducible: check for HashMap iteration order, clocks, statics and memory addresses"
             )?;
         }
-        writeln!(f, "the last of what happened:")?;
+        writeln!(f, "last events before the failure:")?;
         for line in &self.story {
             writeln!(f, "  {line}")?;
         }
@@ -181,7 +184,7 @@ impl fmt::Display for Failure {
 }
 
 impl fmt::Debug for Failure {
-    /// As `Display`: this is what `unwrap` and `main` print.
+    /// Same as `Display`, because `unwrap` and `main` print errors with `Debug`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "\n{self}")
     }
@@ -189,14 +192,14 @@ impl fmt::Debug for Failure {
 
 impl Error for Failure {}
 
-/// The command for one seed, as far as the running program knows how it was started.
+/// Returns the command that reruns `seed`, inferred from the path of the running binary.
 fn replay(seed: u64) -> String {
     let program = env::current_exe().unwrap_or_default();
     let name = program.file_stem().and_then(|name| name.to_str()).unwrap_or("the program").to_owned();
     let directory = program.parent().and_then(Path::file_name).and_then(|name| name.to_str());
     let package = env::var("CARGO_PKG_NAME").map_or(String::new(), |package| format!(" -p {package}"));
     let command = match directory {
-        // The harness of tests names its threads after them.
+        // The test harness names each thread after its test.
         Some("deps") => {
             let current = thread::current();
             let test = current.name().filter(|name| *name != "main");
@@ -214,5 +217,5 @@ fn setting() -> String {
     let tree = git.ok().filter(|output| output.status.success());
     let tree =
         tree.map_or("unknown".into(), |output| String::from_utf8_lossy(&output.stdout).trim().to_owned());
-    format!("vsr-test {}, the tested tree at {tree}", env!("CARGO_PKG_VERSION"))
+    format!("vsr-test {}, tested code at revision {tree}", env!("CARGO_PKG_VERSION"))
 }

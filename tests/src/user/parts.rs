@@ -1,4 +1,4 @@
-//! What a user gives to a simulation: machines, work, and what must hold.
+//! The user's inputs to a simulation: state machine factories, workload, invariants and model.
 
 use super::{
     Answered,
@@ -26,13 +26,13 @@ pub(super) type Invariant<M> = dyn Fn(&M) -> Result<(), String>;
 type Next<M> = dyn Fn(&mut Prng, &Answered<'_, M>) -> <M as StateMachine>::Operation;
 type Describe = dyn Fn(Bytes) -> Option<String>;
 
-/// The program with which the replicas begin.
+/// The old version of the state machine, with which the replicas start.
 pub(super) struct Former {
     pub(super) version: u32,
     pub(super) machine: Box<dyn Fn() -> Box<dyn Hosted>>,
 }
 
-/// What clients ask for.
+/// Generates the clients' operations.
 pub(super) struct Workload<M: StateMachine> {
     pub(super) next: Box<Next<M>>,
     pub(super) heeds_replies: bool,
@@ -41,19 +41,19 @@ pub(super) struct Workload<M: StateMachine> {
 pub(super) struct Parts<M: StateMachine> {
     pub(super) factory: Box<dyn Fn() -> M>,
     pub(super) former: Option<Former>,
-    /// The version that is in force, as far as clients know.
+    /// The active version, as far as clients know.
     pub(super) version: Cell<u32>,
     pub(super) workload: Option<Workload<M>>,
-    /// What is wrong with an operation that clients cannot send.
+    /// The error from an operation that a client could not send.
     pub(super) unreadable: RefCell<Option<PayloadError>>,
     pub(super) invariants: Vec<Box<Invariant<M>>>,
-    /// Begins a new model.
+    /// Creates a new instance of the model.
     pub(super) specification: Option<Box<dyn Fn() -> Box<Specification<M>>>>,
-    /// Operations and replies as text, if their types can be.
+    /// Format operations and replies, if the user called `readable`.
     pub(super) text: Option<(Box<Describe>, Box<Describe>)>,
 }
 
-/// So often a client draws again, if the version is not in force that an operation belongs to.
+/// How many operations a client generates at most to find one that the active version supports.
 const DRAWS_MAX: usize = 1000;
 
 impl<M: StateMachine> Parts<M> {
@@ -70,7 +70,7 @@ impl<M: StateMachine> Parts<M> {
         }
     }
 
-    /// An operation that the group knows already.
+    /// Generates an operation that the active version supports.
     fn draw(&self, prng: &mut Prng, answered: &Answered<'_, M>) -> Result<M::Operation, PayloadError> {
         let workload = self.workload.as_ref().expect("a simulation does not run without a workload");
         let version = self.version.get();
@@ -78,7 +78,7 @@ impl<M: StateMachine> Parts<M> {
         draws.find(|operation| M::introduced_in(operation) <= version).ok_or_else(|| PayloadError {
             wanted: type_name::<M::Operation>(),
             why: format!(
-                "version {version} is in force, and of {DRAWS_MAX} that were drawn none belongs to it"
+                "the active version {version} supports none of the {DRAWS_MAX} operations that the workload generated"
             ),
         })
     }
@@ -103,12 +103,12 @@ impl<M: StateMachine> Parts<M> {
     }
 }
 
-/// A value as `Debug` shows it.
+/// Decodes a value and formats it with `Debug`.
 pub(super) fn debug<P: fmt::Debug>(read: impl FnOnce() -> Result<P, PayloadError>) -> Option<String> {
     called(|| read().ok().map(|value| format!("{value:?}")), String::new).ok().flatten()
 }
 
-/// What the simulator runs.
+/// Adapts the user's inputs to the simulator's [`Subject`] trait.
 pub(super) struct Own<M: StateMachine>(pub(super) Rc<Parts<M>>);
 
 impl<M: StateMachine> Subject for Own<M> {
@@ -149,7 +149,7 @@ impl<M: StateMachine> Subject for Own<M> {
             encoding::write_operation::<M>(&operation, self.0.version.get(), &mut bytes)
         });
         if let Err(error) = written {
-            // Told when it is executed: a client has no other way to complain.
+            // A client cannot return an error, so this one is reported when the operation is executed.
             self.0.unreadable.replace(Some(error));
         }
         bytes.into()

@@ -1,6 +1,7 @@
-//! The machine with which all replicas are compared. Beside it a second one lives from snapshot to snapshot: it is restored
-//! again and again, each time from its own snapshot, which is written out when the state has moved on, and must never be told from
-//! the first.
+//! The reference instance with which all replicas are compared.
+//!
+//! A second instance runs alongside it and is repeatedly restored from its own snapshots. Each snapshot is
+//! serialized only after the state has changed again. The two instances must behave identically.
 
 use super::{
     actor::{Actor, Shown, decoded, write},
@@ -12,9 +13,10 @@ use std::{any::type_name, fmt, rc::Rc};
 use vsr_actor::{Commit, Frozen, StateMachine, encoding};
 use vsr_core::{Entry, OpNumber};
 
-/// A snapshot is taken after so many operations, and written out when the next is taken.
+/// The number of operations between snapshots. A snapshot is serialized when the next one is taken.
 const SNAPSHOT_EVERY: u64 = 5;
-/// How many machines are asked for their opinion when two differ: the order of a small map may be the same by chance.
+/// How many fresh instances replay the history to tell nondeterminism from a bad snapshot. One is not enough,
+/// because two small maps may have the same order by chance.
 const OPINIONS: usize = 8;
 
 pub(super) struct Shadow<M: StateMachine> {
@@ -30,7 +32,7 @@ pub(super) struct Shadow<M: StateMachine> {
     frozen: Option<Frozen>,
     frozen_at: OpNumber,
     specification: Option<Box<Specification<M>>>,
-    /// All that was executed, in which version, and what came of it.
+    /// Every executed operation, with the active version and the results.
     history: Vec<(Entry, usize, u32, Shown)>,
     version: u32,
 }
@@ -55,7 +57,7 @@ impl<M: StateMachine> Shadow<M> {
         format!("{} {}", Commit::of(entry, index).op, self.parts.describe(entry, index))
     }
 
-    /// Operation and reply must survive the way between client and replicas.
+    /// Checks that the operation and the reply survive encoding and decoding, and that the model agrees.
     fn check_payloads(&mut self, entry: &Entry, index: usize, reply: &Bytes) -> Result<(), Violation> {
         let parts = Rc::clone(&self.parts);
         let what = || format!("{} {}", Commit::of(entry, index).op, parts.describe(entry, index));
@@ -63,7 +65,7 @@ impl<M: StateMachine> Shadow<M> {
         let read = || encoding::read_operation::<M>(&bytes, 0..bytes.len());
         let operation = decoded(read, "operation", &what)?;
         let mut again = Vec::new();
-        // It may have been sent before the version came into force.
+        // The operation may have been sent before the version became active.
         for version in [self.version, 0] {
             again.clear();
             let written = encoding::write_operation::<M>(&operation, version, &mut again);
@@ -76,25 +78,25 @@ impl<M: StateMachine> Shadow<M> {
         }
         // A map among the arguments may come out in another order, but never longer or shorter.
         if again.len() != bytes.len() {
-            let change = format!("{bytes:?} is read, and written again as {:?}", Bytes::from(again));
+            let change = format!("{bytes:?} was decoded and re-encoded as {:?}", Bytes::from(again));
             return Err(Violation::new("round trip", format!("{}, its operation: {change}", what())));
         }
         let value = decoded(|| encoding::read_reply::<M>(reply.clone()), "reply", &what)?;
         let mut again = Vec::new();
         encoding::write_reply::<M>(&value, self.version, &mut again);
         if again != *reply {
-            let change = format!("{reply:?} is read, and written again as {:?}", Bytes::from(again));
+            let change = format!("{reply:?} was decoded and re-encoded as {:?}", Bytes::from(again));
             return Err(Violation::new("round trip", format!("{}, its reply: {change}", what())));
         }
         let Some(specification) = &mut self.specification else { return Ok(()) };
         let commit = Commit::of(entry, index).in_version(self.version);
         specification(&commit, &operation, &value).map_err(|wanted| {
             let (wanted, reply) = (self.parts.describe_reply(&wanted), self.parts.describe_reply(reply));
-            Violation::new("model", format!("{}: the reply is {reply}, that of the model {wanted}", what()))
+            Violation::new("model", format!("{}: the reply is {reply}, but the model expects {wanted}", what()))
         })
     }
 
-    /// The restored machine must do what the other did.
+    /// Checks that the restored instance produces the same results as the reference instance.
     fn check_restored(&mut self, position: usize) -> Result<(), Violation> {
         let Some(second) = &mut self.second else { return Ok(()) };
         let (entry, index, version, shown) = self.history[position].clone();
@@ -114,14 +116,14 @@ impl<M: StateMachine> Shadow<M> {
             Err(violation) => violation.to_string(),
         };
         let text = format!(
-            "the state restored from the snapshot of {} is not the one it was taken of; first difference at {what}, \
+            "the state restored from the snapshot of {} differs from the original; first difference at {what}, \
              without and with the snapshot: {difference}",
             self.restored_at
         );
         Err(Violation::new("snapshot", text))
     }
 
-    /// What another machine shows that executed the same operations and was never restored, if that is something else.
+    /// Replays the history on fresh instances, and returns the first result that differs from the reference.
     fn dissent(&self, position: usize) -> Result<Option<Shown>, Violation> {
         let (.., shown) = &self.history[position];
         for _ in 0..OPINIONS {
@@ -141,18 +143,18 @@ impl<M: StateMachine> Shadow<M> {
     fn difference(&self, one: &Shown, other: &Shown) -> String {
         if one.reply != other.reply {
             let reply = |shown: &Shown| self.parts.describe_reply(&shown.reply);
-            format!("the reply is {} and {}", reply(one), reply(other))
+            format!("the replies are {} and {}", reply(one), reply(other))
         } else if one.next_tick != other.next_tick {
-            format!("next_tick is {:?} and {:?}", one.next_tick, other.next_tick)
+            format!("the values of next_tick are {:?} and {:?}", one.next_tick, other.next_tick)
         } else {
-            format!("the digest is {:x?} and {:x?}", one.digest, other.digest)
+            format!("the digests are {:x?} and {:x?}", one.digest, other.digest)
         }
     }
 
-    /// Restores the second machine from the latest snapshot, and lets it execute what was executed since.
+    /// Restores the second instance from the latest snapshot, and replays the operations since then.
     fn restore_second(&mut self) -> Result<(), Violation> {
         let Some(frozen) = self.frozen.take() else { return Ok(()) };
-        let when = format!("of {}", self.frozen_at);
+        let when = format!("taken at {}", self.frozen_at);
         let state = write(frozen, &when)?;
         let restored = |mut machine: Actor<M>| {
             machine.restore_at(&state, &when)?;
@@ -183,9 +185,10 @@ impl<M: StateMachine> Hosted for Shadow<M> {
         if commit.request.is_some() {
             self.check_payloads(entry, index, &shown.reply)?;
         } else if wanted == shown.next_tick && wanted.is_some_and(|at| at <= commit.timestamp) {
-            // The replica was told so already, and the protocol forgets a time that a tick has reached.
+            // The protocol clears a deadline once a tick has reached it, and an unchanged deadline is not set
+            // again.
             let text =
-                format!("{}: handle_tick leaves next_tick at {wanted:?}: no other tick will come", commit.op);
+                format!("{}: handle_tick leaves next_tick at {wanted:?}, so no further tick will come", commit.op);
             return Err(Violation::new("tick", text));
         }
         let reply = shown.reply.clone();
