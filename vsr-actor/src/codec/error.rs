@@ -5,7 +5,7 @@ use std::{any::type_name, io};
 
 /// Bytes that cannot be decoded as the requested type.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("these bytes are no {wanted}: {why}")]
+#[error("cannot decode {wanted}: {why}")]
 pub struct PayloadError {
     /// The name of the requested type.
     pub wanted: &'static str,
@@ -22,7 +22,7 @@ impl PayloadError {
 /// A state that cannot be restored from its snapshot, so the snapshot must not replace the log.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "no snapshot is taken of {state}, because it could not be restored, so the log is kept: {}",
+    "cannot take a snapshot of {state}, because it could not be restored (the log is kept): {}",
     with_remedy(why, remedy)
 )]
 pub(crate) struct UnreadableState {

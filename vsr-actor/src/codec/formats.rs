@@ -159,7 +159,7 @@ impl Format for Named {
 
 #[inline]
 fn refuse_trailing(bytes: usize) -> Result<(), String> {
-    if bytes == 0 { Ok(()) } else { Err(format!("{bytes} bytes follow it")) }
+    if bytes == 0 { Ok(()) } else { Err(format!("{bytes} bytes are left over")) }
 }
 
 #[inline]
@@ -188,7 +188,7 @@ pub(super) fn write_bincode(
 fn describe_encode(error: EncodeError) -> String {
     match error {
         EncodeError::Serde(SerdeEncodeError::SequenceMustHaveLength) => {
-            "a part of it does not say how long it is, as with `#[serde(flatten)]`".into()
+            "it contains a map or sequence of unknown length, as with `#[serde(flatten)]`".into()
         }
         EncodeError::OtherString(why) => why,
         EncodeError::Other(why) => why.into(),
@@ -202,7 +202,7 @@ fn describe_decode(error: DecodeError) -> String {
             SerdeDecodeError::AnyNotSupported
             | SerdeDecodeError::IdentifierNotSupported
             | SerdeDecodeError::IgnoredAnyNotSupported,
-        ) => "a part of it can only be read where names are written, too, as in JSON".into(),
+        ) => "it contains a value that needs a self-describing format, such as JSON".into(),
         DecodeError::Io { inner, .. } => describe_io(&inner),
         DecodeError::UnexpectedEnd { .. } => TRUNCATED.into(),
         DecodeError::OtherString(why) => why,

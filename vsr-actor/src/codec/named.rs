@@ -36,8 +36,8 @@ pub(crate) fn is_named(bytes: &[u8]) -> bool {
 /// MessagePack's encoding of `None` and `()`.
 const NIL: u8 = 0xc0;
 
-const REMEDY: &str = "Give fields that are not always written `#[serde(default)]`, write all that is read, and keep \
-     no `Option` in an `Option`; or give the type a form of its own";
+const REMEDY: &str = "Add `#[serde(default)]` to fields that may be skipped, serialize every field that is \
+     deserialized, and do not nest `Option`s; or give the type a custom encoding";
 
 /// Tracks the number of bytes written, and the last of them.
 struct TrackingWriter<'a, W> {
@@ -101,7 +101,8 @@ fn write<T: Serialize>(value: &T, into: &mut Vec<u8>) -> Result<Unverified, Stri
     })?;
     if observer.has_nil_in_some.get() {
         return Err(
-            "an `Option` in it holds nothing, as `Some(None)` does, and would be read as `None`".into()
+            "it contains a `Some` with empty content, such as `Some(None)`, which would be decoded as \
+             `None`".into()
         );
     }
     Ok(observer.unverified)

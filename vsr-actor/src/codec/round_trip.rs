@@ -14,7 +14,7 @@ use crate::util::panics::caught;
 use serde::{Serialize, de::DeserializeOwned};
 use std::cell::Cell;
 
-const MISREAD: &str = "what is written of it is read as something else";
+const MISREAD: &str = "it is decoded as a different value";
 
 /// Checks an unnamed value, in which the field `skipped` was left out. Returns whether the result also holds
 /// for all other values with the same cases.
@@ -30,7 +30,7 @@ pub(super) fn check_unnamed<F: Format, T: Serialize + DeserializeOwned>(
             return if harmless {
                 Ok(false)
             } else {
-                Err(format!("its field `{field}` is left out, and looked for"))
+                Err(format!("its field `{field}` is skipped when encoding, but required when decoding"))
             };
         }
         let first = first?;
@@ -60,7 +60,7 @@ pub(super) fn check_named<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Resu
         let unread = UnreadField { trace: &trace, field: Cell::new(None) };
         let written = write::<Named>(&Observed::new(&value, &unread))?;
         match unread.field.get() {
-            Some(field) => Err(format!("its field `{field}` is written, and not read")),
+            Some(field) => Err(format!("its field `{field}` is encoded but never decoded")),
             None => Ok((value, written)),
         }
     };
@@ -80,7 +80,7 @@ pub(super) fn check_named<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Resu
 
 /// Runs user code on a large stack, and catches its panics, which would otherwise stop the replica.
 fn isolated(check: impl FnOnce() -> Result<bool, String>) -> Result<bool, String> {
-    on_large_stack(|| caught(check)).map_err(|panic| format!("it panics when it is read: {panic}"))?
+    on_large_stack(|| caught(check)).map_err(|panic| format!("it panics when it is decoded: {panic}"))?
 }
 
 /// A decoded value, and its encoding.

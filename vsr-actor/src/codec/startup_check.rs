@@ -68,7 +68,7 @@ fn unfit<T: DeserializeOwned + 'static, const HAS_NAMES: bool>(
     });
     if let Some(place) = explored.needs_names.filter(|_| why.is_none() && !HAS_NAMES) {
         why = Some(format!(
-            "`{what}{place}` can only be read where names are written, too, as in JSON. {REMEDY}"
+            "`{what}{place}` needs a self-describing format, such as JSON. {REMEDY}"
         ));
     }
     let why = why.map(|why| format!("{}: {why}", type_name::<T>()));

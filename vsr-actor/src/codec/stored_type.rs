@@ -1,4 +1,5 @@
-//! Gives the replica access to the layout of a serde type, which it only knows as a `Payload` or a `Snapshot`.
+//! Gives the replica access to the layout of a serde type, which it only knows as a `Payload` or a
+//! `Snapshot`.
 
 use super::{
     formats::{Format, Operation, State},
@@ -39,8 +40,8 @@ impl PartialEq for StoredType {
 }
 
 impl StoredType {
-    /// Calls a `Snapshot::restore`, and returns the last serde type that it has read, with the number of bytes of that value. Its signature
-    /// has no other way to report them.
+    /// Calls a `Snapshot::restore`, and returns the last serde type that it has read, with the number of
+    /// bytes of that value. Its signature has no other way to report them.
     pub(crate) fn restored_in<T>(restore: impl FnOnce() -> T) -> (T, Option<(Self, u64)>) {
         RESTORED.set(None);
         (restore(), RESTORED.take())

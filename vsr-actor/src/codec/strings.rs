@@ -126,7 +126,7 @@ impl StringReader for Stream<'_, '_> {
     }
 }
 
-pub(super) const TRUNCATED: &str = "the bytes end before it does";
+pub(super) const TRUNCATED: &str = "the data ends before the value is complete";
 
 pub(super) fn describe_io(error: &io::Error) -> String {
     if error.kind() == io::ErrorKind::UnexpectedEof { TRUNCATED.into() } else { error.to_string() }

@@ -13,9 +13,10 @@ use serde::{Serialize, de::DeserializeOwned};
 use std::io::{self, Read};
 
 /// Lists every attribute that can be the cause, because the codec cannot see which one a type has.
-pub(super) const REMEDY: &str = "Write the type without the serde attributes `tag`, `untagged`, `flatten`, `skip` on a variant, \
-     `skip_serializing`, `skip_serializing_if` and `skip_deserializing`, and without fields that only formats like JSON can hold \
-     (`serde_json::Value`), or let its state machine write names (`StateMachine::NAMED_SINCE`), or give it a form of its own";
+pub(super) const REMEDY: &str = "Remove the serde attributes `tag`, `untagged`, `flatten`, `skip` on a \
+     variant, `skip_serializing`, `skip_serializing_if` and `skip_deserializing`, and fields that need a \
+     self-describing format (`serde_json::Value`); or enable named encoding (`StateMachine::NAMED_SINCE`); \
+     or give the type a custom encoding";
 
 /// Appends an operation or a reply without a round trip. Appends nothing if the value cannot be encoded.
 #[inline]

@@ -1,4 +1,4 @@
-//! A copy of the state of a running group.
+//! Backs up the state of a running group, and reads backup files.
 
 use crate::{
     Handle, ReplicaError, RequestError, StateMachine, StorageError,
@@ -19,7 +19,7 @@ use std::{
 };
 use vsr_core::{ClusterId, OpNumber, Snapshot};
 
-/// What is in a backup: the state of a group after one of its operations.
+/// Describes a backup file, which holds the state of a group after one operation.
 ///
 /// ```
 /// use vsr_actor::{Backup, BackupError, prelude::*};
@@ -46,30 +46,31 @@ use vsr_core::{ClusterId, OpNumber, Snapshot};
 pub struct Backup {
     /// The cluster that the group belongs to.
     pub cluster: ClusterId,
-    /// The last operation that is in the state.
+    /// The last operation that the state includes.
     pub op: OpNumber,
-    /// When it was proposed, by the clock of the group's primary.
+    /// When that operation was proposed, by the primary's clock.
     pub time: SystemTime,
-    /// Of all that is in the file.
+    /// The digest of the snapshot in the file.
     pub digest: u128,
-    /// How large the state is.
+    /// The size of the state.
     pub bytes: u64,
 }
 
-/// Why there is no backup.
+/// The error of [`Handle::backup`].
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BackupError {
-    /// Nobody can tell whether this replica has everything. To save what one replica has when the others are gone, stop it and copy its directory.
-    #[error("the replica cannot find out whether it has all that was answered, so there is no backup: {0}")]
+    /// The replica could not confirm with a quorum that its state is current. To save one replica's data
+    /// after the others are lost, stop it and copy its directory.
+    #[error("no backup was taken, because the replica cannot confirm that its state is current: {0}")]
     NotCurrent(RequestError),
-    /// A backup never takes the place of another file.
-    #[error("{} is there already: give the backup another name", path.display())]
+    /// The file already exists. A backup never overwrites a file.
+    #[error("{} already exists: give the backup another name", path.display())]
     Exists {
         /// The file.
         path: PathBuf,
     },
-    /// The replica has ended, or the state cannot be written.
+    /// The replica has stopped, or the state cannot be written.
     #[error(transparent)]
     Replica(#[from] ReplicaError),
 }
@@ -81,18 +82,19 @@ impl Backup {
         Self { cluster, op: header.op, time, digest: header.digest, bytes: header.state_bytes }
     }
 
-    /// Reads a backup, and checks every byte of it.
+    /// Reads a backup file and verifies its checksums.
     ///
     /// # Errors
-    /// The file is no backup, is damaged, or was written by a later version.
+    /// Returns an error if the file cannot be read, is not a backup, is damaged, or has a newer format
+    /// version.
     pub fn verify(file: impl AsRef<Path>) -> Result<Self, StorageError> {
         read_whole(file.as_ref()).map(|(cluster, snapshot, _)| Self::of(cluster, &snapshot))
     }
 
-    /// The same, and the state itself: `machine` takes it over, as at the start of a replica.
+    /// Verifies a backup file, and restores its state into `machine`.
     ///
     /// # Errors
-    /// Those of [`verify`](Self::verify); and the state is not one of this type.
+    /// Returns the errors of [`verify`](Self::verify), or an error if `M` cannot restore the state.
     pub fn load<M: StateMachine>(file: impl AsRef<Path>, mut machine: M) -> Result<(Self, M), ReplicaError> {
         let (cluster, snapshot, description) = read_whole(file.as_ref())?;
         check_version::<M>(snapshot.membership().as_ref())?;
@@ -104,14 +106,15 @@ impl Backup {
 }
 
 impl<M: StateMachine> Handle<M> {
-    /// Writes the state of the group to a new file, while clients go on. Any replica can: it asks a quorum first, so that all is in it that was
-    /// answered before this call. `progress` hears how many bytes of the state are written, on a thread that may block.
+    /// Writes the state of the group to a new file, without stopping clients. It works on any replica: a
+    /// linearizable read first ensures that the state includes every request that was answered before this
+    /// call. `progress` receives the number of bytes written so far, on a thread that may block.
     ///
-    /// [`FileLog::force_from`](crate::FileLog::force_from) begins another group with it. What is in the log but not in the state, sessions for
-    /// instance, is not saved. If the future is dropped, the backup is given up.
+    /// [`FileLog::force_from`](crate::FileLog::force_from) creates a new group from the file. That group gets
+    /// only the state, not the log or the client sessions. Dropping the future cancels the backup.
     ///
     /// # Errors
-    /// See [`BackupError`]. Then there is no file.
+    /// See [`BackupError`]. No file is created after an error.
     pub async fn backup(
         &self,
         file: impl Into<PathBuf>,
@@ -125,7 +128,7 @@ impl<M: StateMachine> Handle<M> {
         let FrozenBackup { record, part, frozen, types } = loop {
             match self.ask(Control::FreezeForBackup).await? {
                 Some(copy) => break copy,
-                // It is between two epochs, or takes over a snapshot.
+                // The replica is between two epochs, or is restoring a snapshot.
                 None => self.timers().sleep(self.heartbeat_timeout() / 10).await,
             }
         };
@@ -137,7 +140,7 @@ impl<M: StateMachine> Handle<M> {
         job.done().await;
         match job.take().flatten() {
             Some(written) => Ok(Backup::of(cluster, &written?)),
-            // The runtime is shut down, and this task with it.
+            // The runtime is shutting down, and will drop this task.
             None => std::future::pending().await,
         }
     }

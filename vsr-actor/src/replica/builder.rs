@@ -1,4 +1,4 @@
-//! Starting one replica.
+//! Configures and starts one replica.
 
 use crate::{
     Config, FileLog, Handle, Health, InProcessReplies, LogStorage, MemoryStorage, ReplicaError, Replies,
@@ -30,9 +30,10 @@ use std::{
 use tokio::sync::mpsc;
 use vsr_core::{GroupId, Message, ReplicaId, Status};
 
-/// Puts one replica together: who it is, what it replicates, how it reaches the others, where it keeps its log.
+/// Configures and starts one replica: its id, its group's members, its state machine, its transport and its
+/// storage.
 ///
-/// A whole group in one process is easier with [`Cluster`](crate::Cluster).
+/// To run a whole group in one process, use [`Cluster`](crate::Cluster).
 ///
 /// ```
 /// use vsr_actor::{ReplicaBuilder, Message, ReplicaId, Transport, prelude::*};
@@ -82,7 +83,7 @@ use vsr_core::{GroupId, Message, ReplicaId, Status};
 /// # Ok(replica.shutdown().await?)
 /// # }
 /// ```
-#[must_use = "nothing runs before `start`"]
+#[must_use = "the replica does not run until `start` is called"]
 pub struct ReplicaBuilder<M: StateMachine> {
     id: ReplicaId,
     members: Vec<ReplicaId>,
@@ -97,7 +98,7 @@ pub struct ReplicaBuilder<M: StateMachine> {
     pub(crate) place: Option<Place<M>>,
 }
 
-/// What a cluster decides for its replicas.
+/// The parts that a cluster or a node provides for its replica.
 pub(crate) struct Place<M: StateMachine> {
     pub(crate) endpoints: Endpoints<M::Reply>,
     pub(crate) index: usize,
@@ -107,15 +108,15 @@ pub(crate) struct Place<M: StateMachine> {
 }
 
 /// The former name of [`ReplicaBuilder`].
-#[deprecated(note = "it is called `ReplicaBuilder`")]
+#[deprecated(note = "renamed to `ReplicaBuilder`")]
 pub type Builder<M> = ReplicaBuilder<M>;
 
 impl<M: StateMachine> ReplicaBuilder<M> {
-    /// The replica `id` of the group of `members`, in the order all of them agree on: the primary of view v is number v mod N.
-    /// `machine` is the state before the first operation; what the storage holds replaces it.
+    /// Creates a builder for the replica `id` in a group of `members`. All replicas must list the members in
+    /// the same order, because member `v mod N` is the primary of view `v`. `machine` is the state before the
+    /// first operation; stored data replaces it.
     ///
-    /// Without members the replica waits, once started, until [`Handle::set_cluster`] tells it who it is and with whom; `id` is provisional
-    /// then.
+    /// If `members` is empty, `id` is provisional, and the started replica waits for [`Handle::set_cluster`].
     pub fn new(id: ReplicaId, members: impl IntoIterator<Item = ReplicaId>, machine: M) -> Self {
         Self {
             id,
@@ -132,9 +133,10 @@ impl<M: StateMachine> ReplicaBuilder<M> {
         }
     }
 
-    /// A new replica of a group that exists: it asks `seeds`, some of the present members, for admission, and waits until
-    /// [`Handle::change`] makes it a member. Its id may be that of a replica whose storage is gone. Started again, it knows its group, and `seeds` are
-    /// not looked at. For a [`VsrServer`], use [`join_server`](Self::join_server).
+    /// Creates a builder for a new replica of an existing group. The replica contacts `seeds`, which are some
+    /// of the current members, and waits until [`Handle::change`] adds it. It may reuse the id of a replica
+    /// whose storage is lost. After a restart it reads the members from its storage, and ignores `seeds`. For
+    /// a [`VsrServer`], use [`join_server`](Self::join_server).
     ///
     /// ```
     /// use vsr_actor::{InProcessNetwork, ReplicaBuilder, ReplicaId, prelude::*};
@@ -155,11 +157,11 @@ impl<M: StateMachine> ReplicaBuilder<M> {
     /// # let to = other.clone();
     /// # pumps.spawn(async move { while let Some(message) = arrived.recv().await { to.deliver(message) } });
     /// let now = one.members().now;
-    /// let now = one.change(now.change().learner(second, "")).await?; // it gets everything
+    /// let now = one.change(now.change().learner(second, "")).await?; // it catches up
     /// assert_eq!(one.client().request(5).await?, 5);
     /// # let mut watch = other.watch_status();
     /// # while watch.latest().protocol.applied < one.status().protocol.applied { watch.next().await; }
-    /// one.change(now.change().voter(second)).await?; // and has a vote
+    /// one.change(now.change().voter(second)).await?; // now it votes
     /// assert_eq!(other.client().request(7).await?, 12);
     /// # Ok(())
     /// # }
@@ -180,7 +182,8 @@ impl<M: StateMachine> ReplicaBuilder<M> {
         Self { hooks: Some(hooks_of::<M>()), ..Self::new(id, members, server) }
     }
 
-    /// Like [`join`](Self::join), with the callbacks of a [`VsrServer`]. They run from the start, also while the replica waits to be added.
+    /// Like [`join`](Self::join), with the callbacks of a [`VsrServer`]. They run from the start, also while
+    /// the replica waits to be added.
     ///
     /// ```
     /// use vsr_actor::{ReplicaBuilder, ReplicaId, VsrServer};
@@ -196,32 +199,32 @@ impl<M: StateMachine> ReplicaBuilder<M> {
         Self { joins: true, ..Self::server(id, seeds, server) }
     }
 
-    /// Everything that has a number. Default: [`Config::default`].
+    /// Sets the timeouts, limits and other settings. Default: [`Config::default`].
     pub fn config(mut self, config: Config) -> Self {
         self.config = config;
         self
     }
 
-    /// The way to the other replicas. Default: none; a group of one needs none.
+    /// Sets the transport to the other replicas. Default: none, which is enough for a group of one.
     pub fn transport(mut self, transport: impl Transport) -> Self {
         self.transport = Some(Box::new(transport));
         self
     }
 
-    /// The way back to clients. Default: [`InProcessReplies`](crate::InProcessReplies).
+    /// Sets how replies reach clients. Default: [`InProcessReplies`](crate::InProcessReplies).
     pub fn replies(mut self, replies: impl Replies<M::Reply>) -> Self {
         self.replies = Some(Box::new(replies));
         self
     }
 
-    /// Where the log is kept. Default: in the [data directory of its node](crate::Node::data_dir), or else in an empty [`MemoryStorage`],
-    /// which makes this a new replica.
+    /// Sets the storage. Default: the [data directory of the replica's node](crate::Node::data_dir), or else
+    /// an empty [`MemoryStorage`], with which every start is a new incarnation.
     pub fn storage(mut self, storage: impl LogStorage) -> Self {
         self.storage = Some(Box::new(storage));
         self
     }
 
-    /// Keeps the log in this directory: the same as [`storage`](Self::storage) with a [`FileLog`] of it.
+    /// Stores the log in this directory. Short for [`storage`](Self::storage) with a [`FileLog`].
     ///
     /// ```
     /// # use vsr_actor::{ReplicaBuilder, ReplicaId, prelude::*};
@@ -240,7 +243,7 @@ impl<M: StateMachine> ReplicaBuilder<M> {
         self.storage(FileLog::new(directory))
     }
 
-    /// Adds a handler of what happens in the replica. Several are called in the order in which they were added.
+    /// Adds an observer of the replica's events. Observers are called in the order in which they were added.
     pub fn observer(mut self, observer: impl Observer) -> Self {
         self.listeners.observers.push(Arc::new(observer));
         self
@@ -250,13 +253,13 @@ impl<M: StateMachine> ReplicaBuilder<M> {
         self.id
     }
 
-    /// How many messages of other replicas may wait.
+    /// Returns the capacity of the queue for messages of other replicas.
     pub(crate) fn peers_capacity(&self) -> usize {
-        // Zero is an error of the configuration, which the start will tell.
+        // Zero is a configuration error, which `start` reports.
         self.config.mailboxes.peers.clamp(1, MAILBOX_MAX)
     }
 
-    /// What a node decides for its replicas.
+    /// Applies the settings of the node that hosts this replica.
     pub(crate) fn on_node(
         mut self,
         group: GroupId,
@@ -282,12 +285,12 @@ impl<M: StateMachine> ReplicaBuilder<M> {
         self
     }
 
-    /// Runs the actor's `init`, opens the storage and starts the replica's task on the runtime of the caller. Returns before the group
-    /// has formed. Dropped before it is ready, nothing runs.
+    /// Runs the actor's `init`, opens the storage, and spawns the replica's task on the current runtime.
+    /// Returns without waiting for the group to form. If the future is dropped, the replica does not start.
     ///
     /// # Errors
-    /// A configuration that breaks a rule, an `init` that fails or takes too long, a storage that cannot be read, or one that belongs to
-    /// another replica.
+    /// Returns an error if the configuration is invalid, `init` fails or times out, or the storage cannot be
+    /// read or belongs to another replica.
     pub async fn start(self) -> Result<Handle<M>, ReplicaError> {
         let Self { mut id, mut members, machine, config, transport, replies, storage, .. } = self;
         let Self { hooks, listeners, place, joins, .. } = self;
@@ -366,7 +369,7 @@ impl<M: StateMachine> ReplicaBuilder<M> {
     }
 }
 
-/// Makes the actor's mailbox, and runs its `init`.
+/// Creates the actor's mailbox, and runs its `init`.
 async fn host<M: StateMachine>(
     hooks: &'static dyn Hooks<M>,
     machine: M,

@@ -10,17 +10,17 @@ pub(crate) type Done = oneshot::Sender<Result<(), ReplicaError>>;
 
 /// A command for a replica's task.
 pub(crate) enum Control<R> {
-    /// End; first hand the view over to another replica, if that is asked for.
+    /// Stop. With `hand_over`, a primary first transfers its role.
     Shutdown { hand_over: bool },
-    /// Give an error to somebody whom only the user's `Replies` can answer.
+    /// Send an error to a caller that only the user's `Replies` can reach.
     Reply(ReplyTo<R>, Result<R, RequestError>),
-    /// Start on this log; before it has joined only.
+    /// Use this storage. Valid only before the replica has joined.
     SetLog(Box<dyn LogStorage>, Done),
-    /// Be this replica of the group of these members, and join it; once only.
+    /// Join the group of these members with this id. Valid only once.
     SetCluster(ReplicaId, Vec<ReplicaId>, Done),
-    /// Something about the members of the group.
+    /// Change the members or the primary.
     Members(MembersCommand),
-    /// Tell everything about itself.
+    /// Return the replica's internal state.
     Dump(oneshot::Sender<Dump>),
     /// Freeze the state for a backup, if there is one.
     FreezeForBackup(oneshot::Sender<Option<FrozenBackup>>),
@@ -28,7 +28,7 @@ pub(crate) enum Control<R> {
 
 /// The frozen state and the metadata that a backup is written from.
 pub(crate) struct FrozenBackup {
-    /// Whose state it is.
+    /// The identity of the replica that froze the state.
     pub(crate) record: Record,
     pub(crate) part: ProtocolPart,
     pub(crate) frozen: Frozen,
@@ -37,7 +37,7 @@ pub(crate) struct FrozenBackup {
 
 /// An operator's command about the members of the group.
 pub(crate) enum MembersCommand {
-    /// Ask the members for a sign of life, ahead of a change.
+    /// Check that the members are reachable, before a change.
     Confirm,
     /// Propose a change, and answer with the membership that it leads to.
     Change(Change, oneshot::Sender<Result<Membership, ChangeError>>),
@@ -46,7 +46,7 @@ pub(crate) enum MembersCommand {
     HandOver(Option<ReplicaId>, oneshot::Sender<Result<ReplicaId, HandOverError>>),
 }
 
-/// Makes a replica's task stand still, for tests of what others do meanwhile.
+/// Pauses a replica's task, for tests.
 #[derive(Debug, Default)]
 pub(crate) struct Pause {
     paused: AtomicBool,
@@ -67,7 +67,7 @@ impl Pause {
         self.paused.load(Ordering::Acquire)
     }
 
-    /// Waits while paused, and says whether it had to. Only the replica's task may call it.
+    /// Waits while paused, and returns whether it waited. Only the replica's task may call this.
     pub(crate) async fn passed(&self) -> bool {
         let mut waited = false;
         while self.paused.load(Ordering::Acquire) {

@@ -1,9 +1,10 @@
-//! Everything a replica can tell about itself, for tests and for people who look for a fault.
+//! A replica's internal state, for tests and debugging.
 
 use serde::Serialize;
 use vsr_core::{ClusterId, GroupId, ReplicaId, Status};
 
-/// The inside of a replica at one moment: see [`Handle::dump`](crate::Handle::dump). Fields are added freely.
+/// A replica's internal state at one moment, as returned by [`Handle::dump`](crate::Handle::dump). Later
+/// releases may add fields.
 ///
 /// ```
 /// use vsr_actor::{Callbacks, Depths, Dump, prelude::*};
@@ -26,15 +27,17 @@ pub struct Dump {
     pub cluster: ClusterId,
     /// The group.
     pub group: GroupId,
-    /// The members of the group, in the order that decides who is primary of which view. None before the replica has joined.
+    /// The members of the group, in the order in which they become primary. Empty before the replica has
+    /// joined.
     pub members: Vec<ReplicaId>,
-    /// Its place in the protocol.
+    /// The replica's view, role and log positions.
     pub protocol: Status,
-    /// How many operations each of the other members lacks. Only the primary knows; who is not heard is left out.
+    /// How many operations each other member is behind. Only the primary fills this in, and it omits
+    /// unreachable members.
     pub behind: Vec<(ReplicaId, u64)>,
-    /// How much waits for the replica's task.
+    /// The lengths of the replica's queues.
     pub mailboxes: Depths,
-    /// Requests that were handed to the protocol here and have no reply yet.
+    /// Requests that this replica has passed to the protocol, and not answered yet.
     pub waiting_requests: usize,
     /// Clients whose session is not open yet.
     pub waiting_registrations: usize,
@@ -42,13 +45,13 @@ pub struct Dump {
     pub waiting_reads: usize,
     /// Writes that the storage has not reported as durable.
     pub pending_writes: u64,
-    /// Why the storage writes nothing at the moment, if it waits for room, memory or descriptors.
+    /// Why the storage is stalled, if it is waiting for disk space, memory or file descriptors.
     pub storage_stalled: Option<String>,
     /// Whether a snapshot is being written.
     pub writing_snapshot: bool,
-    /// Why the last snapshot came to nothing, if it did: until one succeeds the log keeps everything.
+    /// Why the last snapshot failed, if it did. The log is not trimmed until a snapshot succeeds.
     pub snapshot_failed: Option<String>,
-    /// Of the actor; none for a plain state machine.
+    /// The actor's pending work. `None` for a plain state machine.
     pub callbacks: Option<Callbacks>,
 }
 
@@ -56,24 +59,24 @@ pub struct Dump {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Depths {
-    /// Orders of the owner.
+    /// Commands from the replica's [`Handle`](crate::Handle).
     pub control: usize,
-    /// Messages of other replicas.
+    /// Messages from other replicas.
     pub peers: usize,
-    /// Clients that have requests which were not taken yet.
+    /// Clients with requests that the replica has not taken yet.
     pub clients: usize,
-    /// Reads beside the log.
+    /// Reads that bypass the log.
     pub reads: usize,
     /// Calls, casts and infos.
     pub calls: usize,
 }
 
-/// What an actor has under way.
+/// An actor's pending timers and spawned work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Callbacks {
-    /// Timers that were started and have not fired, or fire again.
+    /// Timers that have not fired yet, or that repeat.
     pub timers: usize,
-    /// Asynchronous work that has not come back.
+    /// Spawned work that has not completed.
     pub spawned: usize,
 }

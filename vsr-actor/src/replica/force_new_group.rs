@@ -1,4 +1,5 @@
-//! What one replica has left is executed to its end, and a new storage begins with the state that comes of it (rule R10).
+//! Applies the whole log of a surviving replica, and starts a new storage with the resulting state (rule
+//! R10).
 
 use crate::{
     Appended, LogStorage, Persisted, ReplicaError, StateMachine, StorageError,
@@ -44,13 +45,13 @@ impl Source {
     }
 }
 
-/// Refuses a state machine that does not know the version of what it is to take over (rule R14).
+/// Refuses a state machine whose `VERSION` is below the active version of the data (rule R14).
 pub(crate) fn check_version<M: StateMachine>(membership: Option<&Membership>) -> Result<(), ReplicaError> {
     let (version, known) = (membership.map_or(0, |it| it.version), M::VERSION);
     if version > known { Err(StartError::OldBuild { version, known }.into()) } else { Ok(()) }
 }
 
-/// Begins a group of one in an empty storage. Returns when that is durable.
+/// Creates a group of one in an empty storage. Returns once it is durable.
 pub(crate) async fn found<M: StateMachine>(
     Source { mut remains, entries, description }: Source,
     machine: M,
@@ -61,7 +62,7 @@ pub(crate) async fn found<M: StateMachine>(
     check_version::<M>(remains.record().membership.as_ref())?;
     let persisted = Persisted::default();
     if storage.open(persisted.clone()).await?.record.is_some() {
-        return Err(StorageError::new("the new storage is in use already").for_a_person().into());
+        return Err(StorageError::new("the new storage is already in use").for_a_person().into());
     }
     let mut config = Config::new(replica, Vec::new());
     (config.cluster, config.group) = (cluster, remains.record().group);
@@ -92,13 +93,13 @@ pub(crate) async fn found<M: StateMachine>(
     });
     job.done().await;
     let Some(Some(write)) = job.take() else {
-        // The runtime is shut down, and this task with it.
+        // The runtime is shutting down, and will drop this task.
         return pending().await;
     };
     let write = write?;
     let record =
         write.record.as_deref().cloned().ok_or_else(|| StorageError::new("a group needs a record"))?;
-    // The last primary may still serve reads without asking anybody.
+    // The old primary may serve reads until its lease expires.
     let lease = record.membership.as_ref().map_or(0, |members| members.limits.lease_ms);
     sleep(Duration::from_millis(lease.into())).await;
     let sequence = write.id.sequence;

@@ -1,4 +1,4 @@
-//! What the owner of a replica holds.
+//! The handle through which the owner controls a replica.
 
 use crate::{
     Client, Dump, Health, LogStorage, ReplicaError, ReplyTo, RequestError, ServerRef, StateMachine, Status,
@@ -20,10 +20,10 @@ use tokio::{
 };
 use vsr_core::{Message, ReplicaId};
 
-/// One running replica. Clones are the same replica.
+/// A handle to one running replica. Clones refer to the same replica.
 ///
-/// Dropping the last clone aborts the replica's task, as a crash would: nothing is handed over, and what is durable stays durable.
-/// [`shutdown`](Self::shutdown) is the polite way.
+/// Dropping the last clone aborts the replica's task, like a crash: durable writes survive, but a primary
+/// does not hand over its role. Use [`shutdown`](Self::shutdown) to stop gracefully.
 ///
 /// ```
 /// use vsr_actor::{ReplicaBuilder, Handle, ReplicaId, ReplyTo, prelude::*};
@@ -40,7 +40,7 @@ use vsr_core::{Message, ReplicaId};
 ///     replica.watch_status().next().await;
 /// }
 /// replica.shutdown().await?;
-/// replica.join().await?; // ended without an error
+/// replica.join().await?; // stopped without an error
 /// # Ok(())
 /// # }
 /// ```
@@ -59,7 +59,7 @@ pub(crate) struct Inner<M: StateMachine> {
     pub(crate) task: AbortHandle,
 }
 
-/// A way back to a handle that does not keep the replica alive.
+/// A handle that does not keep the replica alive.
 pub(crate) struct WeakHandle<M: StateMachine>(Weak<Inner<M>>);
 
 impl<M: StateMachine> WeakHandle<M> {
@@ -79,35 +79,36 @@ impl<M: StateMachine> Handle<M> {
         Self { inner: Arc::new(inner) }
     }
 
-    /// Which replica this is.
+    /// Returns the replica's id.
     #[must_use]
     #[doc(alias = "node_id")]
     pub fn id(&self) -> ReplicaId {
         self.inner.status.see(|status| status.protocol.replica)
     }
 
-    /// Returns the replica's status at the end of its last turn. `protocol.primary` is the primary of the view
-    /// that the replica is in, or is changing to.
+    /// Returns the replica's latest status. `protocol.primary` is the primary of the view that the replica is
+    /// in, or is changing to.
     #[must_use]
     pub fn status(&self) -> Status {
         self.inner.status.see(Status::clone)
     }
 
-    /// Follows the status.
+    /// Returns a watcher of the replica's status.
     #[must_use]
     pub fn watch_status(&self) -> WatchStatus {
         WatchStatus(self.inner.status.watcher())
     }
 
-    /// The status as a [`Stream`](futures_core::Stream): first as it is now, then whenever it has changed, the last one included.
-    /// Changes that follow each other quickly are seen as one. It ends when the replica's task is gone.
+    /// Returns a [`Stream`](futures_core::Stream) that yields the current status and then each change,
+    /// including the final status. Changes in quick succession may be merged. The stream ends when the
+    /// replica's task has exited.
     ///
     /// ```
     /// # use vsr_actor::prelude::*;
     /// # use vsr_actor::doc_example::Counter;
     /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// use tokio_stream::StreamExt; // or the one of `futures`
+    /// use tokio_stream::StreamExt; // or `futures::StreamExt`
     ///
     /// # let cluster = Cluster::in_process(3, Counter::default).await?;
     /// let replica = cluster.handle(cluster.ids()[1])?;
@@ -123,9 +124,12 @@ impl<M: StateMachine> Handle<M> {
         StatusStream::new(self.inner.status.watcher())
     }
 
-    /// The [timestamp](crate::Commit::timestamp) of an operation that is proposed about now, as far as this replica knows. It differs from
-    /// the time of day where a clock was wrong: who turns times of day into points of replicated time subtracts one from the other.
-    /// It is a guess until the replica has seen an operation proposed since it started:
+    /// Returns this replica's estimate of the [timestamp](crate::Commit::timestamp) that an operation would
+    /// get now.
+    ///
+    /// Replicated time differs from the wall clock if a clock has been wrong. To convert a wall-clock time,
+    /// add the difference between this value and the current wall-clock time. The estimate is unreliable
+    /// until the replica has seen a proposal since its start: see
     /// [`status().protocol.time.is_followed()`](vsr_core::ReplicatedTime::is_followed).
     ///
     /// ```
@@ -149,15 +153,15 @@ impl<M: StateMachine> Handle<M> {
         self.inner.status.see(|status| status.protocol.time).at(self.inner.clock.now())
     }
 
-    /// Hands in a message of another replica, for transports of the user's own. Never waits: when the mailbox is full the message is
-    /// dropped, as a network would, and the protocol repairs it. Any message may be handed in, whoever made it: the protocol ignores
-    /// what is damaged, old, or not meant for this replica.
+    /// Delivers a message from another replica. Custom transports call this. It never waits: if the mailbox
+    /// is full, the message is dropped, and the protocol retransmits it. The protocol ignores messages that
+    /// are damaged, stale, or meant for another replica.
     ///
     /// ```
     /// use vsr_actor::{Handle, Message, StateMachine};
     ///
     /// fn arrived<M: StateMachine>(replica: &Handle<M>, bytes: Vec<u8>) {
-    ///     // What cannot be read is dropped, like what gets lost on its way.
+    ///     // An undecodable message is dropped, as if the network had lost it.
     ///     if let Ok(message) = Message::decode(bytes.into()) {
     ///         replica.deliver(message);
     ///     }
@@ -168,18 +172,18 @@ impl<M: StateMachine> Handle<M> {
         let _ = self.inner.peers.try_send(message);
     }
 
-    /// A new client whose only way into the group is this replica.
+    /// Creates a client that sends all its requests through this replica.
     #[must_use]
     pub fn client(&self) -> Client<M> {
         self.inner.local_client.client()
     }
 
-    /// What the group was formed with, or what it is to be formed with.
+    /// Returns the group's limits, or the configured ones until the group has formed.
     pub(crate) fn limits(&self) -> vsr_core::ReplicatedLimits {
         self.inner.local_client.limits()
     }
 
-    /// The mailbox of the replica's [`VsrServer`](crate::VsrServer).
+    /// Returns a reference to the mailbox of the replica's [`VsrServer`](crate::VsrServer).
     ///
     /// ```
     /// # use vsr_actor::{CallError, prelude::*};
@@ -202,8 +206,10 @@ impl<M: StateMachine> Handle<M> {
         self.inner.server.clone()
     }
 
-    /// Says which replica this is and of which group, to one that was [started without members](crate::ReplicaBuilder::new), and lets it join.
-    /// Members are in the order that all of them agree on. Cancel-safe: once begun, the replica joins all the same.
+    /// Sets the id and the members of a replica that was [started without
+    /// members](crate::ReplicaBuilder::new), and makes it join that group. All replicas must list the members
+    /// in the same order. Cancel-safe: once the command is sent, the replica joins even if the future is
+    /// dropped.
     ///
     /// ```
     /// use vsr_actor::{ReplicaBuilder, MemoryStorage, ReplicaId, prelude::*};
@@ -220,8 +226,9 @@ impl<M: StateMachine> Handle<M> {
     /// ```
     ///
     /// # Errors
-    /// [`AlreadyRunning`](ReplicaError::AlreadyRunning), if it has joined. [`Config`](ReplicaError::Config), if these members break a
-    /// rule: it still waits then. Those of a start, such as a storage that cannot be read; these end the replica.
+    /// - [`AlreadyRunning`](ReplicaError::AlreadyRunning) if the replica has already joined.
+    /// - [`Config`](ReplicaError::Config) if the members are invalid. The replica keeps waiting.
+    /// - Any error of a start, such as an unreadable storage. The replica stops.
     pub async fn set_cluster(
         &self,
         id: ReplicaId,
@@ -231,19 +238,21 @@ impl<M: StateMachine> Handle<M> {
         self.order(|done| Control::SetCluster(id, members, done)).await
     }
 
-    /// Hands a log to a replica that was [started without members](crate::ReplicaBuilder::new) and has not joined a group yet.
+    /// Sets the storage of a replica that was [started without members](crate::ReplicaBuilder::new) and has
+    /// not joined a group yet.
     ///
     /// # Errors
-    /// [`AlreadyRunning`](ReplicaError::AlreadyRunning), if it has joined; why it ended, if it has.
+    /// Returns [`AlreadyRunning`](ReplicaError::AlreadyRunning) if the replica has already joined, or the
+    /// reason why it has stopped.
     pub async fn set_log(&self, log: impl LogStorage) -> Result<(), ReplicaError> {
         self.order(|done| Control::SetLog(Box::new(log), done)).await
     }
 
-    /// Everything the replica can tell about itself, for tests and for looking for a fault: a copy, taken between two turns, that can be
-    /// written as JSON or whatever serde knows. Cancel-safe.
+    /// Returns a consistent copy of the replica's internal state, for tests and debugging. It can be
+    /// serialized with serde. Cancel-safe.
     ///
     /// # Errors
-    /// Why the replica has ended, if it has.
+    /// If the replica has stopped, returns the reason.
     pub async fn dump(&self) -> Result<Dump, ReplicaError> {
         self.ask(Control::Dump).await
     }
@@ -260,7 +269,7 @@ impl<M: StateMachine> Handle<M> {
         self.inner.local_client.config.heartbeat_timeout
     }
 
-    /// Nobody hears it if the task has ended.
+    /// Sends a command, which is dropped if the task has exited.
     pub(crate) async fn tell(&self, order: Control<M::Reply>) {
         let _ = self.inner.local_client.control.send(order).await;
     }
@@ -274,7 +283,7 @@ impl<M: StateMachine> Handle<M> {
         order: impl FnOnce(oneshot::Sender<T>) -> Control<M::Reply>,
     ) -> Result<T, ReplicaError> {
         let (tell, told) = oneshot::channel();
-        // A queue that is closed belongs to a task that has ended.
+        // The queue is closed only if the task has exited.
         let _ = self.inner.local_client.control.send(order(tell)).await;
         match told.await {
             Ok(told) => Ok(told),
@@ -282,15 +291,17 @@ impl<M: StateMachine> Handle<M> {
         }
     }
 
-    /// Submits an operation whose reply goes to the replica's [`Replies`](crate::Replies): the way in for transports that answer
-    /// clients themselves. Operations submitted through one replica, whoever they are for, are executed in the order of submission
-    /// and share one session and its window.
+    /// Submits an operation whose reply goes to the replica's [`Replies`](crate::Replies). This is for
+    /// transports that answer clients themselves. All operations that are submitted through one replica share
+    /// one session and its window, and are executed in the order of submission.
     ///
     /// # Errors
-    /// [`Overloaded`](RequestError::Overloaded), if the window is full, [`TooLarge`](RequestError::TooLarge) and
-    /// [`Stopped`](RequestError::Stopped): the operation was not executed, and `to` was dropped without an answer. Later errors are
-    /// given to [`Replies`](crate::Replies), as long as the replica runs: when it ends, what is still under way gets no answer, and
-    /// may or may not be executed.
+    /// Returns [`Overloaded`](RequestError::Overloaded) if the window is full,
+    /// [`TooLarge`](RequestError::TooLarge), or [`Stopped`](RequestError::Stopped). The operation was then
+    /// not executed, and `to` was dropped without an answer.
+    ///
+    /// Later errors go to [`Replies`](crate::Replies) while the replica runs. Operations that are in flight
+    /// when it stops get no answer, and may or may not be executed.
     pub fn try_submit_to(&self, operation: M::Operation, to: ReplyTo<M::Reply>) -> Result<(), RequestError> {
         self.inner.local_client.submit(operation, to).map_err(|(_to, error)| error)
     }
@@ -298,30 +309,32 @@ impl<M: StateMachine> Handle<M> {
     /// The former name of [`try_submit_to`](Self::try_submit_to).
     ///
     /// # Errors
-    /// The same.
+    /// The same as for [`try_submit_to`](Self::try_submit_to).
     #[deprecated(
-        note = "it is called `try_submit_to`: `Client::submit` waits and returns a ticket, this does neither"
+        note = "renamed to `try_submit_to`: unlike `Client::submit`, it neither waits nor returns a ticket"
     )]
     pub fn submit(&self, operation: M::Operation, to: ReplyTo<M::Reply>) -> Result<(), RequestError> {
         self.try_submit_to(operation, to)
     }
 
-    /// Stops the replica in an orderly way: a primary hands its view over to another replica first, and waits for that at most two
-    /// heartbeat time-outs. One that is [paused](crate::Cluster::pause) is resumed for that. Returns when the task has ended; a second
-    /// call waits for the same end. Cancel-safe: once begun, the shutdown goes on.
+    /// Stops the replica gracefully, and returns when its task has exited. A primary first hands its role to
+    /// another replica, and waits up to two heartbeat timeouts for that. A [paused](crate::Cluster::pause)
+    /// replica is resumed first. A second call waits for the same shutdown. Cancel-safe: once begun, the
+    /// shutdown continues.
     ///
     /// # Errors
-    /// Why the replica had stopped before it could be shut down.
+    /// If the replica failed before it could be shut down, returns the reason.
     pub async fn shutdown(&self) -> Result<(), ReplicaError> {
         self.end(true).await
     }
 
-    /// Waits until the replica has ended, and says why it did. Cancel-safe.
+    /// Waits until the replica has stopped. Cancel-safe.
     ///
     /// # Errors
-    /// Why it ended, unless it was shut down: a panic of the state machine, a failed storage, a fence of the protocol.
+    /// Unless the replica was shut down, returns why it stopped: for example, the state machine panicked, the
+    /// storage failed, or the protocol fenced the replica.
     pub async fn join(&self) -> Result<(), ReplicaError> {
-        // When the very last of the task is gone.
+        // Wait until the task has dropped the storage and the state machine too.
         self.inner.status.wait_for_end().await;
         match self.status().health {
             Health::NotJoined | Health::Running | Health::Stopped => Ok(()),
@@ -329,31 +342,31 @@ impl<M: StateMachine> Handle<M> {
         }
     }
 
-    /// Ends the task, with or without handing over.
+    /// Stops the task, with or without a handover.
     pub(crate) async fn end(&self, hand_over: bool) -> Result<(), ReplicaError> {
         self.inner.pause.resume();
-        // A queue that is closed belongs to a task that has ended.
+        // The queue is closed only if the task has exited.
         let _ = self.inner.local_client.control.send(Control::Shutdown { hand_over }).await;
         self.join().await
     }
 
-    /// Ends the task at once, and waits until it is gone.
+    /// Aborts the task, and waits until it has exited.
     pub(crate) async fn crash(&self) {
         self.abort();
         let _ = self.join().await;
     }
 
-    /// Ends the task at once; it may take a moment until it is gone.
+    /// Aborts the task without waiting.
     pub(crate) fn abort(&self) {
         self.inner.task.abort();
     }
 
-    /// Whether the replica's task is gone, or about to be.
+    /// Returns whether the replica's task has exited, or is about to.
     pub(crate) fn has_ended(&self) -> bool {
         self.inner.status.see(|status| matches!(status.health, Health::Stopped | Health::Failed(_)))
     }
 
-    /// Where messages of other replicas go. Does not keep the replica alive.
+    /// Returns the queue for messages of other replicas. It does not keep the replica alive.
     pub(crate) fn mailbox(&self) -> mpsc::Sender<Message> {
         self.inner.peers.clone()
     }

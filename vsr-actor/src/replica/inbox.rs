@@ -1,4 +1,5 @@
-//! What comes into a replica's task, and how the task waits for it. Knows neither the protocol nor the state machine.
+//! The queues into a replica's task, and how the task waits for them. This module depends on neither the
+//! protocol's logic nor the state machine.
 
 use super::wake_flag::WakeFlags;
 use crate::{Persisted, util::clock::Clock};
@@ -14,7 +15,8 @@ use tokio::{
 };
 use vsr_core::{Message, Time};
 
-/// The queues into the task: orders of the owner, messages of peers, sessions that have requests, and reads.
+/// The queues into the task: commands of the owner, messages of peers, sessions that have requests, and
+/// reads.
 pub(crate) struct Mailbox<C, S, J> {
     pub(crate) control: mpsc::Receiver<C>,
     pub(crate) peers: mpsc::Receiver<Message>,
@@ -22,27 +24,27 @@ pub(crate) struct Mailbox<C, S, J> {
     pub(crate) reads: mpsc::Receiver<J>,
 }
 
-/// Most that is taken from a queue in one turn. The queues' capacities bound the memory; this bounds the time until the next look at
-/// the queues above.
+/// The most items that one turn takes from each queue. This bounds how long the more important queues wait.
 const CONTROL_MAX: usize = 16;
 const PEERS_MAX: usize = 256;
 pub(crate) const CLIENTS_MAX: usize = 1024;
 const READS_MAX: usize = 1024;
 
-/// The queues, and what was taken from them and waits for its step: never more than the bound of each queue.
+/// The queues, and the items that were taken from them for the next turn.
 pub(crate) struct Inbox<C, S, J> {
     pub(crate) mailbox: Mailbox<C, S, J>,
     pub(crate) control: Vec<C>,
     pub(crate) peers: Vec<Message>,
-    /// The only ones that may stay from turn to turn: while the protocol has no room for their requests.
+    /// These alone may stay for several turns, while the protocol has no capacity for their requests.
     pub(crate) clients: Vec<S>,
     pub(crate) reads: Vec<J>,
-    /// Only queues whose flag is set are polled. One that is not set belongs to a queue that was empty, and has the flag's waker since.
+    /// Only queues whose flag is set are polled. The others were empty, and hold the flag's waker.
     wake_flags: WakeFlags,
     persisted: Persisted,
-    /// Ready when the storage has told something since it was made; then the next one takes its place.
+    /// Ready once the storage has reported something. It is then replaced.
     storage: Pin<Box<OwnedNotified>>,
-    /// Never later than the deadline that is waited for. It may be earlier, which costs a turn; each arming costs more.
+    /// Never later than the deadline. It may be earlier, because a spurious turn costs less than resetting
+    /// the timer each time.
     timer: Option<(Time, Pin<Box<Sleep>>)>,
     clock: Clock,
     /// When the last turn began. A deadline that is not after it is due.
@@ -57,7 +59,7 @@ impl<C, S, J> Inbox<C, S, J> {
             peers: Vec::new(),
             clients: Vec::new(),
             reads: Vec::new(),
-            // Without a task, until it waits for the first time.
+            // The first poll supplies the task's waker.
             wake_flags: WakeFlags::new(Waker::noop()),
             persisted: persisted.clone(),
             storage: Box::pin(persisted.next_change()),
@@ -67,8 +69,9 @@ impl<C, S, J> Inbox<C, S, J> {
         }
     }
 
-    /// Waits until there is something to do: in a queue, at the storage, at `deadline`, or with `others`, who are asked whenever this is
-    /// polled. Sessions stay in their queue unless there is room for their requests. Cancel-safe: what was taken from a queue stays here.
+    /// Waits until a queue has an item, the storage reports something, `deadline` passes, or `others` returns
+    /// true. Sessions are taken only if `has_room`. Cancel-safe: items that were taken from a queue stay
+    /// here.
     pub(crate) async fn ready(
         &mut self,
         deadline: Time,
@@ -76,7 +79,7 @@ impl<C, S, J> Inbox<C, S, J> {
         mut others: impl FnMut(&mut Context<'_>) -> bool,
     ) {
         if deadline <= self.now || (has_room && !self.clients.is_empty()) {
-            // There is work already; everybody else gets a chance in between.
+            // There is work already, but other tasks must get to run between turns.
             yield_now().await;
             return self.top_up();
         }
@@ -102,7 +105,7 @@ impl<C, S, J> Inbox<C, S, J> {
         self.wake_flags.rest.set();
     }
 
-    /// Adds what has come since the queues were polled.
+    /// Adds the items that have arrived since the queues were polled.
     pub(crate) fn top_up(&mut self) {
         let Self { mailbox, wake_flags, .. } = self;
         if wake_flags.rest.is_set() {
@@ -148,7 +151,7 @@ impl<C, S, J> Inbox<C, S, J> {
         ready |= timer.as_mut().is_some_and(|(_, timer)| timer.as_mut().poll(context).is_ready());
         ready |= mailbox.reads.poll_recv_many(context, &mut self.reads, READS_MAX).is_ready();
         if ready {
-            // What was ready has not taken the waker, and perhaps it has more.
+            // A source that was ready has not registered the waker, and may have more.
             wake_flags.rest.set();
         }
         ready

@@ -1,4 +1,5 @@
-//! A replica that has not joined its group: all that it is made of, and the wait for its name and its members.
+//! A replica before it has joined its group: waits for its id and members if necessary, and opens its
+//! storage.
 
 use super::{
     background::Job,
@@ -32,14 +33,14 @@ use vsr_core::{Effect, LogState, Replica, ReplicaId, ReplicatedLimits, Restored,
 
 pub(crate) struct JoiningReplica<M: StateMachine> {
     pub(crate) config: Config,
-    /// For the clients of this replica.
+    /// The group's limits, shared with the clients of this replica.
     pub(crate) formed_with: Arc<OnceLock<ReplicatedLimits>>,
     pub(crate) user: UserCode<M>,
     pub(crate) storage: Box<dyn LogStorage>,
     pub(crate) mailbox: Mailbox<M::Reply>,
     pub(crate) endpoints: Endpoints<M::Reply>,
     pub(crate) index: usize,
-    /// It is new, and its group exists.
+    /// Whether this is a new replica of an existing group.
     pub(crate) joins: bool,
     /// The endpoint's queues, once it opens.
     pub(crate) clients: mpsc::Sender<SessionReady<M::Reply>>,
@@ -47,11 +48,11 @@ pub(crate) struct JoiningReplica<M: StateMachine> {
     pub(crate) listeners: Listeners,
     pub(crate) clock: Clock,
     pub(crate) pause: Arc<Pause>,
-    /// Which start of this replica it is.
+    /// Counts the starts of this replica.
     pub(crate) start: u64,
 }
 
-/// A replica of the protocol on what its storage held.
+/// The protocol's state machine, started from the stored data.
 struct Opened {
     core: Replica,
     persisted: Persisted,
@@ -66,7 +67,7 @@ enum JoinRequest {
 }
 
 impl<M: StateMachine> JoiningReplica<M> {
-    /// Opens the storage and takes its place in the group. If it cannot, the actor has its last word.
+    /// Opens the storage and joins the group. On failure, calls the actor's `terminate`.
     pub(crate) async fn join(
         mut self,
         id: ReplicaId,
@@ -95,12 +96,13 @@ impl<M: StateMachine> JoiningReplica<M> {
             has_data || self.user.machine.types().description().is_empty(),
         );
         if let Some(reason) = types::unfit::<M>() {
-            // A group that has lived with it may never come to the values that do harm, and must be able to replace its replicas.
+            // Only a new group is refused. An existing one may never meet the harmful values, and must be
+            // able to replace its replicas.
             if restored.record.is_none() && !self.joins {
                 return Err(ReplicaError::Unfit { reason });
             }
             persisted.note(format!(
-                "a value that is read back as something else, or not at all, may come: {reason}"
+                "some values may fail to decode, or decode incorrectly: {reason}"
             ));
         }
         let mut effects = Vec::new();
@@ -174,7 +176,7 @@ impl<M: StateMachine> JoiningReplica<M> {
         Telemetry::new(self.config.group, Status::not_joined(id), self.clock, self.listeners.clone())
     }
 
-    /// Runs the callbacks until the replica is told its group; then it joins and runs.
+    /// Runs the callbacks until `set_cluster` is called, and then joins the group and runs the replica.
     pub(crate) async fn wait_and_run(mut self, id: ReplicaId, publisher: Publisher) {
         let mut telemetry = self.telemetry(id);
         let (id, members, done) = match self.wait(id, &mut telemetry).await {
@@ -187,7 +189,7 @@ impl<M: StateMachine> JoiningReplica<M> {
                 return;
             }
         };
-        // What it measured is over before the replica that runs now begins to count.
+        // Drop the provisional metrics before the joined replica registers its own.
         drop(telemetry);
         match self.join(id, members).await {
             Ok(task) => {
@@ -259,7 +261,7 @@ impl<M: StateMachine> JoiningReplica<M> {
             }
             // It has no state yet.
             Control::FreezeForBackup(tell) => drop(tell.send(None)),
-            // Whoever asks hears that this replica decides nothing.
+            // Dropping the command reports to the caller that this replica is not the primary.
             Control::Members(order) => drop(order),
             Control::Dump(tell) => {
                 let _ = tell.send(self.dump(id));
@@ -301,7 +303,7 @@ async fn next<M: StateMachine>(host: &mut Option<Host<M>>) {
     }
 }
 
-/// The limits that were configured otherwise than the group has them.
+/// Describes the configured limits that differ from the group's.
 fn differences(formed_with: &ReplicatedLimits, configured: &ReplicatedLimits) -> String {
     let pairs = |limits: &ReplicatedLimits| {
         [

@@ -16,13 +16,13 @@ pub(crate) struct PendingRequests<R> {
 }
 
 struct Slot<R> {
-    /// The latest session of this slot that has sent something here.
+    /// The latest session in this slot that has sent a request to this replica.
     session: OpNumber,
-    /// The client of that session; nothing only as long as there was none.
+    /// The client of that session. `None` only before the first one.
     session_ref: Option<SessionRef<R>>,
-    /// In order of their numbers; at most a window of them, as clients of this crate never have more under way in a session. They
-    /// leave when they are answered or replaced. Those of a session whose eviction is not noticed here stay until a later session in
-    /// this slot sends something: a client that still waits sends again before, and is told.
+    /// Ordered by request number, and at most one window long. A request is removed when it is answered or
+    /// replaced. If this replica misses the eviction of a session, its requests stay until a later session
+    /// uses the slot; a waiting client retries before that, and learns of the eviction.
     waiting: VecDeque<PendingRequest>,
 }
 
@@ -31,23 +31,24 @@ struct Slot<R> {
 pub(crate) struct PendingRequest {
     pub(crate) request: RequestNumber,
     pub(crate) checksum: u64,
-    /// When it came.
+    /// When the request arrived.
     pub(crate) since: Time,
 }
 
-/// What must be done before the requests of a session may wait here.
+/// The result of opening a session for pending requests.
 pub(crate) enum Opened<R> {
-    /// Nothing.
+    /// The requests may wait.
     Ready,
-    /// An earlier session had the slot: its eviction is committed, and these waited in it.
+    /// The requests may wait. The slot's previous session was evicted, and these requests of it need an
+    /// answer.
     Evicted(SessionId, SessionRef<R>, VecDeque<PendingRequest>),
-    /// They may not: a later session has the slot, so it is this one that was evicted.
+    /// Refused: a later session has the slot, so this one was evicted.
     Outdated(SessionRef<R>),
-    /// They may not: there is no such slot.
+    /// Refused: there is no such slot.
     Unknown(SessionRef<R>),
 }
 
-/// The replica has ended: the copies it had are gone.
+/// Reports to the clients that this replica's copies of their requests are lost.
 impl<R> Drop for PendingRequests<R> {
     fn drop(&mut self) {
         for Slot { session_ref, waiting, .. } in &self.slots {
@@ -64,14 +65,14 @@ impl<R> PendingRequests<R> {
         Self { slots: Vec::new(), registrations: HashMap::new(), sessions_max: sessions_max as usize }
     }
 
-    /// A client waits here for its session. Comes back if there is no room.
+    /// Records a client that waits for its session. Returns the client as the error if the table is full.
     pub(crate) fn register(
         &mut self,
         client: ClientId,
         session_ref: SessionRef<R>,
     ) -> Result<(), SessionRef<R>> {
         if self.registrations.len() >= self.sessions_max {
-            // Clients that are gone wait for nothing.
+            // Remove the clients that were dropped.
             self.registrations.retain(|_, session_ref| session_ref.is_open());
         }
         if self.registrations.len() >= self.sessions_max && !self.registrations.contains_key(&client) {
@@ -85,7 +86,7 @@ impl<R> PendingRequests<R> {
         self.registrations.remove(&client)
     }
 
-    /// Requests of a session are about to [wait](Self::insert) here.
+    /// Prepares a session's slot for [`insert`](Self::insert).
     #[inline]
     pub(crate) fn open(&mut self, session: SessionId, session_ref: SessionRef<R>) -> Opened<R> {
         let index = session.slot as usize;
@@ -100,7 +101,7 @@ impl<R> PendingRequests<R> {
         if slot.session > session.number {
             return Opened::Outdated(session_ref);
         }
-        // Also that of the same session: the client may have been elsewhere since the last one.
+        // Replace it for the same session too, because the client may have used another replica in between.
         let before = slot.session_ref.replace(session_ref);
         if slot.session == session.number {
             return Opened::Ready;
@@ -108,12 +109,12 @@ impl<R> PendingRequests<R> {
         let outdated = SessionId { number: std::mem::replace(&mut slot.session, session.number), ..session };
         match before.filter(|_| !slot.waiting.is_empty()) {
             Some(session_ref) => Opened::Evicted(outdated, session_ref, take(&mut slot.waiting)),
-            // A client that waits for nothing is told when it asks.
+            // A client without pending requests learns of its eviction with its next request.
             None => Opened::Ready,
         }
     }
 
-    /// One more waits in a session that is [open](Self::open). Another copy of the same request is replaced.
+    /// Adds a request to an [open](Self::open) session, replacing an earlier copy of it.
     #[inline]
     pub(crate) fn insert(&mut self, session: SessionId, waiting: PendingRequest) {
         let Some(slot) = self.slot(session) else { return };
@@ -132,7 +133,8 @@ impl<R> PendingRequests<R> {
         }
     }
 
-    /// The one who waits for a request, if there is one here. To be answered by the session's [`session_ref`](Self::session_ref).
+    /// Removes and returns a pending request. The caller answers it through the
+    /// [`session_ref`](Self::session_ref).
     #[inline]
     pub(crate) fn take(&mut self, session: SessionId, request: RequestNumber) -> Option<PendingRequest> {
         let slot = self.slot(session)?;
@@ -147,13 +149,13 @@ impl<R> PendingRequests<R> {
         slot.waiting.remove(at)
     }
 
-    /// Whose session it is, if any of its requests ever waited here.
+    /// Returns the client of a session that has sent requests to this replica.
     pub(crate) fn session_ref(&self, session: SessionId) -> Option<&SessionRef<R>> {
         let slot = self.slots.get(session.slot as usize)?;
         slot.session_ref.as_ref().filter(|_| slot.session == session.number)
     }
 
-    /// Nobody waits in a session any more: it was evicted, and its client knows.
+    /// Removes the requests of an evicted session whose client has been notified.
     pub(crate) fn forget(&mut self, session: SessionId) {
         if let Some(slot) = self.slot(session) {
             slot.waiting.clear();
@@ -170,12 +172,12 @@ impl<R> PendingRequests<R> {
         self.slots.is_empty()
     }
 
-    /// How many wait for requests.
+    /// Returns the number of pending requests.
     pub(crate) fn len(&self) -> usize {
         self.slots.iter().map(|slot| slot.waiting.len()).sum()
     }
 
-    /// Everyone who waits for a request, by session.
+    /// Returns the session, number and checksum of each pending request.
     pub(crate) fn requests(&self) -> Vec<(SessionId, RequestNumber, u64)> {
         let of_slot = |(index, slot): (usize, &Slot<R>)| {
             let session = SessionId { slot: index as u32, number: slot.session };
@@ -184,7 +186,7 @@ impl<R> PendingRequests<R> {
         self.slots.iter().enumerate().flat_map(of_slot).collect()
     }
 
-    /// Every client that waits for its session.
+    /// Returns the clients that wait for a session.
     pub(crate) fn registrations(&self) -> Vec<ClientId> {
         self.registrations.keys().copied().collect()
     }

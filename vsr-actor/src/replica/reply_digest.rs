@@ -1,7 +1,8 @@
-//! Digests the replies of a state machine with named encoding, whose reply type may differ between replicas during an upgrade.
+//! Digests the replies of a state machine with named encoding, whose reply type may differ between replicas
+//! during an upgrade.
 //!
-//! The protocol's rolling digest would then differ forever. This digest covers one interval and is tagged with the reply type, so only
-//! replicas with the same type compare it.
+//! The protocol's rolling digest would then differ forever. This digest covers one interval and is tagged
+//! with the reply type, so only replicas with the same type compare it.
 
 use crate::{Payload, StateMachine, util::random::mix};
 use vsr_core::{ReplyDigest, checksum};
@@ -21,7 +22,8 @@ impl Replies {
         Self { schema: checksum(&encoded) as u32, digest: Some(0) }
     }
 
-    /// Adds the replies that end at `ends` in `bytes`, one by one, because replicas apply in batches of different sizes.
+    /// Adds the replies that end at `ends` in `bytes`, one by one, because replicas apply in batches of
+    /// different sizes.
     pub(crate) fn add(&mut self, bytes: &[u8], ends: &[usize]) {
         let starts = [0].iter().chain(ends);
         let add = |digest, (start, end): (&usize, &usize)| mix(digest ^ checksum(&bytes[*start..*end]));

@@ -1,13 +1,13 @@
-//! The orderly end of a replica: first another one takes over, or the time for that is up.
+//! Tracks a graceful shutdown, which ends when another replica has taken over or the wait times out.
 
 use std::time::Duration;
 use vsr_core::{Status, StatusName, Time, ViewNumber};
 
-/// A replica on its way out.
+/// A shutdown in progress.
 pub(crate) struct Shutdown {
-    /// The view that another replica may be about to take over.
+    /// The view in which the shutdown began.
     from: ViewNumber,
-    /// When it ends, whatever the others do. Never moved further away.
+    /// When the replica stops at the latest. It is never extended.
     until: Time,
 }
 
@@ -16,7 +16,7 @@ impl Shutdown {
         Self { from: status.view, until: now.after(wait) }
     }
 
-    /// Only somebody in a hurry changes anything about a replica that is on its way out.
+    /// Ends the wait for a successor.
     pub(crate) fn hurry(&mut self, now: Time) {
         self.until = now;
     }

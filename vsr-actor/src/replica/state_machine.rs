@@ -1,4 +1,4 @@
-//! The user's state machine, and what happens when it fails (P15).
+//! Calls the user's state machine, and turns its panics and decoding failures into errors (P15).
 
 use crate::{
     Commit, Frozen, PayloadError, ReplicaError, StateMachine, StorageError,
@@ -16,14 +16,15 @@ use std::{collections::VecDeque, ops::Range};
 use vsr_core::{Entry, OpNumber, Origin, ReplicaId, Run};
 
 pub(crate) struct Machine<M: StateMachine> {
-    /// Nothing while it is [lent](Self::lend).
+    /// `None` while the state machine is [lent](Self::lend).
     machine: Option<M>,
     applied: Applied<M::Reply>,
-    /// The next operations of the range that is being applied, decoded for [`StateMachine::prefetch`]. Empty when that range is done.
+    /// The next operations of the range that is being applied, decoded for [`StateMachine::prefetch`]. Empty
+    /// when that range is done.
     ahead: VecDeque<M::Operation>,
-    /// What the protocol was told last.
+    /// The tick time that was last passed to the protocol.
     next_tick: Option<u64>,
-    /// The version that is in force for what is applied next.
+    /// The active version for the next operation.
     pub(crate) version: u32,
     types: TypeCheck,
     /// The last operation that has passed the type check. `None` once operations need no check any more.
@@ -34,18 +35,18 @@ pub(crate) struct Machine<M: StateMachine> {
     pub(crate) reply_digest: Option<Replies>,
 }
 
-/// Operations are applied in a row until so many bytes of replies are in memory, and no more: a reply may be much larger than what asks
-/// for it.
+/// A run of operations ends once its replies take this many bytes, because a reply may be much larger than
+/// its request.
 const REPLY_BYTES_MAX: usize = 64 << 10;
 
 const LENT: &str = "a machine that is lent is not asked";
 
-/// Replies to operations that were applied in a row: as values, and encoded one after the other.
+/// The replies to a run of operations, both as values and encoded back to back.
 pub(crate) struct Applied<R> {
-    /// A tick has none.
+    /// `None` for a tick.
     pub(crate) replies: Vec<Option<R>>,
     pub(crate) bytes: Vec<u8>,
-    /// Where the bytes of each end.
+    /// The end offset of each reply in `bytes`.
     pub(crate) ends: Vec<usize>,
 }
 
@@ -108,7 +109,7 @@ impl<M: StateMachine> Machine<M> {
         Ok(())
     }
 
-    /// Gives the state machine away, to somebody who gives it back before anything else here is called.
+    /// Takes the state machine out. The caller must give it back before any other call.
     pub(crate) fn lend(&mut self) -> M {
         self.machine.take().expect(LENT)
     }
@@ -117,11 +118,12 @@ impl<M: StateMachine> Machine<M> {
         self.machine = Some(machine);
     }
 
-    /// Applies operations of `entry`: the first ones of `range`, at least one. Their replies are in [`applied`](Self::applied), also those
-    /// before one that failed. The next call must be for the rest of `range`, if there is one.
+    /// Applies at least the first operation of `range`. The replies are in [`applied`](Self::applied),
+    /// including those before an operation that failed. The next call must be for the rest of `range`, if
+    /// there is any.
     ///
     /// # Errors
-    /// [`ReplicaError::Poisoned`]. The state may be half-changed: it must not be used any more.
+    /// Returns [`ReplicaError::Poisoned`]. The state may then be partly changed, and must not be used.
     pub(crate) fn apply(&mut self, entry: &Entry, range: Range<usize>) -> Result<(), ReplicaError> {
         self.applied.clear();
         if self.checked_through.is_some() {
@@ -154,17 +156,17 @@ impl<M: StateMachine> Machine<M> {
         })
     }
 
-    /// What the operations that were applied last came to.
+    /// Returns the replies of the last call to `apply`.
     pub(crate) fn applied(&mut self) -> &mut Applied<M::Reply> {
         &mut self.applied
     }
 
-    /// The state, to be looked at.
+    /// Returns the state, for reads.
     pub(crate) fn state(&self) -> &M {
         self.machine.as_ref().expect(LENT)
     }
 
-    /// The state, for the user's own callbacks.
+    /// Returns the state, for the user's callbacks.
     pub(crate) fn state_mut(&mut self) -> &mut M {
         self.machine.as_mut().expect(LENT)
     }
@@ -193,7 +195,7 @@ impl<M: StateMachine> Machine<M> {
     }
 }
 
-/// The state machine takes over a state that was written out.
+/// Restores the state machine from a serialized state.
 pub(crate) fn restore(
     machine: &mut impl StateMachine,
     types: &TypeCheck,
@@ -213,7 +215,7 @@ pub(crate) fn restore(
     Ok(read.map_or(Ok(()), |(read, _)| types.check_restored(reader.state, read))?)
 }
 
-/// The first operation of `range`, unless it is left to be decoded in its turn.
+/// Returns the first operation of `range` if it was decoded ahead.
 #[inline]
 fn next_ahead<M: StateMachine>(
     machine: &M,
@@ -222,19 +224,19 @@ fn next_ahead<M: StateMachine>(
     ahead: &mut VecDeque<M::Operation>,
 ) -> Option<M::Operation> {
     if ahead.is_empty() && range.len() > 1 {
-        // Begins at the front of its memory again, so that nothing is moved below.
+        // Resets the ring buffer to its start, so that `make_contiguous` moves nothing.
         ahead.clear();
-        // One that cannot be read fails in its turn, when those before it are applied.
+        // An undecodable operation fails later, after the preceding ones are applied.
         drop(caught(|| read_ahead::<M>(entry.run(), range, ahead)));
         if ahead.len() > 1 {
-            // It has changed nothing, and other replicas are shown other operations.
+            // A panic is ignored: `prefetch` changes nothing, and other replicas prefetch other operations.
             drop(caught(|| machine.prefetch(ahead.make_contiguous())));
         }
     }
     ahead.pop_front()
 }
 
-/// Reads the first operations of `range`, as far as they are requests and can be read.
+/// Decodes the first operations of `range`, up to one that is not a request or cannot be decoded.
 #[inline]
 fn read_ahead<M: StateMachine>(run: &Run, range: Range<usize>, ahead: &mut VecDeque<M::Operation>) {
     let is_request = |index: &usize| matches!(run.origin(*index), Origin::Request { .. });
@@ -244,8 +246,8 @@ fn read_ahead<M: StateMachine>(run: &Run, range: Range<usize>, ahead: &mut VecDe
     }
 }
 
-/// Neither inlined nor to be followed by `?`: the compiler would cut a large operation into the fields of the error that shares its place, and the processor
-/// waits long for such pieces.
+/// Do not inline this or follow it with `?`. The compiler would split a large operation along the fields of
+/// the error that shares its memory, which stalls the CPU.
 #[inline(never)]
 fn read<M: StateMachine>(body: &Bytes, part: Range<usize>) -> Result<M::Operation, PayloadError> {
     encoding::read_operation::<M>(body, part)

@@ -1,4 +1,4 @@
-//! A state as its state machine reads it: a part at a time.
+//! Streams a serialized state to the state machine in chunks.
 
 use bytes::{Buf, Bytes};
 use std::{
@@ -7,17 +7,17 @@ use std::{
 };
 use vsr_core::State;
 
-/// So much is in memory at once of a state that is not.
+/// The bytes of a state on disk that are in memory at a time.
 const PART_BYTES: usize = 64 << 10;
 
 pub(crate) struct StateReader<'a> {
     pub(crate) state: &'a State,
-    /// Where the next part begins.
+    /// The offset of the next chunk.
     offset: u64,
     part: Bytes,
-    /// Why a part could not be read: no fault of who asked for it.
+    /// The storage's error, if a read failed. It is kept so that the state machine is not blamed.
     pub(crate) failed: Option<String>,
-    /// When the other end of it is gone nobody wants the state any more.
+    /// Reading is cancelled once this has no strong reference.
     is_wanted: Option<Weak<()>>,
 }
 
@@ -31,7 +31,8 @@ impl<'a> StateReader<'a> {
         self.offset - self.part.len() as u64
     }
 
-    /// The same, to be given up with what `is_wanted` refers to: a process ends when its threads have, and a state may be large.
+    /// Makes reads fail once `is_wanted` has no strong reference, so that an exiting process need not wait
+    /// for a large state.
     pub(crate) fn while_wanted(self, is_wanted: Weak<()>) -> Self {
         Self { is_wanted: Some(is_wanted), ..self }
     }
@@ -41,7 +42,7 @@ impl Read for StateReader<'_> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         if self.part.is_empty() {
             if self.is_wanted.as_ref().is_some_and(|wanted| wanted.strong_count() == 0) {
-                return Err(io::Error::other("nobody wants this state any more"));
+                return Err(io::Error::other("restoring the state was cancelled"));
             }
             self.part = self.state.read(self.offset, PART_BYTES).map_err(|error| {
                 self.failed = Some(error.to_string());

@@ -1,4 +1,4 @@
-//! What a replica tells about itself.
+//! The status that a replica publishes.
 
 use crate::{
     ErrorChain, ReplicaError, StorageError,
@@ -15,24 +15,26 @@ use std::{
 use tokio_util::sync::ReusableBoxFuture;
 use vsr_core::Unready;
 
-/// A copy of what a replica knew of itself at the end of its last turn.
+/// A copy of a replica's status at one moment.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Status {
-    /// Whether its task runs.
+    /// Whether the replica's task is running.
     pub health: Health,
-    /// Its place in the protocol; the last one, if it does not run.
+    /// The replica's view, role and log positions. After it has stopped, these are the last values.
     pub protocol: vsr_core::Status,
-    /// Why the storage writes nothing at the moment, if it waits for room.
+    /// Why the storage is stalled, if it is waiting for disk space, memory or file descriptors.
     pub storage_stalled: Option<StorageError>,
 }
 
 impl Status {
-    /// Whether the replica would serve now: a linearizable read and a write that are sent to it would be answered soon. What a load
-    /// balancer asks, and whoever restarts replicas one by one; [`readiness`](Self::readiness) says why not.
+    /// Returns whether the replica can serve now: it would answer a linearizable read and a write promptly.
+    /// Use this for load balancer checks and rolling restarts. [`readiness`](Self::readiness) also returns
+    /// the reason.
     ///
-    /// It is as new as what the replica has heard. That others are gone is found out within a heartbeat time-out, and later in a group
-    /// that is [quiet while idle](crate::Config::idle_heartbeat_interval), by as much as it is quieter.
+    /// The result depends on the last messages that the replica received. It detects lost peers within a
+    /// heartbeat timeout, or correspondingly later in a group with [slower heartbeats while
+    /// idle](crate::Config::idle_heartbeat_interval).
     ///
     /// ```
     /// use vsr_actor::{NotReady, Status, prelude::*, vsr_core::Unready};
@@ -60,10 +62,10 @@ impl Status {
         self.readiness().is_ok()
     }
 
-    /// The same, with the reason.
+    /// Like [`is_ready`](Self::is_ready), but returns the reason if the replica is not ready.
     ///
     /// # Errors
-    /// Why a read or a write that comes now would not be answered soon.
+    /// Returns why a read or a write would not be answered promptly.
     pub fn readiness(&self) -> Result<(), NotReady> {
         match &self.health {
             Health::NotJoined => return Err(NotReady::NotJoined),
@@ -79,43 +81,44 @@ impl Status {
     }
 }
 
-/// Why a replica would not serve now: see [`Status::readiness`].
+/// Why a replica cannot serve now, as returned by [`Status::readiness`].
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum NotReady {
-    /// It was not told its group.
-    #[error("not joined: it was not told its group")]
+    /// The replica is waiting for [`Handle::set_cluster`](crate::Handle::set_cluster).
+    #[error("not joined: waiting for `set_cluster`")]
     NotJoined,
-    /// It was shut down.
+    /// The replica was shut down.
     #[error("stopped")]
     Stopped,
-    /// It stopped by itself or was aborted.
+    /// The replica has failed or was aborted.
     #[error("failed: {0}")]
     Failed(ReplicaError),
-    /// It can read, perhaps, and writes nothing.
-    #[error("the storage waits for room: {}", ErrorChain(.0))]
+    /// The storage cannot write at the moment. Reads may still succeed.
+    #[error("the storage is stalled: {}", ErrorChain(.0))]
     StorageStalled(StorageError),
-    /// Its place in the protocol.
+    /// The protocol cannot serve requests at this replica.
     #[error(transparent)]
     Protocol(#[from] Unready),
 }
 
-/// Whether a replica's task runs.
+/// Whether a replica's task is running.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum Health {
-    /// It runs its callbacks, and waits to be told its group: see [`Handle::set_cluster`](crate::Handle::set_cluster).
+    /// The replica runs its callbacks, and waits for [`Handle::set_cluster`](crate::Handle::set_cluster).
     NotJoined,
-    /// It runs.
+    /// The replica is running.
     Running,
-    /// It was shut down.
+    /// The replica was shut down.
     Stopped,
-    /// It stopped by itself or was aborted.
+    /// The replica has failed or was aborted.
     Failed(ReplicaError),
 }
 
 impl Health {
-    /// Whether its task runs. The group may still be forming, or have no quorum: [`Status::is_ready`] says whether it would serve.
+    /// Returns whether the replica is running. Its group may still be forming, or have no quorum:
+    /// [`Status::is_ready`] returns whether it can serve.
     #[must_use]
     pub fn is_running(&self) -> bool {
         matches!(self, Self::Running)
@@ -151,7 +154,7 @@ impl fmt::Display for Status {
     }
 }
 
-/// Follows the status of a replica. It returns copies: holding one never holds up the replica.
+/// Watches the status of a replica. It returns copies, so holding a value never blocks the replica.
 ///
 /// ```
 /// use vsr_actor::{Health, Status, StatusStream, WatchStatus, prelude::*};
@@ -162,7 +165,7 @@ impl fmt::Display for Status {
 /// # let cluster = Cluster::in_process(3, Counter::default).await?;
 /// let replica = cluster.handle(cluster.ids()[1])?;
 /// let mut watch: WatchStatus = replica.watch_status();
-/// let as_stream: StatusStream = replica.status_stream(); // the same, for those who like streams
+/// let as_stream: StatusStream = replica.status_stream(); // the same as a stream
 /// cluster.crash(cluster.ids()[0]).await?;
 /// let mut status: Status = watch.latest();
 /// while !status.protocol.is_primary {
@@ -178,20 +181,21 @@ impl fmt::Display for Status {
 pub struct WatchStatus(pub(crate) Watcher<Status>);
 
 impl WatchStatus {
-    /// The latest status.
+    /// Returns the latest status.
     #[must_use]
     pub fn latest(&mut self) -> Status {
         self.0.latest()
     }
 
-    /// Waits for a status that was not seen through this value yet, and returns it; `None` when the replica's task is gone and its
-    /// last status was seen. Changes that follow each other quickly are seen as one. Cancel-safe.
+    /// Waits for a status that this watcher has not seen yet, and returns it. Returns `None` after the
+    /// replica's final status. Changes in quick succession may be merged. Cancel-safe.
     pub async fn next(&mut self) -> Option<Status> {
         self.0.next().await
     }
 }
 
-/// The status of a replica as a stream: first as it is, then each change. See [`Handle::status_stream`](crate::Handle::status_stream).
+/// A stream that yields a replica's current status and then each change. See
+/// [`Handle::status_stream`](crate::Handle::status_stream).
 pub struct StatusStream(ReusableBoxFuture<'static, (Watcher<Status>, Option<Status>)>);
 
 impl StatusStream {
@@ -224,7 +228,7 @@ impl fmt::Debug for StatusStream {
     }
 }
 
-/// The writing end: says how the replica ended, whatever ends it.
+/// Publishes the status. If it is dropped early, it reports the replica as aborted.
 #[derive(Debug)]
 pub(crate) struct Publisher {
     cell: Arc<WatchCell<Status>>,
@@ -256,7 +260,7 @@ impl Publisher {
         });
     }
 
-    /// Publishes if something changed, and says whether it did.
+    /// Publishes the status if it has changed, and returns whether it has.
     #[inline]
     pub(crate) fn publish(&self, protocol: &vsr_core::Status, stalled: Option<&StorageError>) -> bool {
         self.cell.change(|shown| {

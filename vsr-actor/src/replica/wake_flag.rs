@@ -9,8 +9,8 @@ use std::{
 };
 use tokio::sync::mpsc;
 
-/// A waker that knows whether it was used. A source that has not used it has nothing, and still has the waker: it need not be polled again,
-/// which would cost as much as receiving a message.
+/// A waker that records whether it was woken. A source that has not woken it has nothing new and still holds
+/// the waker, so the task can skip a poll, which costs as much as receiving a message.
 pub(crate) struct WakeFlag {
     shared: Arc<FlagState>,
     waker: Waker,
@@ -21,7 +21,8 @@ struct FlagState {
     task: Waker,
 }
 
-/// The flags of a replica's task: one for each queue that is used with every operation, and one for all other sources.
+/// The flags of a replica's task: one for each queue that is used with every operation, and one for all other
+/// sources.
 pub(crate) struct WakeFlags {
     pub(crate) peers: WakeFlag,
     pub(crate) clients: WakeFlag,
@@ -33,7 +34,7 @@ impl WakeFlags {
         Self { peers: WakeFlag::new(task), clients: WakeFlag::new(task), rest: WakeFlag::new(task) }
     }
 
-    /// From now on they wake the task that polls now.
+    /// Makes the flags wake the task that is polling.
     #[inline]
     pub(crate) fn belong_to(&mut self, context: &Context<'_>) {
         if !self.rest.shared.task.will_wake(context.waker()) {
@@ -43,28 +44,28 @@ impl WakeFlags {
 }
 
 impl WakeFlag {
-    /// A new one is set: nothing was polled yet.
+    /// Creates a flag that is set, because nothing was polled yet.
     fn new(task: &Waker) -> Self {
         let shared = Arc::new(FlagState { is_set: AtomicBool::new(true), task: task.clone() });
         Self { waker: Waker::from(shared.clone()), shared }
     }
 
-    /// To be given to a source.
+    /// Returns the waker to register with a source.
     pub(crate) fn waker(&self) -> &Waker {
         &self.waker
     }
 
-    /// Whether it was set, and unsets it.
+    /// Clears the flag, and returns whether it was set.
     pub(crate) fn take(&self) -> bool {
         self.is_set() && self.shared.is_set.swap(false, Ordering::AcqRel)
     }
 
-    /// The same, and leaves it as it is.
+    /// Returns whether the flag is set.
     pub(crate) fn is_set(&self) -> bool {
         self.shared.is_set.load(Ordering::Acquire)
     }
 
-    /// The sources are polled the next time, whether they wake the task or not.
+    /// Sets the flag without waking the task, so that its sources are polled next time.
     pub(crate) fn set(&self) {
         self.shared.set();
     }
@@ -82,7 +83,7 @@ impl WakeFlag {
         }
         let polled = queue.poll_recv_many(&mut Context::from_waker(&self.waker), taken, max).map(|_| ());
         if polled.is_ready() {
-            // A queue that had something has not taken the waker, and perhaps it has more.
+            // A queue that was ready has not registered the waker, and may have more.
             self.set();
         }
         polled

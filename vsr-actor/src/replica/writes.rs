@@ -1,23 +1,23 @@
-//! The log's storage, and how far its writes have got.
+//! Passes writes to the storage, and tracks which are durable.
 
 use crate::{LogStorage, Persisted, ReplicaError, StorageError, storage::Appended, util::panics::called};
 use vsr_core::{Write, WriteId};
 
 const NOT_AT_ONCE: &str =
-    "the storage says that it writes at once, and has not: `writes_at_once` must be false for it";
+    "the storage returned `Appended::Pending`, so its `writes_at_once` must be false";
 
 pub(crate) struct Writes {
     pub(crate) storage: Box<dyn LogStorage>,
     pub(crate) persisted: Persisted,
-    /// Why the storage waits, as it told last.
+    /// The last reported reason for a stall.
     pub(crate) stalled: Option<StorageError>,
     /// The latest write that was handed to the storage.
     written: WriteId,
-    /// The sequence up to which the protocol was told that writes are durable: it is told once.
+    /// The last sequence number that was reported to the protocol as durable.
     durable: u64,
-    /// The storage had made the last write durable by the time it had taken it.
+    /// Whether the last `append` returned `Appended::Done`.
     pub(crate) are_done_at_once: bool,
-    /// It says that it always does, and the protocol relies on it.
+    /// Whether the storage promises that for every write. The protocol then relies on it.
     are_relied_on: bool,
 }
 
@@ -35,7 +35,8 @@ impl Writes {
         }
     }
 
-    /// Hands a write to the storage. Its id, if it is durable already and the protocol is still to be told.
+    /// Passes a write to the storage. Returns its id if it is already durable and the protocol must be
+    /// notified.
     #[inline]
     pub(crate) fn append(&mut self, write: Write) -> Result<Option<WriteId>, ReplicaError> {
         let id = write.id;

@@ -1,4 +1,4 @@
-//! A storage that outlives the replica's task, but not the process.
+//! A storage that survives a restart of the replica's task, but not of the process.
 
 use super::{Appended, LogStorage, Persisted, StorageError};
 use std::{
@@ -8,9 +8,11 @@ use std::{
 };
 use vsr_core::{Entry, LogState, OpNumber, Record, Restored, Snapshot, Write};
 
-/// Keeps everything in memory. Clones share what is kept: hand one to the replica and keep another to start it again after a crash.
+/// A [`LogStorage`] that keeps everything in memory. Clones share their contents: give one to the replica,
+/// and keep another to restart the replica after a crash.
 ///
-/// A replica started on an empty `MemoryStorage` is a new replica: the group it was a member of takes it for a stranger.
+/// A replica that starts on an empty `MemoryStorage` is a new incarnation. Its former group does not accept
+/// it until it is added again.
 ///
 /// ```
 /// use vsr_actor::{ReplicaBuilder, MemoryStorage, ReplicaId, prelude::*};
@@ -26,8 +28,8 @@ use vsr_core::{Entry, LogState, OpNumber, Record, Restored, Snapshot, Write};
 /// let second = start().await?;
 /// assert_eq!(second.client().request(7).await?, 12);
 /// second.shutdown().await?;
-/// kept.lose_log(); // who it is, and what it promised, is left: with others it would get its log back
-/// kept.wipe(); // nothing is left
+/// kept.lose_log(); // keeps the record, so other replicas could restore the log
+/// kept.wipe(); // removes everything
 /// # Ok(())
 /// # }
 /// ```
@@ -44,7 +46,7 @@ struct Stored {
 }
 
 impl Stored {
-    /// What a write changes before it adds entries.
+    /// Applies the parts of a write that precede its entries.
     fn replace(
         &mut self,
         reset: bool,
@@ -75,20 +77,20 @@ impl Stored {
 }
 
 impl MemoryStorage {
-    /// Forgets everything. The replica that uses it must be stopped.
+    /// Removes all contents. The replica that uses this storage must be stopped.
     pub fn wipe(&self) {
         *self.stored() = Stored::default();
     }
 
-    /// Forgets the log, but not who the replica is and what it promised about views: it will get its log back from the others. The
-    /// replica that uses it must be stopped.
+    /// Removes the log and the snapshot, but keeps the record. At its next start the replica recovers its log
+    /// from the other replicas. The replica must be stopped.
     pub fn lose_log(&self) {
         let mut stored = self.stored();
         *stored = Stored { record: stored.record.take(), log: LogState::Lost, ..Stored::default() };
     }
 
     fn stored(&self) -> MutexGuard<'_, Stored> {
-        // Every write below leaves the contents whole at each step, so a panic elsewhere does not make them unusable.
+        // Every step of a write leaves the contents consistent, so a poisoned lock can be ignored.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,4 +1,4 @@
-//! Where a replica keeps what must survive it.
+//! The interface to a replica's durable storage, and its implementations.
 
 mod file_log;
 mod memory;
@@ -22,11 +22,12 @@ use std::{
 use tokio::sync::{Notify, futures::OwnedNotified};
 use vsr_core::{Restored, Write, WriteId};
 
-/// The log, the record and the snapshot of one replica.
+/// Stores the log, the snapshot and the record (identity and view numbers) of one replica.
 ///
-/// The replica's task calls it, so [`append`](Self::append) must not block: a storage with a disk hands the write to a thread of its
-/// own, says [`Appended::Pending`], and tells the [`Persisted`] watermark when the write is durable. The protocol holds back whatever
-/// depends on a write until then; the storage cannot get that order wrong.
+/// The replica's task calls these methods, so [`append`](Self::append) must not block. A storage on disk
+/// passes the write to another thread, returns [`Appended::Pending`], and advances the [`Persisted`]
+/// watermark once the write is durable. Until then the protocol holds back every message that depends on the
+/// write.
 ///
 /// ```
 /// use std::{io, sync::mpsc};
@@ -35,7 +36,7 @@ use vsr_core::{Restored, Write, WriteId};
 ///
 /// fn save(write: &Write) -> io::Result<()> {
 ///     # let _ = write;
-///     // … to a disk, whole or not at all
+///     // Write to the disk atomically.
 ///     Ok(())
 /// }
 ///
@@ -47,7 +48,7 @@ use vsr_core::{Restored, Write, WriteId};
 ///     async fn open(&mut self, persisted: Persisted) -> Result<Restored, StorageError> {
 ///         let (writer, writes) = mpsc::channel::<Write>();
 ///         self.writer = Some(writer);
-///         std::thread::spawn(move || { // it ends with the storage
+///         std::thread::spawn(move || { // exits when the storage is dropped
 ///             for write in writes {
 ///                 match save(&write) {
 ///                     Ok(()) => persisted.advance(write.id),
@@ -55,7 +56,7 @@ use vsr_core::{Restored, Write, WriteId};
 ///                 }
 ///             }
 ///         });
-///         Ok(Restored::default()) // what an earlier start has left
+///         Ok(Restored::default()) // the data of earlier runs
 ///     }
 ///
 ///     fn append(&mut self, write: Write) -> Result<Appended, StorageError> {
@@ -65,7 +66,7 @@ use vsr_core::{Restored, Write, WriteId};
 ///     }
 ///
 ///     async fn close(&mut self) {
-///         self.writer = None; // one that waits for its thread here lets a process end with nothing under way
+///         self.writer = None; // a real storage also waits for its thread here
 ///     }
 ///
 ///     fn stage(&mut self) -> Box<dyn Stage> {
@@ -84,25 +85,28 @@ use vsr_core::{Restored, Write, WriteId};
 /// ```
 #[async_trait::async_trait]
 pub trait LogStorage: Send + 'static {
-    /// Reads what earlier starts left. Called once, before anything else; `persisted` belongs to this start.
+    /// Returns the data that earlier runs have stored. The replica calls this once, before any write. The
+    /// storage reports the writes of this run through `persisted`.
     ///
-    /// A storage that may have lost entries it had reported as durable says [`LogState::Lost`](vsr_core::LogState::Lost), and goes on
-    /// saying so until a write with [`reset`](Write::reset) is durable; then the replica gets its log from the others. The record it
-    /// must never lose.
+    /// If entries that were reported as durable may be missing, the storage must return
+    /// [`LogState::Lost`](vsr_core::LogState::Lost), at every start until a write with
+    /// [`reset`](Write::reset) is durable. The replica then recovers its log from the other replicas. The
+    /// storage must never lose the record.
     ///
     /// # Errors
-    /// When the storage cannot be read; the replica then does not start.
+    /// Returns an error if the storage cannot be read. The replica then does not start.
     async fn open(&mut self, persisted: Persisted) -> Result<Restored, StorageError>;
 
-    /// Makes a write durable, whole or not at all, after all writes before it. One with [`reset`](Write::reset) makes void
-    /// everything but the record, before the rest of it is added.
+    /// Makes a write durable, atomically and after all earlier writes. A write with [`reset`](Write::reset)
+    /// first discards everything except the record.
     ///
     /// # Errors
-    /// When that is impossible. The replica stops; the write is not tried again.
+    /// Returns an error if the write fails. The replica then stops, and does not retry the write.
     fn append(&mut self, write: Write) -> Result<Appended, StorageError>;
 
-    /// Whether every [`append`](Self::append) of this storage says [`Appended::Done`]. Then the replica need not be told of each write, and acknowledges what it
-    /// has written in the same turn. If one says otherwise all the same, the replica stops before it has promised anything.
+    /// Returns whether [`append`](Self::append) always returns [`Appended::Done`]. The replica can then
+    /// acknowledge a write without waiting for its completion, which saves a step. If `append` returns
+    /// `Pending` anyway, the replica stops before it acknowledges the write. The default is `false`.
     ///
     /// ```
     /// use vsr_actor::{FileLog, LogStorage, MemoryStorage};
@@ -114,14 +118,16 @@ pub trait LogStorage: Send + 'static {
         false
     }
 
-    /// A place for a state that is about to be written out or received. What comes of it may be in the snapshot of a later write; or
-    /// nothing comes of it. It must not block. Without it a state is kept in memory, whole.
+    /// Returns a [`Stage`] for a state that is about to be serialized or received. The state may become the
+    /// snapshot of a later write, or be discarded. This method must not block. By default the whole state is
+    /// kept in memory.
     fn stage(&mut self) -> Box<dyn Stage> {
         Box::new(MemoryStage::default())
     }
 
-    /// A file beside the log where the replica notes [how its types lie in their bytes](crate::StateMachine::NAMED_SINCE), so that a later program that would
-    /// read them as something else does not start. `None`: nobody notices that.
+    /// Returns the path of a file in which the replica stores the [layout of its serde
+    /// types](crate::StateMachine::NAMED_SINCE). A binary that would misread the stored data then refuses to
+    /// start. With `None`, the default, stored data is not checked.
     ///
     /// ```
     /// # use std::path::PathBuf;
@@ -140,21 +146,23 @@ pub trait LogStorage: Send + 'static {
         None
     }
 
-    /// The replica has ended, and nothing will be added: finishes what is under way. Nothing depends on it, for a storage must be
-    /// found as it was promised also if it was dropped without this; but a process that is about to end had better wait.
+    /// Finishes the writes in flight. The replica calls this after its last write, when it is shut down or
+    /// removed from its group. Durability must not depend on this call, because a storage may also be dropped
+    /// without it.
     async fn close(&mut self) {}
 }
 
-/// How far a write got within the call.
+/// The state of a write when [`LogStorage::append`] returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Appended {
-    /// It is durable.
+    /// The write is durable.
     Done,
-    /// It is under way; [`Persisted`] will tell.
+    /// The write is in flight. The storage reports its completion through [`Persisted`].
     Pending,
 }
 
-/// Tells a replica which writes are durable. A watermark: it only grows, telling never waits, and nothing told can be lost.
+/// Reports to a replica which writes are durable. The position is a watermark that only advances, so no
+/// report is lost and reporting never waits for the replica.
 ///
 /// ```
 /// use std::time::Duration;
@@ -163,11 +171,11 @@ pub enum Appended {
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() {
-/// let persisted = Persisted::default(); // a replica hands one to `LogStorage::open`; here we are the replica
+/// let persisted = Persisted::default(); // normally passed to `LogStorage::open`
 /// persisted.note("a write that was never finished was cut");
 /// persisted.stalled(StorageError::new("there is no room on the disk"));
 /// persisted.flushed(4096, Duration::from_micros(120));
-/// persisted.advance(WriteId { boot: 1, sequence: 7 }); // so there is room again
+/// persisted.advance(WriteId { boot: 1, sequence: 7 }); // this ends the stall
 /// persisted.changed().await;
 /// assert!(persisted.sequence() == 7 && persisted.error().is_none());
 /// # }
@@ -179,29 +187,29 @@ pub struct Persisted(Arc<Watermark>);
 struct Watermark {
     sequence: AtomicU64,
     error: OnceLock<StorageError>,
-    /// What an observer hears of, and nobody else.
+    /// Events for the replica's observers.
     events: Mutex<StorageEvents>,
-    /// Whether there is any: asked in each turn.
+    /// Whether `events` may have changed. The replica checks this in each turn.
     has_news: AtomicBool,
     notify: Arc<Notify>,
 }
 
-/// What happened in a storage since the replica last looked.
+/// What has happened in a storage since the replica last took its events.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StorageEvents {
-    /// Flushes: how many bytes each, and how long it took.
+    /// The number of bytes and the duration of each fsync.
     pub(crate) flushes: Vec<(u64, Duration)>,
     pub(crate) notes: Vec<String>,
-    /// The storage has no room, or has got some again. The error stays as long as it stands.
+    /// Why the storage is stalled. The error stays here until the stall ends.
     pub(crate) stalled: Option<StorageError>,
     pub(crate) stall_changed: bool,
 }
 
-/// So many flushes are remembered for a replica that does not look.
+/// The number of fsyncs that are remembered until the replica takes them.
 const FLUSHES_MAX: usize = 1024;
 
 impl Persisted {
-    /// This write and all before it are durable. If the storage had [stalled](Self::stalled), it goes on.
+    /// Reports that this write and all earlier ones are durable. This also ends a [stall](Self::stalled).
     pub fn advance(&self, write: WriteId) {
         self.0.sequence.fetch_max(write.sequence, Ordering::AcqRel);
         let mut events = self.events();
@@ -210,8 +218,8 @@ impl Persisted {
         self.0.notify.notify_one();
     }
 
-    /// Writes wait for something that may come back by itself: room on the disk. The replica stops acknowledging, goes on reading, and
-    /// is as before when the next write is durable.
+    /// Reports that writes are waiting for a resource that may become available again, such as disk space.
+    /// The replica acknowledges no writes but still serves reads, and resumes when the next write is durable.
     pub fn stalled(&self, error: StorageError) {
         let mut events = self.events();
         events.stall_changed |= events.stalled.is_none();
@@ -220,7 +228,7 @@ impl Persisted {
         self.0.notify.notify_one();
     }
 
-    /// So many bytes were flushed, and it took so long: for the metrics.
+    /// Reports the size and the duration of an fsync, for the metrics.
     pub fn flushed(&self, bytes: u64, took: Duration) {
         let mut events = self.events();
         if events.flushes.len() < FLUSHES_MAX {
@@ -228,26 +236,26 @@ impl Persisted {
         }
     }
 
-    /// Something that an operator should know: what was found damaged, and what was done about it.
+    /// Logs a warning for the operator, such as which file is damaged and what the storage has done about it.
     pub fn note(&self, what: impl Into<String>) {
         self.events().notes.push(what.into());
         self.0.notify.notify_one();
     }
 
     fn events(&self) -> MutexGuard<'_, StorageEvents> {
-        // Every change under it is a single assignment.
+        // Every change under the lock is a single assignment, so a poisoned lock can be ignored.
         let events = self.0.events.lock().unwrap_or_else(PoisonError::into_inner);
         self.0.has_news.store(true, Ordering::Release);
         events
     }
 
-    /// A pending write failed: the replica stops. Only the first error counts.
+    /// Reports that a pending write has failed, which stops the replica. Only the first error is kept.
     pub fn fail(&self, error: StorageError) {
         let _ = self.0.error.set(error);
         self.0.notify.notify_one();
     }
 
-    /// What is new since the last time, if anything is.
+    /// Returns the events since the last call, if there are any.
     #[inline]
     pub(crate) fn take_events(&self) -> Option<StorageEvents> {
         if !self.0.has_news.load(Ordering::Acquire) {
@@ -259,35 +267,37 @@ impl Persisted {
         Some(std::mem::replace(&mut *events, StorageEvents { stalled, ..StorageEvents::default() }))
     }
 
-    /// Why the storage waits, if it does.
+    /// Returns why the storage is stalled, if it is.
     pub(crate) fn why_stalled(&self) -> Option<StorageError> {
         self.events().stalled.clone()
     }
 
-    /// The sequence of the latest durable write; 0 before the first. For whoever tests a storage.
+    /// Returns the sequence number of the latest durable write, or 0 before the first. Intended for tests of
+    /// a storage.
     #[must_use]
     pub fn sequence(&self) -> u64 {
         self.0.sequence.load(Ordering::Acquire)
     }
 
-    /// Why a write failed, if one did. For whoever tests a storage.
+    /// Returns the error of a failed write, if there is one. Intended for tests of a storage.
     #[must_use]
     pub fn error(&self) -> Option<&StorageError> {
         self.0.error.get()
     }
 
-    /// The same as [`changed`](Self::changed), to be kept and polled again and again.
+    /// Like [`changed`](Self::changed), but returns a future that can be stored.
     pub(crate) fn next_change(&self) -> OwnedNotified {
         self.0.notify.clone().notified_owned()
     }
 
-    /// Waits until something was told since the last time, for whoever tests a storage. Cancel-safe.
+    /// Waits until the storage has reported progress, a stall, a note or an error since the last call.
+    /// Intended for tests of a storage. Cancel-safe.
     pub async fn changed(&self) {
         self.0.notify.notified().await;
     }
 }
 
-/// A storage that failed, and how.
+/// An error of a [`LogStorage`].
 #[derive(Clone)]
 pub struct StorageError {
     what: String,
@@ -296,29 +306,30 @@ pub struct StorageError {
 }
 
 impl StorageError {
-    /// An error that says in words what could not be done.
+    /// Creates an error with a message that describes what failed.
     pub fn new(what: impl Into<String>) -> Self {
         Self { what: what.into(), source: None, needs_a_person: false }
     }
 
-    /// The same, with what caused it.
+    /// Creates an error with a message and its cause.
     pub fn caused_by(what: impl Into<String>, source: impl Error + Send + Sync + 'static) -> Self {
         Self { what: what.into(), source: Some(Arc::new(source)), needs_a_person: false }
     }
 
-    /// The same, where another start would fail in the same way until a person has mended something.
+    /// Marks the error as one that needs an operator: a restart would fail in the same way.
     #[must_use]
     pub fn for_a_person(self) -> Self {
         Self { needs_a_person: true, ..self }
     }
 
-    /// Whether it is of no use to start again before a person has mended something. A supervisor may want to know.
+    /// Returns whether an operator must fix the cause before a restart can succeed. A supervisor can use this
+    /// to stop retrying.
     ///
     /// ```
     /// use vsr_actor::StorageError;
     ///
     /// assert!(!StorageError::new("the disk did not answer").needs_a_person());
-    /// assert!(StorageError::new("the directory belongs to somebody else").for_a_person().needs_a_person());
+    /// assert!(StorageError::new("the directory has another owner").for_a_person().needs_a_person());
     /// ```
     #[must_use]
     pub fn needs_a_person(&self) -> bool {

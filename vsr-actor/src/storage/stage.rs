@@ -1,4 +1,4 @@
-//! Where a state lies that is being written out or received, until it belongs to a snapshot.
+//! Temporary storage for a state that is being serialized or received, until it is part of a snapshot.
 
 use std::{
     fmt,
@@ -6,8 +6,8 @@ use std::{
 };
 use vsr_core::State;
 
-/// A place for one state that comes in parts. Used on a thread of its own, where it may block. One that is dropped before it is
-/// finished takes along what was written.
+/// Receives one serialized state in chunks. It is used on a background thread, so it may block. A stage that
+/// is dropped before [`finish`](Self::finish) must discard its data.
 ///
 /// ```
 /// use std::io::{self, Write as _};
@@ -21,16 +21,17 @@ use vsr_core::State;
 /// # Ok::<(), io::Error>(())
 /// ```
 pub trait Stage: Write + Send {
-    /// All is written. The state's digest is that of the bytes that were given to [`write`](Write::write), whatever became of them: see
-    /// [`StateDigest`](vsr_core::StateDigest). It must be readable until its last reference is gone, and what a crash leaves of it
-    /// must be found again only once [`LogStorage::append`](crate::LogStorage::append) has made a snapshot with it durable.
+    /// Completes the state and returns it. Its digest must be the [`StateDigest`](vsr_core::StateDigest) of
+    /// the bytes that were passed to [`write`](Write::write), however they are stored. The state must stay
+    /// readable until its last reference is dropped. After a crash, the storage may return it only if
+    /// [`LogStorage::append`](crate::LogStorage::append) has made a snapshot with it durable.
     ///
     /// # Errors
-    /// When it could not be kept: no room, above all.
+    /// Returns an error if the state cannot be stored, for example because the disk is full.
     fn finish(self: Box<Self>) -> io::Result<State>;
 }
 
-/// Keeps a state in memory, whole.
+/// A [`Stage`] that keeps the whole state in memory.
 #[derive(Default)]
 pub struct MemoryStage(Vec<u8>);
 

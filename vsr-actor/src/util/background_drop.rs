@@ -1,4 +1,5 @@
-//! What is large is freed on a thread of its own: to drop a million values takes longer than a primary may be silent.
+//! Drops large values on a background thread, because dropping a million values can outlast the heartbeat
+//! timeout.
 
 use crate::util::panics::caught;
 use std::{
@@ -7,22 +8,23 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// So many parts are dropped at once, which takes no longer than to start a thread.
+/// Up to this many parts are dropped inline, which is no slower than starting a thread.
 const FEW: usize = 256;
-/// Threads that free something at the same time. Beyond them a caller frees its parts itself, and so makes fewer that are to be freed.
+/// The most threads that drop values at a time. Further callers drop their parts inline, which provides
+/// backpressure.
 const THREADS_MAX: usize = 8;
-/// A thread works so long and rests as long: others need the processor, and the allocator.
+/// A thread works for this long and then pauses, to leave the CPU and the allocator to other threads.
 const SLICE: Duration = Duration::from_micros(500);
-/// How many parts are dropped between two looks at the clock.
+/// How many parts are dropped between two readings of the clock.
 const PARTS_PER_LOOK: usize = 8;
 
 static THREADS: AtomicUsize = AtomicUsize::new(0);
 
-/// Drops the parts of something large one after the other, on a thread of its own.
+/// Drops the parts of a large value on a background thread.
 ///
-/// A state machine that gives up much in one operation holds up its replica, and all replicas at the same time, for as long as that takes
-/// to be freed: about a second for a million values on the heap. Give it away instead. Few parts are dropped at once; so are all
-/// where no thread can be had.
+/// An operation that drops much data blocks all replicas at the same time, for about a second per million
+/// heap values. Pass the data to this function instead. It drops the parts inline if there are only a few, or
+/// if no thread is available.
 ///
 /// ```
 /// use std::{collections::HashMap, mem};
@@ -66,7 +68,7 @@ where
 fn drop_slowly(parts: impl Iterator) {
     let mut began = Instant::now();
     for (index, part) in parts.enumerate() {
-        // A panic is that of a value's own `Drop`: it concerns no other value.
+        // A panic in one value's `Drop` does not affect the other values.
         let _ = caught(|| drop(part));
         if index % PARTS_PER_LOOK == 0 && began.elapsed() >= SLICE {
             thread::sleep(SLICE);
@@ -75,7 +77,7 @@ fn drop_slowly(parts: impl Iterator) {
     }
 }
 
-/// One thread that frees something, by how many there were before it.
+/// A permit for one background thread, with the number of threads that were already running.
 struct ThreadSlot(usize);
 
 impl ThreadSlot {

@@ -1,9 +1,9 @@
-//! How long to wait before something is tried again.
+//! Exponential backoff for retries.
 
 use crate::util::random::mix;
 use std::time::Duration;
 
-/// Doubles from attempt to attempt; up to a quarter shorter by chance, so that not all come at once.
+/// A delay that doubles with each attempt. Jitter shortens it by up to a quarter, so that retries spread out.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Backoff {
     min: Duration,
@@ -20,22 +20,22 @@ impl Backoff {
         backoff
     }
 
-    /// How long to wait for the next attempt.
+    /// Returns the delay before the next attempt.
     pub(crate) fn wait(&self) -> Duration {
         self.wait
     }
 
-    /// An attempt was good.
+    /// Records a successful attempt.
     pub(crate) fn reset(&mut self) {
         self.set(self.min);
     }
 
-    /// One was not.
+    /// Records a failed attempt.
     pub(crate) fn grow(&mut self) {
         self.set(self.step.saturating_mul(2).min(self.max));
     }
 
-    /// One was not, and none will be soon.
+    /// Records a failure that is expected to last.
     pub(crate) fn exhaust(&mut self) {
         self.set(self.max);
     }

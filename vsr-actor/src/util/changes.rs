@@ -1,4 +1,4 @@
-//! What a watch channel shows, as a stream.
+//! Turns a watch channel into a stream.
 
 use futures_core::Stream;
 use std::{
@@ -9,11 +9,11 @@ use std::{
 use tokio::sync::watch;
 use tokio_util::sync::ReusableBoxFuture;
 
-/// First what is seen now, then what is seen after each change; it ends with the channel.
+/// Yields the current value, and then the value after each change. Ends when the channel is closed.
 pub(crate) struct Changes<U>(Pin<Box<dyn Stream<Item = U> + Send>>);
 
 impl<U: 'static> Changes<U> {
-    /// `see` says what is worth telling in a value of the channel. It runs under the channel's lock.
+    /// `see` extracts the item from a value of the channel. It runs under the channel's lock.
     pub(crate) fn new<T: Send + Sync + 'static>(
         shown: watch::Receiver<T>,
         see: impl FnMut(&T) -> Option<U> + Send + Unpin + 'static,
@@ -28,7 +28,7 @@ impl<U: 'static> Changes<U> {
 }
 
 struct Watched<T, F> {
-    /// Ready with the channel, and whether it goes on.
+    /// Resolves to the receiver, and whether the channel is still open.
     next: ReusableBoxFuture<'static, (watch::Receiver<T>, bool)>,
     see: F,
 }

@@ -1,15 +1,15 @@
-//! The clocks a replica is given.
+//! The monotonic clock and the wall clock of a replica.
 
 use crate::Config;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
 use vsr_core::{Now, Time};
 
-/// tokio's clock since it was made, and the time of day whenever somebody asks for it.
+/// Measures tokio's time since its creation, and reads the wall clock on demand.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
     epoch: Instant,
-    /// Where it counts.
+    /// Present if the time that the machine is suspended counts.
     sleep: Option<Sleep>,
 }
 
@@ -18,12 +18,13 @@ impl Clock {
         Self { epoch: Instant::now(), sleep: None }
     }
 
-    /// tokio's clock stands still while the machine sleeps, and a lease does not: whoever wakes up must not believe in one that is over.
+    /// tokio's clock stops while the machine is suspended, but a lease still expires. With leases, that time
+    /// must count.
     pub(crate) fn of(config: &Config) -> Self {
         Self::new().suited_to(config.replicated.lease_ms > 0)
     }
 
-    /// The same clock, which counts the sleep of the machine from now on if there are leases.
+    /// Returns the same clock, which from now on counts suspended time if there are leases.
     pub(crate) fn suited_to(self, leases: bool) -> Self {
         Self { sleep: self.sleep.or_else(|| leases.then(Sleep::watch)), ..self }
     }
@@ -33,7 +34,7 @@ impl Clock {
         Now { monotonic: self.since_epoch(now), unix: time_of_day(now) }
     }
 
-    /// For who needs no time of day: it costs another look at a clock.
+    /// Returns the monotonic time alone, which saves reading the wall clock.
     pub(crate) fn monotonic(&self) -> Time {
         self.since_epoch(Instant::now())
     }
@@ -42,7 +43,7 @@ impl Clock {
         Time(nanoseconds((now.saturating_duration_since(self.epoch) + self.slept()).as_nanos()))
     }
 
-    /// The instant of a time of the replica; far ones are a day away.
+    /// Converts a replica's time to an instant, at most one day ahead.
     pub(crate) fn instant(&self, time: Time) -> Instant {
         const FAR: Duration = Duration::from_secs(24 * 3600);
         let since = Duration::from_nanos(time.0).saturating_sub(self.slept());
@@ -54,19 +55,20 @@ impl Clock {
     }
 }
 
-/// A clock that is asked in every turn, and looks at the time of day now and then.
+/// A clock that is read in every turn, and reads the wall clock only occasionally.
 #[derive(Debug)]
 pub(crate) struct TurnClock {
     clock: Clock,
-    /// When it was asked last.
+    /// The last reading.
     asked: Instant,
-    /// The time of day as it was read last.
+    /// The last reading of the wall clock.
     read: Now,
     sleep: SleepWatch,
 }
 
 impl TurnClock {
-    /// The time of day is read again after so long. Until then it moves on with the steady clock, as replicated time does anyway.
+    /// The wall clock is read again after this long. In between, it advances with the monotonic clock, as
+    /// replicated time does.
     const READ_AGAIN: u64 = 1_000_000;
 
     pub(crate) fn new(clock: Clock) -> Self {
@@ -96,8 +98,8 @@ impl TurnClock {
     }
 }
 
-/// Nanoseconds since 1970 at an instant of tokio's clock. Never remembered for long: people and daemons set clocks while programs run.
-/// Where tokio's clock is paused, or ahead of the real one, so is this.
+/// Returns the nanoseconds since 1970 at an instant of tokio's clock, and so follows a paused clock. The
+/// result must not be cached for long, because the wall clock can be set at any time.
 fn time_of_day(at: Instant) -> u64 {
     let (at, now) = (at.into_std(), std::time::Instant::now());
     let unix = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -109,12 +111,12 @@ fn time_of_day(at: Instant) -> u64 {
     }
 }
 
-/// Notices that the machine has slept, without a further look at a clock as long as it has not.
+/// Detects that the machine was suspended, normally without reading another clock.
 #[derive(Debug)]
 struct SleepWatch {
     sleep: Sleep,
     slept: Duration,
-    /// How far the time of day was ahead of the steady clock, or behind if that wraps around: sleep makes it more.
+    /// The wall clock minus the monotonic clock, wrapping. A suspension increases it.
     ahead: u64,
 }
 
@@ -125,13 +127,14 @@ impl SleepWatch {
         Self { sleep: Sleep::watch(), slept: Duration::ZERO, ahead: Self::ahead(now) }
     }
 
-    /// Whether it has slept since the last call, and the steady clock has not counted that.
+    /// Returns whether the machine was suspended since the last call, without the monotonic clock counting
+    /// it.
     fn has_slept(&mut self, now: Now) -> bool {
         let before = std::mem::replace(&mut self.ahead, Self::ahead(now));
         if self.ahead.wrapping_sub(before).cast_signed() < Self::NOTICED.as_nanos() as i64 {
             return false;
         }
-        // Or somebody has set the clock.
+        // The wall clock may also have been set.
         let before = std::mem::replace(&mut self.slept, self.sleep.so_far());
         self.slept > before + Self::NOTICED / 2
     }
@@ -141,7 +144,7 @@ impl SleepWatch {
     }
 }
 
-/// What the machine has slept since this was made: what a clock that runs on is ahead of one that does not.
+/// Measures suspended time as the difference between a clock that counts it and one that does not.
 #[derive(Clone, Copy, Debug)]
 struct Sleep {
     running: Duration,
@@ -149,7 +152,7 @@ struct Sleep {
 }
 
 impl Sleep {
-    /// So far apart may two looks at clocks be that count as one, and so much may the answer be wrong.
+    /// The longest gap between two clock readings that count as simultaneous, and so the error of the result.
     const CLOSE: Duration = Duration::from_micros(100);
 
     fn watch() -> Self {
@@ -164,7 +167,7 @@ impl Sleep {
         if slept < Self::CLOSE { Duration::ZERO } else { slept }
     }
 
-    /// Both clocks at one moment: whoever had to wait for a processor between them would have slept, too.
+    /// Reads both clocks at one moment. A preemption between the readings would look like a suspension.
     fn look(awake: std::time::Instant) -> (Duration, Duration) {
         loop {
             let (before, running) = (awake.elapsed(), running());
@@ -175,14 +178,15 @@ impl Sleep {
     }
 }
 
-/// A clock that runs on while the machine sleeps.
+/// A clock that keeps running while the machine is suspended.
 #[cfg(any(target_os = "linux", target_os = "android", target_vendor = "apple"))]
 fn running() -> Duration {
     use nix::{
         libc,
         time::{ClockId, clock_gettime},
     };
-    // Not the other one: nobody corrects what std's clock shows there, and the two would drift apart.
+    // The raw clock, because std's clock is not adjusted on these systems, and an adjusted one would drift
+    // from it.
     #[cfg(target_vendor = "apple")]
     const RUNNING: libc::clockid_t = libc::CLOCK_MONOTONIC_RAW;
     #[cfg(not(target_vendor = "apple"))]
@@ -190,7 +194,8 @@ fn running() -> Duration {
     clock_gettime(ClockId::from_raw(RUNNING)).expect("every system that Rust supports has it").into()
 }
 
-/// On Windows all of them do. What others do is not known here: docs/protocol.md says where leases may be used.
+/// On Windows, std's clock counts suspended time. Other systems are unverified: docs/protocol.md lists where
+/// leases may be used.
 #[cfg(not(any(target_os = "linux", target_os = "android", target_vendor = "apple")))]
 fn running() -> Duration {
     Duration::ZERO

@@ -1,4 +1,4 @@
-//! Code of the user may panic: that becomes an error, and unwinds no further.
+//! Catches panics of user code, and turns them into errors.
 
 use crate::ReplicaError;
 use std::{
@@ -9,7 +9,7 @@ use std::{
     task::Poll,
 };
 
-/// Calls user code that must not fail.
+/// Calls a user callback, and returns its panic as a `ReplicaError`.
 #[inline]
 pub(crate) fn called<T>(callback: &'static str, code: impl FnOnce() -> T) -> Result<T, ReplicaError> {
     caught(code).map_err(|reason| ReplicaError::Callback { callback, reason })
@@ -21,11 +21,11 @@ pub(crate) fn caught<T>(code: impl FnOnce() -> T) -> Result<T, String> {
     catch_unwind(AssertUnwindSafe(code)).map_err(message)
 }
 
-/// The same for a future: polled to its end or its panic.
+/// Like [`caught`], for a future.
 pub(crate) async fn caught_future<F: Future>(future: F) -> Result<F::Output, String> {
     let mut future = pin!(future);
     poll_fn(|context| {
-        // Not returned through the catch, which would copy it whole at each poll.
+        // The output is not returned through the catch, which would copy it at each poll.
         let mut output = None;
         caught(|| {
             if let Poll::Ready(ready) = future.as_mut().poll(context) {
@@ -37,7 +37,7 @@ pub(crate) async fn caught_future<F: Future>(future: F) -> Result<F::Output, Str
     .await
 }
 
-/// What a panic said.
+/// Returns the message of a panic.
 pub(crate) fn message(panic: Box<dyn Any + Send>) -> String {
     match panic.downcast::<String>() {
         Ok(text) => *text,

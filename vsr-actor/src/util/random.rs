@@ -1,4 +1,4 @@
-//! Numbers that nobody can foresee, and numbers that only look so.
+//! Random and pseudo-random numbers.
 
 use std::hash::{BuildHasher, RandomState};
 

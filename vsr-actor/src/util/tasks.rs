@@ -1,16 +1,16 @@
-//! Tasks behind pointers: what tokio needs for one is compiled once, instead of some hundred functions for each state machine.
+//! Type-erased tasks, so that tokio's task code is compiled once instead of once per state machine.
 
 use std::{any::Any, future::Future, marker::PhantomData, pin::Pin};
 use tokio::task::{JoinError, JoinSet};
 
-/// What a task does.
+/// The future that a task runs.
 pub(crate) type Work = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 type Value = Box<dyn Any + Send>;
 
-/// A [`JoinSet`]: dropped, it aborts its tasks.
+/// A [`JoinSet`], which aborts its tasks when it is dropped.
 pub(crate) struct Tasks<T> {
-    /// Each brings a `T`.
+    /// Each task returns a `T`.
     set: JoinSet<Value>,
     brings: PhantomData<fn() -> T>,
 }
@@ -26,7 +26,7 @@ impl<T: Send + 'static> Tasks<T> {
         self.set.spawn(work);
     }
 
-    /// Nothing if there are none. Cancel-safe.
+    /// Waits for the next task to finish. Returns `None` if the set is empty. Cancel-safe.
     pub(crate) async fn join_next(&mut self) -> Option<Result<T, JoinError>> {
         self.set.join_next().await.map(typed)
     }
@@ -35,7 +35,7 @@ impl<T: Send + 'static> Tasks<T> {
         self.set.try_join_next().map(typed)
     }
 
-    /// Aborts them all, and waits for their ends.
+    /// Aborts all tasks, and waits until they have exited.
     pub(crate) async fn shutdown(&mut self) {
         self.set.shutdown().await;
     }

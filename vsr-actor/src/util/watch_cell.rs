@@ -1,4 +1,4 @@
-//! A value that changes all the time and is seldom looked at: changing it wakes nobody who does not wait.
+//! A watched value that changes often and is seldom read. A change notifies watchers only if one is waiting.
 
 use std::{
     pin::pin,
@@ -9,11 +9,11 @@ use std::{
 };
 use tokio::sync::Notify;
 
-/// What is shown, and who waits for it to change.
+/// The value, and the means to wait for a change.
 #[derive(Debug)]
 pub(crate) struct WatchCell<T> {
     shown: Mutex<Versioned<T>>,
-    /// Somebody may wait for the next change.
+    /// Whether a watcher may be waiting for the next change.
     awaited: AtomicBool,
     changed: Notify,
     ended: Notify,
@@ -24,11 +24,11 @@ struct Versioned<T> {
     value: T,
     /// Counts changes.
     version: u64,
-    /// The last change was made.
+    /// Whether the value is final.
     ended: bool,
 }
 
-/// Reads a cell, and knows which change it has seen last.
+/// Reads a cell, and remembers the last change that it has seen.
 #[derive(Debug)]
 pub(crate) struct Watcher<T> {
     cell: Arc<WatchCell<T>>,
@@ -45,7 +45,7 @@ impl<T: Clone> WatchCell<T> {
         })
     }
 
-    /// Changes the value; `change` says whether it did.
+    /// Changes the value. `change` returns whether it has changed anything.
     pub(crate) fn change(&self, change: impl FnOnce(&mut T) -> bool) -> bool {
         let changed = {
             let mut shown = self.shown();
@@ -53,26 +53,26 @@ impl<T: Clone> WatchCell<T> {
             shown.version += u64::from(changed);
             changed
         };
-        // Whoever has looked before the change has said before that it waits.
+        // A watcher sets the flag before it reads the value, so no wake-up is lost.
         if changed && self.awaited.load(Ordering::Acquire) && self.awaited.swap(false, Ordering::AcqRel) {
             self.changed.notify_waiters();
         }
         changed
     }
 
-    /// Nothing changes any more.
+    /// Marks the value as final.
     pub(crate) fn end(&self) {
         self.shown().ended = true;
         self.changed.notify_waiters();
         self.ended.notify_waiters();
     }
 
-    /// Looks at the value. No code of the user runs in `see`.
+    /// Reads the value. `see` must not run user code.
     pub(crate) fn see<U>(&self, see: impl FnOnce(&T) -> U) -> U {
         see(&self.shown().value)
     }
 
-    /// Waits until nothing changes any more. Cancel-safe.
+    /// Waits until the value is final. Cancel-safe.
     pub(crate) async fn wait_for_end(&self) {
         let mut ended = pin!(self.ended.notified());
         ended.as_mut().enable();
@@ -81,13 +81,13 @@ impl<T: Clone> WatchCell<T> {
         }
     }
 
-    /// One who has seen nothing but the first value.
+    /// Returns a watcher that has seen only the initial value.
     pub(crate) fn watcher(self: &Arc<Self>) -> Watcher<T> {
         Watcher { cell: self.clone(), seen: 0 }
     }
 
     fn shown(&self) -> MutexGuard<'_, Versioned<T>> {
-        // Every change under it is a single assignment.
+        // Every change under the lock is a single assignment, so a poisoned lock can be ignored.
         self.shown.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -99,7 +99,7 @@ impl<T: Clone> Watcher<T> {
         shown.value.clone()
     }
 
-    /// Waits for a value that was not seen yet; nothing, if there will be none. Cancel-safe.
+    /// Waits for a value that this watcher has not seen. Returns `None` after the final value. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Option<T> {
         loop {
             let mut changed = pin!(self.cell.changed.notified());

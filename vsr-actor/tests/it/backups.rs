@@ -1,4 +1,4 @@
-//! Copies of the state of a running group, and groups that begin with a state.
+//! Backups of a running group, and groups that are restored or seeded from a state.
 
 use crate::{
     common::{Journal, add, cluster, read},

@@ -55,8 +55,8 @@ impl Transport for Watched {
     }
 }
 
-/// How many operations the proposals have while no acknowledgement arrives: as long as time stands still, and a little later. Twelve
-/// requests come one by one.
+/// How many operations the proposals have while no acknowledgement arrives: as long as time stands still, and
+/// a little later. Twelve requests come one by one.
 async fn proposals<S: LogStorage + Default>() -> [Vec<usize>; 2] {
     let (network, sent, ids) = (InProcessNetwork::default(), Sent::default(), [0, 1, 2].map(ReplicaId));
     let (mut replicas, mut pumps) = (Vec::new(), JoinSet::new());
@@ -95,8 +95,8 @@ async fn proposals<S: LogStorage + Default>() -> [Vec<usize>; 2] {
     [at_once, sent.lengths()]
 }
 
-/// Requests that come while two proposals are under way become one more, although none of the two gets any further. They do not wait for
-/// that: the group would be as slow as its network is far.
+/// Requests that come while two proposals are under way become one more, although none of the two gets any
+/// further. They do not wait for that: the group would be as slow as its network is far.
 #[tokio::test(start_paused = true)]
 async fn what_comes_while_two_proposals_are_under_way_is_one_more() {
     assert_eq!(proposals::<MemoryStorage>().await, [vec![1, 1], vec![1, 1, 10]]);
@@ -128,8 +128,8 @@ async fn a_log_on_a_disk_is_not_kept_waiting() {
     assert_eq!(proposals::<Later>().await, [each.clone(), each]);
 }
 
-/// Two replicas are a quorum, and do not wait for a third one. When that goes on, it takes what waits for it in few turns, and acknowledges
-/// what it took together.
+/// Two replicas are a quorum, and do not wait for a third one. When that goes on, it takes what waits for it
+/// in few turns, and acknowledges what it took together.
 #[tokio::test(start_paused = true)]
 async fn a_backup_that_is_behind_takes_several_proposals_a_turn() {
     const REQUESTS: usize = 100;

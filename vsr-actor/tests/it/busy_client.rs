@@ -11,7 +11,8 @@ use vsr_actor::{Client, Config, ReplicaId};
 const TASKS: u64 = 600;
 const LONG: Duration = Duration::from_secs(120);
 
-/// Adds pairs of items, of which the second is asked for while the first is under way. Tells the place that each has got.
+/// Adds pairs of items, of which the second is asked for while the first is under way. Tells the place that
+/// each has got.
 async fn add_pairs(client: Client<Journal>, task: u64, places: mpsc::Sender<(u64, u64)>) {
     for item in (task << 32..).step_by(2).take(20) {
         let mut first = pin!(async {

@@ -1,4 +1,4 @@
-//! What `Handle::change` answers, and what it tells the transport.
+//! The results of `Handle::change`, and the memberships that it passes to the transport.
 
 use std::sync::{Arc, Mutex};
 use vsr_actor::{

@@ -1,4 +1,4 @@
-//! Sessions: order, sharing, callers that lose interest.
+//! Client sessions: ordering, sharing, and cancelled calls.
 
 use crate::common::{Ask, add, cluster, read};
 use vsr_actor::{Outcome, ReplicaId, RequestError};

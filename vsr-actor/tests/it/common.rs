@@ -1,4 +1,4 @@
-//! What the tests replicate, and how they start it.
+//! The state machines and helpers that the tests share.
 
 use std::{
     future::{Future, poll_fn},

@@ -1,4 +1,4 @@
-//! A deadline for one call: `with_deadline` goes for whatever is asked of the clone.
+//! `with_deadline` applies to every call on the client that it returns.
 
 use crate::common::{Ask, Journal, add, cluster_with};
 use std::{fmt::Debug, future::Future, time::Duration};
@@ -35,7 +35,8 @@ async fn every_kind_of_call_keeps_the_deadline_of_its_clone_and_of_no_other() {
     // Its replica has not given up yet.
     assert!(matches!(told, RequestError::NoPrimary { waited: SOON, .. }), "{told:?}");
     assert_eq!(soon.read_stale(count).await.expect("it needs nobody else").value, 1);
-    // By now the primary knows that it is alone; a new one elsewhere takes requests, which this client cannot reach.
+    // By now the primary knows that it is alone; a new one elsewhere takes requests, which this client cannot
+    // reach.
     let ticket = soon.submit(Ask::Add(3)).await.expect("room for one");
     let full = failed_in_time(async { soon.submit(Ask::Add(4)).await.map(drop) }).await;
     assert_eq!(full, RequestError::Overloaded { waited: SOON });

@@ -1,4 +1,4 @@
-//! A state machine that is not deterministic is found out and named (P14).
+//! A state machine that is not deterministic is detected and reported (P14).
 
 use std::{
     io,

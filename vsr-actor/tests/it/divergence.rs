@@ -1,4 +1,4 @@
-//! A replica that has committed something else than its group is told from the others, and says so (P13).
+//! A replica whose committed log differs from its group's is detected, and reports it (P13).
 
 use crate::common::{Journal, add, deliver, read};
 use std::time::Duration;
@@ -74,7 +74,8 @@ async fn a_replica_whose_log_was_changed_stops_and_the_others_go_on() {
     replicas.pop().expect("three").shutdown().await.expect("nothing failed");
     let foreign = Some(foreign_log().await);
     let changed = group.start(ids[2], Disk { foreign, ..own(ids[2]) }).await;
-    // What it hears does not follow its log, and its primary knows that it had more: it asks for the group's, and compares.
+    // What it hears does not follow its log, and its primary knows that it had more: it asks for the group's,
+    // and compares.
     assert_eq!(add(&client, 4).await, Ok(4));
     let ended = timeout(Duration::from_secs(60), changed.join()).await.expect("it stops");
     let Err(ReplicaError::Fenced(StopReason::Divergence { op })) = ended else {

@@ -1,6 +1,7 @@
-//! Everything that a user can call is shown in an example that compiles: the documentation's examples are tests.
+//! Every public item appears in a documentation example, and those examples run as tests.
 //!
-//! The sources are searched as text. That finds every item, for `unreachable_pub` sees to it that what says `pub` is public.
+//! The test searches the sources as text. That finds every item, because `unreachable_pub` ensures that each
+//! `pub` item is public.
 
 use std::{
     collections::BTreeSet,
@@ -114,7 +115,8 @@ fn type_of(line: &str) -> &str {
 /// A public function, and what an example that shows it contains: one of these.
 struct Function {
     name: String,
-    /// Whether the name is its alone; a method's may be that of other methods, too, and counts in its own module only.
+    /// Whether the name is its alone; a method's may be that of other methods, too, and counts in its own
+    /// module only.
     unmistakable: bool,
     ways: Vec<String>,
 }

@@ -1,4 +1,4 @@
-//! Replicas die, networks break, and clients see nothing of it but time.
+//! Clients see only a delay when replicas crash or the network fails.
 
 use crate::common::{Ask, Journal, add, cluster, read};
 use std::{
@@ -20,7 +20,8 @@ async fn a_request_survives_the_crash_of_the_primary() {
     let crashed = Instant::now();
     cluster.crash(primary).await.expect("it runs");
     assert_eq!(add(&client, 2).await, Ok(2));
-    // Detection takes one time-out, and a time that is paused stands still for everything else but the timers' grain.
+    // Detection takes one time-out, and a time that is paused stands still for everything else but the
+    // timers' grain.
     let timeout = vsr_actor::Config::default().heartbeat_timeout;
     assert!(crashed.elapsed() <= timeout + Duration::from_millis(5), "{:?}", crashed.elapsed());
     assert_eq!(read(&client).await, [1, 2]);

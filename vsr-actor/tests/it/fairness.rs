@@ -1,4 +1,4 @@
-//! Whether tasks that share a client are served alike.
+//! Tasks that share a client are served fairly.
 
 use crate::common::{add, cluster};
 use std::sync::{

@@ -1,4 +1,4 @@
-//! Replicas whose logs are in files of a real disk.
+//! Replicas with a `FileLog` on a real disk.
 
 use crate::common::{Ask, Journal, add, read};
 use std::{
@@ -174,7 +174,7 @@ async fn what_cannot_be_a_directory_is_told() {
     let error = alone(&file).await.expect_err("it is a file").to_string();
     assert!(error.contains("file"), "{error}");
     let error = alone(&file.join("below")).await.expect_err("it is below a file").to_string();
-    assert!(error.contains("make the directory"), "{error}");
+    assert!(error.contains("create the directory"), "{error}");
 }
 
 #[tokio::test]

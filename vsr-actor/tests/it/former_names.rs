@@ -1,4 +1,4 @@
-//! Programs that use former names go on working.
+//! Code that uses deprecated names still works.
 #![expect(deprecated, reason = "that is what is tested")]
 
 use vsr_actor::{Builder, NodeNetwork, ReplicaId, ReplyTo, doc_example::Counter};

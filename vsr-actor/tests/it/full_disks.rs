@@ -1,4 +1,4 @@
-//! Storages that wait for room, for as long as it takes (rule C18).
+//! Storages that stall for any length of time, as on a full disk (rule C18).
 
 use crate::common::{Ask, Journal, add, read};
 use std::{

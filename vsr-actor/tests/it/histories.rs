@@ -1,4 +1,4 @@
-//! A second seed beside a living group, and changes right after a crash.
+//! A second seeded group next to a running one, and reconfigurations right after a crash.
 
 use crate::{common::deliver, file_log::Directory};
 use std::time::Duration;

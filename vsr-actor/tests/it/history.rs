@@ -1,4 +1,5 @@
-//! What many clients see while replicas crash is linearizable: with unknown outcomes, and with what they turn out to be.
+//! The history of many clients is linearizable while replicas crash, both with unknown outcomes and after
+//! resolving them.
 
 use crate::common::{Ask, Journal, Spec};
 use std::{sync::Arc, time::Duration};
@@ -10,7 +11,8 @@ use vsr_actor::{
 type Op = Option<u64>;
 type Calls = Vec<Call<Op, Vec<u64>>>;
 
-/// One client's calls. What it gave up it asks for at the end, if it `resolves`. Those that were not executed.
+/// One client's calls. What it gave up it asks for at the end, if it `resolves`. Those that were not
+/// executed.
 async fn write(
     client: Client<Journal>,
     writer: u64,

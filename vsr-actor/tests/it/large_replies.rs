@@ -1,4 +1,4 @@
-//! Replies that are much larger than what asks for them.
+//! Replies that are much larger than their requests.
 
 use std::sync::{
     Arc, Mutex,

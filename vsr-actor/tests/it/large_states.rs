@@ -1,5 +1,5 @@
-//! States larger than memory: taken, sent, received and restored, they are nowhere whole but where the storage keeps them. And what
-//! happens when that has no room, or cannot be read.
+//! States larger than memory are streamed when a snapshot is taken, sent, received and restored. Also covers
+//! a storage that is full or unreadable.
 
 use crate::file_log::Directory;
 use bytes::Bytes;
@@ -381,7 +381,8 @@ async fn a_state_travels_from_one_directory_to_another() {
     assert_ne!(directory.files("replica-2", "snapshot-").len(), 0);
 }
 
-/// The thread that writes a state out is the user's, and is not waited for. Who copies or removes the directory after a shutdown must not meet it.
+/// The thread that writes a state out is the user's, and is not waited for. Who copies or removes the
+/// directory after a shutdown must not meet it.
 #[tokio::test]
 async fn a_state_under_way_leaves_the_directory_alone_once_the_log_is_closed() {
     let directory = Directory::new();

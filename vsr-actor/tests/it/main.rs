@@ -1,4 +1,5 @@
-//! The runtime, seen from outside: time is paused, and nothing sleeps.
+//! Integration tests of the runtime through its public API. Most run on tokio's paused clock; those with
+//! sockets or threads use real time.
 
 mod backups;
 mod batches;
@@ -39,6 +40,8 @@ mod restoring;
 mod security;
 mod serde_types;
 mod server;
+#[cfg(feature = "tls")]
+mod settings;
 mod snapshots;
 mod statuses;
 mod supervisor;

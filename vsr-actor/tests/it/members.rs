@@ -1,4 +1,4 @@
-//! Members change while the group serves, between processes as far as a replica can tell: over sockets.
+//! Reconfiguration over TCP while the group serves.
 
 use crate::file_log::Directory;
 use std::time::Duration;
@@ -147,7 +147,8 @@ async fn a_cluster_on_directories_starts_the_members_that_it_has_now() {
     cluster.shutdown().await.expect("all run");
 }
 
-/// A primary that stood still waits anew for its backups. The one that is gone is then asked for its version, and must not be taken for an old program.
+/// A primary that stood still waits anew for its backups. The one that is gone is then asked for its version,
+/// and must not be taken for an old program.
 #[tokio::test(start_paused = true)]
 async fn a_change_is_not_refused_because_the_machine_stood_still() {
     for still in [1, 2, 3, 60].map(Duration::from_secs) {

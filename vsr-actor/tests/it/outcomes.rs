@@ -1,4 +1,4 @@
-//! What a client is told when there is no reply, and that it is true.
+//! The outcome that a client reports for a request without a reply is true.
 
 use crate::common::{Ask, add, cluster, cluster_with, read};
 use std::time::Duration;

@@ -19,7 +19,8 @@ async fn a_panic_poisons_every_replica_at_the_same_operation() {
     let error = fatal.await.expect_err("nobody could apply it");
     assert_eq!(error.outcome(), Outcome::Unknown, "{error}");
     assert!(error.request().is_some() && error.to_string().contains("asked to"), "{error}");
-    // The first one takes the operation with it; a second one commits it again and meets the same end. The third is alone then.
+    // The first one takes the operation with it; a second one commits it again and meets the same end. The
+    // third is alone then.
     let poisoned = async |id: u32| {
         let handle = cluster.handle(ReplicaId(id)).expect("it was started");
         let Err(ReplicaError::Poisoned { op, reason }) = handle.join().await else { panic!("R{id} goes on") };

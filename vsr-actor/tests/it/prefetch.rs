@@ -1,4 +1,4 @@
-//! A state machine that is shown operations before it applies them.
+//! `StateMachine::prefetch` receives operations before they are applied.
 
 use bytes::Bytes;
 use std::sync::{Arc, Mutex};

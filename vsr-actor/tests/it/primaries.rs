@@ -1,4 +1,4 @@
-//! Where the primary is: hints, errors that carry them, and the stream of changes.
+//! Finding the primary: hints, errors that carry them, and the stream of changes.
 
 use crate::common::{add, cluster, cluster_with};
 use std::time::Duration;

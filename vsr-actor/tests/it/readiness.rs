@@ -1,4 +1,4 @@
-//! Whether a replica is ready is whether it serves: what a library user and `/readyz` are told.
+//! A replica reports that it is ready exactly when it can serve. `/readyz` relies on this.
 
 use crate::common::{Journal, add, cluster_with};
 use std::time::Duration;

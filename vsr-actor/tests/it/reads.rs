@@ -1,4 +1,4 @@
-//! Reads beside the log: what each kind promises, and what becomes of it when replicas die and networks break.
+//! Reads that bypass the log: the guarantees of each kind, also when replicas crash or the network fails.
 
 use crate::common::{Ask, Journal, Spec, add, cluster, cluster_with};
 use std::{

@@ -117,6 +117,6 @@ async fn a_wiped_storage_is_refused_with_what_to_do() {
     let Err(ClusterError::Replica { error, .. }) = cluster.restart(R1).await else { panic!("a stranger") };
     assert!(matches!(error, ReplicaError::Fenced(StopReason::StrangeIncarnation { .. })), "{error:?}");
     let text = error.to_string();
-    assert!(text.contains("restore it as it was at its end"), "{error}");
+    assert!(text.contains("restore it if its latest contents still exist"), "{error}");
     assert_eq!(add(&client, 2).await, Ok(2), "the others go on");
 }

@@ -1,4 +1,4 @@
-//! One replica and its owner: handing over, joining, replies of one's own, storages that answer late or fail.
+//! One replica and its handle: handover, joining, custom `Replies`, and slow or failing storages.
 
 use crate::common::{Ask, Journal, add, cluster, read};
 use bytes::Bytes;
@@ -301,7 +301,8 @@ async fn a_storage_that_fails_stops_the_replica_with_its_error() {
     assert_eq!(std::error::Error::source(&error).map(ToString::to_string), Some("disk full".into()));
 }
 
-/// A replica that finds its storage empty is another one than before, and must not pass for that: its seed may be the same.
+/// A replica that finds its storage empty is another one than before, and must not pass for that: its seed
+/// may be the same.
 #[tokio::test(start_paused = true)]
 async fn identities_differ_at_each_start_whatever_the_seed() {
     struct Listener(mpsc::UnboundedSender<Incarnation>);

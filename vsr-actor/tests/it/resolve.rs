@@ -1,4 +1,4 @@
-//! An unknown outcome becomes known, and nothing is executed for that.
+//! Resolving an unknown outcome does not execute the operation.
 
 use crate::common::{Ask, Journal, add, cluster, cluster_with, is_pending, read};
 use std::time::Duration;

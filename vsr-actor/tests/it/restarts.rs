@@ -1,5 +1,5 @@
-//! Replicas that are taken down and brought up by several hands at once. What must overlap is held up by the user's code here, on threads
-//! of its own: these tests need no paused time, and wait for nothing but each other.
+//! Concurrent stops and restarts of replicas. User code blocks on dedicated threads to force the overlaps, so
+//! these tests need neither a paused clock nor sleeps.
 
 use crate::common::is_pending;
 use std::sync::{Arc, Mutex, mpsc as blocking};

@@ -1,4 +1,4 @@
-//! A large state is restored beside the replica's task: what shares its runtime goes on.
+//! A large state is restored on a background thread, so other tasks of the runtime keep running.
 
 use std::{
     io::{self, Read},

@@ -1,4 +1,4 @@
-//! Who may be a peer: members prove that they have one secret, or certificates of one authority, and everybody else is refused on both sides.
+//! Peer authentication with a shared secret or with certificates of one CA. Both sides refuse any other peer.
 
 mod renewal;
 
@@ -101,7 +101,7 @@ async fn members_have_one_secret_and_whoever_has_none_or_another_is_refused() {
     assert_eq!(told, SecurityError::Short { bytes: 5 });
     let other = "the other side has another secret";
     Pair::new([Some(secret(b'a')), Some(secret(b'b'))]).await.are_strangers([other; 2]).await;
-    Pair::new([Some(secret(b'a')), None]).await.are_strangers(["proves nothing"; 2]).await;
+    Pair::new([Some(secret(b'a')), None]).await.are_strangers(["connected without TLS"; 2]).await;
 }
 
 #[tokio::test]
@@ -236,8 +236,8 @@ async fn certificates_are_for_a_cluster_or_for_one_of_its_replicas_and_others_ar
     let early = ours.sign("early", "cluster-0", |params| params.not_before = date_time_ymd(2090, 1, 1));
     Pair::new([with(&any), with(&early)]).await.are_strangers(["not valid yet"; 2]).await;
 
-    Pair::new([with(&any), Some(secret(b'a'))]).await.are_strangers(["no trust", "no trust"]).await;
-    Pair::new([with(&any), None]).await.are_strangers(["proves nothing"; 2]).await;
+    Pair::new([with(&any), Some(secret(b'a'))]).await.are_strangers(["authentication failed"; 2]).await;
+    Pair::new([with(&any), None]).await.are_strangers(["connected without TLS"; 2]).await;
 }
 
 #[tokio::test]

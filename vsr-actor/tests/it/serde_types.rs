@@ -1,4 +1,5 @@
-//! Types that only have serde's traits: what would not come back from its bytes is refused before anything depends on them, and nothing else is.
+//! A serde type that cannot be decoded from its own encoding is refused before it is stored. No other type is
+//! refused.
 
 use std::{
     borrow::Cow,
@@ -70,7 +71,7 @@ fn variants_that_are_read_as_others_are_refused_and_no_others() {
         Mul(u32),
     }
     goes([Skips::Add(1)]);
-    is_refused(Skips::Sub(5), "read as something else");
+    is_refused(Skips::Sub(5), "decoded as a different value");
     is_refused(Skips::Mul(5), "variant");
     is_refused(Skips::Internal(5), "cannot be serialized");
 
@@ -85,7 +86,7 @@ fn variants_that_are_read_as_others_are_refused_and_no_others() {
         Unknown,
     }
     goes([CatchesAll::Start]);
-    is_refused(CatchesAll::Stop, "read as something else");
+    is_refused(CatchesAll::Stop, "decoded as a different value");
     goes([CatchesAll::Unknown]);
 
     #[derive(Serialize, Deserialize)]
@@ -99,8 +100,8 @@ fn variants_that_are_read_as_others_are_refused_and_no_others() {
         Mul(u32),
         Div(u32),
     }
-    is_refused(HasAlias::Sub(5), "read as something else");
-    is_refused(HasAlias::Mul(5), "read as something else");
+    is_refused(HasAlias::Sub(5), "decoded as a different value");
+    is_refused(HasAlias::Mul(5), "decoded as a different value");
 }
 
 #[test]
@@ -110,7 +111,7 @@ fn types_that_must_see_names_are_refused() {
     enum Tagged {
         Add { by: u32 },
     }
-    is_refused(Tagged::Add { by: 5 }, "names");
+    is_refused(Tagged::Add { by: 5 }, "self-describing format");
 
     #[derive(Serialize, Deserialize)]
     #[serde(tag = "type", content = "value")]
@@ -118,8 +119,8 @@ fn types_that_must_see_names_are_refused() {
         Add(u32),
         Sub { by: u32 },
     }
-    is_refused(Beside::Add(5), "names");
-    is_refused(Beside::Sub { by: 5 }, "names");
+    is_refused(Beside::Add(5), "self-describing format");
+    is_refused(Beside::Sub { by: 5 }, "self-describing format");
 
     #[derive(Serialize, Deserialize)]
     #[serde(untagged)]
@@ -127,8 +128,8 @@ fn types_that_must_see_names_are_refused() {
         Number(u32),
         Text(String),
     }
-    is_refused(Untagged::Number(5), "names");
-    is_refused(Untagged::Text("five".into()), "names");
+    is_refused(Untagged::Number(5), "self-describing format");
+    is_refused(Untagged::Text("five".into()), "self-describing format");
 
     #[derive(Serialize, Deserialize)]
     struct Flat {
@@ -145,8 +146,8 @@ fn types_that_must_see_names_are_refused() {
         many: Vec<Untagged>,
     }
     goes([Sometimes { one: None, many: vec![] }]);
-    is_refused(Sometimes { one: Some(Untagged::Number(1)), many: vec![] }, "names");
-    is_refused(Sometimes { one: None, many: vec![Untagged::Number(1)] }, "names");
+    is_refused(Sometimes { one: Some(Untagged::Number(1)), many: vec![] }, "self-describing format");
+    is_refused(Sometimes { one: None, many: vec![Untagged::Number(1)] }, "self-describing format");
     goes([Sometimes { one: None, many: vec![] }]);
 }
 
@@ -160,7 +161,7 @@ fn fields_that_are_written_or_read_alone_are_refused() {
         to: u32,
     }
     goes([LeavesOut { note: Some(1), from: 2, to: 3 }]);
-    is_refused(LeavesOut { note: None, from: 2, to: 3 }, "`note` is left out");
+    is_refused(LeavesOut { note: None, from: 2, to: 3 }, "`note` is skipped");
 
     // These can be read, as something else.
     #[derive(Serialize, Deserialize)]
@@ -172,7 +173,7 @@ fn fields_that_are_written_or_read_alone_are_refused() {
     }
     goes([Lucky { tags: vec![1], amount: 1, rest: vec![2] }]);
     let lucky = Lucky { tags: vec![], amount: 0, rest: vec![0; 8] };
-    assert!(sent(&lucky).expect_err("it is read").contains("`tags` is left out"));
+    assert!(sent(&lucky).expect_err("it is read").contains("`tags` is skipped"));
 
     #[derive(Serialize, Deserialize)]
     struct Account {
@@ -185,7 +186,7 @@ fn fields_that_are_written_or_read_alone_are_refused() {
     }
     let account = |id: &str| Account { id: id.into(), password: "secret".into(), name: "Ada".into() };
     goes([account("")]);
-    is_refused(account("7"), "read as something else");
+    is_refused(account("7"), "decoded as a different value");
 
     #[derive(Serialize, Deserialize)]
     struct OnlyRead {
@@ -194,7 +195,7 @@ fn fields_that_are_written_or_read_alone_are_refused() {
         a: u32,
         b: u32,
     }
-    is_refused(OnlyRead { a: 1, b: 2 }, "end before");
+    is_refused(OnlyRead { a: 1, b: 2 }, "ends before");
 
     #[derive(Serialize, Deserialize)]
     struct OnlyWritten {
@@ -382,7 +383,7 @@ async fn a_new_replica_refuses_types_that_its_form_cannot_carry() {
     let text = started.expect_err("nobody could read it").to_string();
     assert!(text.contains("Tagged: `Operation`") && text.contains("NAMED_SINCE"), "{text}");
     let text = Sparse::unfit::<false>().expect("without a note it cannot be read");
-    assert!(text.contains("Sparse: its field `note` is left out"), "{text}");
+    assert!(text.contains("Sparse: its field `note` is skipped"), "{text}");
     let text = LooseState::<u8>::unfit_state::<false>().expect("its items cannot be read");
     assert!(text.contains("LooseState") && text.contains("`State.items.each`"), "{text}");
     // A group that was begun with it goes on, and replaces what it loses.
@@ -414,7 +415,8 @@ fn code_that_panics_on_values_that_are_made_up_says_nothing_of_real_ones() {
     assert_eq!(sent(&Touchy(2)), Ok(()));
 }
 
-/// It accepts no values that are made up to find out how its type is read: what is wrong around it shows with real ones.
+/// It accepts no values that are made up to find out how its type is read: what is wrong around it shows with
+/// real ones.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 struct Owner;

@@ -1,4 +1,4 @@
-//! Snapshots are written out beside the replica's task, and what goes wrong there is not lost.
+//! Snapshots are written on a background thread, whose errors reach the replica.
 
 use std::{
     io,

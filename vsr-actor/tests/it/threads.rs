@@ -1,4 +1,4 @@
-//! Runtimes with several workers: what may move between them, and what goes on side by side.
+//! Multi-threaded runtimes: what may move between workers, and what runs in parallel.
 
 use serde::{Deserialize, Serialize};
 use std::{
@@ -15,7 +15,8 @@ fn any<T>() -> T {
     unreachable!("only types are checked")
 }
 
-/// A state machine, its operations and its replies are `Send`, and need not be `Sync`: no future may keep a reference to one.
+/// A state machine, its operations and its replies are `Send`, and need not be `Sync`: no future may keep a
+/// reference to one.
 #[expect(dead_code, reason = "it is a test that this compiles")]
 fn futures_are_send<M: StateMachine>(
     client: &Client<M>,
@@ -67,7 +68,8 @@ impl StateMachine for Held {
 
 const PRIMARY: ReplicaId = ReplicaId(0);
 
-/// The primary answers one more request while the backup cannot apply the last entry that `before` has led to.
+/// The primary answers one more request while the backup cannot apply the last entry that `before` has led
+/// to.
 #[expect(clippy::await_holding_lock, reason = "it holds the backup's worker")]
 async fn answers_while_the_backup_applies(before: impl AsyncFnOnce(&Cluster<Held>, &Client<Held>)) {
     let mut config = Config::default();

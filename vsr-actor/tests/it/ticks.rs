@@ -1,4 +1,4 @@
-//! Replicated time: the state machine asks to be woken, and every replica wakes it at the same place of the log.
+//! Replicated time: every replica delivers a requested tick at the same position in the log.
 
 use std::time::Duration;
 use tokio::time::sleep;

@@ -1,4 +1,4 @@
-//! Whose trace a request belongs to is in the entry, at every replica.
+//! A request's trace context reaches every replica in its log entry.
 
 use super::common::{add, cluster};
 use std::{

@@ -1,4 +1,4 @@
-//! Types and behaviour that change while the group goes on and its data stays.
+//! Changing the types and the behaviour of a running group without losing its data.
 
 use crate::{
     common::{Journal, deliver, read},
@@ -181,11 +181,11 @@ async fn a_group_is_upgraded_one_replica_at_a_time() {
         .start()
         .await;
     let told = refused.expect_err("it does not know version 1").to_string();
-    assert!(told.contains("version 1") && told.contains("knows 0"), "{told}");
+    assert!(told.contains("version 1") && told.contains("supports up to 0"), "{told}");
     // Nor can that program make a group of its own of what is left.
     let log = FileLog::new(machines.directory.0.join(IDS[0].to_string()));
     let told = log.force(first::Bank::default()).await.expect_err("nor here").to_string();
-    assert!(told.contains("version 1") && told.contains("knows 0"), "{told}");
+    assert!(told.contains("version 1") && told.contains("supports up to 0"), "{told}");
 }
 
 /// A journal whose `Read` is not where it was.
@@ -339,7 +339,7 @@ fn names_carry_what_serde_s_users_write() {
 #[test]
 fn what_names_cannot_carry_is_refused_with_the_reason() {
     let told = carried::<_, Option<Option<u8>>>(&Some(None::<u8>)).expect_err("it would be read as None");
-    assert!(told.contains("holds nothing"), "{told}");
+    assert!(told.contains("`Some` with empty content"), "{told}");
     #[derive(Serialize, Deserialize)]
     struct Forgetful {
         kept: u32,
@@ -347,7 +347,7 @@ fn what_names_cannot_carry_is_refused_with_the_reason() {
         lost: u32,
     }
     let told = carried::<_, Forgetful>(&Forgetful { kept: 1, lost: 2 }).err().expect("`lost` is not read");
-    assert!(told.contains("`lost` is written, and not read"), "{told}");
+    assert!(told.contains("`lost` is encoded but never decoded"), "{told}");
     #[derive(Serialize, Deserialize)]
     struct Demanding {
         #[serde(skip_serializing_if = "Vec::is_empty")]

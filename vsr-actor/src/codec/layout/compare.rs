@@ -15,7 +15,8 @@ pub(crate) struct Comparison {
 }
 
 impl Layout {
-    /// Compares this layout, of a type that is called `name` in messages, with the one that data was written with.
+    /// Compares this layout, of a type that is called `name` in messages, with the one that data was written
+    /// with.
     ///
     /// # Errors
     /// Describes a place where the data would be read as something else.
@@ -94,7 +95,8 @@ impl Layout {
         merged
     }
 
-    /// Checks that the parts of the stored node `old` keep their positions in `new`. Returns how many parts both have.
+    /// Checks that the parts of the stored node `old` keep their positions in `new`. Returns how many parts
+    /// both have.
     fn check_parts(&self, old: &Node, new: &Node, path: &str) -> Result<usize, String> {
         let is_prefix = [old.kind, new.kind].contains(&Kind::FirstFields);
         if old.kind != new.kind && !(old.has_fields() && new.has_fields()) {
@@ -115,7 +117,8 @@ impl Layout {
             }
         }
         for (at, (name, kind)) in renamed.iter().enumerate() {
-            // With aliases, the position of a name is not that of its part, so only the names show that nothing has moved.
+            // With aliases, the position of a name is not that of its part, so only the names show that
+            // nothing has moved.
             if old.len() < old.names.len() {
                 return Err(format!("`{path}` has aliases and has lost the name `{name}`"));
             }

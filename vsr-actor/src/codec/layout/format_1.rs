@@ -1,7 +1,7 @@
 //! Reads format 1 of the `types` file, which release `ba03735` wrote.
 //!
-//! It has one line per place, such as `Operation.Pay struct to cents`: a path, a kind, and names. Tuples and units have no line, and
-//! neither has a place that was not reached.
+//! It has one line per place, such as `Operation.Pay struct to cents`: a path, a kind, and names. Tuples and
+//! units have no line, and neither has a place that was not reached.
 
 use super::{Kind, Layout, Node, PARTS_MAX, Part, Slot};
 use serde::{
@@ -16,7 +16,8 @@ impl Layout {
         let lines: BTreeMap<&str, &str> = text.lines().filter_map(|line| line.split_once(' ')).collect();
         let mut layout = Self::default();
         let mut pending = vec![(Slot::ROOT, root.to_owned())];
-        // Repeated names and high positions could describe more places than there are bytes. Those beyond that stay unknown.
+        // Repeated names and high positions could describe more places than there are bytes. Those beyond
+        // that stay unknown.
         let mut places_left = text.len();
         while let Some((slot, path)) = pending.pop() {
             let Some(node) = node_at(&lines, &path) else { continue };

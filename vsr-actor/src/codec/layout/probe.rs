@@ -1,8 +1,9 @@
 //! Finds the layout of a type before any value of it is stored, by deserializing generated values.
 //!
-//! Each round follows the route to one unknown part and fills the rest with the smallest values. A type that validates its input, such as
-//! `Url`, rejects the generated value and ends the round. Struct fields and map values behind it are then reached out of order. Tuple
-//! elements behind it cannot be, so they stay unknown until a real value is read.
+//! Each round follows the route to one unknown part and fills the rest with the smallest values. A type that
+//! validates its input, such as `Url`, rejects the generated value and ends the round. Struct fields and map
+//! values behind it are then reached out of order. Tuple elements behind it cannot be, so they stay unknown
+//! until a real value is read.
 
 use super::{Kind, Layout, Part, Slot};
 use crate::{codec::type_number::number_of, util::panics::caught};
@@ -46,7 +47,8 @@ pub(in crate::codec) fn probe<T: DeserializeOwned>(mut accept: impl FnMut(T)) ->
     Probe::default().run(&mut |root| T::deserialize(root).map(&mut accept))
 }
 
-/// Passes generated values to `accept`, first with ones and then with zeros, so that most `skip_serializing_if` conditions hold for some.
+/// Passes generated values to `accept`, first with ones and then with zeros, so that most
+/// `skip_serializing_if` conditions hold for some.
 pub(in crate::codec) fn samples<T: DeserializeOwned>(mut accept: impl FnMut(T)) {
     for zeros in [false, true] {
         Probe { zeros, ..Probe::default() }.run(&mut |root| T::deserialize(root).map(&mut accept));

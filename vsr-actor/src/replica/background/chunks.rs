@@ -11,15 +11,16 @@ pub(crate) struct ChunkReader {
     reading: JoinSet<Loaded>,
     /// The replicas that wait for a chunk.
     asking: Vec<ReplicaId>,
-    /// One that was waited for, and came.
+    /// A result that `done` has received, and `take` has not returned yet.
     arrived: Option<Loaded>,
 }
 
-/// To whom, and the message as it can be sent.
+/// The recipient, and the message with its chunk.
 type Loaded = (ReplicaId, Result<Message, BlobError>);
 
 impl ChunkReader {
-    /// Reads what is missing in `message`. One for a replica that waits for another already is dropped: it asks again.
+    /// Loads the chunk for `message`. Drops the message if the recipient already waits for a chunk; it will
+    /// ask again.
     pub(crate) fn read(&mut self, to: ReplicaId, mut message: Message) {
         if self.asking.contains(&to) {
             return;
@@ -47,7 +48,7 @@ impl ChunkReader {
         }
     }
 
-    /// One that is read.
+    /// Returns a message whose chunk has been read.
     pub(crate) fn take(&mut self) -> Option<(ReplicaId, Result<Message, BlobError>)> {
         let (to, message) =
             self.arrived.take().or_else(|| self.reading.try_join_next().and_then(Result::ok))?;

@@ -1,21 +1,22 @@
-//! One piece of work that may block, on a thread of its own.
+//! Runs one blocking job on a background thread.
 
 use tokio::{
     sync::oneshot::{self, error::TryRecvError},
     task::spawn_blocking,
 };
 
-/// The work's result, once there is one. When this is dropped the work goes on to its end, and its result is dropped there.
+/// A handle to a job's result. If it is dropped, the job still runs to its end, and its thread drops the
+/// result.
 pub(crate) struct Job<T> {
     result: oneshot::Receiver<T>,
-    /// It was waited for, and came.
+    /// A result that `done` has received, and `take` has not returned yet.
     arrived: Option<Option<T>>,
 }
 
 impl<T: Send + 'static> Job<T> {
     pub(crate) fn start(work: impl FnOnce() -> T + Send + 'static) -> Self {
         let (tell, result) = oneshot::channel();
-        // Behind a pointer: what tokio needs for it is compiled once.
+        // Boxed, so that tokio's task code is compiled only once.
         let work: Box<dyn FnOnce() + Send> = Box::new(move || drop(tell.send(work())));
         spawn_blocking(work);
         Self { result, arrived: None }
@@ -28,7 +29,7 @@ impl<T: Send + 'static> Job<T> {
         }
     }
 
-    /// What came of it: nothing while it is under way, and nothing within if it was given up, with its runtime.
+    /// Returns `None` while the job runs, and `Some(None)` if it was cancelled by the runtime's shutdown.
     pub(crate) fn take(&mut self) -> Option<Option<T>> {
         self.arrived.take().or_else(|| match self.result.try_recv() {
             Ok(result) => Some(Some(result)),

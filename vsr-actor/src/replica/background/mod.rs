@@ -1,5 +1,5 @@
-//! What a replica does beside its task, on threads that may wait for a disk: states are written out, received, and read to be sent.
-//! Heartbeats and commits go on meanwhile.
+//! Writes, receives and reads snapshots on background threads, so that heartbeats and commits never wait for
+//! a disk.
 
 mod chunks;
 mod job;
@@ -19,26 +19,26 @@ use std::{
     task::Poll,
 };
 
-/// All of it. When this is dropped, what the threads still do comes to nothing.
+/// The background work of one replica. Dropping it discards the results of running jobs.
 #[derive(Default)]
 pub(crate) struct Background {
-    /// The own state, being written out.
+    /// The snapshot that this replica is writing.
     pub(crate) snapshots: Snapshots,
-    /// The state of a snapshot that arrives.
+    /// The snapshot that this replica is receiving.
     pub(crate) staging: Staging,
-    /// Pieces that others asked for.
+    /// Chunks that other replicas have requested.
     pub(crate) chunks: ChunkReader,
     /// Snapshots to be freed.
     pub(crate) replaced: Replaced,
 }
 
 impl Background {
-    /// Whether anything is under way.
+    /// Returns whether any job is running.
     pub(crate) fn is_busy(&self) -> bool {
         self.snapshots.is_writing() || self.staging.is_busy() || self.chunks.is_busy()
     }
 
-    /// Waits until one of them has got something done. Cancel-safe.
+    /// Waits until a job has finished. Cancel-safe.
     pub(crate) async fn done(&mut self) {
         let Self { snapshots, staging, chunks, replaced: _ } = self;
         let (mut snapshots, mut staging, mut chunks) =

@@ -1,5 +1,5 @@
-//! The own state is written out, and with what the protocol adds it becomes a snapshot. It goes into its stage as it is written: it is
-//! nowhere whole, unless the stage keeps it so.
+//! Serializes the replica's state and combines it with the protocol's part into a snapshot. The state is
+//! streamed into a stage, so it need not fit into memory.
 
 use super::job::Job;
 use crate::{
@@ -17,23 +17,24 @@ use vsr_core::{BlobError, OpNumber, ProtocolPart, Snapshot, State};
 #[derive(Default)]
 pub(crate) struct Snapshots {
     writing: Option<Writing>,
-    /// Why the last one came to nothing, if it did.
+    /// Why the last snapshot failed, if it did.
     pub(crate) failed: Option<BlobError>,
 }
 
 struct Writing {
     op: OpNumber,
     job: Job<Written>,
-    /// As long as it is there somebody wants the snapshot: the process of a replica that has ended must not wait for a state that nobody
-    /// will read.
+    /// Dropping this cancels the job, so that a process need not wait for a snapshot after its replica has
+    /// stopped.
     _wanted: Arc<()>,
 }
 
-/// The outer error is that of the user's code, which must not fail; the inner one is the storage's, which may have no room today.
+/// The outer error comes from user code and is fatal. The inner one comes from the storage, and may be
+/// temporary.
 type Written<T = Arc<Snapshot>> = Result<Result<T, BlobError>, ReplicaError>;
 
 impl Snapshots {
-    /// Writes `frozen` out. If the one before is not done, the protocol does not want it any more.
+    /// Starts writing `frozen`, and cancels the previous snapshot if it is unfinished.
     pub(crate) fn write(
         &mut self,
         part: ProtocolPart,
@@ -78,22 +79,22 @@ impl Snapshots {
     }
 }
 
-/// Writes out a state that somebody waits for.
+/// Writes a state on the calling thread.
 pub(crate) fn write_state(frozen: Frozen, stage: Box<dyn Stage>) -> Result<State, ReplicaError> {
     let wanted = Arc::new(());
     let written = write_out(frozen, Watched { stage, failed: None, is_wanted: Arc::downgrade(&wanted) })?;
-    written.map_err(|error| StorageError::caused_by("the state cannot be kept", error).into())
+    written.map_err(|error| StorageError::caused_by("cannot store the state", error).into())
 }
 
 fn write_out(frozen: Frozen, mut stage: Watched) -> Written<State> {
     let written = called("snapshot", || frozen.write(&mut stage))?;
-    // It may be that the user's code fails because the stage did; or that it looks away.
+    // Check the stage first: user code may have failed because of it, or ignored its error.
     if let Some(reason) = stage.failed {
         return Ok(Err(reason));
     }
     if let Err(error) = written {
         let reason = error.to_string();
-        // The log still has it all, and the replica goes on.
+        // An unreadable state is not fatal, because the log still has every operation.
         let unreadable = error.get_ref().is_some_and(|error| error.is::<UnreadableState>());
         let failed = ReplicaError::Callback { callback: "snapshot", reason: reason.clone() };
         return if unreadable { Ok(Err(BlobError::new(reason))) } else { Err(failed) };
@@ -102,7 +103,7 @@ fn write_out(frozen: Frozen, mut stage: Watched) -> Written<State> {
     Ok(finished.map_err(|error| BlobError::new(error.to_string())))
 }
 
-/// Remembers whether it was the stage that failed, and takes nothing more when nobody wants the snapshot.
+/// A stage that remembers its first error, and refuses writes once the snapshot is cancelled.
 struct Watched {
     stage: Box<dyn Stage>,
     failed: Option<BlobError>,
@@ -114,7 +115,7 @@ impl Watched {
         let result = if self.is_wanted.strong_count() > 0 {
             act(&mut *self.stage)
         } else {
-            Err(io::Error::other("nobody wants this snapshot any more"))
+            Err(io::Error::other("the snapshot was cancelled"))
         };
         result.inspect_err(|error| {
             if error.kind() != io::ErrorKind::Interrupted {

@@ -1,11 +1,11 @@
-//! The state of a snapshot that arrives goes into its stage, part by part.
+//! Writes the state of an incoming snapshot to its stage, one chunk at a time.
 
 use super::job::Job;
 use crate::{ReplicaError, Stage, util::panics::caught};
 use std::{future::pending, io};
 use vsr_core::{BlobError, Input, StageId, StagePart, Staged};
 
-/// The state that arrives, if one does: at rest in its stage, or a part of it under way there.
+/// The incoming state. Its stage is either idle, or owned by the job that writes a chunk.
 #[derive(Default)]
 pub(crate) enum Staging {
     #[default]
@@ -14,11 +14,11 @@ pub(crate) enum Staging {
     Working(StageId, Job<Outcome>),
 }
 
-/// What came of a part, and the stage if more is to come.
+/// The result of writing a chunk, with the stage if more chunks follow.
 type Outcome = Result<(Staged, Option<Box<dyn Stage>>), BlobError>;
 
 impl Staging {
-    /// Adds a part; the first one goes to a `fresh` stage.
+    /// Writes a chunk. The first chunk goes to a `fresh` stage.
     pub(crate) fn add(
         &mut self,
         part: StagePart,
@@ -30,7 +30,7 @@ impl Staging {
         let job = Job::start(move || {
             let stage = match before {
                 Self::Resting(stage) if fresh.is_none() => Some(stage),
-                // Dropped here: to give up what was begun may take as long as a disk takes.
+                // An unfinished stage is dropped on this thread, because that may wait for the disk.
                 Self::Nothing | Self::Resting(_) | Self::Working(..) => fresh,
             };
             caught(|| keep(part, stage)).unwrap_or_else(|panic| Err(BlobError::new(panic)))
@@ -39,7 +39,7 @@ impl Staging {
         Ok(())
     }
 
-    /// Gives up what was begun, on another thread: it may take as long as a disk takes.
+    /// Discards the unfinished state on a background thread, because that may wait for the disk.
     pub(crate) fn give_up(&mut self) {
         let before = std::mem::take(self);
         drop(Job::start(move || drop(before)));
@@ -56,7 +56,7 @@ impl Staging {
         }
     }
 
-    /// What the protocol is to hear of the part that was under way.
+    /// Returns the protocol's input for a chunk that has been written.
     pub(crate) fn take(&mut self) -> Option<Input> {
         let Self::Working(id, job) = self else { return None };
         let (id, outcome) = (*id, job.take()?);
@@ -72,7 +72,7 @@ impl Staging {
 
 fn keep(part: StagePart, stage: Option<Box<dyn Stage>>) -> Outcome {
     let failed = |error: io::Error| BlobError::new(error.to_string());
-    let mut stage = stage.ok_or_else(|| BlobError::new("what came before this part is gone"))?;
+    let mut stage = stage.ok_or_else(|| BlobError::new("the earlier chunks of the snapshot were discarded"))?;
     stage.write_all(&part.bytes.read()?).map_err(failed)?;
     if part.is_last() {
         stage.finish().map(|state| (Staged::Whole(state), None)).map_err(failed)

@@ -12,17 +12,17 @@ use vsr_core::{FaultTolerance, Membership, Outsider, Replica, ReplicaId};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Members {
-    /// The newest membership that the replica is in. Empty while it is in no group.
+    /// The newest membership that this replica has adopted. Empty until the replica is in a group.
     pub now: Membership,
-    /// Whether a quorum is in that epoch: then the change that brought it is done.
+    /// Whether a quorum has entered that membership's epoch, which completes the reconfiguration.
     pub settled: bool,
-    /// Replicas that ask for admission here.
+    /// Replicas that have asked this replica to join the group.
     pub outside: Vec<ReplicaId>,
     /// The [version](crate::StateMachine::VERSION) of the state machine that each member's binary supports,
     /// if it was reported to this replica. Only the primary asks for it. The active version is in `now`.
     pub programs: Vec<(ReplicaId, u32)>,
-    /// How many more failures the group survives right now, and which voters and links are missing. `None` while this replica knows no primary with
-    /// a quorum, and after it has ended.
+    /// How many more failures the group survives right now, and which voters and links are missing. `None`
+    /// while this replica knows no primary with a quorum, and after it has stopped.
     pub fault_tolerance: Option<FaultTolerance>,
 }
 
@@ -38,7 +38,7 @@ impl Members {
     }
 }
 
-/// Follows the members of a group. It returns copies: holding one never holds up the replica.
+/// Watches the members of a group. It returns copies, so holding a value never blocks the replica.
 ///
 /// ```
 /// use vsr_actor::{Members, WatchMembers, prelude::*};
@@ -60,13 +60,14 @@ impl Members {
 pub struct WatchMembers(pub(crate) Watcher<Members>);
 
 impl WatchMembers {
-    /// The members as they are now.
+    /// Returns the current members.
     #[must_use]
     pub fn latest(&mut self) -> Members {
         self.0.latest()
     }
 
-    /// Waits for a change that was not seen through this value yet; `None` when the replica's task is gone. Cancel-safe.
+    /// Waits for a change that this watcher has not seen yet. Returns `None` once the replica's task has
+    /// exited. Cancel-safe.
     pub async fn next(&mut self) -> Option<Members> {
         self.0.next().await
     }

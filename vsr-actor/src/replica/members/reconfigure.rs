@@ -9,15 +9,16 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use vsr_core::{Change, ChangeError, HandOverError, Membership, ReplicaId};
 
-/// How long a change that was proposed waits for the quorum of the next epoch.
+/// How many heartbeat timeouts a proposed change waits for the quorum of the next epoch.
 const PATIENCE_TIMEOUTS: u32 = 20;
 
-/// How often a change is retried while answers of members are outstanding. The pauses grow to a fifth of a timeout, and add up to about four
-/// timeouts. Retries are counted instead of timed: if the machine stalls, the members have had no time to answer either.
+/// How often a change is retried while answers of members are outstanding. The pauses grow to a fifth of a
+/// timeout, and add up to about four timeouts. Retries are counted instead of timed: if the machine stalls,
+/// the members have had no time to answer either.
 const RETRIES_MAX: u32 = 25;
 
 impl<M: StateMachine> Handle<M> {
-    /// Who belongs to the group, as this replica knows it.
+    /// Returns the members of the group, as this replica knows them.
     ///
     /// ```
     /// # use vsr_actor::prelude::*;
@@ -35,15 +36,18 @@ impl<M: StateMachine> Handle<M> {
         self.members_cell().see(Members::clone)
     }
 
-    /// Follows the members.
+    /// Returns a watcher of the group's members.
     #[must_use]
     pub fn watch_members(&self) -> WatchMembers {
         WatchMembers(self.members_cell().watcher())
     }
 
-    /// Changes the members of the group, which goes on meanwhile. Only the primary can. Returns when a quorum of the next members is in the new
-    /// epoch: whoever was left out may be switched off then, and the next change is accepted. What is so already is done at once, so that a change
-    /// may be repeated whose outcome got lost. Cancel-safe: what was proposed goes on.
+    /// Changes the members of the group (a reconfiguration) while it keeps serving. Call this on the primary.
+    ///
+    /// Returns the new membership once a quorum of it has entered the new epoch. Removed replicas may then be
+    /// switched off, and the next change is accepted. A change that is already in effect succeeds
+    /// immediately, so it is safe to repeat one whose outcome is unknown. Cancel-safe: a proposed change
+    /// continues.
     ///
     /// ```
     /// # use vsr_actor::prelude::*;
@@ -60,8 +64,8 @@ impl<M: StateMachine> Handle<M> {
     /// ```
     ///
     /// # Errors
-    /// Why the change was refused, and what to do. A change that was proposed can still be [`Dropped`](ChangeError::Dropped) by a failover, or have an
-    /// [`Unknown`](ChangeError::Unknown) outcome.
+    /// Returns why the change was refused. A change that was proposed can still be
+    /// [`Dropped`](ChangeError::Dropped) by a failover, or have an [`Unknown`](ChangeError::Unknown) outcome.
     pub async fn change(&self, change: Change) -> Result<Membership, ChangeError> {
         let timeout = self.heartbeat_timeout();
         let proposed = self.propose(&change, timeout).await;
@@ -76,7 +80,7 @@ impl<M: StateMachine> Handle<M> {
             while members.now.epoch < epoch || !members.settled {
                 match watch.next().await {
                     Some(next) => members = next,
-                    // It has left itself out, and has ended: by then a quorum was there.
+                    // The replica has removed itself, and stops only after the new epoch has a quorum.
                     None if members.now.epoch >= epoch => break,
                     None => return Err(ChangeError::Unknown),
                 }
@@ -90,14 +94,15 @@ impl<M: StateMachine> Handle<M> {
         self.timers().timeout(timeout * PATIENCE_TIMEOUTS, arrived).await.unwrap_or(Err(ChangeError::Unknown))
     }
 
-    /// Some answers are true only now: who was asked a moment ago may have answered by then.
+    /// Proposes a change, and retries refusals that may be temporary, such as a member that has not answered
+    /// yet.
     async fn propose(&self, change: &Change, timeout: Duration) -> Result<Membership, ChangeError> {
         let (mut retries, mut pause) = (0..RETRIES_MAX, timeout / 200);
         self.tell(Control::Members(MembersCommand::Confirm)).await;
         loop {
             let (tell, told) = oneshot::channel();
             self.tell(Control::Members(MembersCommand::Change(change.clone(), tell))).await;
-            // A replica that has ended knows nobody who could.
+            // A stopped replica knows no primary.
             let Ok(answer) = told.await else { return Err(ChangeError::NotPrimary { primary: None }) };
             let may_pass = matches!(
                 answer,
@@ -119,8 +124,9 @@ impl<M: StateMachine> Handle<M> {
         }
     }
 
-    /// Hands the primary's role to `to`, or to whoever has most of the log. Returns when it leads, and who does. The group stands still for two
-    /// messages and a flush. Cancel-safe: once begun it goes on.
+    /// Transfers the primary's role to `to`, or with `None` to the backup replica with the longest log.
+    /// Returns the new primary once it leads. Requests pause for two message delays and one fsync.
+    /// Cancel-safe: once begun, the handover continues.
     ///
     /// ```
     /// # use vsr_actor::prelude::*;
@@ -137,7 +143,8 @@ impl<M: StateMachine> Handle<M> {
     /// ```
     ///
     /// # Errors
-    /// Why this replica keeps its role, or that it has none.
+    /// Returns an error if this replica is not the primary, no suitable successor is reachable, or the
+    /// successor does not take over within four heartbeat timeouts.
     pub async fn hand_over(&self, to: Option<ReplicaId>) -> Result<ReplicaId, HandOverError> {
         let (tell, told) = oneshot::channel();
         self.tell(Control::Members(MembersCommand::HandOver(to, tell))).await;

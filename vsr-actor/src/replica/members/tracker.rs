@@ -79,7 +79,8 @@ pub(crate) fn propose_change(
     }))
 }
 
-/// Adds the address of each replica that is added or promoted without one. Two such voters could never connect to each other.
+/// Adds the address of each replica that is added or promoted without one. Two such voters could never
+/// connect to each other.
 fn with_addresses(
     core: &Replica,
     transport: &mut dyn Transport,

@@ -1,7 +1,8 @@
 //! Checks the state of an actor whose hand-written `Snapshot` forwards to a serde value.
 //!
-//! Its type is only known from what `snapshot` returns and `restore` reads. It is checked while that is always one and the same type.
-//! Anything else is a custom encoding, which may migrate between types on its own.
+//! Its type is only known from what `snapshot` returns and `restore` reads. It is checked while that is
+//! always one and the same type. Anything else is a custom encoding, which may migrate between types on its
+//! own.
 
 use super::{Checked, TypeCheck};
 use crate::{
@@ -11,7 +12,8 @@ use crate::{
 use vsr_core::State;
 
 impl TypeCheck {
-    /// Stores the layout of a snapshot that this binary has written. `written` is the type that its `Frozen` named.
+    /// Stores the layout of a snapshot that this binary has written. `written` is the type that its `Frozen`
+    /// named.
     pub(super) fn written_by_hand(
         &self,
         state: &State,
@@ -38,7 +40,8 @@ impl TypeCheck {
         checked.save()
     }
 
-    /// Checks a state after `restore` has read it as one value of the type `read`, and before the state machine is used.
+    /// Checks a state after `restore` has read it as one value of the type `read`, and before the state
+    /// machine is used.
     pub(crate) fn check_restored(&self, state: &State, read: StoredType) -> Result<(), StorageError> {
         {
             let checked = &mut *self.lock();

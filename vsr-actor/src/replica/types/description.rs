@@ -1,4 +1,5 @@
-//! The layouts that a group's data was written with, as stored in the `types` file and in backups, and as sent to other replicas.
+//! The layouts that a group's data was written with, as stored in the `types` file and in backups, and as
+//! sent to other replicas.
 
 use crate::{StorageError, codec::Layout};
 use serde::{Deserialize, Serialize};
@@ -9,7 +10,8 @@ use std::{
 };
 use vsr_core::checksum;
 
-/// Begins format 2, followed by a checksum and MessagePack. The first byte is not UTF-8, so release `ba03735` leaves the file alone.
+/// Begins format 2, followed by a checksum and MessagePack. The first byte is not UTF-8, so release `ba03735`
+/// leaves the file alone.
 const FORMAT_2: &[u8] = b"\xfftypes 2\n";
 
 /// A type with a custom encoding has no layout.

@@ -1,10 +1,11 @@
 //! Sends the description of the types to other replicas.
 //!
-//! A replica that fetches log entries or a snapshot first asks its source for the description, and holds the request back until the answer
-//! has passed the check. The protocol repeats the request, so a lost message cannot let data through unchecked.
+//! A replica that fetches log entries or a snapshot first asks its source for the description, and holds the
+//! request back until the answer has passed the check. The protocol repeats the request, so a lost message
+//! cannot let data through unchecked.
 //!
-//! A founder may never fetch anything. A primary therefore sends its description once per view, and a replica without data accepts no
-//! entries until it has seen a description.
+//! A founder may never fetch anything. A primary therefore sends its description once per view, and a replica
+//! without data accepts no entries until it has seen a description.
 
 use super::{Description, TypeCheck};
 use crate::{ReplicaError, StateMachine, StorageError, replica::state_machine::Machine};
@@ -133,7 +134,7 @@ impl Exchange {
         match bytes.map(Description::decode) {
             Some(Ok(theirs)) => machine.check_peer(peer, theirs, !self.is_verified)?,
             Some(Err(problem)) => {
-                let what = format!("the description of the types that {peer} sent {problem}");
+                let what = format!("the type description from {peer} {problem}");
                 return Err(StorageError::new(what).for_a_person().into());
             }
             None => machine.types().warn(format!(

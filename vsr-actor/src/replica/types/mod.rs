@@ -1,8 +1,9 @@
 //! Stops a binary from reading unnamed data with types that have changed.
 //!
-//! Each replica keeps a [`Description`] of the layouts that its data was written with. It is compared with the binary's types at the start,
-//! and [travels](exchange) to replicas that fetch data, into backups, and into forced groups. Where a layout cannot be found without real
-//! values, operations and snapshots are examined before they are used, until the layout is complete.
+//! Each replica keeps a [`Description`] of the layouts that its data was written with. It is compared with
+//! the binary's types at the start, and [travels](exchange) to replicas that fetch data, into backups, and
+//! into forced groups. Where a layout cannot be found without real values, operations and snapshots are
+//! examined before they are used, until the layout is complete.
 
 mod by_hand;
 mod description;
@@ -21,7 +22,8 @@ use std::{
 };
 use vsr_core::{Entry, Origin, ReplicaId, State};
 
-/// The type check of one replica. Clones share it, because snapshots are written and restored on other threads.
+/// The type check of one replica. Clones share it, because snapshots are written and restored on other
+/// threads.
 #[derive(Clone)]
 pub(crate) struct TypeCheck(Arc<Mutex<Checked>>);
 
@@ -29,7 +31,8 @@ struct Checked {
     operation: Tracked,
     state: Tracked,
     named_since: Option<u32>,
-    /// Whether `Snapshot` is written by hand, and whether that has turned out to be more than forwarding: see [`by_hand`].
+    /// Whether `Snapshot` is written by hand, and whether that has turned out to be more than forwarding: see
+    /// [`by_hand`].
     is_by_hand: bool,
     has_custom_state: bool,
     /// The digest of the last state that passed, so that the start does not decode it twice.
@@ -56,7 +59,8 @@ impl Tracked {
         Self { name, own: own.map(|own| (own, own.layout())), stored: None, conflict: None }
     }
 
-    /// Returns the type and its layout if values must be decoded to compare it, and whether a value that fails to decode shows a change.
+    /// Returns the type and its layout if values must be decoded to compare it, and whether a value that
+    /// fails to decode shows a change.
     fn needs_values(&self) -> Option<(StoredType, Layout, bool)> {
         let (own, layout) = self.own.as_ref()?;
         let compared =
@@ -65,7 +69,8 @@ impl Tracked {
         (is_in_doubt || !layout.is_complete()).then(|| (*own, layout.clone(), is_in_doubt))
     }
 
-    /// Compares the layouts, and stores the binary's if they agree. Returns a place that could not be compared.
+    /// Compares the layouts, and stores the binary's if they agree. Returns a place that could not be
+    /// compared.
     fn reconcile(&mut self) -> Option<String> {
         let (_, own) = self.own.as_ref().filter(|_| self.conflict.is_none())?;
         let Some(stored) = &self.stored else {
@@ -120,7 +125,8 @@ impl TypeCheck {
         self.lock().persisted = Some(persisted);
     }
 
-    /// Checks the data that `stored` describes, before any of it is used. `version` is the group's, and `None` for a new replica.
+    /// Checks the data that `stored` describes, before any of it is used. `version` is the group's, and
+    /// `None` for a new replica.
     ///
     /// # Errors
     /// The types have changed.
@@ -161,7 +167,8 @@ impl TypeCheck {
         checked.save()
     }
 
-    /// Decodes `values` if the comparison needs them, and compares. Returns a place that could not be compared.
+    /// Decodes `values` if the comparison needs them, and compares. Returns a place that could not be
+    /// compared.
     fn examine(
         &self,
         which: fn(&mut Checked) -> &mut Tracked,
@@ -223,7 +230,8 @@ impl TypeCheck {
         }
     }
 
-    /// Stores the layout of a snapshot that this binary has written. `written` is the type that its `Frozen` named.
+    /// Stores the layout of a snapshot that this binary has written. `written` is the type that its `Frozen`
+    /// named.
     pub(crate) fn check_written(
         &self,
         state: &State,
@@ -247,7 +255,8 @@ impl TypeCheck {
         self.examine(|it| &mut it.state, std::iter::once_with(|| read(state, usize::MAX)))
     }
 
-    /// Checks an unnamed state against the known type. It `is_foreign` if another process may have written it.
+    /// Checks an unnamed state against the known type. It `is_foreign` if another process may have written
+    /// it.
     fn check_own_state(&self, state: &State, is_foreign: bool) -> Result<(), StorageError> {
         if self.lock().checked_state == Some(state.digest()) {
             return Ok(());
@@ -263,7 +272,8 @@ impl TypeCheck {
         Ok(())
     }
 
-    /// Compares with the description of the replica that data comes from. A replica that has no data yet `adopts` that description.
+    /// Compares with the description of the replica that data comes from. A replica that has no data yet
+    /// `adopts` that description.
     ///
     /// # Errors
     /// That replica's data would be read as something else.
@@ -298,8 +308,8 @@ impl TypeCheck {
         self.lock().description()
     }
 
-    /// Like [`check_written`](Self::check_written), and returns the description to store in a backup. It is empty for a custom or named
-    /// encoding.
+    /// Like [`check_written`](Self::check_written), and returns the description to store in a backup. It is
+    /// empty for a custom or named encoding.
     pub(crate) fn describe_backup(
         &self,
         state: &State,
@@ -369,14 +379,16 @@ fn operations(entry: &Entry, range: Range<usize>) -> impl Iterator<Item = Bytes>
 
 fn changed(why: &str) -> StorageError {
     StorageError::new(format!(
-        "the types of the state machine have changed, and stored data would be read as something else: {why}. Run a binary with the \
-         previous types. Without names, every field and variant must keep its position and type; see `StateMachine::NAMED_SINCE` for types \
-         that change. If no such value was ever stored, stop all replicas and remove the file `types` from their directories"
+        "the types of the state machine have changed, and stored data would be misread: {why}. Run a \
+         binary with the previous types. Without names, every field and variant must keep its position and \
+         type; see `StateMachine::NAMED_SINCE` for types that change. If no such value was ever stored, \
+         stop all replicas and remove the file `types` from their directories"
     ))
     .for_a_person()
 }
 
-/// Returns why the operations or the state of `M` could not be decoded again. Replies reach their callers without being decoded.
+/// Returns why the operations or the state of `M` could not be decoded again. Replies reach their callers
+/// without being decoded.
 pub(crate) fn unfit<M: StateMachine>() -> Option<String> {
     if const { M::NAMED_SINCE.is_some() } {
         M::Operation::unfit::<true>().or_else(M::unfit_state::<true>)

@@ -1,4 +1,5 @@
-//! A state in a file of its own, and groups that begin with a state. The file is a snapshot like those of a replica: whatever reads these reads it.
+//! Writes and reads backup files, and seeds a new group with a state. A backup has the format of a replica's
+//! snapshot file.
 
 use super::{
     FileLog,
@@ -25,8 +26,8 @@ use std::{
 };
 use vsr_core::{ClusterId, ProtocolPart, Record, ReplicaId, Snapshot, State};
 
-/// Writes a state that was frozen, with all that a snapshot has. Durable when it returns. Given up, without a file, when nobody holds `is_wanted` any
-/// more.
+/// Writes a frozen state to a backup file, durably. Stops and leaves no file once `is_wanted` has no strong
+/// reference.
 pub(crate) fn write_alone(
     to: &Path,
     owner: &Record,
@@ -62,29 +63,29 @@ pub(crate) fn write_alone(
     Ok(snapshot)
 }
 
-/// Reads a file like that, and checks all of it. Whose it is, and what is in it.
+/// Reads and verifies a backup file. Returns its cluster, its snapshot and the description of its types.
 pub(crate) fn read_whole(path: &Path) -> Result<(ClusterId, Snapshot, Description), StorageError> {
     read_alone(path, &std::env::temp_dir()).map(|(owner, snapshot, types)| (owner.cluster, snapshot, types))
 }
 
-/// Tells how much was written, and leaves time to others.
+/// A stage that reports its progress and throttles itself.
 struct Counted<F> {
     stage: FileStage,
     bytes: u64,
     progress: F,
     is_wanted: Weak<()>,
-    /// When it rested the last time.
+    /// The end of the last pause.
     rested: Instant,
 }
 
-/// How long a backup works before it rests as long.
+/// A backup works for this long, and then pauses for as long as it has worked.
 const SHIFT: Duration = Duration::from_millis(5);
 
-/// Whoever waits for the backup hears of it in time, however slow the disk is.
+/// The longest pause, so that the caller keeps seeing progress on a slow disk.
 const REST_MAX: Duration = Duration::from_millis(500);
 
 impl<F> Counted<F> {
-    /// A backup has time, and clients have none: half of the processor and of the disk is theirs.
+    /// Leaves half of the CPU and disk time to the clients, because a backup is not urgent.
     fn rest(&mut self) {
         let worked = self.rested.elapsed();
         if worked >= SHIFT {
@@ -95,7 +96,7 @@ impl<F> Counted<F> {
 
     fn check(&self) -> io::Result<()> {
         let is_wanted = self.is_wanted.strong_count() > 0;
-        is_wanted.then_some(()).ok_or_else(|| io::Error::other("nobody waits for this backup any more"))
+        is_wanted.then_some(()).ok_or_else(|| io::Error::other("the backup was cancelled"))
     }
 }
 
@@ -122,8 +123,9 @@ impl<F: FnMut(u64) + Send + 'static> Stage for Counted<F> {
 }
 
 impl FileLog {
-    /// Begins a group with the state that `machine` has, in this directory, which must be empty: millions of entries need not go through the log.
-    /// `replica` is the whole group; start it with the same `config`, and [let others join](crate::ReplicaBuilder::join).
+    /// Creates a new group whose initial state is that of `machine`, so that a large data set need not pass
+    /// through the log. The directory must be empty. `replica` is the only member: start it with the same
+    /// `config`, and [let other replicas join](crate::ReplicaBuilder::join).
     ///
     /// ```
     /// use vsr_actor::{Config, FileLog, ReplicaBuilder, ReplicaId, prelude::*};
@@ -142,8 +144,9 @@ impl FileLog {
     /// ```
     ///
     /// # Errors
-    /// The directory is in use, or the state cannot be written. After a failed write or an interruption, no replica starts in the
-    /// directory until the call is repeated: see [`is_interrupted`](Self::is_interrupted).
+    /// Returns an error if the directory is in use or the state cannot be written. After a failed write or an
+    /// interruption, no replica starts in the directory until the call is repeated: see
+    /// [`is_interrupted`](Self::is_interrupted).
     pub async fn seed<M: StateMachine>(
         &self,
         replica: ReplicaId,

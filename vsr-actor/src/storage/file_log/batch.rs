@@ -1,17 +1,19 @@
-//! The payload of a frame: all writes that waited when it was written. And their sum: what a log holds.
+//! Encodes and decodes the payload of a frame, which is a batch of writes, and replays batches into the
+//! contents of a log.
 
 use super::format::{FrameHeader, SnapshotName};
 use bytes::{Buf, BufMut, Bytes};
 use std::collections::VecDeque;
 use vsr_core::{DecodeError, Entry, OpNumber, Record, Write};
 
-/// What a write is made of, beside its entries. Commit-number and trim are in the header of the frame.
+/// Flags for the optional parts of a write. The commit number and the trim position are in the frame's
+/// header.
 const RECORD: u8 = 1;
 const RESET: u8 = 2;
 const SNAPSHOT: u8 = 4;
 const TRUNCATE: u8 = 8;
 
-/// One write, as it is read.
+/// A write that was read from a frame.
 #[derive(Clone, Debug)]
 pub(super) struct DecodedWrite {
     pub(super) record: Option<Record>,
@@ -21,7 +23,7 @@ pub(super) struct DecodedWrite {
     pub(super) entries: Vec<Entry>,
 }
 
-/// Adds a write to a payload.
+/// Appends a write to a payload.
 pub(super) fn put(out: &mut Vec<u8>, write: &Write) {
     let mut flags = 0;
     let mut flag = |present: bool, bit: u8| flags |= if present { bit } else { 0 };
@@ -47,7 +49,8 @@ pub(super) fn put(out: &mut Vec<u8>, write: &Write) {
     }
 }
 
-/// The writes of a payload. Its checksum was right, so an error says that two versions of this code disagree.
+/// Decodes the writes of a payload. The checksum was verified, so an error means that two versions of this
+/// code disagree.
 pub(super) fn take_all(payload: Vec<u8>) -> Result<Vec<DecodedWrite>, DecodeError> {
     let mut bytes = Bytes::from(payload);
     let mut all = Vec::new();
@@ -81,11 +84,12 @@ fn take(bytes: &mut Bytes) -> Result<DecodedWrite, DecodeError> {
     Ok(DecodedWrite { record, reset: flags & RESET != 0, snapshot, truncate_above, entries })
 }
 
-/// What the frames of a log add up to. Nothing is taken off at the front: an older snapshot may need it.
+/// The result of replaying the frames of a log. Trimmed entries are kept, because the older snapshot may need
+/// them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Contents {
     pub(super) record: Option<Record>,
-    /// The frame that the record is from.
+    /// The number of the frame that contained the record.
     pub(super) record_sequence: u64,
     pub(super) snapshot: SnapshotName,
     pub(super) entries: VecDeque<Entry>,
@@ -94,7 +98,7 @@ pub(super) struct Contents {
 }
 
 impl Contents {
-    /// Adds a frame.
+    /// Replays one frame.
     pub(super) fn apply(&mut self, header: &FrameHeader, writes: Vec<DecodedWrite>) {
         for write in writes {
             if write.reset {
@@ -104,7 +108,7 @@ impl Contents {
                 self.record = Some(record);
                 self.record_sequence = header.sequence;
             }
-            // What ends before the snapshot would leave a gap behind it.
+            // Entries that end before the snapshot would leave a gap.
             let ends_before = |snapshot| self.entries.back().is_some_and(|entry| entry.last() < snapshot);
             if write.snapshot.is_some_and(ends_before) {
                 self.entries.clear();

@@ -2,17 +2,19 @@
 
 use std::time::Duration;
 
-/// What it means that a write is done. The record of which views a replica has promised is always flushed.
+/// When a [`FileLog`](crate::FileLog) calls fsync, and so which crashes a completed write survives. The
+/// record (the replica's identity and view numbers) is always fsynced.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Durability {
-    /// It survives the machine: it was flushed to the disk. What waits at the same time shares one flush.
+    /// A write completes after its fsync, so it survives a crash of the machine. Concurrent writes share one
+    /// fsync.
     #[default]
     Sync,
-    /// The write survives a crash of the process: the operating system has it, and it is flushed within this
-    /// interval. After a crash of its machine, a replica treats its log as lost and recovers it from the
-    /// others. If no majority is left with a log, the group stops, and writes that had not reached every disk
+    /// A write completes once the operating system has it, and is fsynced within this interval. It survives a
+    /// crash of the process. After a crash of its machine, a replica treats its log as lost and recovers it
+    /// from the others. If no majority has a log, the group stops, and writes that had not reached every disk
     /// may be lost.
     Interval(Duration),
-    /// As [`Interval`](Self::Interval), but the operating system flushes when it likes.
+    /// Like [`Interval`](Self::Interval), but the operating system decides when the data reaches the disk.
     None,
 }

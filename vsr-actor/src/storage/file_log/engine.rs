@@ -1,5 +1,18 @@
-//! What is done with a write, step by step: snapshot, frame, flush, record, and only then what nobody needs any more is given up. It
-//! does not know which thread it runs on, so that a test can take every step.
+//! Makes a batch of writes durable: writes its snapshots and its frame, fsyncs, writes the record, and only
+//! then removes obsolete files. The engine is synchronous, so that tests can crash it at every step.
+//!
+//! The steps that must reach the disk in order:
+//!
+//! - A snapshot's stage gets the protocol's part and the header, is fsynced and renamed, and the directory is
+//!   fsynced. Then the frame that names the snapshot is written, and all but the two newest snapshots are
+//!   removed.
+//! - A frame is fsynced with `Durability::Sync`, if it contains a record, or if it is the first of its
+//!   segment. In the last two cases both copies of the record are then written, each followed by an fsync.
+//! - A background thread prepares the next segment. It removes the obsolete segments, oldest first, and
+//!   reuses the last of them. It writes zeros and the header, fsyncs, and only then gives the file its name.
+//!   The directory is fsynced after each removal and rename.
+//! - A log that replaces a lost one starts in a new segment. The old files are removed after its first frame
+//!   is fsynced.
 
 use super::{
     Durability, batch,
@@ -20,27 +33,28 @@ use std::{
 };
 use vsr_core::{Entry, OpNumber, Record, Write};
 
-/// How a directory is used.
+/// The settings of an open directory.
 #[derive(Clone, Debug)]
 pub(super) struct Options {
     pub(super) durability: Durability,
     pub(super) segment_bytes: u64,
-    /// Whether a thread prepares the next segment while this one is used.
+    /// Whether a background thread prepares the next segment while the current one is in use.
     pub(super) prepare_ahead: bool,
-    /// Names this boot of the machine.
+    /// The boot id of the machine.
     pub(super) boot: Option<String>,
 }
 
 /// Why a batch was not written.
 #[derive(Debug)]
 pub(super) enum Fault {
-    /// Something was missing that may be there later. The same batch must be tried again: it goes on where it ended.
+    /// A resource is temporarily unavailable. The caller must retry the same batch, which resumes at the
+    /// failed step.
     Lack(StorageError),
-    /// Nobody knows what is on the disk now (rule F6).
+    /// The contents of the disk are now unknown (rule F6).
     Failed(StorageError),
 }
 
-/// A flush of the log, for whoever counts.
+/// One fsync of the log, for the metrics.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Flush {
     pub(super) bytes: u64,
@@ -52,43 +66,44 @@ pub(super) struct Engine {
     pub(super) files: Arc<dyn Files>,
     pub(super) options: Options,
     pub(super) record_file: RecordFile,
-    /// The record that is durable. None in a directory that was never used.
+    /// The durable record. `None` in a directory that was never used.
     pub(super) record: Option<Record>,
-    /// Segments before this one count for nothing: given up, or not to be trusted.
+    /// Segments before this one are ignored, because they are obsolete or not trusted.
     pub(super) log_from: u64,
     pub(super) journal: Journal,
     pub(super) snapshots: Snapshots,
     /// The number of the last frame, or of the last record that was written without one.
     pub(super) sequence: u64,
-    /// What holds after the last frame.
+    /// The summary in the last frame.
     pub(super) now: FrameSummary,
     /// The number of the next segment that is prepared.
     pub(super) next_number: u64,
-    /// Segments to be given up when the next one is prepared.
+    /// Obsolete segments, which are removed when the next one is prepared.
     pub(super) retired: Vec<String>,
-    /// Whether there are files that the first frame of a new log makes useless.
+    /// Whether there are files that the first frame of a new log makes obsolete.
     pub(super) stale: bool,
     pub(super) ahead: NextSegment,
-    /// Whether the last frame, or the next one, is the first of its segment, and the record does not say so yet.
+    /// Whether the last or next frame is the first of its segment, and the record file does not have its
+    /// number yet.
     pub(super) begins: bool,
-    /// Whether the frame of a batch is written, but not all that belongs to it was done.
+    /// Whether the frame of the current batch is written, and later steps remain.
     pub(super) begun: bool,
-    /// Bytes that were written and not flushed.
+    /// The number of bytes written since the last fsync.
     pub(super) unflushed: u64,
-    /// The last frame that is known to be flushed.
+    /// The last frame that is known to be fsynced.
     pub(super) flushed: u64,
-    /// Whether a flush of what comes behind it has failed: the operating system may take that for written.
+    /// Whether an fsync of later frames has failed. The operating system may then consider their pages clean.
     pub(super) is_doubtful: bool,
-    /// Since they were last taken.
+    /// The fsyncs that have not been reported yet.
     pub(super) flushes: Vec<Flush>,
 }
 
-/// Where frames go.
+/// Where frames are written.
 #[derive(Debug)]
 pub(super) enum Journal {
-    /// Nowhere, yet.
+    /// No segment is open yet.
     None {
-        /// The log was lost: until one takes its place there is nothing to write to it.
+        /// The log was lost. Only records are written until a write with `reset` starts a new log.
         lost: bool,
     },
     Open(Tail),
@@ -99,17 +114,17 @@ pub(super) enum Journal {
 pub(super) struct Tail {
     pub(super) segment: Segment,
     pub(super) offset: u64,
-    /// What is behind this may not be flushed.
+    /// The bytes from this offset on may not be fsynced.
     pub(super) flushed: u64,
-    /// The highest op of an entry in it.
+    /// The highest op in the segment.
     pub(super) op: OpNumber,
     /// Checksum of the last frame's header.
     pub(super) chain: u64,
-    /// The segments before, the oldest first, with the highest op in each.
+    /// The earlier segments, oldest first, each with its highest op.
     pub(super) older: VecDeque<(u64, OpNumber)>,
 }
 
-/// What every frame says.
+/// The values that every frame header repeats.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct FrameSummary {
     pub(super) commit: OpNumber,
@@ -139,7 +154,7 @@ pub(super) enum NextSegment {
 }
 
 impl NextSegment {
-    /// Waits for it, if it is under way.
+    /// Takes the segment, and waits for it if it is being prepared.
     fn take(&mut self) -> Option<io::Result<Segment>> {
         match mem::replace(self, Self::None) {
             Self::None => None,
@@ -151,7 +166,7 @@ impl NextSegment {
     }
 }
 
-/// Nobody writes to the directory any more when this is dropped.
+/// Waits for the background thread, so that nothing writes to the directory afterwards.
 impl Drop for Engine {
     fn drop(&mut self) {
         drop(self.ahead.take());
@@ -159,16 +174,16 @@ impl Drop for Engine {
 }
 
 impl Engine {
-    /// Makes writes durable as one: all of them, or nothing.
+    /// Makes a batch of writes durable atomically.
     pub(super) fn write(&mut self, batch: &[Write]) -> Result<(), Fault> {
         let record = self.next_record(batch)?;
         let Some(known) = record.as_ref().or(self.record.as_ref()) else {
-            let what = "the first write of a storage must hold the record of whose it is";
+            let what = "the first write to a storage must contain the replica's record";
             return Err(Fault::Failed(StorageError::new(what)));
         };
         let identity = Identity::of(known);
         if matches!(self.journal, Journal::None { lost: true }) && !batch.iter().any(|write| write.reset) {
-            // A replica without a log has only promises.
+            // A replica without a log stores only its record.
             return record.map_or(Ok(()), |record| {
                 self.sequence += 1;
                 self.keep_record(record)
@@ -181,7 +196,8 @@ impl Engine {
         if record.is_some() || self.begins || self.options.durability == Durability::Sync {
             self.flush()?;
         }
-        // With the number of a segment's first frame beside the record, no segment can go without being missed.
+        // The record file stores the number of each segment's first frame, so that a missing segment is
+        // detected.
         if let Some(record) = record.or_else(|| self.record.clone().filter(|_| self.begins)) {
             self.keep_record(record)?;
         }
@@ -198,7 +214,7 @@ impl Engine {
             sum.add(write);
             if let Some(snapshot) = &write.snapshot {
                 let put = self.snapshots.put(snapshot, &identity);
-                put.map_err(|error| self.fault("keep a snapshot in", "", error))?;
+                put.map_err(|error| self.fault("write a snapshot in", "", error))?;
             }
         }
         let mut payload = Vec::new();
@@ -207,7 +223,7 @@ impl Engine {
         self.append(&payload, sum, batch)
     }
 
-    /// The last record of a batch. It may only grow (rule F4).
+    /// Returns the last record of a batch, and checks that no record goes backwards (rule F4).
     fn next_record(&self, batch: &[Write]) -> Result<Option<Record>, Fault> {
         let mut last = self.record.as_ref();
         for next in batch.iter().filter_map(|write| write.record.as_ref()) {
@@ -219,7 +235,7 @@ impl Engine {
             });
             if !grows {
                 let what =
-                    format!("the record may not fall back from {last:?} to {next:?}: please report it");
+                    format!("the record must not go back from {last:?} to {next:?}: please report this bug");
                 return Err(Fault::Failed(StorageError::new(what)));
             }
             last = Some(next);
@@ -227,7 +243,7 @@ impl Engine {
         Ok(batch.iter().rev().find_map(|write| write.record.as_deref().cloned()))
     }
 
-    /// Sees to it that a frame of so many bytes fits at the end of the log.
+    /// Opens a new segment if a frame of this size does not fit into the current one.
     fn make_room(&mut self, bytes: usize, identity: Identity) -> Result<(), Fault> {
         if let Journal::Open(tail) = &self.journal
             && tail.offset + bytes as u64 <= tail.segment.bytes
@@ -252,7 +268,7 @@ impl Engine {
                 .spawn(move || plan.prepare(&*files))
             {
                 Ok(thread) => NextSegment::UnderWay(thread),
-                // Then it is prepared when it is needed.
+                // Without a thread, the segment is prepared when it is needed.
                 Err(_) => NextSegment::None,
             };
         }
@@ -288,12 +304,12 @@ impl Engine {
         self.fault("prepare a segment in", "", error)
     }
 
-    /// The next segment, and what may be given up for it.
+    /// Plans the next segment, and decides which segments are obsolete.
     fn plan(&mut self, identity: Identity) -> SegmentPlan {
-        // What follows the older of two snapshots stays: the newer one may turn out to be damaged.
+        // The log after the older snapshot is kept, because the newer one may turn out to be damaged.
         let keep = self.now.trim.min(self.snapshots.older());
         if let Journal::Open(tail) = &mut self.journal {
-            // The log's last frame is in the segment before as long as there is none in this one.
+            // The previous segment holds the log's last frame while this one is empty.
             let end = usize::from(tail.offset == SECTOR as u64);
             while tail.older.len() > end
                 && let Some((number, _)) = tail.older.front().filter(|(_, op)| *op <= keep)
@@ -325,7 +341,7 @@ impl Engine {
             return Err(self.fault("write", &name, error));
         }
         if batch.iter().any(|write| write.reset) {
-            // What was there before is void.
+            // A reset makes the older segments obsolete.
             tail.older.iter_mut().for_each(|(_, op)| *op = OpNumber(0));
         }
         let ops = batch.iter().flat_map(|write| &write.entries).map(Entry::last);
@@ -338,7 +354,7 @@ impl Engine {
         Ok(())
     }
 
-    /// What was written is durable.
+    /// Fsyncs the frames that were written.
     pub(super) fn flush(&mut self) -> Result<(), Fault> {
         let Journal::Open(tail) = &mut self.journal else { return Ok(()) };
         if self.unflushed == 0 {
@@ -349,11 +365,12 @@ impl Engine {
         if let Err(error) = again.and_then(|()| tail.segment.file.sync()) {
             let name = names::segment(tail.segment.number);
             self.is_doubtful = true;
-            let fault = self.fault("flush", &name, error);
+            let fault = self.fault("fsync", &name, error);
             if let (Fault::Failed(_), Some(record)) = (&fault, self.record.clone())
                 && self.options.durability != Durability::Sync
             {
-                // Earlier frames were reported. With their number beside the record they are missed if they cannot be read any more.
+                // Earlier frames were reported as complete. Storing their number in the record file reveals
+                // their loss at the next start.
                 let _ = self.keep_record(record);
             }
             return Err(fault);
@@ -365,7 +382,7 @@ impl Engine {
         Ok(())
     }
 
-    /// The record where it is found when the log is not.
+    /// Writes the record to its own file, which survives the loss of the log.
     fn keep_record(&mut self, record: Record) -> Result<(), Fault> {
         let slot = Slot { sequence: self.sequence, log_from: self.log_from, record };
         let kept = self.record_file.write(&*self.files, &slot);
@@ -374,7 +391,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Removes what the frame that is flushed now has replaced.
+    /// Removes the files that the last frame has made obsolete.
     fn give_up(&mut self) -> Result<(), Fault> {
         let mut remove = || -> io::Result<()> {
             if let (true, Journal::Open(tail)) = (self.stale, &self.journal) {
@@ -392,7 +409,7 @@ impl Engine {
         remove().map_err(|error| self.fault("remove old files from", "", error))
     }
 
-    /// A clean end: all is flushed.
+    /// Fsyncs everything, and records a clean shutdown.
     pub(super) fn close(&mut self) -> Result<(), StorageError> {
         self.flush().map_err(|(Fault::Lack(error) | Fault::Failed(error))| error)?;
         drop(self.ahead.take());
@@ -400,7 +417,7 @@ impl Engine {
             return Ok(());
         }
         let marked = marker::clear(&*self.files, self.options.boot.as_deref());
-        marked.map_err(|error| failed(&*self.files, "mark a clean end in", "", error))
+        marked.map_err(|error| failed(&*self.files, "record a clean shutdown in", "", error))
     }
 
     fn fault(&self, what: &str, name: &str, error: io::Error) -> Fault {
@@ -411,19 +428,21 @@ impl Engine {
 }
 
 impl Tail {
-    /// The first segment that counts; 0 as long as none was given up. The record names it where a flush of names has failed, or may have:
-    /// one that was given up before could be there again after a crash, and the one behind it not.
+    /// Returns the first segment in use, or 0 if none was removed yet. The record file stores it if an fsync
+    /// of the directory may have failed: after a crash, a removed segment could reappear without its
+    /// successor.
     pub(super) fn first(&self) -> u64 {
         let first = self.older.front().map_or(self.segment.number, |(number, _)| *number);
         if first > 1 { first } else { 0 }
     }
 
-    /// After a flush that failed the operating system may take for written what is not, and flush nothing the next time.
+    /// Rewrites the frames since the last successful fsync. After a failed one, the operating system may
+    /// consider their pages clean, and the next fsync would write nothing.
     fn write_again(&self) -> io::Result<()> {
         let mut frames = vec![0; (self.offset - self.flushed) as usize];
         self.segment.file.read_at(self.flushed, &mut frames)?;
         if last_of(&frames) != Some(self.chain) {
-            return Err(io::Error::other("what was written before cannot be read any more"));
+            return Err(io::Error::other("an earlier fsync failed, and its data cannot be read back"));
         }
         self.segment.file.write_at(self.flushed, &frames)
     }

@@ -1,4 +1,5 @@
-//! What the engine asks of a directory: so little that a test can put one in its place that remembers what was flushed.
+//! The file operations that the engine uses. Tests replace them with a directory in memory that tracks what
+//! was fsynced.
 
 use super::names::is_own_file;
 use crate::{StorageError, util::random::entropy};
@@ -9,57 +10,69 @@ use std::{
     thread,
 };
 
-/// A directory. Names are those of its files; it has no others below it that matter.
+/// A directory, without its subdirectories.
 pub(super) trait Files: fmt::Debug + Send + Sync {
-    /// The names of the files in it that belong to the log.
+    /// Returns the names of the files that belong to the log.
     fn list(&self) -> io::Result<Vec<String>>;
-    /// A file that is there.
+    /// Opens an existing file.
     fn open(&self, name: &str) -> io::Result<Arc<dyn DataFile>>;
-    /// An empty file, in the place of what has that name.
+    /// Creates an empty file, replacing any file of that name.
     fn create(&self, name: &str) -> io::Result<Arc<dyn DataFile>>;
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
     fn remove(&self, name: &str) -> io::Result<()>;
-    /// Names survive the machine: what was created, renamed and removed before.
+    /// Fsyncs the directory, which makes earlier creations, renames and removals durable.
     fn sync_names(&self) -> io::Result<()>;
-    /// A name as people look for it.
+    /// Returns the path of a file, for messages.
     fn path(&self, name: &str) -> String;
 }
 
-/// An open file. If it has no name any more when it is dropped its contents go: nobody else may have opened it.
+/// An open file. Dropping it frees the contents of a removed file, so it must not be opened a second time.
 pub(super) trait DataFile: fmt::Debug + Send + Sync {
     fn len(&self) -> io::Result<u64>;
     /// Fills `buffer`.
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()>;
-    /// Writes all of it.
+    /// Writes all of `bytes`.
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
-    /// The contents survive the machine.
+    /// Fsyncs the contents.
     fn sync(&self) -> io::Result<()>;
 }
 
-/// An error of a file, with what could not be done to it.
+/// Returns the error for a failed operation on a file. `what` completes "cannot …".
 pub(super) fn failed(files: &dyn Files, what: &str, name: &str, error: io::Error) -> StorageError {
     failed_at(&files.path(name), what, error)
 }
 
-/// The same, by its path.
+/// Like [`failed`], for any path.
 pub(super) fn failed_at(path: &dyn fmt::Display, what: &str, error: io::Error) -> StorageError {
-    use io::ErrorKind::{IsADirectory, NotADirectory, PermissionDenied, ReadOnlyFilesystem};
-    // Who may do what, and what lies where, does not change by itself.
+    use io::ErrorKind::{
+        IsADirectory, NotADirectory, PermissionDenied, QuotaExceeded, ReadOnlyFilesystem, StorageFull,
+    };
+    const EIO: i32 = 5;
+    let advice = match error.kind() {
+        IsADirectory | NotADirectory => " (check the path)",
+        PermissionDenied => " (check the owner and permissions)",
+        ReadOnlyFilesystem => " (check how the volume is mounted)",
+        QuotaExceeded | StorageFull => " (free some disk space)",
+        _ if cfg!(unix) && error.raw_os_error() == Some(EIO) => " (check the disk)",
+        _ => "",
+    };
+    // Wrong permissions and file types persist until an operator fixes them.
     let lasts = [IsADirectory, NotADirectory, PermissionDenied, ReadOnlyFilesystem].contains(&error.kind());
-    let failed = StorageError::caused_by(format!("cannot {what} {path}"), error);
+    let failed = StorageError::caused_by(format!("cannot {what} {path}{advice}"), error);
     if lasts { failed.for_a_person() } else { failed }
 }
 
-/// Whether something was missing that may be there later: room, descriptors, memory. It says nothing of the data; any other error may.
+/// Returns whether the error is a temporary shortage of space, descriptors or memory. Any other error may
+/// mean that data is lost.
 pub(super) fn is_lack(error: &io::Error) -> bool {
     use io::ErrorKind::{Interrupted, OutOfMemory, QuotaExceeded, ResourceBusy, StorageFull, WouldBlock};
-    /// No descriptors are left to the machine, or to the process: `ENFILE` and `EMFILE` on every Unix, `ERROR_TOO_MANY_OPEN_FILES`.
+    /// `ENFILE` and `EMFILE` on every Unix, and `ERROR_TOO_MANY_OPEN_FILES` on Windows.
     const TOO_MANY_FILES: &[i32] = if cfg!(windows) { &[4] } else { &[23, 24] };
     let kinds = [Interrupted, OutOfMemory, QuotaExceeded, ResourceBusy, StorageFull, WouldBlock];
     kinds.contains(&error.kind()) || error.raw_os_error().is_some_and(|it| TOO_MANY_FILES.contains(&it))
 }
 
-/// One of the file system.
+/// A directory of the file system.
 #[derive(Debug)]
 pub(super) struct Directory(pub(super) PathBuf);
 
@@ -83,7 +96,8 @@ impl Directory {
         Ok(())
     }
 
-    /// Takes access to the log's files from users outside their owner and group. Earlier releases created them with the umask.
+    /// Takes access to the log's files from users outside their owner and group. Earlier releases created
+    /// them with the umask.
     #[cfg(unix)]
     pub(super) fn hide_from_others(&self) {
         use std::os::unix::fs::PermissionsExt as _;
@@ -109,7 +123,7 @@ impl Files for Directory {
     fn list(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         for entry in fs::read_dir(&self.0)? {
-            // No file of ours has a name that is not Unicode.
+            // All files of the log have Unicode names.
             names.extend(entry?.file_name().into_string().ok().filter(|name| is_own_file(name)));
         }
         Ok(names)
@@ -132,7 +146,7 @@ impl Files for Directory {
     }
 
     fn sync_names(&self) -> io::Result<()> {
-        // Elsewhere a directory cannot be opened, and names are the file system's own business.
+        // Other systems cannot open a directory for an fsync.
         if cfg!(unix) { fs::File::open(&self.0)?.sync_all() } else { Ok(()) }
     }
 
@@ -215,13 +229,15 @@ pub(super) fn unnamed_file(directory: &Path) -> io::Result<fs::File> {
     Ok(file)
 }
 
-/// So much of a removed file is freed at a time. The file system took half a second to free 1 GiB at once, and flushes waited for it.
+/// The bytes of a removed file that are freed at a time. Freeing 1 GiB at once took half a second, and
+/// blocked fsyncs.
 const FREED_AT_ONCE: u64 = 1 << 20;
 
 #[derive(Debug)]
 struct OpenFile {
     file: fs::File,
-    /// It had a name when it was opened. Some file systems count no names; there a file must not be taken for one that was removed.
+    /// Whether the file had a link when it was opened. Some file systems always report no links, which must
+    /// not be mistaken for a removal.
     had_name: bool,
 }
 
@@ -231,7 +247,7 @@ impl OpenFile {
         Ok(Self { file, had_name })
     }
 
-    /// Whether its contents are to go little by little: a large file that was removed.
+    /// Returns whether this is a large removed file, which is freed gradually.
     fn is_to_be_freed(&self) -> bool {
         let is_removed = |file: fs::Metadata| file.len() > FREED_AT_ONCE && has_no_name(&file);
         self.had_name && self.file.metadata().is_ok_and(is_removed)
@@ -281,21 +297,20 @@ impl DataFile for OpenFile {
     }
 }
 
-/// A file system takes half a second to free a GiB, and flushes nothing else for much of it. So a large file goes little by little, and
-/// whoever has dropped it last goes on.
+/// Frees a large removed file gradually on a background thread, because freeing it at once blocks fsyncs.
 impl Drop for OpenFile {
     fn drop(&mut self) {
         if self.is_to_be_freed()
             && let Ok(file) = self.file.try_clone()
         {
-            // Without a thread it goes all at once.
+            // Without a thread, the file is freed at once.
             let _ = thread::Builder::new().name("vsr-free".into()).spawn(move || free(&file));
         }
     }
 }
 
-/// Removes a file of any size without a delay for others: their flushes wait while a file system frees a large file at once, so this one goes little by
-/// little, on a thread of its own.
+/// Removes a file without delaying the fsyncs of other files. A file system blocks them while it frees a
+/// large file at once, so on Unix a background thread frees the file 1 MiB at a time.
 ///
 /// ```
 /// let path = std::env::temp_dir().join(format!("vsr-doc-large-{}", std::process::id()));
@@ -306,9 +321,9 @@ impl Drop for OpenFile {
 /// ```
 ///
 /// # Errors
-/// It is not there, or may not be removed.
+/// Returns an error if the file does not exist, or cannot be opened for writing or removed.
 pub fn remove_large_file(path: impl AsRef<Path>) -> io::Result<()> {
-    // Its room is given back when this is dropped.
+    // Dropping this frees the space.
     let _last = OpenFile::new(fs::File::options().write(true).open(&path)?)?;
     fs::remove_file(path)
 }
@@ -318,7 +333,7 @@ fn has_no_name(file: &fs::Metadata) -> bool {
     std::os::unix::fs::MetadataExt::nlink(file) == 0
 }
 
-/// Elsewhere a file keeps its name as long as it is open.
+/// On other systems a file keeps its name while it is open.
 #[cfg(not(unix))]
 fn has_no_name(_: &fs::Metadata) -> bool {
     false
@@ -362,14 +377,14 @@ mod tests {
         assert!(!removed.is_to_be_freed());
         fs::remove_file(&path).expect("it is there");
         assert!(removed.is_to_be_freed());
-        // Opened by its number, it has had no name from the beginning, like every file of such a file system.
+        // Opened through its descriptor, the file never had a link, like every file of such a file system.
         let nameless = options().open(format!("/proc/self/fd/{number}")).expect("it is open");
         assert!(!OpenFile::new(nameless).expect("it has metadata").is_to_be_freed());
     }
 }
 
-/// Returns `Ok(false)` if the file is already gone: an earlier attempt removed it, or its last user dropped it
-/// after the directory was listed.
+/// Returns `Ok(false)` if the file is already gone: an earlier attempt removed it, or its last user dropped
+/// it after the directory was listed.
 pub(super) fn ignore_not_found(result: io::Result<()>) -> io::Result<bool> {
     match result {
         Ok(()) => Ok(true),

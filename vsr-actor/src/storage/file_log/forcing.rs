@@ -1,4 +1,4 @@
-//! Creates a group of one from what a replica has left, or from a copy (rule R10).
+//! Creates a single-replica group from the directory of a surviving replica, or from a backup (rule R10).
 
 use super::{
     FileLog, Inspection,
@@ -19,16 +19,19 @@ use std::{fs, path::Path, sync::Arc};
 use vsr_core::{ClusterId, Record, ReplicaId};
 
 impl FileLog {
-    /// Makes the replica of this directory a group of one, after the majority of its group is lost. The replica must be stopped, and
-    /// `machine` is as for its start. Returns the record of the new group; start the replica as before.
+    /// Turns the replica in this directory into a group of one, after a majority of its group is permanently
+    /// lost. The replica must be stopped, and `machine` is the initial state, as for a start. Returns the
+    /// record of the new group. Then start the replica as usual.
     ///
-    /// Operations that only other replicas had are lost, and so are all sessions: clients get an unknown outcome for their last requests.
-    /// The new group starts a history that names the old group as its predecessor, so old members that return stop as removed.
-    /// **Never call this while a majority may be alive**; [`probe`](crate::probe()) helps to check. Force only one replica: two are rivals,
-    /// which both serve until they meet, and an operator must stop one. The old files are moved to a new subdirectory `before-e…`; files
-    /// that do not belong to the log stay in place.
+    /// Operations that only other replicas had are lost, and so are all sessions: clients get an unknown
+    /// outcome for their last requests. The new group records the old one as its predecessor, so old members
+    /// that return stop as removed. **Never call this while a majority may be alive**;
+    /// [`probe`](crate::probe()) helps to check. Force only one replica: two forced replicas form separate
+    /// groups that both serve, and an operator must stop one. The old files are moved to a new subdirectory
+    /// `before-e…`; files that do not belong to the log stay in place.
     ///
-    /// The change is atomic. If an earlier call was [interrupted](Self::is_interrupted) after its commit point, this call completes it.
+    /// The change is atomic. If an earlier call was [interrupted](Self::is_interrupted) after its commit
+    /// point, this call completes it.
     ///
     /// ```
     /// use vsr_actor::{FileLog, ReplicaBuilder, ReplicaId, prelude::*};
@@ -50,7 +53,8 @@ impl FileLog {
     /// ```
     ///
     /// # Errors
-    /// The replica runs, nothing can be read, or the state machine fails. Then the directory is as it was.
+    /// Returns an error if the replica is running, the directory has no readable data, or the state machine
+    /// fails. The directory is then unchanged.
     pub async fn force<M: StateMachine>(&self, machine: M) -> Result<Record, ReplicaError> {
         let lock = lock::take(&self.directory)?;
         if replacement::is_pending(&self.directory) {
@@ -71,9 +75,12 @@ impl FileLog {
         }
     }
 
-    /// Makes a group of one in this directory, which must be empty, of a copy: `from` is a snapshot out of another replica's directory, or a copy
-    /// of that directory. The new group belongs to `cluster`, which must not be the one that the copy is of: that may be alive, and is not
-    /// touched. `from` is only read; a snapshot or backup may also come from a pipe.
+    /// Restores a backup into this directory, which must be empty, as a new group of one. `from` is a backup,
+    /// a snapshot file of another replica, or a copy of a replica's directory. It is only read, and a backup
+    /// or snapshot may also come from a pipe.
+    ///
+    /// The new group belongs to `cluster`, which must differ from the cluster of `from`, because the original
+    /// group may still be running. That group is not affected.
     ///
     /// ```
     /// # use vsr_actor::{FileLog, ReplicaError, ReplicaId, vsr_core::ClusterId};
@@ -85,8 +92,9 @@ impl FileLog {
     /// ```
     ///
     /// # Errors
-    /// The copy cannot be read, the directory is in use, the cluster is the same, or the state cannot be written. After a failed write
-    /// or an interruption, no replica starts in the directory until the call is repeated.
+    /// Returns an error if `from` cannot be read, the directory is in use, the cluster is the same, or the
+    /// state cannot be written. After a failed write or an interruption, no replica starts in the directory
+    /// until the call is repeated.
     pub async fn force_from<M: StateMachine>(
         &self,
         from: impl AsRef<Path>,
@@ -97,7 +105,8 @@ impl FileLog {
         self.force_from_with(from, replica, |_| cluster, machine).await
     }
 
-    /// Like [`force_from`](Self::force_from), but `cluster` computes the new cluster id from that of the copy. The copy is read only once.
+    /// Like [`force_from`](Self::force_from), but `cluster` computes the new cluster id from that of the
+    /// copy. The copy is read only once.
     ///
     /// ```
     /// # use vsr_actor::{FileLog, ReplicaError, ReplicaId, vsr_core::ClusterId};
@@ -110,7 +119,7 @@ impl FileLog {
     /// ```
     ///
     /// # Errors
-    /// As [`force_from`](Self::force_from).
+    /// The same as for [`force_from`](Self::force_from).
     pub async fn force_from_with<M: StateMachine>(
         &self,
         from: impl AsRef<Path>,
@@ -132,7 +141,8 @@ impl FileLog {
             let cluster = cluster(source.remains.record().cluster);
             if source.remains.record().cluster == cluster {
                 let what = format!(
-                    "{} is of {cluster}: a copy must be of another cluster, for its original may be alive",
+                    "cannot restore {} into its own {cluster}, because the original group may still be \
+                     running: choose another cluster id",
                     from.display()
                 );
                 return Err(StorageError::new(what).for_a_person().into());
@@ -142,10 +152,11 @@ impl FileLog {
         self.create_group(read, replica, machine).await
     }
 
-    /// Returns whether a [`force`](Self::force), [`force_from`](Self::force_from) or [`seed`](Self::seed) has left work undone.
+    /// Returns whether a [`force`](Self::force), [`force_from`](Self::force_from) or [`seed`](Self::seed) has
+    /// left work undone.
     ///
-    /// If there is a [`record`](Self::record), the new group is complete, and the next start or `force` moves its files into place.
-    /// Otherwise no replica starts in the directory until the call is repeated.
+    /// If there is a [`record`](Self::record), the new group is complete, and the next start or `force` moves
+    /// its files into place. Otherwise no replica starts in the directory until the call is repeated.
     ///
     /// ```
     /// assert!(!vsr_actor::FileLog::new("no/such/directory").is_interrupted());
@@ -182,10 +193,10 @@ impl FileLog {
 
     fn begin_in_empty_directory(&self) -> Result<Replacement, StorageError> {
         let (directory, shown) = (Arc::new(Directory(self.directory.clone())), self.directory.display());
-        directory.create_durably().map_err(|error| failed_at(&shown, "make the directory", error))?;
+        directory.create_durably().map_err(|error| failed_at(&shown, "create the directory", error))?;
         let lock = lock::take(&self.directory)?;
         let in_use = || {
-            let what = format!("{shown} is in use already: a new group needs an empty directory");
+            let what = format!("{shown} is already in use: give the new group an empty directory");
             StorageError::new(what).for_a_person()
         };
         if self.record()?.is_some() {
@@ -194,7 +205,8 @@ impl FileLog {
         // The mark precedes the opening, which writes files and takes long enough to be interrupted.
         let was_interrupted = self.is_interrupted();
         let replacement = Replacement::begin(&self.directory, lock)?;
-        // Opening refuses a log whose record is missing, so only leftovers of a first start are removed below.
+        // Opening refuses a log whose record is missing, so only leftovers of a first start are removed
+        // below.
         let opened = opening::open(directory.clone(), self.options());
         if let Err(error) = opened.and_then(|it| it.restored.record.map_or(Ok(()), |_| Err(in_use()))) {
             if !was_interrupted {

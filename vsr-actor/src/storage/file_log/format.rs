@@ -1,4 +1,5 @@
-//! The bytes: sectors, headers, checksums. docs/storage.md has the tables; a change of any of it is a new [`VERSION`].
+//! The on-disk format: sectors, headers and checksums. docs/storage.md specifies it. Any change needs a new
+//! [`VERSION`].
 
 use crate::StorageError;
 use bytes::{Buf, BufMut};
@@ -17,15 +18,16 @@ pub(super) const FIRST_EPOCH_VERSION: u32 = 2;
 /// The version for a later epoch of a group without a history id.
 const LATER_EPOCH_VERSION: u32 = 3;
 
-/// What a disk writes whole or not at all. Frames begin at sectors.
+/// The unit that a disk writes atomically. Frames start at sector boundaries.
 pub(super) const SECTOR: usize = 512;
 
-/// What a sector of a frame holds behind its stamp.
+/// The bytes of a frame's sector after its stamp.
 pub(super) const SECTOR_DATA: usize = SECTOR - STAMP;
 
 const STAMP: usize = 4;
 
-/// The highest number of a frame or a segment that is read. Both count up from 1, so no log gets this far, and counting on cannot overflow.
+/// The highest number of a frame or a segment that is read. Both count up from 1, so no log gets this far,
+/// and counting on cannot overflow.
 const COUNTER_MAX: u64 = u64::MAX / 2;
 
 /// Refuses the number of a frame or a segment that no replica can have written.
@@ -34,26 +36,26 @@ pub(super) fn check_counter(path: &str, of: &str, number: u64) -> Result<(), Sto
         return Ok(());
     }
     let what = format!(
-        "{path} gives {of} the number {number}, above the limit of {COUNTER_MAX}, so no replica wrote it: restore the directory, or replace the \
-         replica"
+        "{path} is invalid: it gives {of} the number {number}, above the limit of {COUNTER_MAX}. Restore \
+         the directory, or replace the replica"
     );
     Err(StorageError::new(what).for_a_person())
 }
 
-/// A header that is a sector: magic, version, its fields, and the checksum of all that at its end.
+/// A header block: magic, version, fields, padding and checksum.
 pub(super) struct SectorHeader;
 
 /// What is wrong with a header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum HeaderError {
-    /// It is not what was written.
+    /// The checksum or the magic is wrong.
     Damaged,
-    /// Another version of this library wrote it.
+    /// The header has an unsupported format version.
     Version(u32),
 }
 
 impl SectorHeader {
-    /// `fields` in a block of `size` bytes, by a replica in this epoch.
+    /// Encodes `fields` in a block of `size` bytes.
     pub(super) fn encode(
         magic: [u8; 8],
         size: usize,
@@ -71,7 +73,7 @@ impl SectorHeader {
         block
     }
 
-    /// The fields, with the zeros behind them.
+    /// Returns the fields, followed by their padding.
     pub(super) fn decode(magic: [u8; 8], block: &[u8]) -> Result<&[u8], HeaderError> {
         Self::decode_up_to(VERSION, magic, block)
     }
@@ -90,14 +92,14 @@ impl SectorHeader {
     }
 }
 
-/// Whose file it is.
+/// The replica that a file belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Identity {
     pub(super) cluster: ClusterId,
     pub(super) group: GroupId,
     pub(super) replica: ReplicaId,
     pub(super) incarnation: Incarnation,
-    /// When the file was made; the others are for good.
+    /// The epoch in which the file was created. The other fields never change.
     pub(super) epoch: EpochNumber,
     /// Decides the version of new files. It is not encoded, and `false` in a decoded identity.
     has_history: bool,
@@ -111,7 +113,8 @@ impl Identity {
         Self { cluster, group, replica, incarnation, epoch, has_history }
     }
 
-    /// The oldest version that can describe this replica, so that an earlier release can read its files for as long as it could take part.
+    /// The oldest version that can describe this replica, so that an earlier release can read its files for
+    /// as long as it could take part.
     pub(super) fn version(&self) -> u32 {
         match self.epoch {
             _ if self.has_history => VERSION,
@@ -120,7 +123,7 @@ impl Identity {
         }
     }
 
-    /// Whether the file is of the same life of the same replica.
+    /// Returns whether both are the same incarnation of the same replica.
     pub(super) fn is_same(&self, other: &Self) -> bool {
         Self { epoch: other.epoch, has_history: other.has_history, ..*self } == *other
     }
@@ -148,7 +151,7 @@ impl Identity {
 impl std::fmt::Display for Identity {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { cluster, group, replica, incarnation, .. } = self;
-        write!(f, "{replica} of {group} in {cluster}, life {incarnation}")
+        write!(f, "{replica} of {group} in {cluster}, incarnation {incarnation}")
     }
 }
 
@@ -156,9 +159,9 @@ impl std::fmt::Display for Identity {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct SegmentHeader {
     pub(super) identity: Identity,
-    /// 1, 2, 3, … for as long as the directory lives.
+    /// Segments are numbered from 1, and numbers are not reused.
     pub(super) number: u64,
-    /// Of the file, this sector included.
+    /// The size of the file, including this sector.
     pub(super) bytes: u64,
 }
 
@@ -180,7 +183,7 @@ impl SegmentHeader {
     }
 }
 
-/// Which snapshot is the current one.
+/// Identifies a snapshot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct SnapshotName {
     /// 0 if there is none.
@@ -188,12 +191,12 @@ pub(super) struct SnapshotName {
     pub(super) digest: u128,
 }
 
-/// The header of a frame. Everything in it but the payload's checksum is also what holds after the frame's writes.
+/// The header of a frame. `commit`, `trim` and `snapshot` are the values after the frame's writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct FrameHeader {
-    /// 1, 2, 3, …: one for each frame, and for each record that was written without one.
+    /// Counts the frames from 1. A record that is written without a frame also takes a number.
     pub(super) sequence: u64,
-    /// The last frame that was known to be flushed when this one was written.
+    /// The last frame that was known to be fsynced when this one was written.
     pub(super) flushed: u64,
     /// Checksum of the header before this one.
     pub(super) previous: u64,
@@ -210,7 +213,7 @@ const FRAME_VERSION: u32 = 2;
 pub(super) const FRAME_HEADER: usize = 96;
 
 impl FrameHeader {
-    /// The header's bytes; the last eight are its checksum, the link of the chain.
+    /// Encodes the header. The last eight bytes are its checksum, which the next header repeats.
     fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(FRAME_HEADER);
         out.put_slice(&FRAME_MAGIC);
@@ -229,7 +232,8 @@ impl FrameHeader {
         out
     }
 
-    /// The header at the beginning of a frame's first sector, and its checksum; none if that is not right.
+    /// Decodes the header in a frame's first sector, and returns it with its checksum. Returns `None` if it
+    /// is invalid.
     pub(super) fn decode(sector: &[u8]) -> Option<(Self, u64)> {
         let bytes = &sector[STAMP..STAMP + FRAME_HEADER];
         let (mut fields, mut sum) = bytes.split_at(FRAME_HEADER - 8);
@@ -253,12 +257,12 @@ impl FrameHeader {
         Some((header, sum))
     }
 
-    /// Bytes of the whole frame: full sectors.
+    /// Returns the size of the frame, in whole sectors.
     pub(super) fn frame_bytes(&self) -> usize {
         frame_bytes(self.payload_bytes as usize)
     }
 
-    /// The frame as it is in the file, and the header's checksum.
+    /// Returns the encoded frame and the header's checksum.
     pub(super) fn frame(&self, payload: &[u8]) -> (Vec<u8>, u64) {
         let header = self.encode();
         let sum = (&header[FRAME_HEADER - 8..]).get_u64_le();
@@ -274,7 +278,7 @@ impl FrameHeader {
         (frame, sum)
     }
 
-    /// The payload of a frame whose sectors all have its stamp; none if its checksum is not right.
+    /// Returns the payload of a frame whose stamps were checked, or `None` if its checksum is wrong.
     pub(super) fn payload(&self, frame: &[u8]) -> Option<Vec<u8>> {
         let end = FRAME_HEADER + self.payload_bytes as usize;
         let mut payload = Vec::with_capacity(self.payload_bytes as usize);
@@ -287,7 +291,7 @@ impl FrameHeader {
     }
 }
 
-/// The checksum of the last header, if these bytes are whole frames, each behind the one before.
+/// Returns the checksum of the last header, if the bytes are a chain of complete frames.
 pub(super) fn last_of(mut frames: &[u8]) -> Option<u64> {
     let mut last = None;
     while !frames.is_empty() {
@@ -301,12 +305,12 @@ pub(super) fn last_of(mut frames: &[u8]) -> Option<u64> {
     last
 }
 
-/// Bytes of a frame with so much payload.
+/// Returns the size of a frame with a payload of this size.
 pub(super) fn frame_bytes(payload_bytes: usize) -> usize {
     (FRAME_HEADER + payload_bytes).div_ceil(SECTOR_DATA) * SECTOR
 }
 
-/// What every sector of a frame begins with. It is never zero: a sector of zeros was never written.
+/// Returns the prefix of every sector of a frame. It is never zero, so a sector of zeros was never written.
 pub(super) fn stamp(sequence: u64) -> [u8; STAMP] {
     (1 << 31 | (sequence & 0x7fff_ffff) as u32).to_le_bytes()
 }
@@ -316,7 +320,7 @@ pub(super) fn is_stamped(sector: &[u8], sequence: u64) -> bool {
     sector[..STAMP] == stamp(sequence)
 }
 
-/// Whether nothing was ever written there.
+/// Returns whether all bytes are zero.
 pub(super) fn is_zero(bytes: &[u8]) -> bool {
     const ZEROS: [u8; 4096] = [0; 4096];
     bytes.chunks(ZEROS.len()).all(|chunk| *chunk == ZEROS[..chunk.len()])

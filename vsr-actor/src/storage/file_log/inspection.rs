@@ -1,4 +1,4 @@
-//! What a directory holds, for whoever decides what to do with it (rule R10): as much as can be read, and nothing is changed.
+//! Reads as much of a stopped replica's directory as possible, without changing it (rule R10).
 
 use super::{
     FileLog,
@@ -14,26 +14,26 @@ use crate::{StorageError, replica::types::Description};
 use std::{path::Path, sync::Arc};
 use vsr_core::{Entry, EpochNumber, LogState, Membership, OpNumber, Record, Restored, Snapshot, ViewNumber};
 
-/// What is in the directory of a replica that does not run: see [`FileLog::inspect`].
+/// The contents of a stopped replica's directory, as returned by [`FileLog::inspect`].
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Inspection {
-    /// Who the replica is, which group it belongs to, and what it has promised.
+    /// The replica's identity, membership and view numbers.
     pub record: Record,
     /// The last operation that can be read, committed or not.
     pub op: OpNumber,
-    /// The last one that the replica knew to be committed.
+    /// The last operation that the replica knew to be committed.
     pub commit: OpNumber,
-    /// The snapshot that the log goes on from; 0 if there is none.
+    /// The op of the snapshot from which the log continues, or 0 if there is none.
     pub snapshot: OpNumber,
-    /// What cannot be read, in words. What comes after it is missing above.
+    /// A description of the first damage found. The other fields cover only the data that is still usable.
     pub damage: Option<String>,
     restored: Restored,
 }
 
 impl Inspection {
-    /// Returns the memberships that the log proposes and the record does not have yet, oldest first. The other replicas may have
-    /// committed them.
+    /// Returns the memberships that the log proposes and the record does not have yet, oldest first. The
+    /// other replicas may have committed them.
     ///
     /// ```
     /// fn print_addresses(found: &vsr_actor::Inspection) {
@@ -54,8 +54,8 @@ impl Inspection {
 }
 
 impl FileLog {
-    /// Reads the whole directory of a stopped replica. Returns `None` if it holds no replica. Nothing is written, so the directory may be
-    /// read-only.
+    /// Reads the whole directory of a stopped replica. Returns `None` if it holds no replica. Nothing is
+    /// written, so the directory may be read-only.
     ///
     /// ```
     /// use vsr_actor::{FileLog, Inspection};
@@ -70,7 +70,7 @@ impl FileLog {
     /// ```
     ///
     /// # Errors
-    /// The replica runs, or its record cannot be read.
+    /// Returns an error if the replica is running, or if its record or another file cannot be read.
     pub fn inspect(&self) -> Result<Option<Inspection>, StorageError> {
         if self.record()?.is_none() {
             return Ok(None);
@@ -79,7 +79,7 @@ impl FileLog {
         self.look()
     }
 
-    /// What a snapshot holds that lies somewhere by itself.
+    /// Reads a single snapshot or backup file.
     pub(super) fn inspect_snapshot(
         path: &Path,
         scratch: &Path,
@@ -108,7 +108,7 @@ impl FileLog {
         Ok((Inspection { record, op, commit: op, snapshot: op, damage: None, restored }, description))
     }
 
-    /// The same, for whoever has the lock.
+    /// Like [`inspect`](Self::inspect), for a caller that holds the lock.
     pub(super) fn look(&self) -> Result<Option<Inspection>, StorageError> {
         let files: Arc<dyn Files> = Arc::new(replacement::current_files(&self.directory));
         let names = files.list().map_err(|error| failed_at(&self.directory.display(), "read", error))?;
@@ -120,7 +120,7 @@ impl FileLog {
         let (mut log, mut damage) = scan::prefix(&*files, &names, newest.slot.log_from)?;
         let is_given_up = log.sequence == 0 && newest.slot.log_from > 0;
         if is_given_up {
-            // A log that was given up, for it may not be whole, is there until another takes its place.
+            // A log that was marked as lost stays on disk until a new one replaces it.
             (log, damage) = scan::prefix(&*files, &names, 0)?;
         }
         let contents = &log.contents;
@@ -149,7 +149,8 @@ impl FileLog {
         let op = entries.last().map_or(at, |entry| entry.last().max(at));
         let record = record.unwrap_or(newest.slot.record);
         let commit = contents.commit.min(op).max(at);
-        // Any part of a log is better than none. A log without operations counts only if the group never had any.
+        // Any part of a log is better than none. A log without operations counts only if the group never had
+        // any.
         let is_whole = damage.is_none()
             && !is_given_up
             && log.sequence >= newest.slot.sequence.max(1)

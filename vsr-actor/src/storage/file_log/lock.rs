@@ -1,4 +1,4 @@
-//! One user at a time: a lock on a file of the directory. It goes with the process, whatever ends it.
+//! Locks a directory for one replica. The operating system releases the lock when the process exits.
 
 use super::files::{failed_at, owner_only};
 use crate::StorageError;
@@ -12,11 +12,11 @@ use std::{
 
 pub(super) const NAME: &str = "lock";
 
-/// How long to wait for whoever has it: a writer of this process that is about to end needs no more than a flush.
+/// How long to wait for the lock. A writer thread that is exiting holds it for at most one more fsync.
 const PATIENCE: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// Held as long as this lives.
+/// Holds the lock until it is dropped.
 #[derive(Debug)]
 pub(super) struct Lock(#[expect(dead_code, reason = "closing the file unlocks it")] File);
 
@@ -25,14 +25,15 @@ pub(super) fn take(directory: &Path) -> Result<Lock, StorageError> {
     let path = directory.join(NAME);
     let file = owner_only().create(true).truncate(false).open(&path);
     let file = file.map_err(|error| failed_at(&path.display(), "open", error))?;
-    wait(file, File::try_lock, directory, "stop that one, or give this replica a directory of its own")
+    wait(file, File::try_lock, directory, "stop it, or give this replica another directory")
 }
 
-/// Takes the lock for reading, which needs no write access. Returns `None` if there is no lock file: then no replica runs here.
+/// Takes the lock for reading, which needs no write access. Returns `None` if there is no lock file: then no
+/// replica runs here.
 pub(super) fn share(directory: &Path) -> Result<Option<Lock>, StorageError> {
     let path = directory.join(NAME);
     match File::open(&path) {
-        Ok(file) => wait(file, File::try_lock_shared, directory, "stop that one first").map(Some),
+        Ok(file) => wait(file, File::try_lock_shared, directory, "stop it first").map(Some),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(failed_at(&path.display(), "open", error)),
     }

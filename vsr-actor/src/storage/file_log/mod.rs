@@ -1,4 +1,4 @@
-//! A log in a directory. What is in its files, and what becomes of them when a disk does what disks do: docs/storage.md.
+//! A log in a directory. docs/storage.md describes its files and how it handles each disk fault.
 
 mod backup;
 mod batch;
@@ -41,11 +41,11 @@ use vsr_core::{Record, Restored, Write};
 use work::Work;
 use writer::Writer;
 
-/// Keeps the log, the record and the snapshots of one replica in a directory of their own.
+/// A [`LogStorage`] that keeps the log, the record and the snapshots of one replica in a directory.
 ///
-/// Nothing is touched before the replica starts; then the directory is made if there is none, and locked. A directory that was used by
-/// another replica, cluster or version is refused, and so is one that lacks the record of what the replica has promised. A log that is
-/// damaged is not used: the replica gets it from the others.
+/// The directory is not touched until the replica starts. It is then created if necessary, and locked. The
+/// start fails if the directory belongs to another replica or cluster, has an unsupported format version, or
+/// has lost its record. If the log is damaged, the replica recovers it from the other replicas.
 ///
 /// Snapshots are streamed into files, and restored from them, so they may be larger than memory.
 ///
@@ -61,7 +61,7 @@ use writer::Writer;
 /// let first = start().await?;
 /// assert_eq!(first.client().request(5).await?, 5);
 /// first.shutdown().await?;
-/// let second = start().await?; // as after a crash, or of another process
+/// let second = start().await?; // a restart, as after a crash
 /// assert_eq!(second.client().request(7).await?, 12);
 /// second.shutdown().await?;
 /// # std::fs::remove_dir_all(&directory)?;
@@ -79,13 +79,13 @@ pub struct FileLog {
 #[derive(Debug)]
 struct Open {
     writer: Writer,
-    /// If the clock of the runtime is paused.
+    /// Present if the runtime's clock is paused.
     hold: Option<Hold>,
     stages: Stages,
 }
 
 impl FileLog {
-    /// A log in this directory.
+    /// Creates a log for this directory, without accessing it.
     pub fn new(directory: impl Into<PathBuf>) -> Self {
         Self {
             directory: directory.into(),
@@ -95,7 +95,7 @@ impl FileLog {
         }
     }
 
-    /// What it means that a write is done. Default: [`Durability::Sync`].
+    /// Sets when the log calls fsync. Default: [`Durability::Sync`].
     ///
     /// ```
     /// use std::time::Duration;
@@ -110,21 +110,22 @@ impl FileLog {
         self
     }
 
-    /// The size of the files that the log is made of; one that is larger is made for a write that is. Two are there at least, one of
-    /// them prepared. Default: 16 MiB.
+    /// Sets the size of the log's segment files. A write that does not fit gets a larger segment. There are
+    /// at least two segments, because the next one is prepared in advance. Default: 16 MiB.
     #[must_use]
     pub fn segment_bytes(mut self, bytes: u64) -> Self {
         self.segment_bytes = bytes;
         self
     }
 
-    /// Where it is.
+    /// Returns the directory.
     #[must_use]
     pub fn directory(&self) -> &Path {
         &self.directory
     }
 
-    /// Whose directory it is, and what that replica has promised. Changes nothing; `None` if there is none yet.
+    /// Reads the record: the identity, membership and view numbers of the directory's replica. Returns `None`
+    /// if the directory holds no replica. Nothing is written.
     ///
     /// ```
     /// let log = vsr_actor::FileLog::new("no/such/directory");
@@ -133,7 +134,7 @@ impl FileLog {
     /// ```
     ///
     /// # Errors
-    /// It cannot be read.
+    /// Returns an error if the directory or the record cannot be read.
     pub fn record(&self) -> Result<Option<Record>, StorageError> {
         let files = replacement::current_files(&self.directory);
         let names = match files.list() {
@@ -146,11 +147,12 @@ impl FileLog {
         Ok(record_file::RecordFile::open(&files, &names)?.newest.map(|newest| newest.slot.record))
     }
 
-    /// Removes all files of the log, as if the disk were lost; other files in the directory stay. The replica must be stopped. The next
-    /// replica that starts here is a new one, which the group does not know. Blocks until the files are gone.
+    /// Removes all files of the log, as if the disk were lost. Other files in the directory stay. The replica
+    /// must be stopped. The next replica that starts here is a new incarnation, which the group does not
+    /// know. Blocks until the files are removed.
     ///
     /// # Errors
-    /// The directory is in use, or cannot be changed.
+    /// Returns an error if the directory is in use or cannot be changed.
     ///
     /// ```
     /// # use vsr_actor::{FileLog, StorageError};
@@ -162,11 +164,11 @@ impl FileLog {
         self.remove(replacement::remove_subdirectories, |_| true)
     }
 
-    /// Removes the log and the snapshots, but not the record of who the replica is and what it promised: it will get its log back from
-    /// the others. The replica that uses it must be stopped. Blocks for as long as that takes.
+    /// Removes the log and the snapshots, but keeps the record. At its next start the replica recovers its
+    /// log from the other replicas. The replica must be stopped. Blocks until the files are removed.
     ///
     /// # Errors
-    /// The directory is in use, or cannot be changed.
+    /// Returns an error if the directory is in use or cannot be changed.
     pub fn lose_log(&self) -> Result<(), StorageError> {
         self.remove(replacement::finish, |name| {
             names::segment_number(name).is_some() || names::is_snapshot(name)
@@ -207,7 +209,7 @@ impl LogStorage for FileLog {
         let opening = move || open(directory, options, persisted);
         let opened = tokio::task::spawn_blocking(opening).await;
         let (open, restored) =
-            opened.map_err(|error| StorageError::caused_by("opening the log was given up", error))??;
+            opened.map_err(|error| StorageError::caused_by("opening the log was interrupted", error))??;
         self.open = Some(open);
         Ok(restored)
     }
@@ -220,7 +222,7 @@ impl LogStorage for FileLog {
         if open.writer.append(write) {
             Ok(Appended::Pending)
         } else {
-            Err(StorageError::new("the log's writer has ended"))
+            Err(StorageError::new("the log's writer thread has exited"))
         }
     }
 
@@ -248,7 +250,7 @@ fn open(
     persisted: Persisted,
 ) -> Result<(Open, Restored), StorageError> {
     let failed = |what: &str, error| files::failed_at(&directory.display(), what, error);
-    Directory(directory.clone()).create_durably().map_err(|error| failed("make the directory", error))?;
+    Directory(directory.clone()).create_durably().map_err(|error| failed("create the directory", error))?;
     let lock = lock::take(&directory)?;
     replacement::recover(&directory)?;
     #[cfg(unix)]

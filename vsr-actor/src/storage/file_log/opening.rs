@@ -1,4 +1,9 @@
-//! Opening a directory: what it holds, whether that can be trusted, and what must be put in order before anything is written.
+//! Opens a directory: reads and verifies its files, and makes them durable before anything new is written.
+//!
+//! A previous process may have died before an fsync, or its fsync may have failed. So after removing
+//! temporary files and reading the rest, a start rewrites both copies of the record, rewrites the frames that
+//! may not be fsynced, erases a torn frame, and renames a prepared segment again. Each step is followed by an
+//! fsync.
 
 use super::{
     Durability,
@@ -21,31 +26,31 @@ use vsr_core::{Entry, LogState, OpNumber, Record, Restored, Snapshot};
 pub(super) struct Opened {
     pub(super) engine: Engine,
     pub(super) restored: Restored,
-    /// What an operator should know.
+    /// Warnings for the operator.
     pub(super) notes: Vec<String>,
 }
 
-/// What was read.
+/// The files as they were read.
 struct Reading {
     record_file: RecordFile,
     newest: Option<Newest>,
     agree: bool,
     snapshots: Snapshots,
-    /// The log; or why it cannot be trusted.
+    /// The log, or why it cannot be trusted.
     log: Result<Box<Log>, String>,
     notes: Vec<String>,
 }
 
-/// What the log stands on.
+/// A snapshot and the entries that continue from it.
 pub(super) struct LogBase {
     pub(super) snapshot: Option<Arc<Snapshot>>,
     pub(super) entries: Vec<Entry>,
 }
 
-/// Reads everything, and repairs what can be.
+/// Reads the directory, and repairs what can be repaired.
 ///
 /// # Errors
-/// What cannot be read, and what must not be used: it says what to do.
+/// Returns an error if a file cannot be read or must not be used.
 pub(super) fn open(files: Arc<dyn Files>, options: Options) -> Result<Opened, StorageError> {
     let io = |what| {
         let files = files.clone();
@@ -67,9 +72,9 @@ pub(super) fn open(files: Arc<dyn Files>, options: Options) -> Result<Opened, St
         true => reading.take(files.clone(), options, next_number)?,
         false => reading.unused(files.clone(), options)?,
     };
-    opened.engine.settle().map_err(io("flush"))?;
+    opened.engine.settle().map_err(io("fsync"))?;
     if let (LogState::Lost, Some(_)) = (opened.restored.log, &opened.restored.record) {
-        opened.notes.push("the log is got back from the other replicas".into());
+        opened.notes.push("the replica will recover its log from the other replicas".into());
     }
     Ok(opened)
 }
@@ -83,16 +88,16 @@ fn read(files: &Arc<dyn Files>, names: &[String], options: &Options) -> Result<R
     let slot = newest.as_ref().map(|newest| &newest.slot);
     let from = slot.map_or(0, |slot| slot.log_from);
     let trusted = marker::is_trusted(&**files, names, options.boot.as_deref());
-    let trusted = trusted.map_err(|error| failed(&**files, "read a file in", "", error))?;
+    let trusted = trusted.map_err(|error| failed(&**files, "read the file `unflushed` in", "", error))?;
     let log = match scan::scan(&**files, names, from)? {
         Scan::Suspect(what) => Err(what),
-        // Without a record nothing was reported of what there is.
+        // Without a record, no write was ever reported as complete.
         Scan::Clean(_) if !trusted && slot.is_some() => {
-            Err("the machine went down, or may have, while part of the log was not flushed".into())
+            Err("the machine may have crashed before all writes were fsynced".into())
         }
         Scan::Clean(log) => match slot {
             Some(slot) if slot.sequence > log.sequence => Err(format!(
-                "frame {} was written to the log in {}, which ends with frame {}",
+                "frame {} was written, but the log in {} ends at frame {}",
                 slot.sequence,
                 files.path(""),
                 log.sequence
@@ -109,12 +114,12 @@ impl Reading {
         self.newest.as_ref().map(|newest| &newest.slot)
     }
 
-    /// A directory that nothing was ever promised in.
+    /// Opens a directory in which no write has ever completed.
     fn unused(self, files: Arc<dyn Files>, options: Options) -> Result<Opened, StorageError> {
         if !self.snapshots.kept().is_empty() {
             return Err(no_record(&*files));
         }
-        // What is left of a first write that was never finished.
+        // These segments are left from a first write that did not complete.
         for name in files.list().map_err(|error| failed(&*files, "list", "", error))? {
             if names::segment_number(&name).is_some() {
                 ignore_not_found(files.remove(&name))
@@ -150,7 +155,7 @@ impl Reading {
         }
     }
 
-    /// A directory in use.
+    /// Opens a directory that holds a replica.
     fn take(
         mut self,
         files: Arc<dyn Files>,
@@ -158,7 +163,7 @@ impl Reading {
         next_number: u64,
     ) -> Result<Opened, StorageError> {
         let record = self.record(&*files)?;
-        // That of the file `record`, which may be older than the log's: it has never changed.
+        // The file `record` may be older than the record in the log, but the identity never changes.
         let identity = Identity::of(self.slot().map_or(&record, |slot| &slot.record));
         let ground = match &self.log {
             Err(what) => Err(what.clone()),
@@ -174,7 +179,7 @@ impl Reading {
             let written = engine.record_file.write_again(newest, agree);
             written.map_err(|error| failed(&*engine.files, "write", "record", error))?;
             if !agree {
-                notes.push("a damaged copy of the record was written again from the other".into());
+                notes.push("the two copies in the file `record` differed, and were repaired".into());
             }
         }
         let mut restored = Restored { record: Some(record.clone()), ..Restored::default() };
@@ -182,20 +187,20 @@ impl Reading {
             (Ok(log), Ok(ground)) => {
                 (restored.snapshot, restored.entries) = (ground.snapshot, ground.entries);
                 restored.commit = log.contents.commit;
-                notes.extend(log.torn.map(|_| "a write that was never finished was cut".into()));
+                notes.extend(log.torn.map(|_| "discarded an incomplete write at the end of the log".into()));
                 engine.continue_on(
                     *log,
                     restored.snapshot.as_ref().map(|snapshot| snapshots::name_of(snapshot)),
                 )?;
             }
             (_, Err(what)) | (Err(what), _) => {
-                // What was never part of a group has no log to lose.
+                // A replica that was never part of a group has no log to lose.
                 restored.log = if record.formed { LogState::Lost } else { LogState::Intact };
                 engine.journal = Journal::None { lost: record.formed };
                 engine.snapshots.forget();
-                // It stays lost, whatever is found next time.
+                // The log stays lost, even if the next start could read it.
                 engine.log_from = next_number;
-                notes.push(format!("the log cannot be trusted: {what}"));
+                notes.push(format!("the log cannot be trusted and is not used: {what}"));
             }
         }
         let slot_is_right = newest
@@ -209,7 +214,8 @@ impl Reading {
         Ok(Opened { engine, restored, notes })
     }
 
-    /// The newest record there is. Without the file only that of a first write that is whole will do: any other log had one.
+    /// Returns the newest record. The file may be missing only if the log consists of the first write, which
+    /// precedes the file.
     fn record(&self, files: &dyn Files) -> Result<Record, StorageError> {
         let in_log = self.log.as_ref().ok().filter(|log| log.contents.record.is_some());
         let in_log = in_log.map(|log| (log.contents.record_sequence, &log.contents.record, log.sequence));
@@ -225,8 +231,9 @@ impl Reading {
 
 fn no_record(files: &dyn Files) -> StorageError {
     StorageError::new(format!(
-        "{} holds a log and no record of what this replica has promised: restore the file `record`, or give a new replica an id of its \
-         own and an empty directory",
+        "{} holds a log but no file `record`, so the replica's identity and view are unknown. Put that \
+         file back, or replace the replica: start it with an empty directory, and add it to the group as a \
+         new member",
         files.path("")
     ))
     .for_a_person()
@@ -238,16 +245,16 @@ fn check_identity(files: &dyn Files, log: &Log, identity: &Identity) -> Result<(
         Some(other) => {
             let (path, found) = (files.path(&names::segment(other.segment.number)), other.identity);
             let what = format!(
-                "{path} is of {found}, the record beside it of {identity}: two directories were mixed up; put each file back where it \
-                 belongs"
+                "{path} belongs to {found}, but the file `record` belongs to {identity}. Files of two \
+                 directories were mixed: move each file back to its own directory"
             );
             Err(StorageError::new(what).for_a_person())
         }
     }
 }
 
-/// The newest snapshot that can be read and that the log goes on from, with what follows it. If the one that the log names is damaged,
-/// the one before it will do.
+/// Returns the snapshot that the log names, or the previous one if that is damaged, with the entries that
+/// follow it.
 fn find_ground(
     files: &dyn Files,
     log: &Log,
@@ -259,18 +266,18 @@ fn find_ground(
     let follow =
         |pair: (&Entry, &Entry)| pair.1.first() == pair.0.last().next() && pair.1.parent() == pair.0.hash();
     if !contents.entries.iter().zip(contents.entries.iter().skip(1)).all(follow) {
-        return Ok(Err("its entries do not follow one another".into()));
+        return Ok(Err("its entries are not consecutive".into()));
     }
     let named = contents.snapshot;
     if named.op.0 == 0 {
-        return Ok(stand_on(log, None).ok_or_else(|| "its beginning is missing".into()));
+        return Ok(stand_on(log, None).ok_or_else(|| "its first entries are missing".into()));
     }
     let mut found = snapshots.get(named, identity)?;
     if let Err(what) = &found {
         // In a frame's header, op 0 means that there is no snapshot.
         let older = snapshots.kept().iter().rev().find(|kept| (1..named.op.0).contains(&kept.op.0)).copied();
         let Some(older) = older else { return Ok(Err(what.clone())) };
-        notes.push(format!("{what}: the snapshot before it is used, and the log from there on"));
+        notes.push(format!("{what}: using the previous snapshot and the log after it"));
         if snapshots.kept().contains(&named) {
             snapshots
                 .discard(named)
@@ -283,10 +290,10 @@ fn find_ground(
         Err(what) => return Ok(Err(what)),
     };
     Ok(stand_on(log, Some(snapshot))
-        .ok_or_else(|| "it does not reach back to a snapshot that can be read".into()))
+        .ok_or_else(|| "it does not continue from any readable snapshot".into()))
 }
 
-/// What follows `snapshot`, if nothing is missing up to the log's end.
+/// Returns the entries that follow `snapshot`, or `None` if there is a gap.
 pub(super) fn stand_on(log: &Log, snapshot: Option<Arc<Snapshot>>) -> Option<LogBase> {
     let contents = &log.contents;
     let at = snapshot.as_ref().map_or(OpNumber(0), |snapshot| snapshot.op());
@@ -304,7 +311,7 @@ pub(super) fn stand_on(log: &Log, snapshot: Option<Arc<Snapshot>>) -> Option<Log
 }
 
 impl Engine {
-    /// Goes on where a good log ends.
+    /// Continues at the end of an intact log.
     fn continue_on(&mut self, log: Log, snapshot: Option<SnapshotName>) -> Result<(), StorageError> {
         self.write_again(&log)?;
         let Log { segments, contents, sequence, chain, end: (last, offset), .. } = log;
@@ -318,18 +325,18 @@ impl Engine {
         let mut tail = None;
         for (index, scanned) in segments.into_iter().enumerate() {
             if index < last {
-                // It was flushed before the next one began.
+                // This segment was fsynced before the next one was used.
                 older.push_back((scanned.segment.number, scanned.op));
             } else if index == last {
                 let (segment, op) = (scanned.segment, scanned.op);
                 let older = std::mem::take(&mut older);
                 tail = Some(Tail { segment, offset, flushed: offset, op, chain, older });
             } else if index == last + 1 {
-                // The next one, prepared.
+                // The segment that was prepared in advance.
                 self.next_number = scanned.segment.number;
                 self.ahead = NextSegment::Ready(scanned.segment);
             } else {
-                // One more, if the last process ended before it wrote to the one before.
+                // A second prepared segment, if the last process exited before it wrote to the first.
                 let name = names::segment(scanned.segment.number);
                 ignore_not_found(self.files.remove(&name))
                     .map_err(|error| failed(&*self.files, "remove", &name, error))?;
@@ -339,14 +346,14 @@ impl Engine {
             self.log_from = self.log_from.max(tail.first());
             self.journal = Journal::Open(tail);
             self.stale = false;
-            // What no frame names was not finished: its name may be in the memory of the operating system alone.
+            // A snapshot that no frame names is unfinished: its name may not be durable.
             let retired = self.snapshots.retire(self.now.snapshot).and_then(|()| self.remove_given_up());
             retired.map_err(|error| failed(&*self.files, "remove old files from", "", error))?;
         }
         Ok(())
     }
 
-    /// Segments that are there again after a crash.
+    /// Removes obsolete segments that have reappeared after a crash.
     fn remove_given_up(&self) -> io::Result<()> {
         for name in self.files.list()? {
             if names::segment_number(&name).is_some_and(|number| number < self.log_from) {
@@ -356,14 +363,14 @@ impl Engine {
         Ok(())
     }
 
-    /// The end of the log is durable. An earlier process may have had no time to flush it, or have failed to: then the operating system
-    /// takes it for written, and another flush would do nothing. So it is written again; and so are the zeros behind it, if somebody
-    /// has begun to write them over what was never finished: the sectors of the next frame must be zero before it is written.
+    /// Makes the end of the log durable by writing it again. An earlier fsync may have failed, after which
+    /// the operating system considers the pages clean. Also erases a torn frame, because the sectors of the
+    /// next frame must be zero before it is written.
     fn write_again(&self, log: &Log) -> Result<(), StorageError> {
         let (last, end) = log.end;
         let erases = log.torn.is_some() || self.files.open(ERASING).is_ok();
         if erases {
-            // A disk without room for it costs nothing, unless it fails on top of that.
+            // Without the marker, data is at risk only if the disk also fails during the erasure.
             let _ = self.files.create(ERASING);
         }
         for (index, Scanned { segment, .. }) in log.segments.iter().enumerate().skip(last) {
@@ -381,17 +388,17 @@ impl Engine {
                 if !is_lack(&error) {
                     marker::distrust(&*self.files);
                 }
-                failed(&*self.files, "write again the end of", &names::segment(segment.number), error)
+                failed(&*self.files, "rewrite the end of", &names::segment(segment.number), error)
             })?;
         }
         let erased = if erases { ignore_not_found(self.files.remove(ERASING)) } else { Ok(true) };
         erased.map(|_| ()).map_err(|error| failed(&*self.files, "remove", ERASING, error))
     }
 
-    /// The names are durable, and the directory is marked as its durability asks for.
+    /// Fsyncs the directory, and sets or clears the marker according to the durability.
     fn settle(&mut self) -> io::Result<()> {
         if self.sequence == 1 {
-            // Before the second frame nobody knows whether the first write has come to its end.
+            // Until there is a second frame, the rename that ends the first write may not be durable.
             self.record_file.name_again(&*self.files)?;
         }
         if let NextSegment::Ready(segment) = &self.ahead {

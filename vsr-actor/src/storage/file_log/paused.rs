@@ -1,5 +1,7 @@
-//! A clock that is paused, as tests of users' code do it, moves on by itself when its runtime has nothing to do. Only a blocking task
-//! keeps it where it is, so there is one as long as the writer's thread has something to write: otherwise time-outs pass within a flush.
+//! Keeps tokio's paused clock from advancing during a write.
+//!
+//! In tests, a paused clock jumps to the next timer whenever the runtime is idle, so timeouts would expire
+//! during each fsync. Only a blocking task prevents that, so one runs while the writer thread has work.
 
 use std::{
     fmt,
@@ -8,10 +10,10 @@ use std::{
 };
 use vsr_core::WriteId;
 
-/// Long enough for every clock to have moved.
+/// Long enough for any running clock to advance.
 const TICK: Duration = Duration::from_micros(10);
 
-/// Whether the clock of the runtime that this is called on stands still.
+/// Returns whether the clock of the current runtime is paused.
 pub(super) fn is_paused() -> bool {
     let (machine, runtime) = (std::time::Instant::now(), tokio::time::Instant::now());
     while machine.elapsed() < TICK {
@@ -20,7 +22,7 @@ pub(super) fn is_paused() -> bool {
     tokio::time::Instant::now() == runtime
 }
 
-/// Keeps the clock where it is while writes are under way. Clones are the same.
+/// Holds the clock while writes are in flight. Clones share their state.
 #[derive(Clone, Default)]
 pub(super) struct Hold(Arc<Mutex<HoldState>>);
 
@@ -33,17 +35,17 @@ enum HoldState {
         /// The task ends when this is dropped.
         _task: mpsc::Sender<()>,
     },
-    /// Nobody would end it any more.
+    /// The writer has exited, so a new hold would never be released.
     Over,
 }
 
 impl Hold {
     fn state(&self) -> MutexGuard<'_, HoldState> {
-        // Every change under it is a single assignment.
+        // Every change under the lock is a single assignment, so a poisoned lock can be ignored.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Until this write is done, or will not be for now. Must be called on the runtime.
+    /// Holds the clock until this write completes or stalls. Must be called on the runtime.
     pub(super) fn until(&self, write: WriteId) {
         let mut state = self.state();
         match &mut *state {
@@ -57,7 +59,7 @@ impl Hold {
         }
     }
 
-    /// All up to this one is done.
+    /// Reports that all writes up to this one are complete.
     pub(super) fn done(&self, write: WriteId) {
         let mut state = self.state();
         if matches!(&*state, HoldState::Held { until, .. } if until.sequence <= write.sequence) {
@@ -65,12 +67,12 @@ impl Hold {
         }
     }
 
-    /// Nobody knows when the disk will take more.
+    /// Releases the clock, because a stall may last indefinitely.
     pub(super) fn let_go(&self) {
         *self.state() = HoldState::Free;
     }
 
-    /// Nothing will be written any more.
+    /// Releases the clock permanently.
     pub(super) fn end(&self) {
         *self.state() = HoldState::Over;
     }

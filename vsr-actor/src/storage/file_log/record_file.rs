@@ -1,5 +1,5 @@
-//! The record in two copies, in a file of its own. The second is written when the first is flushed: a crash damages one at most, and the
-//! other says what was promised (rule F4).
+//! The file `record`, which holds two copies of the record. The second is written after the first is fsynced,
+//! so a crash damages at most one (rule F4).
 
 use super::{
     files::{DataFile, Files, failed, ignore_not_found},
@@ -11,25 +11,25 @@ use bytes::{Buf, BufMut};
 use std::{io, sync::Arc};
 use vsr_core::Record;
 
-/// So far apart that no disk can damage both with one write.
+/// The size of a copy. The copies are in separate blocks, so that one torn write cannot damage both.
 const SLOT: usize = 4096;
 const MAGIC: [u8; 8] = *b"VSR rec\0";
 
-/// A copy.
+/// One copy of the record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Slot {
     /// The frame in which the record was written, or the number that it took in place of a frame.
     pub(super) sequence: u64,
-    /// Segments before this one count for nothing: the log was found damaged.
+    /// Segments before this one are ignored, because they are obsolete or not trusted.
     pub(super) log_from: u64,
     pub(super) record: Record,
 }
 
-/// The file.
+/// The open file.
 #[derive(Debug)]
 pub(super) struct RecordFile {
     file: Arc<dyn DataFile>,
-    /// Whether it has its name, durably.
+    /// Whether the file was durably renamed to `record`.
     named: bool,
 }
 
@@ -61,21 +61,22 @@ impl Slot {
     }
 }
 
-/// What was found.
+/// The result of opening the file.
 #[derive(Debug)]
 pub(super) struct Found {
     pub(super) record_file: RecordFile,
     /// None if there is no file.
     pub(super) newest: Option<Newest>,
-    /// Whether both copies say the same.
+    /// Whether both copies are intact and equal.
     pub(super) agree: bool,
 }
 
 impl RecordFile {
-    /// Reads both copies, or makes room for them.
+    /// Reads both copies, or creates an empty file for them.
     ///
     /// # Errors
-    /// Both copies are damaged: nobody knows what this replica has promised (rule F7).
+    /// Returns an error if both copies are damaged, because the replica's view numbers are then unknown (rule
+    /// F7).
     pub(super) fn open(files: &dyn Files, names: &[String]) -> Result<Found, StorageError> {
         if !names.iter().any(|name| name == RECORD) {
             let record_file =
@@ -95,7 +96,8 @@ impl RecordFile {
         for copy in &copies {
             if let Err(HeaderError::Version(found)) = copy {
                 let what = format!(
-                    "{path} was written by version {found} of the format, this program knows versions up to {VERSION}: start the one that wrote it"
+                    "{path} was written with format version {found}, but this binary supports versions up \
+                     to {VERSION}: run the binary that wrote it"
                 );
                 return Err(StorageError::new(what).for_a_person());
             }
@@ -111,8 +113,9 @@ impl RecordFile {
         let newest = newest.max_by_key(|newest| newest.slot.sequence);
         if newest.is_none() {
             let what = format!(
-                "both copies of the record in {path} are damaged, so nobody knows what this replica has promised: restore the file, or \
-                 give a new replica an id of its own and an empty directory"
+                "both copies of the record in {path} are damaged, so the replica's identity and view are \
+                 unknown. Restore an up-to-date copy of the file, or replace the replica: start it with an \
+                 empty directory, and add it to the group as a new member"
             );
             return Err(StorageError::new(what).for_a_person());
         }
@@ -126,7 +129,7 @@ impl RecordFile {
         Ok(Self { file, named: false })
     }
 
-    /// Both copies say this, durably.
+    /// Writes both copies, durably.
     pub(super) fn write(&mut self, files: &dyn Files, slot: &Slot) -> io::Result<()> {
         let bytes = slot.encode();
         for copy in 0..2 {
@@ -135,7 +138,7 @@ impl RecordFile {
         }
         if !self.named {
             if !ignore_not_found(files.rename(NEW_RECORD, RECORD))? {
-                // An earlier attempt came that far.
+                // An earlier attempt has already renamed the file.
                 self.name_again(files)?;
             }
             files.sync_names()?;
@@ -144,8 +147,8 @@ impl RecordFile {
         Ok(())
     }
 
-    /// Both copies are what was found in the newest one, durably: an earlier process may have failed to flush what was read. A copy is
-    /// written over only with what it is, or when the other one is on the disk.
+    /// Rewrites both copies from the newest one, because an earlier process may have failed to fsync it. A
+    /// copy is only overwritten with its own bytes, or after the other copy is durable.
     pub(super) fn write_again(&self, found: &Newest, agree: bool) -> io::Result<()> {
         self.file.write_at((found.copy * SLOT) as u64, &found.bytes)?;
         if !agree {
@@ -155,7 +158,8 @@ impl RecordFile {
         self.file.sync()
     }
 
-    /// Gives the file its name once more: the process that made it may have failed to make that durable. The names must be flushed.
+    /// Repeats the rename, because the process that created the file may have failed to make it durable. The
+    /// caller must fsync the directory.
     pub(super) fn name_again(&self, files: &dyn Files) -> io::Result<()> {
         files.rename(RECORD, NEW_RECORD)?;
         files.rename(NEW_RECORD, RECORD)

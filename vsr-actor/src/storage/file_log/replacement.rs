@@ -1,7 +1,9 @@
-//! Replaces the files of a directory with those of a new group, atomically: for `force`, `force_from` and `seed` (rule R10).
+//! Replaces the files of a directory with those of a new group, atomically: for `force`, `force_from` and
+//! `seed` (rule R10).
 //!
-//! The group is built in `forced.new`. Renaming that to `forced.whole` is the commit point. Before it, the old replica is unchanged,
-//! and a directory without one refuses to start. After it, the next start or `force` moves the remaining files.
+//! The group is built in `forced.new`. Renaming that to `forced.whole` is the commit point. Before it, the
+//! old replica is unchanged, and a directory without one refuses to start. After it, the next start or
+//! `force` moves the remaining files.
 
 use super::{
     FileLog,
@@ -20,7 +22,8 @@ use vsr_core::EpochNumber;
 const UNFINISHED: &str = "forced.new";
 /// The new group is complete. The files in the directory itself are old ones.
 const WHOLE: &str = "forced.whole";
-/// The same, as earlier releases name it. They move old files, and foreign ones too, straight to `before-<epoch>`.
+/// The same, as earlier releases name it. They move old files, and foreign ones too, straight to
+/// `before-<epoch>`.
 const LEGACY_WHOLE: &str = "forced";
 /// The old files are out of the way. The files in the directory itself are new ones.
 const ARRIVING: &str = "forced.arriving";
@@ -119,7 +122,8 @@ pub(super) fn is_pending(directory: &Path) -> bool {
 
 /// Returns whether a restore or a seed was interrupted before its commit point.
 pub(super) fn is_unfinished(directory: &Path) -> bool {
-    // Earlier releases build the group in the directory itself. A replica never stages a state before it has a record.
+    // Earlier releases build the group in the directory itself. A replica never stages a state before it has
+    // a record.
     let has_stage = || Directory(directory.into()).list().iter().flatten().any(|name| names::is_stage(name));
     !directory.join(names::RECORD).exists()
         && !is_pending(directory)
@@ -141,7 +145,8 @@ pub(super) fn recover(directory: &Path) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// Moves the files of a committed group into place, and the old files to `before-<epoch>`. The caller holds the lock.
+/// Moves the files of a committed group into place, and the old files to `before-<epoch>`. The caller holds
+/// the lock.
 pub(super) fn finish(directory: &Path) -> Result<(), StorageError> {
     if !is_pending(directory) {
         return Ok(());
@@ -209,7 +214,8 @@ fn move_files(from: &Path, to: &Path) -> io::Result<()> {
     from.sync_names()
 }
 
-/// Removes the subdirectories that a replacement has created, except for foreign files in them. The caller holds the lock.
+/// Removes the subdirectories that a replacement has created, except for foreign files in them. The caller
+/// holds the lock.
 pub(super) fn remove_subdirectories(directory: &Path) -> Result<(), StorageError> {
     // A new group that is half removed must not look complete.
     finish(directory)?;

@@ -1,9 +1,9 @@
-//! Reading a log: which frames are good, where it ends, and whether that can be its end (rule F5).
+//! Reads the segments, finds the end of the log, and distinguishes a torn write from damage (rule F5).
 //!
-//! A frame is written only when the one before it was flushed, or where a crash of the machine costs the log in any case. So a frame that
-//! can be told to be unfinished, because one of its sectors was never written, may be cut if it is the last: nobody was told of it.
-//! Everything else that is not as it was written may have been a promise, and the log is suspect. So is a log that lacks a segment, or
-//! goes on behind its end.
+//! A frame is written only after the previous one was fsynced, unless a crash of the machine invalidates the
+//! log anyway. So a last frame with a sector that was never written is torn. It was never acknowledged, and
+//! can be discarded. Any other invalid frame may have been acknowledged, which makes the log suspect. So does
+//! a missing segment, or data after the end of the log.
 
 use super::{
     batch::{Contents, take_all},
@@ -22,38 +22,38 @@ use vsr_core::{Entry, OpNumber};
 /// A log that can be trusted.
 #[derive(Debug, Default)]
 pub(super) struct Log {
-    /// All segments, the oldest first. Those behind the end are empty.
+    /// All segments, oldest first. Those after the end are empty.
     pub(super) segments: Vec<Scanned>,
-    /// The frames, added up.
+    /// The result of replaying the frames.
     pub(super) contents: Contents,
     /// The numbers of the first and the last frame; 0 if there is none.
     pub(super) first: u64,
     pub(super) sequence: u64,
     /// Checksum of the last frame's header.
     pub(super) chain: u64,
-    /// The segment that the end is in, by its position, and where in it.
+    /// The end of the log: an index into `segments`, and an offset.
     pub(super) end: (usize, u64),
-    /// The frames at the end that are not known to be flushed, and where in the segment they begin. Read once: the operating system may
-    /// forget what it could not write.
+    /// The offset and the bytes of the last frames that may not be fsynced. They are read only once, because
+    /// the operating system may drop pages that it failed to write.
     pub(super) unflushed: (u64, Vec<u8>),
-    /// Where the first part of a frame begins that was never finished: the segment, and where in it.
+    /// The first written sector of a torn frame: an index into `segments`, and an offset.
     pub(super) torn: Option<(usize, u64)>,
 }
 
-/// A segment, with what is in it.
+/// A segment that was read.
 #[derive(Debug)]
 pub(super) struct Scanned {
     pub(super) segment: Segment,
     pub(super) identity: Identity,
-    /// The highest op of an entry in it.
+    /// The highest op in the segment.
     pub(super) op: OpNumber,
 }
 
-/// What came of it.
+/// The result of a scan.
 #[derive(Debug)]
 pub(super) enum Scan {
     Clean(Box<Log>),
-    /// Something that may have been promised is not there; in words.
+    /// Acknowledged data may be missing, for this reason.
     Suspect(String),
 }
 
@@ -69,16 +69,16 @@ impl From<StorageError> for Stop {
     }
 }
 
-/// Reads the segments among `names`, from the one with the number `from` on.
+/// Reads the segments among `names`, starting at number `from`.
 ///
 /// # Errors
-/// Files that cannot be read, and those of another version: there may be nothing wrong with them.
+/// Returns an error for a file that cannot be read or has an unsupported version. Such a file may be intact.
 pub(super) fn scan(files: &dyn Files, names: &[String], from: u64) -> Result<Scan, StorageError> {
     let (log, suspect) = prefix(files, names, from)?;
     Ok(suspect.map_or_else(|| Scan::Clean(Box::new(log)), Scan::Suspect))
 }
 
-/// The same for whoever has no better log: all up to what is suspect, and what that is.
+/// Like [`scan`], but also returns the part of a suspect log that precedes the damage.
 pub(super) fn prefix(
     files: &dyn Files,
     names: &[String],
@@ -116,7 +116,8 @@ impl Log {
             Some(Ok(header)) => header,
             Some(Err(HeaderError::Version(found))) => {
                 let what = format!(
-                    "{at} was written by version {found} of the format, this program knows versions up to {VERSION}: start the one that wrote it"
+                    "{at} was written with format version {found}, but this binary supports versions up to \
+                     {VERSION}: run the binary that wrote it"
                 );
                 return Err(Stop::Error(StorageError::new(what).for_a_person()));
             }
@@ -127,7 +128,7 @@ impl Log {
         if header.number != number || header.bytes != bytes.len() as u64 || bytes.len() % SECTOR != 0 {
             let (found, expected) = (bytes.len(), header.bytes);
             let what =
-                format!("{at} has {found} bytes where {expected} were written as segment {}", header.number);
+                format!("{at} has {found} bytes, but its header describes segment {} with {expected} bytes", header.number);
             return Err(Stop::Suspect(what));
         }
         let segment = Segment { number, bytes: header.bytes, file };
@@ -151,19 +152,21 @@ impl Log {
             let from = unflushed.front().map_or(offset, |(_, from)| *from);
             self.unflushed = (from as u64, bytes[from..offset].to_vec());
         }
-        // Nothing may follow but what the next frame has left, unfinished: a later one would be a witness that it was finished.
+        // Only sectors of the next, torn frame may follow. A later frame would prove that this one had been
+        // completed.
         for (index, sector) in bytes[offset..].chunks(SECTOR).enumerate().filter(|(_, it)| !is_zero(it)) {
             let at_byte = offset + index * SECTOR;
             let torn = *self.torn.get_or_insert((this, at_byte as u64));
             if torn.0 != this || !is_stamped(sector, self.sequence + 1) {
-                let what = format!("something that is no unfinished frame is at byte {at_byte} of {at}");
+                let what = format!("unexpected data after the end of the log, at byte {at_byte} of {at}");
                 return Err(Stop::Suspect(what));
             }
         }
         Ok(())
     }
 
-    /// Reads the frame at `offset`: where it ends, and which frame was flushed when it was written; nothing if it was never finished.
+    /// Reads the frame at `offset`. Returns its end and the last frame that was fsynced before it, or `None`
+    /// if it is torn.
     fn read_frame(&mut self, at: &str, bytes: &[u8], offset: usize) -> Result<Option<(usize, u64)>, Stop> {
         let damaged =
             |part| Stop::Suspect(format!("the {part} of the frame at byte {offset} of {at} is damaged"));

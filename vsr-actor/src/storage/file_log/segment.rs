@@ -1,4 +1,4 @@
-//! A segment: a file of a fixed size, full of zeros until frames are written to it.
+//! Prepares segments: files of a fixed size that are filled with zeros before frames are written to them.
 
 use super::{
     files::{DataFile, Files, ignore_not_found},
@@ -7,38 +7,38 @@ use super::{
 };
 use std::{io, sync::Arc};
 
-/// One that may be written to.
+/// A segment that is open for writing.
 #[derive(Debug)]
 pub(super) struct Segment {
     pub(super) number: u64,
-    /// Of the file.
+    /// The size of the file.
     pub(super) bytes: u64,
     pub(super) file: Arc<dyn DataFile>,
 }
 
-/// Zeros are written so many at a time. Linux keeps what was written at once together in its cache, and goes through all of that at each
-/// later write to a part of it: after zeros by the megabyte a small frame and its flush cost half as much processor time again.
+/// Zeros are written in chunks of this size. Linux caches a large write as one unit, and walks all of it at
+/// each later write to a part. With chunks of 1 MiB, a small frame and its fsync took 50 % more CPU time.
 const CHUNK: u64 = 64 << 10;
 
-/// What is to be prepared.
+/// A segment to prepare.
 #[derive(Clone, Debug)]
 pub(super) struct SegmentPlan {
     pub(super) identity: Identity,
     pub(super) number: u64,
     pub(super) bytes: u64,
-    /// Segments that nobody needs, the oldest first. They are given up in this order: a crash must not leave a gap. The last one is
-    /// used again, if it has the size.
+    /// Obsolete segments, oldest first. They are removed in this order, so that a crash leaves no gap. The
+    /// last one is reused if it has the right size.
     pub(super) retired: Vec<String>,
 }
 
 impl SegmentPlan {
-    /// Writes a segment of zeros, durably, so that what is written to it later changes nothing but its contents. Only then it gets its
-    /// name.
+    /// Fills a file with zeros and fsyncs it, so that later writes change no metadata. Only then does the
+    /// file get its name.
     pub(super) fn prepare(&self, files: &dyn Files) -> io::Result<Segment> {
         let spare = names::spare(self.number);
         let prepared = self.try_prepare(files, &spare);
         if prepared.is_err() {
-            // It may be what fills the disk.
+            // The partial file may be what fills the disk.
             let _ = files.remove(&spare);
         }
         prepared
@@ -65,8 +65,8 @@ impl SegmentPlan {
             offset += length;
         }
         file.write_at(0, &SegmentHeader { identity, number, bytes }.encode())?;
-        // Once, not in pieces: those lowered the clients' p99 by a seventh, but with values of 16 KiB, whose log fills a segment in a
-        // fraction of a second, throughput fell to 0.6 to 0.9.
+        // One fsync for the whole file. An fsync per chunk lowered the clients' p99 by a seventh, but cost 10
+        // to 40 % of the throughput with values of 16 KiB.
         file.sync()?;
         files.rename(spare, &names::segment(number))?;
         files.sync_names()?;
@@ -74,7 +74,8 @@ impl SegmentPlan {
     }
 }
 
-/// Gives an empty segment its name once more: an earlier process may have failed to make that durable. The names must be flushed.
+/// Repeats the rename of an empty segment, because an earlier process may have failed to make it durable. The
+/// caller must fsync the directory.
 pub(super) fn name_again(files: &dyn Files, number: u64) -> io::Result<()> {
     let (spare, name) = (names::spare(number), names::segment(number));
     files.rename(&name, &spare)?;

@@ -1,4 +1,4 @@
-//! The snapshots: a file each. The two newest are kept, so that damage to the newest does not cost the log.
+//! The snapshot files. The two newest are kept, so that damage to the newest does not lose the log.
 
 use super::{
     files::{DataFile, Files, ReadOnly, data_file, failed, failed_at, ignore_not_found, unnamed_file},
@@ -19,23 +19,23 @@ use vsr_core::{Hash, OpNumber, Snapshot, SnapshotHeader, State, StateDigest, che
 
 const MAGIC: [u8; 8] = *b"VSR snap";
 
-/// So many are kept.
+/// The number of snapshots that are kept.
 const KEPT: usize = 2;
 
-/// So much of a state is in memory at a time.
+/// The bytes of a state that are in memory at a time.
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// What tells a snapshot from others.
+/// Returns the op and the digest that identify a snapshot.
 pub(super) fn name_of(snapshot: &Snapshot) -> SnapshotName {
     SnapshotName { op: snapshot.op(), digest: snapshot.header().digest }
 }
 
-/// The snapshots that are there, the oldest first.
+/// The snapshots in a directory, oldest first.
 #[derive(Debug)]
 pub(super) struct Snapshots {
     files: Arc<dyn Files>,
     kept: Vec<SnapshotName>,
-    /// Their files, where somebody may have them open.
+    /// The files that may still be open.
     open: Vec<(SnapshotName, Weak<dyn DataFile>)>,
 }
 
@@ -50,12 +50,12 @@ impl Snapshots {
         &self.kept
     }
 
-    /// The op of the older one: what follows it is still needed. 0 where there is none.
+    /// Returns the op of the older snapshot, or 0 if there is none. The log after it is still needed.
     pub(super) fn older(&self) -> OpNumber {
         self.kept.iter().rev().nth(KEPT - 1).map_or(OpNumber(0), |snapshot| snapshot.op)
     }
 
-    /// Keeps a snapshot, durably. A state that was staged in this directory is where it is; any other is copied.
+    /// Stores a snapshot durably. A state that was staged in this directory is renamed; any other is copied.
     pub(super) fn put(&mut self, snapshot: &Snapshot, identity: &Identity) -> io::Result<()> {
         let kept = name_of(snapshot);
         if self.kept.contains(&kept) {
@@ -92,10 +92,11 @@ impl Snapshots {
         stage.finish_file()
     }
 
-    /// Reads a snapshot and checks all of it.
+    /// Reads and verifies a snapshot. The inner error describes a damaged or missing file.
     ///
     /// # Errors
-    /// It is of another version or another replica. What is merely damaged is none: in words.
+    /// Returns an error if the file cannot be read, has an unsupported version, or belongs to another
+    /// replica.
     pub(super) fn get(
         &mut self,
         wanted: SnapshotName,
@@ -119,7 +120,8 @@ impl Snapshots {
             Ok(header) => header,
             Err(HeaderError::Version(found)) => {
                 let what = format!(
-                    "{path} was written by version {found} of the format, this program knows versions up to {VERSION}: start the one that wrote it"
+                    "{path} was written with format version {found}, but this binary supports versions up \
+                     to {VERSION}: run the binary that wrote it"
                 );
                 return Err(StorageError::new(what).for_a_person());
             }
@@ -127,14 +129,16 @@ impl Snapshots {
         };
         if !header.identity.is_same(identity) {
             let found = header.identity;
-            let what = format!("{path} is of {found}, the directory is of {identity}: take it out");
+            let what = format!("{path} belongs to {found}, but the directory belongs to {identity}: move \
+                 the file out of the directory");
             return Err(StorageError::new(what).for_a_person());
         }
-        let read = header.read(files, file, name).map_err(|error| failed(&**files, "read", &path, error))?;
+        let read = header.read(files, file, name).map_err(|error| failed_at(&path, "read", error))?;
         Ok(read.filter(|snapshot| name_of(snapshot) == wanted).ok_or_else(|| format!("{path} is damaged")))
     }
 
-    /// Gives up all but the newest two, and `newest` among them: files behind it are of writes that were never finished.
+    /// Removes all snapshots except `newest` and its predecessor. Later ones are left from writes that did
+    /// not complete.
     pub(super) fn retire(&mut self, newest: SnapshotName) -> io::Result<()> {
         let behind = self.kept.iter().rev().skip_while(|kept| **kept != newest).take(KEPT);
         let keep: Vec<_> = behind.copied().collect();
@@ -145,23 +149,23 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Its room is given back by who has it open, in whose way it is not; that is nobody as a rule.
+    /// Removes a snapshot. Its space is freed when the last handle to the file is dropped.
     fn remove(&mut self, snapshot: SnapshotName) -> io::Result<()> {
         let name = names::snapshot(snapshot);
         let open = self.open.iter().filter(|open| open.0 == snapshot).find_map(|open| open.1.upgrade());
-        // What may not be opened goes all at once.
+        // A file that cannot be opened is freed at once.
         let _last = open.or_else(|| self.files.open(&name).ok());
         self.open.retain(|open| open.0 != snapshot);
         ignore_not_found(self.files.remove(&name)).map(drop)
     }
 
-    /// Gives one up: it is damaged.
+    /// Removes a damaged snapshot.
     pub(super) fn discard(&mut self, snapshot: SnapshotName) -> io::Result<()> {
         self.kept.retain(|kept| *kept != snapshot);
         self.remove(snapshot)
     }
 
-    /// They count for nothing any more; the files stay until they are removed.
+    /// Ignores all snapshots from now on, without removing their files.
     pub(super) fn forget(&mut self) {
         self.kept.clear();
     }
@@ -172,8 +176,8 @@ impl Snapshots {
     }
 }
 
-/// Makes a staged state a durable snapshot with the given name. The header goes in front of the state; the protocol's part and a backup's
-/// description of its `types` go behind it.
+/// Makes a staged state a durable snapshot with the given name. The header goes in front of the state; the
+/// protocol's part and a backup's description of its `types` go behind it.
 pub(super) fn complete(
     blob: &FileBlob,
     snapshot: &Snapshot,
@@ -193,7 +197,8 @@ pub(super) fn complete(
     blob.files.sync_names()
 }
 
-/// Reads and checks a snapshot file of any name, without needing write access. A pipe is first copied to an unnamed file in `scratch`.
+/// Reads and checks a snapshot file of any name, without needing write access. A pipe is first copied to an
+/// unnamed file in `scratch`.
 ///
 /// # Errors
 /// The file is not a snapshot, is truncated or damaged, or is of a later version.
@@ -212,9 +217,10 @@ pub(super) fn read_alone(
     sector.resize(SECTOR, 0);
     let header = Header::decode(&sector, DESCRIBED_BACKUP_VERSION).map_err(|bad| match bad {
         HeaderError::Version(found) => refused(&format!(
-            "was written by version {found} of the format, this program knows versions up to {DESCRIBED_BACKUP_VERSION}"
+            "was written with format version {found}, but this binary supports versions up to \
+             {DESCRIBED_BACKUP_VERSION}: use the binary that wrote it"
         )),
-        HeaderError::Damaged => refused("is no snapshot, or its beginning is damaged"),
+        HeaderError::Damaged => refused("is not a backup or snapshot, or its header is damaged: check the path, or use another copy"),
     })?;
     let expected = header.types_at().saturating_add(header.types_bytes);
     if !file.metadata().map_err(failed)?.is_file() {
@@ -233,7 +239,7 @@ pub(super) fn read_alone(
     let file = data_file(file).map_err(failed)?;
     let length = file.len().map_err(failed)?;
     if length < expected {
-        return Err(refused(&format!("is damaged: it is truncated after {length} of {expected} bytes")));
+        return Err(refused(&format!("is damaged: it is truncated after {length} of {expected} bytes. Use another copy")));
     }
     let files: Arc<dyn Files> = Arc::new(ReadOnly::new(path.parent().unwrap_or(path).into(), None));
     let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
@@ -246,10 +252,10 @@ pub(super) fn read_alone(
         Description::decode(&types).map_err(refused)?
     };
     let snapshot = header.read(&files, file, name).map_err(failed)?;
-    Ok((header.identity, snapshot.ok_or_else(|| refused("is damaged"))?, description))
+    Ok((header.identity, snapshot.ok_or_else(|| refused("is damaged: use another copy"))?, description))
 }
 
-/// What is in front of the state.
+/// The header that precedes the state.
 struct Header {
     identity: Identity,
     snapshot: SnapshotHeader,
@@ -310,7 +316,7 @@ impl Header {
         })
     }
 
-    /// The snapshot behind the header, if it is what the header says.
+    /// Reads the snapshot. Returns `None` if it does not match this header.
     fn read(
         &self,
         files: &Arc<dyn Files>,

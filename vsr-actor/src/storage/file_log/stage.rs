@@ -1,4 +1,4 @@
-//! A state on its way into a snapshot: a temporary file, with room in front for the header of the snapshot that it may become.
+//! Writes a state to a temporary file, leaving space in front for the header that turns it into a snapshot.
 
 use super::{
     files::{DataFile, Files},
@@ -18,25 +18,28 @@ use std::{
 };
 use vsr_core::{Blob, BlobError, State, StateDigest};
 
-/// Where the state begins in the file: behind the snapshot's header.
+/// The offset of the state, after the snapshot's header.
 pub(super) const STATE_AT: u64 = SECTOR as u64;
 
-/// So much is written and flushed at a time, however large the parts are that arrive. A flush of the log waits for the one in front, and
-/// the group's clients with it. While a state of 1 GiB arrived, their p99 was about 3 times as long as before with pieces of 1 MiB, 1.7 to
-/// 2.1 times with 256 KiB, 1.4 to 1.5 times with 128 KiB and 1.1 times with 64 KiB, at 250, 170, 140 and 120 MB/s.
+/// The bytes that are written and fsynced at a time. An fsync of the log waits for the one in progress, and
+/// so do the clients. While a state of 1 GiB arrived, their p99 rose by a factor of about 3 with chunks of 1
+/// MiB, 1.7 to 2.1 with 256 KiB, 1.4 to 1.5 with 128 KiB and 1.1 with 64 KiB, at 250, 170, 140 and 120 MB/s.
 pub(super) const FLUSHED_AT_ONCE: usize = 128 << 10;
 
-/// More, up to this, where every flush takes long: in small pieces a large state would never be done.
+/// The chunk grows up to this size on a disk with slow fsyncs, where a large state would otherwise take too
+/// long.
 const FLUSHED_AT_ONCE_MAX: usize = 1 << 20;
 const SLOW_FLUSH: Duration = Duration::from_millis(4);
 
-/// The stages that one start of a log hands out. Their threads run the user's code, so the log's end does not wait for them. Clones are the same.
+/// Creates the stages of one run of a log. Their threads run user code, so closing the log does not wait for
+/// them. Clones share their state.
 #[derive(Clone, Debug)]
 pub(super) struct Stages {
     files: Arc<dyn Files>,
-    /// How their names begin. Drawn: a stage may be dropped when the next start runs, in this process or in another.
+    /// The prefix of the file names. It is random, because a stage may be dropped after the next run has
+    /// started.
     prefix: String,
-    /// How many files they have made; nothing once they may make no more. Locked while one is made.
+    /// The number of files created, or `None` after `close`. Locked while a file is created.
     made: Arc<Mutex<Option<u64>>>,
 }
 
@@ -50,10 +53,10 @@ impl Stages {
         FileStage { of: self.clone(), file: None, buffer, at_once, written: 0, digest: StateDigest::new() }
     }
 
-    /// Removes their files, and lets them make no more: who copies or removes the directory next meets none.
+    /// Removes the stages' files and prevents new ones, so that the directory can be copied or removed.
     pub(super) fn close(&self) {
         *self.made.lock().unwrap_or_else(PoisonError::into_inner) = None;
-        // What fails here is left to the next start.
+        // The next start removes any file that is left.
         for name in self.files.list().iter().flatten().filter(|name| name.starts_with(&self.prefix)) {
             let _ = self.files.remove(name);
         }
@@ -69,30 +72,30 @@ impl Stages {
     }
 }
 
-/// Takes a state in.
+/// A [`Stage`] in a file.
 pub(super) struct FileStage {
     of: Stages,
-    /// Made with the first byte: a stage is handed out where nothing may block.
+    /// Created on the first write, because `LogStorage::stage` must not block.
     file: Option<Arc<FileBlob>>,
     buffer: Vec<u8>,
-    /// So much of it is written and flushed next.
+    /// The size of the next chunk.
     at_once: usize,
     written: u64,
     digest: StateDigest,
 }
 
-/// The state in a file. As long as it belongs to no snapshot the file goes with the last reference.
+/// A state in a file. Unless it has become a snapshot, the file is removed with the last reference.
 pub(super) struct FileBlob {
     pub(super) files: Arc<dyn Files>,
     pub(super) file: Arc<dyn DataFile>,
     pub(super) name: String,
     pub(super) temporary: AtomicBool,
-    /// Known when all is written.
+    /// Set when the state is complete.
     bytes: AtomicU64,
 }
 
 impl FileStage {
-    /// For a caller who waits for it.
+    /// Creates a stage that belongs to no open log.
     pub(super) fn new(files: Arc<dyn Files>) -> Self {
         Stages::new(files).stage()
     }
@@ -116,7 +119,7 @@ impl FileStage {
         Ok(())
     }
 
-    /// All is written, and flushed: the log's writer, who needs it later, must not wait for that.
+    /// Writes and fsyncs the rest, so that the log's writer thread does not have to.
     pub(super) fn finish_file(mut self) -> io::Result<State> {
         self.write_out()?;
         let blob = self.file()?;
@@ -125,7 +128,7 @@ impl FileStage {
     }
 }
 
-/// How much to flush next, when a flush of `at_once` bytes took so long. A disk that only stood still for once costs two larger ones.
+/// Returns the size of the next chunk, given how long the fsync of the last one took.
 pub(super) fn after_a_flush(at_once: usize, took: Duration) -> usize {
     if took > SLOW_FLUSH {
         (at_once * 2).min(FLUSHED_AT_ONCE_MAX)
@@ -136,7 +139,7 @@ pub(super) fn after_a_flush(at_once: usize, took: Duration) -> usize {
 
 impl Write for FileStage {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        // Before more is taken in: what fails takes nothing.
+        // Write the full buffer first, so that a call that fails consumes no bytes.
         if self.buffer.len() == self.at_once {
             self.write_out()?;
         }
@@ -158,7 +161,7 @@ impl Stage for FileStage {
 }
 
 impl FileBlob {
-    /// The state of a snapshot that is there.
+    /// Returns the state of an existing snapshot file.
     pub(super) fn of_snapshot(
         files: Arc<dyn Files>,
         file: Arc<dyn DataFile>,

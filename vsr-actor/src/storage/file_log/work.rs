@@ -15,13 +15,13 @@ use std::{
 };
 use vsr_core::{Entry, Write, WriteId};
 
-/// How long to wait for what is missing before the next attempt.
+/// How long to wait before a stalled write is retried.
 pub(super) const LACK_RETRY: Duration = Duration::from_millis(200);
 
 /// A frame takes no more writes once it has this many bytes.
 const BATCH_BYTES: usize = 4 << 20;
 
-/// Whether the owner is gone.
+/// Set when the `FileLog` is dropped.
 #[derive(Default)]
 pub(super) struct Abandoned {
     is: Mutex<bool>,
@@ -34,7 +34,7 @@ impl Abandoned {
         self.told.notify_all();
     }
 
-    /// Waits, but not for longer than `time`.
+    /// Waits for at most `time`, and returns whether the log was dropped.
     fn wait(&self, time: Duration) -> bool {
         let guard = self.is.lock().unwrap_or_else(PoisonError::into_inner);
         *self.told.wait_timeout_while(guard, time, |is| !*is).unwrap_or_else(PoisonError::into_inner).0
@@ -46,14 +46,14 @@ pub(super) struct Work {
     engine: Engine,
     pub(super) persisted: Persisted,
     pub(super) abandoned: Arc<Abandoned>,
-    /// When the log is flushed, if it is neither at once nor never.
+    /// When the next fsync is due, with `Durability::Interval`.
     pub(super) flush_at: Option<Instant>,
     /// The last write that was reported.
     pub(super) last: Option<WriteId>,
     hold: Option<Hold>,
 }
 
-/// Nothing will be written any more, whatever ended it.
+/// Releases a paused clock, however the thread exits.
 impl Drop for Work {
     fn drop(&mut self) {
         self.hold.iter().for_each(Hold::end);
@@ -65,7 +65,7 @@ impl Work {
         Self { engine, persisted, abandoned: Arc::default(), flush_at: None, last: None, hold }
     }
 
-    /// Writes what arrives, and flushes when the interval is over, until the channel is closed.
+    /// Writes batches and fsyncs at each interval, until the channel is closed.
     pub(super) fn run(&mut self, waiting: &Receiver<Write>) -> Result<(), StorageError> {
         loop {
             let next = match self.flush_at {
@@ -84,14 +84,14 @@ impl Work {
         }
     }
 
-    /// The interval is over.
+    /// Runs the fsync that is due.
     pub(super) fn flush(&mut self) -> Result<(), StorageError> {
         match self.engine.flush() {
             Ok(()) => {
                 self.flush_at = None;
                 self.report();
                 if let Some(last) = self.last.filter(|_| self.persisted.why_stalled().is_some()) {
-                    // Nothing new: it says that the log goes on.
+                    // Repeating the last report ends the stall.
                     self.persisted.advance(last);
                 }
             }
@@ -110,7 +110,7 @@ impl Work {
         Ok(())
     }
 
-    /// Writes a batch; waits as long as something is missing for it. False if nobody wants it any more.
+    /// Writes a batch, retrying while the storage is stalled. Returns false if the log was dropped first.
     pub(super) fn write(&mut self, batch: &[Write]) -> Result<bool, StorageError> {
         while !self.abandoned.wait(Duration::ZERO) {
             if self.attempt(batch)? {
@@ -121,7 +121,7 @@ impl Work {
         Ok(false)
     }
 
-    /// False if something is missing: then the same batch must be the next one.
+    /// Returns false if the storage is stalled. The next attempt must then pass the same batch.
     fn attempt(&mut self, batch: &[Write]) -> Result<bool, StorageError> {
         match self.engine.write(batch) {
             Ok(()) => {

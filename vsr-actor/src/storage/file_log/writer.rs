@@ -30,7 +30,7 @@ impl Writer {
         let (abandoned, persisted) = (work.abandoned.clone(), work.persisted.clone());
         thread::Builder::new().name("vsr-log".into()).spawn(move || {
             let mut work = work;
-            let panicked = |_| Err(StorageError::new("the log's writer panicked: please report it"));
+            let panicked = |_| Err(StorageError::new("the log's writer panicked: please report this bug"));
             if let Err(error) = catch_unwind(AssertUnwindSafe(|| work.run(&waiting))).unwrap_or_else(panicked)
             {
                 persisted.fail(error);

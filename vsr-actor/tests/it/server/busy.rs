@@ -1,4 +1,4 @@
-//! An actor that works in steps, each a `Next::Continue`: the bounds hold for it, too.
+//! An actor that works in steps with `Next::Continue` is subject to the same bounds as any other.
 
 use super::desk::{Add, Line, Metronome, Peek, Steps, desks_with, primary};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The actor that the tests start: a replicated sum, and beside it everything an actor may have.
+//! The test actor: a replicated sum that also uses every feature of `VsrServer`.
 
 use std::{
     io,

@@ -1,4 +1,4 @@
-//! How an actor begins badly, and how it ends.
+//! Failures of an actor's `init`, and the ways in which an actor stops.
 
 use super::desk::{Add, Begin, Desk, Diary, End, Peek, Sleep, Work, desks, primary};
 use std::{

@@ -1,4 +1,4 @@
-//! The log and the group are given late: to a replica that has started and not joined.
+//! Setting the storage and the members of a replica that has started but not joined.
 
 use super::desk::{Add, Alarm, Desk, Diary, Peek, Work, desks, primary};
 use crate::common::{Ask, Journal};

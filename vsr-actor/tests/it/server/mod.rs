@@ -1,4 +1,4 @@
-//! The GenServer-style face.
+//! The GenServer-style API.
 
 mod busy;
 mod calls;

@@ -1,4 +1,4 @@
-//! `send_vsr` and `send_reply` of an actor, and what lives beside its replicated state.
+//! An actor that overrides `send_vsr` and `send_reply`, and has state that is not replicated.
 
 use super::desk::{Add, Peek, Sleep, Wake, desks_with};
 use std::{

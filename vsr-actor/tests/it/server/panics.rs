@@ -1,4 +1,4 @@
-//! User code that the replica runs for a callback, later: when it panics, that ends the replica, which says so.
+//! A panic in user code that a callback has deferred stops the replica with an error.
 
 use std::time::Duration;
 use tokio::time::timeout;

@@ -1,4 +1,4 @@
-//! Peers that come and go.
+//! Notifications when peers become reachable or unreachable.
 
 use super::desk::{Diary, desks};
 use vsr_actor::ReplicaId;

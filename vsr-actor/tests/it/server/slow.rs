@@ -1,4 +1,4 @@
-//! Callbacks that keep the replica from its heartbeats are reported.
+//! Callbacks that delay the replica's heartbeats are reported.
 
 use super::desk::{Add, Desk, Diary, Peek, primary};
 use std::{

@@ -1,4 +1,5 @@
-//! How a supervisor ends: by its owner, a token, a set of tasks; in which order, and what it leaves.
+//! Stopping a supervisor through its owner, a cancellation token or a task set: the order of shutdown, and
+//! what remains.
 
 use super::{ID, alone, journal, replica_of, strict, supervisor};
 use crate::common::{Journal, add, cluster, cluster_with, until_tasks_are};

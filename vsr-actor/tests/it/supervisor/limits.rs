@@ -1,4 +1,4 @@
-//! How soon a child is tried again, and when no more.
+//! The backoff between restarts of a child, and the restart limit.
 
 use super::{alone, journal, life, strict, supervisor};
 use crate::common::Ask;
@@ -81,7 +81,7 @@ async fn a_factory_that_panics_says_so() {
     let start = || -> std::future::Ready<Result<Handle<Journal>, ReplicaError>> { panic!("out of tools") };
     supervisor.start("child", Restart::Permanent, start).await.expect("it goes on");
     let told = supervisor.join().await.expect_err("it never starts").to_string();
-    assert!(told.ends_with("the last time it failed: factory failed: out of tools"), "{told}");
+    assert!(told.ends_with("its last run failed: factory failed: out of tools"), "{told}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -103,14 +103,14 @@ async fn a_child_that_ends_too_often_is_given_up_and_the_supervisor_ends_with_it
     assert!(matches!(error, ReplicaError::Storage(_)), "{error}");
     let text = told.to_string();
     assert!(
-        text.starts_with("bad was given up: 2 restarts within 10s did not help; the last time it"),
+        text.starts_with("bad exceeded the limit of 2 restarts within 10s; its last run"),
         "{text}"
     );
     assert!(text.contains("no such disk"), "{text}");
     assert_eq!(workshop.waits().len(), 2, "one start, two restarts");
     assert!(matches!(beside.status().health, Health::Stopped), "in order: {}", beside.status());
     let over = bad.await_running().await.expect_err("it is over").to_string();
-    assert!(over.starts_with("bad is not run any more") && over.contains("no such disk"), "{over}");
+    assert!(over.starts_with("bad has stopped permanently") && over.contains("no such disk"), "{over}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -164,5 +164,5 @@ async fn a_calm_period_is_forgiven_in_the_limit_and_in_the_waits() {
     life(&child, restarts).await.shutdown().await.expect("it ran");
     let told = supervisor.join().await.expect_err("too often");
     assert!(matches!(&told, SupervisorError::GivenUp { error: None, .. }), "{told:?}");
-    assert!(told.to_string().ends_with("the last time it came to a good end"), "{told}");
+    assert!(told.to_string().ends_with("its last run ended normally"), "{told}");
 }

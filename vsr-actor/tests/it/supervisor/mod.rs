@@ -1,4 +1,4 @@
-//! Supervised replicas: what is started again, how soon, how often, and how it all ends.
+//! Supervised replicas: restart policies, backoff, limits and shutdown.
 
 mod ends;
 mod limits;

@@ -1,4 +1,4 @@
-//! What comes back, and with what.
+//! Which children are restarted, and with which state.
 
 use super::{ID, alone, journal, life, replica_of, strict, supervisor};
 use crate::common::{add, read};

@@ -1,4 +1,4 @@
-//! Groups over TCP: of replicas by themselves, and of nodes that share their connections.
+//! Groups over TCP: standalone replicas, and nodes that share their connections.
 
 use crate::common::{Ask, Journal};
 use tokio::net::TcpListener;

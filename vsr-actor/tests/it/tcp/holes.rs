@@ -1,4 +1,4 @@
-//! A peer that swallows everything costs the others nothing: it is counted what they get meanwhile.
+//! A peer that silently drops all traffic does not slow down the other peers.
 
 use super::{Addresses, End, config, end, hidden};
 use std::{net::SocketAddr, time::Duration};
@@ -94,7 +94,7 @@ async fn one_whose_address_is_never_found() {
     let mut low = hidden(impatient(), Hangs(addresses)).await;
     everything_arrives(&mut low, &mut high).await;
     let error = failed(&mut low).await.to_string();
-    assert_eq!(error, "no address of R2: the address book took longer than 30ms");
+    assert_eq!(error, "cannot look up the address of R2: the address book took longer than 30ms");
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! After a change of members, every majority can still meet.
+//! After a reconfiguration, every majority can still connect.
 
 use super::{Addresses, PATIENCE};
 use tokio::time::timeout;

@@ -1,4 +1,5 @@
-//! TCP over loopback: what two ends make of each other, whatever the network does. Nothing is timed: tests wait for what is told.
+//! The TCP transport over loopback, with network faults. The tests wait for conditions instead of measuring
+//! time.
 
 mod addresses;
 mod groups;

@@ -1,4 +1,4 @@
-//! One connection for each pair, however it came about.
+//! Each pair of replicas ends up with one connection, whichever side dialled.
 
 use super::{Addresses, End, PATIENCE, agree, config, end, hidden};
 use std::time::Duration;
@@ -52,7 +52,8 @@ async fn a_peer_that_restarts_takes_the_place_of_its_dead_predecessor_at_once() 
         let mut lives = end(config(survivor), &addresses).await;
         let mut former = end(config(mortal), &addresses).await;
         lives.reach(&mut former, 1).await;
-        // Its predecessor's connection is open, as after a loss of power: nobody has closed it, and nobody answers on it.
+        // Its predecessor's connection is open, as after a loss of power: nobody has closed it, and nobody
+        // answers on it.
         let book = Addresses::default();
         book.set(lives.id, lives.tcp.local_addr());
         let mut present = hidden(config(mortal), book).await;

@@ -1,4 +1,4 @@
-//! Who does not belong together hears why, on both sides.
+//! Both sides of a refused handshake report the reason.
 
 use super::{Addresses, End, config, end};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Whoever connects and does not say who it is: bounded in number and in time, and told.
+//! Connections that send no handshake are limited in number and duration, and reported.
 
 use super::{Addresses, PATIENCE, config, end};
 use std::time::Duration;
@@ -37,7 +37,8 @@ async fn only_so_many_may_wait_and_the_oldest_goes() {
     }
     // A peer gets in all the same.
     high.reach(&mut low, 1).await;
-    // The last of them are still let in, for they may yet say who they are. One of them made room for the peer.
+    // The last of them are still let in, for they may yet say who they are. One of them made room for the
+    // peer.
     for stranger in &mut strangers[47..] {
         stranger.write_all(b"no handshake").await.expect("it is open");
         let _ = low.told("a stranger", lost).await;
@@ -68,7 +69,7 @@ async fn one_that_speaks_something_else_is_told_of_and_let_go() {
     let mut browser = TcpStream::connect(low.tcp.local_addr()).await.expect("it listens");
     browser.write_all(b"GET /status HTTP/1.1\r\n\r\n").await.expect("it is open");
     let error = low.told("a browser", lost).await;
-    assert_eq!(error.to_string(), "no handshake: it began with \"GET /sta\"");
+    assert_eq!(error.to_string(), "invalid handshake: the first bytes were \"GET /sta\"");
     is_let_go(&mut browser).await;
     high.reach(&mut low, 1).await;
 }

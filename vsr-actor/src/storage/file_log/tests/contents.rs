@@ -1,4 +1,4 @@
-//! What writes add up to, and which files that takes.
+//! The contents of the log after a series of writes, and the files that hold them.
 
 use super::{
     super::engine::{Engine, Fault, Options},
@@ -104,7 +104,8 @@ fn a_long_log_is_kept_in_a_few_segments_of_any_size() {
     }
 }
 
-/// What was to be given up for a segment that there was no room for is given up with the next attempt, in its order.
+/// What was to be given up for a segment that there was no room for is given up with the next attempt, in its
+/// order.
 #[test]
 fn without_room_no_gap_is_left_between_segments() {
     let writes = asked([1500; 40]);

@@ -1,4 +1,4 @@
-//! Every crash, at every step, with every choice of what the disk has kept of what was not flushed.
+//! Crashes the storage at every step, with every combination of surviving writes that were not fsynced.
 
 use super::{
     super::{Durability, engine::Options},
@@ -121,8 +121,8 @@ fn no_crash_in_the_frame_that_replaces_an_unfinished_one_loses_anything() {
     assert!(unfinished > 10, "{unfinished}");
 }
 
-/// What a dead process has not flushed is still with the operating system. The next one builds on it, so it flushes all of that first;
-/// then the machine goes down.
+/// What a dead process has not flushed is still with the operating system. The next one builds on it, so it
+/// flushes all of that first; then the machine goes down.
 #[test]
 fn what_a_dead_process_has_left_is_flushed_before_it_counts() {
     let batches = script::story();
@@ -135,7 +135,8 @@ fn what_a_dead_process_has_left_is_flushed_before_it_counts() {
     assert!(steps > 50, "{steps}");
 }
 
-/// It fails once, and what it was for can be read as before: the operating system has it, takes it for written, and writes it no more.
+/// It fails once, and what it was for can be read as before: the operating system has it, takes it for
+/// written, and writes it no more.
 #[test]
 fn what_a_flush_has_failed_for_is_written_again_before_it_counts() {
     let batches = script::story();
@@ -166,7 +167,8 @@ fn is_flush(step: Step) -> bool {
 
 type Contents = BTreeMap<String, Vec<u8>>;
 
-/// What the next process finds is there whenever the machine goes down from then on; `left` says what that leaves.
+/// What the next process finds is there whenever the machine goes down from then on; `left` says what that
+/// leaves.
 fn counts(
     disk: &Memory,
     at: usize,
@@ -202,8 +204,8 @@ fn fail_after(disk: &Memory, steps: usize, counts: fn(Step) -> bool) {
     });
 }
 
-/// The directory of a process that died after so many steps, and the batch it was about to write; none if it came to its end. Or one
-/// whose flushes failed after so many, and were forgotten.
+/// The directory of a process that died after so many steps, and the batch it was about to write; none if it
+/// came to its end. Or one whose flushes failed after so many, and were forgotten.
 fn died(batches: &[Vec<Write>], steps: usize, forgets: bool) -> Option<(Memory, usize)> {
     let disk = Memory::default();
     if forgets {
@@ -217,7 +219,8 @@ fn died(batches: &[Vec<Write>], steps: usize, forgets: bool) -> Option<(Memory, 
     Some((disk, at))
 }
 
-/// Of a segment without entries nobody needs anything, but for the frame that is the log's end until the next one is flushed.
+/// Of a segment without entries nobody needs anything, but for the frame that is the log's end until the next
+/// one is flushed.
 #[test]
 fn the_end_of_the_log_is_not_given_up_before_there_is_another() {
     let disk = Memory::default();
@@ -228,7 +231,8 @@ fn the_end_of_the_log_is_not_given_up_before_there_is_another() {
     disk.rule(|step, name| {
         (step == Step::Write && name == "log-0000000000000002").then_some(ErrorKind::Other)
     });
-    // The process dies before the first frame of the second segment is there, and the next one has been prepared.
+    // The process dies before the first frame of the second segment is there, and the next one has been
+    // prepared.
     while engine.write(&[script::nothing(9)]).is_ok() {}
     drop(engine);
     disk.no_rule();
@@ -237,8 +241,8 @@ fn the_end_of_the_log_is_not_given_up_before_there_is_another() {
     holds(&found, models(bootstrap).last().expect("there is one")).unwrap();
 }
 
-/// Where flushes are left out, a crash of the machine costs the log, never a promise; after a clean end it costs nothing. Be the
-/// directory new, or one in which all was flushed so far.
+/// Where flushes are left out, a crash of the machine costs the log, never a promise; after a clean end it
+/// costs nothing. Be the directory new, or one in which all was flushed so far.
 #[test]
 fn a_crash_of_the_machine_after_flushes_were_left_out_costs_no_promise() {
     let batches = script::story();
@@ -260,7 +264,8 @@ fn a_crash_of_the_machine_after_flushes_were_left_out_costs_no_promise() {
         engine.close().expect("the disk is good");
         disk.mark(end + 1);
         for moment in disk.moments() {
-            // A choice of what the disk has kept makes no difference before the end, when the log is lost in any case.
+            // A choice of what the disk has kept makes no difference before the end, when the log is lost in
+            // any case.
             let images = if moment.mark < end { vec![moment.flushed()] } else { moment.images() };
             for image in images {
                 let (_, found) = open_with(&image, lazy("another")).expect("a crash is no damage");

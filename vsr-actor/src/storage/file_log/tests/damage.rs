@@ -1,5 +1,6 @@
-//! Every bit that can turn, and every length that a file can be cut to: the directory is found as it was, or its log is found lost with
-//! the record as it was, or it is refused with a sentence. Never less, never another value, never a panic.
+//! Flips every bit of every file, and truncates each to every length. The directory must then open unchanged,
+//! open with a lost log and an intact record, or be refused with an error. It must never return less or
+//! different data, or panic.
 
 use super::{
     super::{engine::Options, format::SECTOR, record_file::RecordFile},
@@ -238,8 +239,8 @@ fn a_damaged_copy_of_the_record_is_written_again() {
     }
 }
 
-/// A sector that was never written is that of a write that was never finished: only the last one may be cut, be the others in segments
-/// before it or beside it in one.
+/// A sector that was never written is that of a write that was never finished: only the last one may be cut,
+/// be the others in segments before it or beside it in one.
 #[test]
 fn every_sector_of_the_log_that_is_not_there() {
     let stamp = |sector: &[u8]| u32::from_le_bytes(sector[..4].try_into().expect("it is a sector"));
@@ -267,7 +268,8 @@ fn every_sector_of_the_log_that_is_not_there() {
     }
 }
 
-/// Whichever write was the last, the newest snapshot may be damaged: the log reaches back to the one before, or is lost.
+/// Whichever write was the last, the newest snapshot may be damaged: the log reaches back to the one before,
+/// or is lost.
 #[test]
 fn the_newest_snapshot_is_damaged_after_each_write() {
     let (story, mut alone) = (script::story(), Alone::new());

@@ -1,4 +1,4 @@
-//! What a disk, a person or a machine does to a log, and what becomes of it.
+//! How the log handles I/O errors, operator mistakes and machine crashes.
 
 use super::{
     super::{
@@ -96,8 +96,8 @@ fn without_room_nothing_is_written_and_with_room_it_goes_on() {
     }
 }
 
-/// Room, memory or descriptors may be missing at every step. The same batch then goes on, and what the operating system takes for written
-/// after a flush that failed is written again.
+/// Room, memory or descriptors may be missing at every step. The same batch then goes on, and what the
+/// operating system takes for written after a flush that failed is written again.
 #[test]
 fn what_is_missing_is_waited_for_at_every_step() {
     let batches = script::story();
@@ -160,7 +160,7 @@ fn the_record_only_grows() {
         let mut older = script::record_of(&script::story());
         change(&mut older);
         let told = failed(engine.write(&[Write { record: Some(older), ..script::nothing(1) }]));
-        assert!(told.contains("fall back"), "{told}");
+        assert!(told.contains("must not go back"), "{told}");
     }
     drop(engine);
     let (_, found) = open(&disk).expect("nothing was written");

@@ -1,4 +1,5 @@
-//! The bytes of a small directory, committed: today's code reads them, and writes the same.
+//! Reads the checked-in directories of each format version, and verifies that the same bytes are still
+//! written.
 
 use super::{super::engine::Options, holds, memory::Memory, models, open, open_with, options, script};
 use std::{collections::BTreeMap, fs, path::PathBuf};
@@ -56,7 +57,8 @@ impl Fixture {
         holds(&found, &self.written().1).unwrap();
     }
 
-    /// If this fails, directories of before cannot be read by after: a new format has a new version, and a fixture of its own.
+    /// If this fails, directories of before cannot be read by after: a new format has a new version, and a
+    /// fixture of its own.
     fn is_written_to_the_byte(self) {
         let (files, _) = self.written();
         if std::env::var_os("UPDATE_EXPECT").is_some() {

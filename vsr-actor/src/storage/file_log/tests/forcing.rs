@@ -1,4 +1,4 @@
-//! A new group takes the place of old files (rule R10).
+//! Forcing and restoring replace a directory's files with those of a new group (rule R10).
 
 use super::super::FileLog;
 use crate::{ReplicaBuilder, ReplicaError, ReplicaId, doc_example::Counter, util::random::entropy};
@@ -131,7 +131,7 @@ async fn a_copy_becomes_a_group_of_another_cluster() {
     let record = FileLog::new(&original).record().expect("it can be read").expect("it was used");
     let log = FileLog::new(&copy);
     let same = log.force_from(&original, ID, record.cluster, Counter::default()).await;
-    assert!(same.is_err_and(|error| format!("{error:?}").contains("must be of another cluster")));
+    assert!(same.is_err_and(|error| format!("{error:?}").contains("choose another cluster id")));
     let other = ClusterId(record.cluster.0 + 1);
     log.force_from(&original, ID, other, Counter::default()).await.expect("it is whole");
     let config = crate::Config { cluster: other, ..crate::Config::default() };
@@ -147,5 +147,5 @@ async fn a_copy_becomes_a_group_of_another_cluster() {
     let fourth = FileLog::new(scratch.0.join("fourth"));
     let nothing =
         fourth.force_from(scratch.0.join("third/record"), ID, ClusterId(78), Counter::default()).await;
-    assert!(nothing.is_err_and(|error| format!("{error:?}").contains("is no snapshot")));
+    assert!(nothing.is_err_and(|error| format!("{error:?}").contains("is not a backup")));
 }

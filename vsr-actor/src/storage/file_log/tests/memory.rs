@@ -1,4 +1,4 @@
-//! A directory in memory that knows what was flushed and what was not.
+//! A directory in memory that tracks which writes were fsynced.
 
 use super::super::{
     files::{DataFile, Files},
@@ -36,11 +36,14 @@ struct Disk {
     names: Names,
     /// As they were when they were flushed last.
     flushed_names: Names,
-    /// What became of them since then. A crash may leave each change or not, whatever came after it: no standard promises an order.
+    /// What became of them since then. A crash may leave each change or not, whatever came after it: no
+    /// standard promises an order.
     renames: Vec<Rename>,
-    /// The same, but no flush will make these durable: one has failed, and the operating system takes them for done.
+    /// The same, but no flush will make these durable: one has failed, and the operating system takes them
+    /// for done.
     forgotten: Vec<Rename>,
-    /// Whether a flush that fails is forgotten, as Linux does: what it was for can be read, and is not written any more.
+    /// Whether a flush that fails is forgotten, as Linux does: what it was for can be read, and is not
+    /// written any more.
     forgets: bool,
     /// What can be found after a crash at each step, with the mark of that moment.
     moments: Option<Vec<Moment>>,
@@ -204,7 +207,8 @@ impl Memory {
 /// Of so many things every choice is tried.
 const EXHAUSTIVE: usize = 7;
 
-/// What a crash can leave of `count` things. Where there are too many choices: none, all, each alone, each missing, each beginning.
+/// What a crash can leave of `count` things. Where there are too many choices: none, all, each alone, each
+/// missing, each beginning.
 fn choices(count: usize) -> Vec<Vec<bool>> {
     if count <= EXHAUSTIVE {
         return (0..1 << count)

@@ -1,4 +1,4 @@
-//! Files that are good, and not of one log.
+//! Directories that mix intact files of different logs.
 
 use super::{
     super::{format::SECTOR, opening},

@@ -1,4 +1,4 @@
-//! The engine on a directory that forgets what was not flushed, and on one whose bits turn.
+//! Tests the engine on a simulated directory that can lose writes that were not fsynced, and flip bits.
 
 mod contents;
 mod crashes;
@@ -41,7 +41,8 @@ fn open_with(disk: &Memory, options: Options) -> Result<(Engine, Restored), Stor
     opening::open(files, options).map(|opened| (opened.engine, opened.restored))
 }
 
-/// What a storage holds after each of some writes, the first time before any: by the storage that is simple enough to be right.
+/// What a storage holds after each of some writes, the first time before any: by the storage that is simple
+/// enough to be right.
 fn models(batches: &[Vec<Write>]) -> Vec<Restored> {
     let runtime = tokio::runtime::Builder::new_current_thread().build().expect("it needs nothing");
     let mut storage = MemoryStorage::default();

@@ -1,4 +1,5 @@
-//! Offline operations touch only the log's own files, and an interrupted one is never mistaken for an empty directory.
+//! Offline operations touch only the log's own files, and an interrupted one is never mistaken for an empty
+//! directory.
 
 use super::{
     super::FileLog,

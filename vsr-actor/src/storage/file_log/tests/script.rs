@@ -1,4 +1,5 @@
-//! Writes as a replica makes them: those of a group of one, and what others of a group would make of its entries.
+//! Generates realistic writes: those of a group of one, and those that other replicas would make with its
+//! entries.
 
 use std::{mem, sync::Arc};
 use vsr_core::{
@@ -11,8 +12,8 @@ pub(super) fn nothing(sequence: u64) -> Write {
     Write { id: WriteId { boot: 1, sequence }, ..alone::nothing() }
 }
 
-/// All that can be written: bootstrap, entries, several in one batch, a large one, snapshots, trims, another view's tail, a log that
-/// takes the place of all before.
+/// All that can be written: bootstrap, entries, several in one batch, a large one, snapshots, trims, another
+/// view's tail, a log that takes the place of all before.
 pub(super) fn story() -> Vec<Vec<Write>> {
     let mut alone = Alone::new();
     let mut batches: Vec<Vec<Write>> = alone.writes().into_iter().map(|write| vec![write]).collect();

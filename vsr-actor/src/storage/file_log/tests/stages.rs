@@ -1,4 +1,4 @@
-//! A state on its way to the disk, and away from it.
+//! How a state is staged on disk, and how its file is removed.
 
 use super::{
     super::{

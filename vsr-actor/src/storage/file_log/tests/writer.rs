@@ -1,4 +1,4 @@
-//! What the writer's thread does, on the test's own: what it reports, and when.
+//! Runs the writer's loop on the test's thread, and checks what it reports and when.
 
 use super::{
     super::{Durability, engine::Options, work::Work},
