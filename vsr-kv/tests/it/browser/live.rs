@@ -22,7 +22,8 @@ async fn shown() -> (Dev, SocketAddr) {
     (dev, page)
 }
 
-/// Clicks the button that gives an order, as soon as the page offers it. A button changes its order with the state of its replica.
+/// Clicks the button that gives an order, as soon as the page offers it. A button changes its order with the
+/// state of its replica.
 fn order(page: &mut Page<'_>, what: &str, replica: &Value) {
     page.click(&format!("[data-order='{what} {}']", replica.as_str().expect("text")));
 }
@@ -104,6 +105,61 @@ async fn a_replica_is_paused_and_cut_off_and_comes_back() {
         order(&mut page, "heal", &first);
         page.until("!document.querySelector('#replicas').innerText.includes('cut off')");
         page.until(&format!("{replica}.includes('R0 R1')"));
+        assert_eq!(page.errors(), Vec::<Value>::new());
+    });
+    seen.await.expect("no panic");
+    dev.shutdown().await.expect("no replica had stopped by itself");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Chromium: see .ci/browser"]
+async fn the_chart_has_labelled_axes_and_shows_p50_and_p99() {
+    let (dev, address) = shown().await;
+    let seen = spawn_blocking(move || {
+        let mut browser = Browser::start("chart");
+        let mut page = browser.open(&format!("http://{address}/"));
+        page.until(REPLICA);
+        // From here on, only this test updates the page.
+        page.value("source.close(); heard = Infinity");
+        let seconds = json!([
+            { "at": 0, "writes": 0, "median": null, "p99": null },
+            { "at": 30_000, "writes": 2700, "median": 0.4, "p99": 600 },
+            { "at": 60_000, "writes": 2000, "median": 1, "p99": 10 },
+        ]);
+        let update = json!({ "first": true, "dev": true, "replicas": [], "events": [], "seconds": seconds });
+        let texts =
+            |selector: &str| format!("[...document.querySelectorAll('{selector}')].map(it => it.textContent)");
+        for (width, times) in [(1200, 13), (390, 7)] {
+            page.set_viewport(width, 1400, false);
+            page.value(&format!("applyUpdate({update})"));
+            assert_eq!(page.value("$('now').textContent"), "2000 writes/s, p50 1.00 ms, p99 10 ms");
+            assert_eq!(
+                page.value(&texts("#chart .title")),
+                json!(["Throughput (writes/s)", "Latency (ms, log scale)", "Primary", "Time (seconds ago)"])
+            );
+            assert_eq!(page.value(&texts("#chart .legend")), json!(["p50", "p99"]));
+            assert_eq!(page.value(&texts("#throughput .tick")), json!(["0", "1,000", "2,000", "3,000"]));
+            assert_eq!(page.value(&texts("#latency .tick")), json!(["0.1", "1", "10", "100", "1,000"]));
+            let ticks: Vec<_> = (0..times).map(|tick| (tick * 60 / (times - 1)).to_string()).collect();
+            assert_eq!(page.value(&texts("#ago .tick")), json!(ticks), "{width} pixels wide");
+            // Each line ends on the grid line of its last value.
+            for (line, panel, tick) in
+                [("polyline", "#throughput", 2), ("#p50", "#latency", 1), ("#p99", "#latency", 2)]
+            {
+                let distance = page.value(&format!(
+                    "Math.abs(document.querySelector('{line}').getPointAtLength(1e6).y
+                        - document.querySelectorAll('{panel} line')[{tick}].y1.baseVal.value)"
+                ));
+                assert!(distance.as_f64().is_some_and(|it| it < 0.5), "{line}: {distance}");
+            }
+            let clipped = page.value(
+                "[...$('chart').querySelectorAll('text')].filter(it => {
+                    const box = it.getBBox();
+                    return box.x < -1 || box.x + box.width > $('chart').clientWidth + 1;
+                }).map(it => it.textContent)",
+            );
+            assert_eq!(clipped, json!([]), "{width} pixels wide");
+        }
         assert_eq!(page.errors(), Vec::<Value>::new());
     });
     seen.await.expect("no panic");
