@@ -69,11 +69,11 @@ pub(crate) async fn get(
     let mut request = Request::new(Empty::<Bytes>::new());
     *request.uri_mut() = Uri::from_static(path);
     let refused = |reason: &str| AdminError::Refused(reason.to_owned());
-    let host = HeaderValue::try_from(address).map_err(|_| refused("that is no address"))?;
+    let host = HeaderValue::try_from(address).map_err(|_| refused("the address is invalid"))?;
     request.headers_mut().insert(HOST, host);
     if let Some(secret) = secret {
         let bearer = HeaderValue::try_from(format!("Bearer {secret}"));
-        let bearer = bearer.map_err(|_| refused("the password or token has a line break"))?;
+        let bearer = bearer.map_err(|_| refused("the password or token contains a line break"))?;
         request.headers_mut().insert(AUTHORIZATION, bearer);
     }
     let answer = match sender.send_request(request).await {

@@ -1,4 +1,4 @@
-//! `vsr-kv backup` and `vsr-kv verify`: the state of a running group in a file.
+//! `vsr-kv backup` and `vsr-kv verify`: save the state of a running group to a file, and check such a file.
 
 mod download;
 mod part;
@@ -23,49 +23,50 @@ use tokio::{
 };
 use vsr_actor::{Backup, ErrorChain, ReplicaError, Snapshot as _, StorageError};
 
-/// The log of a replica may be on the same disk, and its flushes wait for those in front of them.
+/// The backup is fsynced in steps of this size. A replica's log may be on the same disk, where its fsyncs
+/// would wait behind a large one.
 const FLUSHED_AT_ONCE: usize = 128 << 10;
 
-/// The replica does not wait for ever.
+/// The longest pause after an fsync, because the replica closes idle connections.
 const REST_MAX: Duration = Duration::from_millis(500);
 
 /// The file name that stands for standard input or output.
 const STANDARD_STREAM: &str = "-";
 
-/// Why there is no backup.
+/// An error while taking or verifying a backup.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BackupError {
-    /// A backup never takes the place of another file.
-    #[error("{} is there already: give the backup another name", path.display())]
+    /// The target file exists. A backup never overwrites a file.
+    #[error("{} already exists: give the backup another name", path.display())]
     Exists {
         /// The file.
         path: PathBuf,
     },
-    /// Nobody is there.
+    /// The connection to the admin port could not be established.
     #[error(
-        "no replica answers at {address}: say where its admin port is, with --admin HOST:PORT ({source})"
+        "no replica answers at {address} ({source}): give its admin port with --admin HOST:PORT"
     )]
     Unreachable {
-        /// Where.
+        /// The address of the admin port.
         address: String,
-        /// Why.
+        /// The cause.
         r#source: io::Error,
     },
-    /// The replica says why.
-    #[error("{address} gives no backup: {reason}")]
+    /// The replica refused the request, or the TLS handshake failed.
+    #[error("cannot get a backup from {address}: {reason}")]
     Refused {
-        /// Who.
+        /// The address of the admin port.
         address: String,
-        /// What it says.
+        /// The reason for the refusal.
         reason: String,
     },
-    /// The connection has ended too early.
-    #[error("{address} has gone in the middle of the backup: {}", ErrorChain(source))]
+    /// The connection was closed before the backup was complete.
+    #[error("the connection to {address} was lost during the backup: {}", ErrorChain(source))]
     Broken {
-        /// Who.
+        /// The address of the admin port.
         address: String,
-        /// Why.
+        /// The cause.
         r#source: hyper::Error,
     },
     /// The replica has stopped answering.
@@ -73,9 +74,9 @@ pub enum BackupError {
         "{address} has not answered for {waited:?}, so there is no backup: check that replica, or ask another one with --admin HOST:PORT"
     )]
     TimedOut {
-        /// The admin port.
+        /// The address of the admin port.
         address: String,
-        /// For how long it was silent.
+        /// How long the replica did not respond.
         waited: Duration,
     },
     /// The file cannot be written.
@@ -83,28 +84,31 @@ pub enum BackupError {
     File {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         r#source: io::Error,
     },
-    /// What is in the file is no backup.
+    /// The file cannot be read, is damaged, or is not a backup.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// What is in it is no state of this program.
+    /// The file holds a state that this binary cannot load.
     #[error(transparent)]
     State(#[from] ReplicaError),
 }
 
-/// Fetches the state of the group from the replica of this machine whose admin port is at `address`, and checks it. What was written, for a person.
-/// `password` is that of the clients, if they need one. If `to` is `-` or a pipe, the backup is streamed there without a check.
+/// Downloads a backup from a replica on this machine to the file `to`, verifies it, and returns a summary.
+///
+/// `address` is the replica's admin port. `password` is the client password, if the replica has one. If `to`
+/// is `-` or a pipe, the backup is streamed there and is not verified.
 ///
 /// # Errors
-/// See [`BackupError`]. Then there is no file.
+/// See [`BackupError`]. No file is left behind after an error.
 pub async fn fetch(address: &str, password: Option<&str>, to: &Path) -> Result<String, BackupError> {
     fetch_from(address, None, password, to).await
 }
 
-/// The same from an admin port that may speak TLS: then one of these `authorities` has signed its certificate. Such a port may be on another
-/// machine, and need a token.
+/// Like [`fetch`], but connects with TLS if `authorities` names a file of trusted CAs.
+///
+/// If the admin port has both TLS and a token, it may be on another machine. Pass the token as `password`.
 ///
 /// # Errors
 /// As [`fetch`].
@@ -186,7 +190,7 @@ async fn save(mut download: Download, mut file: File, to: &Path) -> Result<(), B
         if unflushed >= FLUSHED_AT_ONCE {
             let began = Instant::now();
             file.sync_data().await.map_err(failed)?;
-            // Half of the time the disk belongs to others.
+            // Leave half of the disk's time to other processes.
             sleep(began.elapsed().min(REST_MAX)).await;
             unflushed = 0;
         }
@@ -196,22 +200,22 @@ async fn save(mut download: Download, mut file: File, to: &Path) -> Result<(), B
     file.sync_all().await.map_err(failed)
 }
 
-/// Reads all of a backup. What is in it, for a person.
+/// Reads a whole backup, checks it, and returns a summary of its contents.
 ///
 /// # Errors
-/// It is none of this program, or is damaged.
+/// Fails if the file cannot be read, is damaged, or is not a backup of `vsr-kv`.
 pub fn verify(file: &Path) -> Result<String, BackupError> {
     let (found, mut store) = Backup::load(input_path(file), Store::default())?;
     let Reply::Int(keys) = store.apply(Moment { timestamp: 0, op: 0 }, &Operation::Size) else {
         unreachable!("a size is a number")
     };
     let digest = store.digest().expect("it has one");
-    Ok(format!("{}\n{keys} keys, whose digest is {digest:032x}", describe(file, &found)))
+    Ok(format!("{}\n{keys} keys, with digest {digest:032x}", describe(file, &found)))
 }
 
 fn describe(file: &Path, found: &Backup) -> String {
     format!(
-        "{} has the state of {} after operation {}, of {}: {} bytes, whose digest is {:032x}",
+        "{} has the state of {} after operation {}, taken at {}: {} bytes, with digest {:032x}",
         file.display(),
         found.cluster,
         found.op.0,

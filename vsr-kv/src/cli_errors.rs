@@ -6,7 +6,7 @@ use std::{
 };
 use vsr_actor::ErrorChain;
 
-/// Settings of the library that are flags here. What has a unit here is followed by a plain number there.
+/// Library settings, their flags, and the unit to append to their values in a message.
 const FLAGS: &[(&str, &str, &str)] = &[
     ("client.deadline", "--deadline", ""),
     ("heartbeat_interval", "--heartbeat-interval", ""),
@@ -27,7 +27,8 @@ pub fn told(error: &dyn Error) -> String {
     error_message(error)
 }
 
-/// Prints to standard output. Unlike `print!` it does not panic on a closed pipe, which must not abort the work that is reported.
+/// Prints to standard output. Unlike `print!` it does not panic on a closed pipe, which must not abort the
+/// work that is reported.
 pub(crate) fn print(text: &str) {
     let mut output = io::stdout().lock();
     let _ = output.write_all(text.as_bytes()).and_then(|()| output.flush());

@@ -1,4 +1,7 @@
-//! The command line. It is part of the library because futures are compiled where they are polled: once here, not again in the program.
+//! The command line of `vsr-kv`.
+//!
+//! It is part of the library because futures are compiled in the crate that polls them. In the binary they
+//! would be compiled a second time.
 
 mod signal;
 
@@ -33,83 +36,88 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Runs three replicas in this process, each behind a port of its own.
+    /// Runs a group of three replicas in this process, for development.
     Dev {
-        /// Port of the first replica; the others take the two after it. 0: any free ports.
+        /// The Redis port of the first replica; the other two use the next two ports. 0 picks free ports.
         #[arg(long, default_value_t = 6379, value_parser = clap::value_parser!(u16).range(0..=65533))]
         port: u16,
-        /// Port of the page that shows the group in a browser; 8400, or any free port if that is taken.
+        /// The port of the live page. Default: 8400, or a free port if 8400 is in use.
         #[arg(long, value_name = "PORT")]
         admin_port: Option<u16>,
-        /// Where the replicas keep everything, each in a directory of its own.
+        /// The data directory. Each replica gets a subdirectory.
         #[arg(long, value_name = "DIR", default_value = "vsr-data")]
         data: PathBuf,
-        /// Keep everything in memory instead: it is gone when the program ends.
+        /// Keeps the data in memory only. It is lost when the process exits.
         #[arg(long, conflicts_with = "data")]
         memory: bool,
     },
-    /// Runs one replica of a group whose others are other processes, on other machines usually.
+    /// Runs one replica of a group, for production.
     Serve(Box<ServeFlags>),
-    /// Shows what is in the directory of a replica that is stopped. Changes nothing.
+    /// Describes the data directory of a stopped replica, without changing it.
     Inspect {
-        /// The directory.
+        /// The data directory.
         #[arg(long, value_name = "DIR")]
         data: PathBuf,
     },
-    /// Writes the state of a running group into a new file, while clients go on. If the admin port needs a token, that is taken from
-    /// VSR_ADMIN_TOKEN; if clients need a password, from REDISCLI_AUTH.
+    /// Saves the state of a running group to a new file.
+    ///
+    /// The group keeps serving clients. If the replica requires an admin token, set VSR_ADMIN_TOKEN.
+    /// Otherwise, if it requires a client password, set REDISCLI_AUTH.
     Backup {
-        /// The file; `-` streams the backup to standard output.
+        /// The file to create; `-` streams the backup to standard output.
         #[arg(long, value_name = "FILE")]
         to: PathBuf,
-        /// The admin port of a replica, any of the group: on this machine, unless it has TLS and a token.
+        /// The admin port of any replica. The replica must be on this machine, unless the port has TLS and a
+        /// token.
         #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8400")]
         admin: String,
         #[command(flatten)]
         tls: ClientTls,
     },
-    /// Shows a running group in the terminal: what each replica does, throughput, and the last events.
+    /// Shows the replicas, throughput, latency and recent events of a running group.
     Top {
-        /// The admin port of a replica, any of the group. The primary knows most of the others.
+        /// The admin port of any replica. The primary has the most information about the others.
         #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8400")]
         admin: String,
         #[command(flatten)]
         tls: ClientTls,
-        /// Shows it once, as it is now, and ends.
+        /// Prints the current state once and exits.
         #[arg(long)]
         once: bool,
     },
-    /// Reads all of a backup, and says what is in it.
+    /// Checks a backup file and prints a summary of its contents.
     Verify {
         /// The backup; `-` reads it from standard input.
         file: PathBuf,
     },
     /// Creates a new group of one replica from a backup. The original group is not affected.
     Restore(Box<Restore>),
-    /// Makes a replica a group of its own, when a majority of its group is lost for ever; or begins a new group with a copy.
+    /// Makes a surviving replica a group of one, after a majority is permanently lost.
+    ///
+    /// With --from, creates a new group from a snapshot or a copy of a data directory instead.
     Force(Box<ForceFlags>),
-    /// Shows that nothing is lost: clients write and read while primaries die, then everything is checked.
+    /// Crashes primaries under load, then checks that no acknowledged write was lost.
     Demo {
-        /// How long the clients work.
+        /// How long to run the load, in seconds.
         #[arg(long, default_value_t = 15, value_parser = clap::value_parser!(u64).range(1..=3600))]
         seconds: u64,
-        /// How many clients there are.
+        /// The number of concurrent clients.
         #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=512))]
         clients: u64,
     },
-    /// Is a node of Maelstrom, the workbench for distributed systems: lines of JSON on standard input and output.
+    /// Runs as a node of the Maelstrom test workbench, with JSON on standard input and output.
     Maelstrom {
-        /// How often the primary speaks.
+        /// How often the primary sends heartbeats.
         #[arg(long, default_value = "100ms")]
         heartbeat_interval: humantime::Duration,
-        /// How long a backup waits for its primary before it votes for another.
+        /// How long a backup replica waits for the primary before it starts a view change.
         #[arg(long, default_value = "500ms")]
         heartbeat_timeout: humantime::Duration,
         /// How long a request may take before its client gets an error.
         #[arg(long, default_value = "900ms")]
         deadline: humantime::Duration,
-        /// Keep everything in this directory, each node in one of its own there: a node that is started again goes on. In memory if
-        /// absent.
+        /// The data directory, in which each node gets a subdirectory and keeps its data across restarts.
+        /// Default: data is kept in memory only.
         #[arg(long, value_name = "DIR")]
         data: Option<PathBuf>,
     },
@@ -120,24 +128,24 @@ enum Command {
 struct ServeFlags {
     #[command(flatten)]
     flags: Flags,
-    /// Exits with code 78 instead of founding a group on an empty directory. Recommended once the group exists: it stops a replica that has
-    /// lost its disk from serving an empty store.
+    /// Exits with code 78 instead of founding a group on an empty directory. Recommended once the group
+    /// exists: it stops a replica that has lost its disk from serving an empty store.
     #[arg(long)]
     no_new_group: bool,
-    /// Refuses writes that grow the store once it is larger than this, such as 100mb or 4gb; 0 means no limit. Default: up to half of the
-    /// memory available to the process.
+    /// Refuses writes that grow the store once it is larger than this, such as 100mb or 4gb; 0 means no
+    /// limit. Default: up to half of the memory available to the process.
     #[arg(long, value_name = "SIZE")]
     maxmemory: Option<crate::serve::ByteCount>,
 }
 
-/// Where people look at a group.
+/// The default port of the live page of `vsr-kv dev`.
 const ADMIN_PORT: u16 = 8400;
 
-/// Does what the arguments of this process say, and returns with what it is to end.
+/// Parses the arguments of this process, runs the command, and returns the exit code.
 #[must_use]
 pub fn run() -> ExitCode {
     let arguments = Arguments::parse();
-    // In a demonstration primaries die on purpose, and what happens is told anyway.
+    // The demo crashes primaries on purpose, and prints its own account of that.
     let level = match arguments.command {
         Command::Demo { .. } => LevelFilter::ERROR,
         Command::Serve(_) => LevelFilter::INFO,
@@ -198,7 +206,7 @@ pub fn run() -> ExitCode {
     }
 }
 
-/// Events go to standard error: those of `level`, or those that `RUST_LOG` asks for.
+/// Logs to standard error, filtered by `RUST_LOG`, or by `level` if that is unset or invalid.
 fn log_to_stderr(level: LevelFilter) {
     let asked = std::env::var("RUST_LOG").unwrap_or_default();
     let by_level = || Targets::new().with_default(level);
@@ -210,29 +218,30 @@ fn log_to_stderr(level: LevelFilter) {
     let lines = tracing_subscriber::fmt::layer().with_ansi(colours).with_writer(std::io::stderr);
     tracing_subscriber::registry().with(lines.with_filter(events)).init();
     if let Some(reason) = refused {
-        warn!(%reason, RUST_LOG = %asked, "RUST_LOG is not followed: write targets and levels, as in info,vsr=debug");
+        warn!(%reason, RUST_LOG = %asked, "RUST_LOG is ignored: use targets and levels, such as info,vsr=debug");
     }
 }
 
-/// By target and level alone: filters by span and field bring a library of regular expressions, and the first build takes longer.
+/// Parses a filter of targets and levels. Span and field filters are not supported, because they need a regex
+/// library, which slows down the first build.
 fn events_asked_for(text: &str) -> Result<Option<Targets>, String> {
     let parts: Vec<_> = text.split(',').map(str::trim).filter(|part| !part.is_empty()).collect();
     if parts.is_empty() {
         return Ok(None);
     }
     if text.contains('[') {
-        return Err("it names spans or fields".into());
+        return Err("filters on spans or fields are not supported".into());
     }
     parts.join(",").parse().map(Some).map_err(|error: ParseError| error.to_string())
 }
 
-/// For several replicas in one process, and for what only tries out.
+/// Runs `work` on a multi-threaded runtime.
 fn on_all_processors<T>(work: impl Future<Output = Result<T, Box<dyn Error>>>) -> Result<T, Box<dyn Error>> {
     complete(Runtime::new()?, work)
 }
 
-/// What is to be waited for, `work` waits for. A thread that still waits for something else, as for a name or for the next line of the
-/// input, does not keep the process.
+/// Runs `work`, then shuts the runtime down without waiting. A thread that is blocked on a DNS lookup or on
+/// standard input must not keep the process alive.
 fn complete<T>(runtime: Runtime, work: impl Future<Output = T>) -> T {
     let result = runtime.block_on(work);
     runtime.shutdown_background();
@@ -261,7 +270,7 @@ async fn dev(port: u16, admin_port: Option<u16>, data: Option<PathBuf>) -> Resul
     let metrics = prometheus::record()?;
     let mut dev = Dev::start(port, data, dev::config(), Settings::default()).await?;
     match (dev.open_page(admin_port.unwrap_or(ADMIN_PORT), Some(metrics.clone())).await, admin_port) {
-        // Nobody has asked for this port: another group may run.
+        // The user did not choose this port, and another group may be using it.
         (Err(DevError::PortInUse { .. }), None) => dev.open_page(0, Some(metrics)).await?,
         (opened, _) => opened?,
     };
@@ -295,7 +304,7 @@ fn serve(ServeFlags { flags, no_new_group, maxmemory }: ServeFlags) -> ExitCode 
     served.map_or_else(|error| explain(&error).into(), |()| ExitCode::SUCCESS)
 }
 
-/// Says why a replica ends. With which code.
+/// Prints why the replica stopped, and returns the exit code.
 fn explain(error: &ServeError) -> u8 {
     eprintln!("error: {}", error_message(error));
     if let Some(advice) = error.advice() {
@@ -318,22 +327,22 @@ async fn serve_until_signal(options: Options) -> Result<(), ServeError> {
         signal = stop.received() => signal?,
     }
     info!(
-        "told to end: no more connections are taken, what is under way is answered, another replica takes over"
+        "shutting down: refusing new connections, finishing requests, and handing over if primary"
     );
     tokio::select! {
         ended = serve.shutdown() => ended?,
         signal = stop.received() => {
             signal?;
-            warn!("told to end again: ending at once");
-            // Not by returning: that would wait for what the first order has begun.
+            warn!("received a second signal: exiting immediately");
+            // Returning would wait for the graceful shutdown that the first signal started.
             std::process::exit(1);
         }
     }
-    info!("ended in order");
+    info!("shutdown complete");
     Ok(())
 }
 
-/// A node of Maelstrom, until its input ends.
+/// Runs a Maelstrom node until standard input is closed.
 async fn node(config: Config, data: Option<PathBuf>) -> Result<bool, Box<dyn Error>> {
     let input = tokio::io::BufReader::new(tokio::io::stdin());
     maelstrom::run(input, tokio::io::stdout(), config, data).await?;

@@ -1,4 +1,4 @@
-//! `vsr-kv demo`: clients write and read while primaries die and are cut off; at the end everything is checked.
+//! `vsr-kv demo`: runs clients while primaries crash and are partitioned, then checks the results.
 
 mod chaos;
 mod report;
@@ -19,24 +19,24 @@ use tokio::task::JoinSet;
 use vsr_actor::{Client, Cluster, ClusterError, Config, RequestError};
 use workload::{Record, Worker};
 
-/// What the demonstration does.
+/// The parameters of the demo.
 #[derive(Clone, Copy, Debug)]
 pub struct Demo {
-    /// How long the clients work.
+    /// How long the clients run, in seconds.
     pub seconds: u64,
-    /// How many there are.
+    /// The number of clients.
     pub clients: u64,
 }
 
-/// Why it came to no result.
+/// An error that prevented the demo from reaching a verdict.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum DemoError {
-    /// The group does not do what it was told.
+    /// An operation on the cluster failed.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
-    /// What must be checked cannot be read at the end.
-    #[error("cannot read the state at the end: {0}")]
+    /// The final state cannot be read.
+    #[error("cannot read the final state: {0}")]
     Read(RequestError),
     /// A client's task failed.
     #[error("a client failed: {0}")]
@@ -58,7 +58,9 @@ impl From<tokio::task::JoinError> for DemoError {
 /// How often the progress bar moves.
 const TICK: Duration = Duration::from_millis(100);
 
-/// Runs it, and prints what came out. True if nothing was lost, nothing was done twice and all was linearizable.
+/// Runs the demo and prints a report.
+///
+/// Returns `true` if no write was lost or applied twice, and the history was linearizable.
 ///
 /// # Errors
 /// See [`DemoError`].
@@ -119,7 +121,7 @@ fn show(bar: &ProgressBar, stats: &Stats, cluster: &Cluster<Store>, began: Insta
     bar.set_message(format!("{rate:.0} ops/s, p99 {}, {view}", report::duration(p99)));
 }
 
-/// The state the group ended with, as far as it was written to.
+/// Reads the final values of all counters and logs that the clients wrote to.
 async fn read_back(reader: &Client<Store>, record: &Record) -> Result<verify::FinalState, RequestError> {
     let mut state = verify::FinalState::default();
     for counter in record.counters.keys() {

@@ -1,4 +1,4 @@
-//! `vsr-kv dev`: three replicas in one process, each behind a port of its own.
+//! `vsr-kv dev`: three replicas in one process, each with its own Redis port.
 
 mod console;
 mod page;
@@ -19,44 +19,46 @@ use std::{
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};
 use vsr_actor::{Cluster, ClusterError, Config, observe::prometheus::Metrics};
 
-/// How many replicas there are.
+/// The number of replicas.
 pub const REPLICAS: usize = 3;
 
-/// Why the development group does not run.
+/// An error while starting or stopping the development group.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum DevError {
-    /// Another program listens there.
+    /// Another process listens on the port.
     #[error(
-        "port {port} of 127.0.0.1 is in use: end the program that listens there, or choose other ports with --port"
+        "port {port} of 127.0.0.1 is in use: stop the process that listens there, or choose other ports \
+         with --port"
     )]
     PortInUse {
-        /// Where.
+        /// The port.
         port: u16,
     },
     /// The port cannot be used for another reason.
     #[error("cannot listen on port {port} of 127.0.0.1: {error}")]
     Listen {
-        /// Where.
+        /// The port.
         port: u16,
-        /// Why.
+        /// The cause.
         error: io::Error,
     },
-    /// The group does not start, or a replica had stopped by itself.
+    /// The group failed to start, or a replica stopped by itself.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
 }
 
-/// The configuration of a group behind front-ends: few sessions that keep much.
+/// Returns the replica configuration of `vsr-kv`, which has few sessions with large reply caches.
 ///
-/// All connections of a front-end share one session, so there are as many sessions as front-ends. What each keeps for requests that are sent
-/// again after a failover is to be enough for every reply the store can give, which is [`REPLY_BYTES_MAX`](crate::store::REPLY_BYTES_MAX)
-/// and a little for lengths: a reply that is not kept is an unknown outcome for the client that asked.
+/// All connections to one Redis port share a session. The session caches replies for requests that are resent
+/// after a failover. Its cache must hold the largest reply,
+/// [`REPLY_BYTES_MAX`](crate::store::REPLY_BYTES_MAX) plus length prefixes, because a client whose reply is
+/// not cached gets an unknown outcome.
 #[must_use]
 pub fn config() -> Config {
     let mut config = Config::default();
     config.replicated.sessions_max = 64;
-    // All connections of a front-end share its session: as many commands may be under way as a thousand deep pipelines have.
+    // All connections to a port share one session, so its window must cover all of their pipelines.
     config.replicated.window = 8192;
     config.replicated.session_reply_bytes_max = 4 << 20;
     // A short command may copy or hash a value of 1 MiB, and heartbeats are sent only between turns.
@@ -69,21 +71,22 @@ pub fn config() -> Config {
 pub struct Dev {
     cluster: Arc<Cluster<Store>>,
     addresses: Vec<SocketAddr>,
-    /// Nothing: in memory.
+    /// `None` if the data is in memory.
     data: Option<PathBuf>,
     fronts: JoinSet<io::Result<()>>,
     journal: Journal,
-    /// Where the page is, if there is one.
+    /// The address of the live page, if it is served.
     page: Option<SocketAddr>,
     stop: watch::Sender<bool>,
 }
 
 impl Dev {
-    /// Listens on `port` and the two ports after it (on any free ports, if it is 0), then starts the replicas, on directories in `data`
-    /// or in memory.
+    /// Binds `port` and the next two ports, or free ports if `port` is 0, and starts the replicas.
+    ///
+    /// The replicas store their data under `data`, or in memory if it is `None`.
     ///
     /// # Errors
-    /// See [`DevError`]; nothing runs then.
+    /// See [`DevError`]. Nothing is left running after an error.
     pub async fn start(
         port: u16,
         data: Option<PathBuf>,
@@ -91,7 +94,7 @@ impl Dev {
         mut settings: Settings,
     ) -> Result<Self, DevError> {
         settings.connections_max = sockets::places(REPLICAS, settings.connections_max);
-        // All ports before the first replica: a group of which one front-end is missing would be a trap.
+        // Bind all ports first, so that the group never runs with a port missing.
         let mut listeners = Vec::new();
         for replica in 0..REPLICAS as u16 {
             listeners.push(listen(if port == 0 { 0 } else { port.saturating_add(replica) }).await?);
@@ -106,7 +109,7 @@ impl Dev {
         let (stop, stopped) = watch::channel(false);
         let (addresses, fronts) = (Vec::new(), JoinSet::new());
         let mut dev = Self { cluster, addresses, data, fronts, journal, page: None, stop };
-        // Where members have left, several ports lead to one replica.
+        // If members were removed, several ports lead to the same replica.
         let ids = dev.cluster.ids().to_vec();
         for (listener, replica) in listeners.into_iter().zip(ids.iter().cycle()) {
             let address = listener.local_addr().map_err(|error| DevError::Listen { port, error })?;
@@ -119,11 +122,14 @@ impl Dev {
         Ok(dev)
     }
 
-    /// Shows the group in browsers of this machine, at `port` or at any free one if it is 0: what each replica does, and what clients notice when
-    /// one is crashed, paused or cut off there. How long clients wait is shown if the `metrics` of this process are given. Where it is.
+    /// Serves the live page on `port` of the loopback interface, or on a free port if it is 0, and returns
+    /// the address.
+    ///
+    /// The page shows the replicas, and can crash, pause and partition them. It shows latency only if
+    /// `metrics` is given.
     ///
     /// # Errors
-    /// The port cannot be used.
+    /// Fails if the port cannot be bound.
     pub async fn open_page(&mut self, port: u16, metrics: Option<Metrics>) -> Result<SocketAddr, DevError> {
         let listener = listen(port).await?;
         let address = listener.local_addr().map_err(|error| DevError::Listen { port, error })?;
@@ -133,7 +139,7 @@ impl Dev {
         let site = page::site(self.cluster.clone(), self.addresses.clone(), live.clone(), metrics);
         let mut stopped = self.stop.subscribe();
         self.fronts.spawn(async move {
-            // An error means that nobody is left who could say so.
+            // An error means that the sender was dropped, which also stops the page.
             let stop = async { _ = stopped.wait_for(|stopped| *stopped).await };
             tokio::select! {
                 () = http::serve(listener, None, site, stop) => {}
@@ -145,27 +151,27 @@ impl Dev {
         Ok(address)
     }
 
-    /// Where the replicas listen, in the order of their numbers.
+    /// Returns the addresses of the Redis ports, ordered by replica id.
     #[must_use]
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
     }
 
-    /// The group, to do to it what clients can do with `VSR.CRASH` and its kind.
+    /// Returns the cluster, for example to inject faults as `VSR.CRASH` does.
     #[must_use]
     pub fn cluster(&self) -> &Cluster<Store> {
         &self.cluster
     }
 
-    /// What a person should know who has just started it. Waits until there is a primary.
+    /// Waits until there is a primary, and returns the usage text that `vsr-kv dev` prints at startup.
     ///
     /// # Errors
-    /// There is no primary.
+    /// Fails if no primary is elected.
     pub async fn banner(&self) -> Result<String, DevError> {
         let primary = self.cluster.primary().await?;
         let (place, fate) = match &self.data {
-            Some(data) => (format!("on {}", data.display()), "it goes on there when it is started again"),
-            None => ("in memory".to_owned(), "the data goes with it"),
+            Some(data) => (format!("on {}", data.display()), "the data is kept for the next start"),
+            None => ("in memory".to_owned(), "the data is then lost"),
         };
         let mut text = format!("Three replicas in this process, {place}:\n");
         for (replica, address) in self.cluster.ids().iter().zip(&self.addresses) {
@@ -174,30 +180,31 @@ impl Dev {
             let _ = writeln!(text, "  replica {}  redis-cli -p {}  {role}", replica.0, address.port());
         }
         if let Some(page) = self.page {
-            let _ = writeln!(text, "\nSee it work, and see it fail:  http://{page}/");
+            let _ = writeln!(text, "\nLive page:  http://{page}/");
         }
         let port = self.addresses.first().map_or(0, SocketAddr::port);
         let _ = write!(
             text,
-            "\nEach takes reads and writes. Hurt it, from any of them:\n  \
+            "\nEvery replica accepts reads and writes. Try these commands on any of them:\n  \
              redis-cli -p {port} VSR.STATUS       view, primary, op, commit and applied of each replica\n  \
-             redis-cli -p {port} VSR.CRASH {0}      the primary dies, the others take over; VSR.RESTART {0}\n  \
-             redis-cli -p {port} VSR.PARTITION    the primary is cut off; VSR.HEAL\n  \
-             redis-cli -p {port} VSR.JOIN 3       a new replica asks to join; VSR.ADD 3, VSR.PROMOTE 3, VSR.REMOVE 3\n\
-             Ctrl-C ends it; {fate}.",
+             redis-cli -p {port} VSR.CRASH {0}      crashes the primary, and another takes over; undo with VSR.RESTART {0}\n  \
+             redis-cli -p {port} VSR.PARTITION    cuts the primary off; undo with VSR.HEAL\n  \
+             redis-cli -p {port} VSR.JOIN 3       starts a new replica; then VSR.ADD 3, VSR.PROMOTE 3, VSR.REMOVE 3\n\
+             Press Ctrl-C to stop; {fate}.",
             primary.0
         );
         Ok(text)
     }
 
-    /// Ends the connections, then the replicas.
+    /// Closes the connections, then stops the replicas.
     ///
     /// # Errors
-    /// A replica had stopped by itself.
+    /// Fails if a replica had stopped by itself.
     pub async fn shutdown(mut self) -> Result<(), DevError> {
         self.stop.send_replace(true);
         while self.fronts.join_next().await.is_some() {}
-        // A connection that did not end in time may hold the group; it dies with the process then.
+        // A connection that did not close in time may still hold the cluster, which then stops with the
+        // process.
         match Arc::into_inner(self.cluster) {
             Some(cluster) => Ok(cluster.shutdown().await?),
             None => Ok(()),

@@ -1,4 +1,4 @@
-//! A port that speaks HTTP, to people, probes and pages: listening, time-outs, TLS, and who may ask for more than a look.
+//! The HTTP server behind the admin port: connection limits, timeouts, TLS, and checks of a request's origin.
 
 use crate::tls::Tls;
 use http_body_util::{BodyExt, Full, combinators::UnsyncBoxBody};
@@ -27,26 +27,26 @@ use tokio::{
 };
 use tracing::{debug, warn};
 
-/// Connections at the same time; one more waits until there is a place.
+/// The maximum number of concurrent connections. Further ones wait to be accepted.
 const CONNECTIONS_MAX: usize = 64;
-/// From the first byte of a connection to the end of its answer, or from one part of a long answer to the next.
+/// The time allowed for a request and its response, or between two chunks of a streamed response.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
-/// Of a request, all its headers included.
+/// The maximum size of a request's headers.
 const REQUEST_BYTES_MAX: usize = 16 << 10;
-/// How long to wait when no connection can be taken, for want of file descriptors for instance.
+/// The pause after `accept` fails, for example because the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 pub(crate) const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 pub(crate) const PROMETHEUS: HeaderValue =
     HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
 
-/// What is answered without TLS where that is wanted.
-const NEEDS_TLS: &[u8] = b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\nthis port speaks TLS: use https://, or --cacert of `vsr-kv`\n";
+/// The response to a plaintext request on a TLS port.
+const NEEDS_TLS: &[u8] = b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\nthis port requires TLS: use https://, or give --cacert to `vsr-kv`\n";
 
 pub(crate) type ResponseBody = UnsyncBoxBody<Bytes, io::Error>;
 type ResponseFuture = Pin<Box<dyn Future<Output = Response<ResponseBody>> + Send>>;
 
-/// What answers. One type for all, so that the connections are compiled once.
+/// A request handler. It is type-erased, so that the connection code is compiled only once.
 #[derive(Clone)]
 pub(crate) struct Site(Arc<dyn Fn(Request<Incoming>, Caller) -> ResponseFuture + Send + Sync>);
 
@@ -69,7 +69,7 @@ impl fmt::Debug for Site {
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
     pub(crate) address: IpAddr,
-    /// It has connected from the address to which it connected, as a program on this machine does.
+    /// Whether the client's IP address equals the server's, which means that it runs on this machine.
     pub(crate) is_at_own_address: bool,
     pub(crate) timer: IdleTimer,
 }
@@ -102,7 +102,7 @@ impl IdleTimer {
     }
 }
 
-/// Answers until it is told to stop, or dropped. When it returns, nothing of it is left.
+/// Serves requests until `stop` completes or the future is dropped. Closes all connections before it returns.
 pub(crate) async fn serve(
     listener: TcpListener,
     tls: Option<Tls>,
@@ -115,7 +115,7 @@ pub(crate) async fn serve(
     loop {
         tokio::select! {
             () = &mut stop => break,
-            // Takes ended tasks out of the set as they end.
+            // Reap finished tasks.
             Some(_) = connections.join_next() => {}
             accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
                 Ok((stream, _)) => {
@@ -131,7 +131,7 @@ pub(crate) async fn serve(
                 }
                 Err(error) => {
                     if !is_short {
-                        warn!(%error, "cannot take connections at the admin port for now");
+                        warn!(%error, "cannot accept connections on the admin port; retrying");
                     }
                     is_short = true;
                     sleep(ACCEPT_PAUSE).await;
@@ -196,8 +196,8 @@ fn value(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
     headers.get(name).and_then(|value| value.to_str().ok())
 }
 
-/// Whether whoever asks has called this machine by an address of it. A page of another site can reach it under a name of its own, which
-/// leads here all the same.
+/// Returns whether the `Host` header is an IP address or `localhost`. Any other name may be a DNS rebinding
+/// by a page of another site.
 pub(crate) fn is_called_by_address(headers: &HeaderMap) -> bool {
     let is_address =
         |host: &str| host == "localhost" || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
@@ -215,10 +215,10 @@ pub(crate) fn looks_proxied<B>(request: &Request<B>) -> bool {
     request.version() < Version::HTTP_11 || request.headers().keys().any(|name| is_of_proxy(name.as_str()))
 }
 
-/// Whether a request comes from a page of this port, or from no page at all.
+/// Returns whether a request comes from a page of this port, or from a client that is not a browser.
 pub(crate) fn is_from_here(headers: &HeaderMap) -> bool {
     let is_own = match (value(headers, ORIGIN), value(headers, HOST)) {
-        // A header that is no text is none that a browser of today sends.
+        // Browsers never send an `Origin` header that is not text.
         (None, _) => !headers.contains_key(ORIGIN),
         (Some(origin), Some(host)) => origin.split_once("://").is_some_and(|(_, from)| from == host),
         (Some(_), None) => false,

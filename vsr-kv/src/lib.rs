@@ -1,4 +1,4 @@
-//! A replicated key-value server that speaks the Redis protocol, on [`vsr_actor`].
+//! A replicated key-value server that speaks the Redis protocol, built on [`vsr_actor`].
 #![deny(missing_docs)]
 
 mod admin_client;

@@ -1,4 +1,4 @@
-//! What the live page and `vsr-kv top` show: a running group as it is, and its last minutes.
+//! The data behind the live page and `vsr-kv top`: the current state of a group, and its recent history.
 
 mod feed;
 mod journal;
@@ -34,34 +34,34 @@ use vsr_actor::{ReplicaId, Status, Tcp, TcpConnection, TcpPeer, observe::prometh
 
 const HTML: HeaderValue = HeaderValue::from_static("text/html; charset=utf-8");
 const EVENTS: HeaderValue = HeaderValue::from_static("text/event-stream");
-/// The page asks nobody but this port, and no other page may lay itself over its buttons.
+/// The page may connect only to this port, and other pages may not frame it.
 const POLICY: HeaderValue = HeaderValue::from_static(
     "default-src 'none'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; connect-src 'self'; img-src data:; base-uri 'none'; \
      form-action 'none'; frame-ancestors 'none'",
 );
 
-/// Half of the connections of the port: probes are to be answered, however many watch.
+/// Half of the port's connections, so that watchers cannot crowd out health probes.
 const WATCHERS_MAX: usize = 32;
 
-/// Everything that is shown of one process. Clones are the same.
+/// The live data of one process. Clones share it.
 #[derive(Clone, Debug)]
 pub(crate) struct Live(Arc<LiveState>);
 
 #[derive(Debug)]
 struct LiveState {
     journal: Journal,
-    /// Nothing, where somebody else takes the metrics of this process: latency is not shown then.
+    /// `None` if the host application collects the metrics. Latency is not shown then.
     metrics: Option<Metrics>,
     rates: Mutex<Rates>,
-    /// For those who watch.
+    /// One permit for each watcher.
     places: Arc<Semaphore>,
-    /// Nothing, where no replica is another process.
+    /// `None` if all replicas are in this process.
     tcp: Option<Arc<Tcp>>,
-    /// There as soon as the replicas run.
+    /// Set once the replicas are running.
     group: OnceLock<(AnyGroup, ReplicaId)>,
 }
 
-/// The page. It is one file, and the same for everybody.
+/// Returns the page, which is a single static file.
 pub(crate) fn page() -> Response<ResponseBody> {
     let mut response = full_response(StatusCode::OK, HTML, include_str!("live/page.html"));
     response.headers_mut().insert(CONTENT_SECURITY_POLICY, POLICY);
@@ -69,7 +69,7 @@ pub(crate) fn page() -> Response<ResponseBody> {
 }
 
 impl Live {
-    /// What happens to a replica is shown if it has `journal` as an observer.
+    /// Creates the live data. It shows the events of the replicas that have `journal` as an observer.
     pub(crate) fn new(journal: Journal, metrics: Option<Metrics>, tcp: Option<Arc<Tcp>>) -> Self {
         Self(Arc::new(LiveState {
             journal,
@@ -81,13 +81,14 @@ impl Live {
         }))
     }
 
-    /// From now on there is this group to show, as `replica` sees it.
+    /// Starts showing `group`, as `replica` sees it.
     pub(crate) fn show(&self, group: AnyGroup, replica: ReplicaId) {
-        // The first one stays: there is one group in a process.
+        // A process has only one group, so later calls are ignored.
         let _ = self.0.group.set((group, replica));
     }
 
-    /// Takes a sample each second, until it is dropped. So the metrics never collect more than a second of measurements.
+    /// Takes a sample every second until dropped. This also keeps the metrics from buffering more than a
+    /// second of measurements.
     pub(crate) async fn keep_up(self) {
         let mut times = interval(Duration::from_secs(1));
         times.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -101,7 +102,8 @@ impl Live {
         }
     }
 
-    /// How far the group is, if a replica here keeps up with it: one that catches up would make a peak that never was.
+    /// Returns the highest commit number of a ready local replica. A replica that is catching up would show a
+    /// false peak.
     fn committed(&self) -> Option<u64> {
         let (group, _) = self.0.group.get()?;
         let statuses = group.statuses();
@@ -125,7 +127,7 @@ impl Live {
             Err(_) => full_response(
                 StatusCode::SERVICE_UNAVAILABLE,
                 TEXT,
-                "too many watch this replica: close a page, or watch another one\n",
+                "too many viewers: close a live page or `vsr-kv top`, or use another replica\n",
             ),
         }
     }
@@ -162,7 +164,8 @@ impl Live {
     }
 }
 
-/// Who knows most of the group, of the replicas in this process: whoever leads the latest view.
+/// Returns the local replica with the best information about the group: the one in the latest view,
+/// preferably its primary.
 fn best_informed(group: &AnyGroup, statuses: &[Status]) -> Option<ReplicaId> {
     let running = statuses.iter().filter(|status| status.health.is_running()).map(|status| &status.protocol);
     let awake = running.filter(|protocol| group.fault(protocol.replica) != Some("paused"));
@@ -173,7 +176,7 @@ fn is_connected(peer: &TcpPeer) -> bool {
     matches!(peer.connection, TcpConnection::Connected { .. })
 }
 
-/// Milliseconds since 1970.
+/// Returns the Unix time in milliseconds.
 fn now() -> u64 {
     let day = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(day.as_millis()).unwrap_or(u64::MAX)

@@ -1,4 +1,4 @@
-//! `vsr-kv inspect`, `vsr-kv force` and `vsr-kv restore`: for the directory of a replica that is stopped.
+//! `vsr-kv inspect`, `vsr-kv force` and `vsr-kv restore`: commands for the directory of a stopped replica.
 
 mod force;
 mod inspect;
@@ -23,20 +23,21 @@ use vsr_actor::{
 /// The flags of `vsr-kv force`.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct Force {
-    /// Takes the directory and the peers from the file of `vsr-kv serve`.
+    /// Reads the data directory, the peers and the peer credentials from the configuration file of `serve`.
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// The directory of the replica; with --from an empty one.
+    /// The replica's data directory. With --from: an empty directory for the new group.
     #[arg(long, value_name = "DIR")]
     pub data: Option<PathBuf>,
-    /// Where another member listened: it is asked first whether it is alive. With --from: the address that the new replica will have.
+    /// The address of another member, to check that it is not running. Repeat for each member. With --from:
+    /// the id and address of the new replica.
     #[arg(long, value_name = "ID=HOST:PORT")]
     pub peer: Vec<Peer>,
-    /// Begins a new group with a copy, and leaves the group that it is of alone: a snapshot out of a replica's directory, or a copy of the
-    /// directory.
+    /// Creates a new group from a snapshot file or a copy of a data directory. The original group is not
+    /// affected.
     #[arg(long, value_name = "PATH")]
     pub from: Option<PathBuf>,
-    /// Does not ask before it begins.
+    /// Does not ask for confirmation.
     #[arg(long)]
     pub yes: bool,
 }
@@ -50,7 +51,7 @@ pub struct Restore {
     /// An empty directory, for the first replica of the new group.
     #[arg(long, value_name = "DIR")]
     pub data: PathBuf,
-    /// Who this replica is, and where it will listen for the others.
+    /// The id of this replica, and the address at which it will listen for other replicas.
     #[arg(long, value_name = "ID=HOST:PORT")]
     pub peer: Peer,
 }
@@ -62,7 +63,7 @@ pub enum OfflineError {
     /// The flags are incomplete.
     #[error(transparent)]
     Options(#[from] OptionsError),
-    /// There is no replica.
+    /// The directory holds no replica.
     #[error("{} is not the directory of a replica", path.display())]
     NoReplica {
         /// The directory.
@@ -71,22 +72,26 @@ pub enum OfflineError {
     /// The directory cannot be read.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// The new group cannot be made.
+    /// The new group cannot be created.
     #[error(transparent)]
     Replica(#[from] ReplicaError),
-    /// Somebody has to be asked, and nobody knows where.
-    #[error("{} may be alive, and must be asked first: say where each listened, with --peer {}=HOST:PORT", names(ids), ids[0].0)]
+    /// The addresses of some voters are unknown, so `force` cannot check that they are down.
+    #[error(
+        "no address is known for {}, so force cannot check for running replicas: give each address, as in \
+         --peer {}=HOST:PORT",
+        names(ids), ids[0].0
+    )]
     Unasked {
-        /// Who.
+        /// The voters without an address.
         ids: Vec<ReplicaId>,
     },
-    /// The group can go on by itself.
+    /// A majority is still available, so the group can recover without `force`.
     #[error(
         "{} answer{}, and with this replica that is a majority of the group: start this one instead, and replace the lost ones with VSR.REPLACE. If the group does not recover, stop all replicas and repeat the command",
         names(ids), if ids.len() == 1 { "s" } else { "" }
     )]
     Alive {
-        /// Who answers.
+        /// The members that answered.
         ids: Vec<ReplicaId>,
     },
     /// Replicas of the cluster are running, and may serve.
@@ -116,26 +121,26 @@ pub enum OfflineError {
         /// The directory.
         path: PathBuf,
     },
-    /// There is nobody to do without.
-    #[error("{id} is a group of its own already: start it, and let others join it")]
+    /// The replica is already a group of one.
+    #[error("{id} is already a group of one: start it, and let other replicas join it")]
     Alone {
         /// The replica.
         id: ReplicaId,
     },
-    /// A new group needs a directory of its own.
-    #[error("{} holds a replica already: `vsr-kv inspect` shows which. To restore, give an empty directory with --data", path.display())]
+    /// The target directory already holds a replica.
+    #[error("{} already holds a replica: `vsr-kv inspect` describes it. To restore, give an empty directory with --data", path.display())]
     InUse {
         /// The directory.
         path: PathBuf,
     },
     /// The address of the new replica was not given.
-    #[error("say who the new replica is and where it will listen, with one --peer ID=HOST:PORT")]
+    #[error("give the id and address of the new replica with exactly one --peer ID=HOST:PORT")]
     NoAddress,
-    /// The person has said no.
+    /// The operator did not confirm.
     #[error("nothing was changed")]
     Declined,
-    /// The answer cannot be read.
-    #[error("the answer cannot be read: give --yes, where nobody can be asked ({0})")]
+    /// The confirmation cannot be read from standard input.
+    #[error("cannot read the confirmation ({0}): give --yes to run without a prompt")]
     NoAnswer(io::Error),
 }
 

@@ -1,4 +1,5 @@
-//! `vsr-kv serve`: one replica of a group whose others are other processes, on other machines usually.
+//! `vsr-kv serve`: runs one replica of a group. The other replicas are separate processes, usually on other
+//! machines.
 
 mod admin;
 mod backup_body;
@@ -37,10 +38,10 @@ use vsr_actor::{
     StorageError, Tcp, TcpConnection, TcpPeer, observe::prometheus::Metrics,
 };
 
-/// How often refusals are looked for.
+/// How often the transport is checked for refused connections.
 const REFUSALS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A running replica and its listeners. Dropped, it ends as in a crash.
+/// A running replica and its listeners. Dropping it stops the replica as a crash would.
 #[derive(Debug)]
 pub struct Serve {
     replica: Handle<Store>,
@@ -49,25 +50,25 @@ pub struct Serve {
     redis: SocketAddr,
     peers: SocketAddr,
     admin: SocketAddr,
-    /// What the admin port speaks.
+    /// The URL scheme of the admin port.
     scheme: &'static str,
     front: JoinSet<io::Result<()>>,
     stop_front: watch::Sender<bool>,
-    /// Ends with this value.
+    /// Tasks that are aborted when this is dropped.
     _background: JoinSet<()>,
 }
 
 impl Serve {
-    /// Listens everywhere, opens the directory and starts the replica. Returns before the group has formed.
+    /// Binds all ports, opens the data directory and starts the replica. Does not wait for the group to form.
     ///
-    /// Cancel-safe: dropped, nothing runs.
+    /// This method is cancel-safe: if the future is dropped, nothing is left running.
     ///
     /// # Errors
-    /// See [`ServeError`]; nothing runs then.
+    /// See [`ServeError`]. Nothing is left running after an error.
     pub async fn start(mut options: Options, metrics: Option<Metrics>) -> Result<Self, ServeError> {
         secrets::check(&options.data, options.peer_security.as_ref())?;
         let record = directory::check(&options)?;
-        let (admin, admin_at) = listen(&options.admin, "people and probes", "admin").await?;
+        let (admin, admin_at) = listen(&options.admin, "admin requests", "admin").await?;
         if !options.join.is_empty() {
             joining::find_group(&mut options, record.as_ref(), &admin, metrics.clone()).await?;
         }
@@ -131,7 +132,7 @@ impl Serve {
         })
     }
 
-    /// Who this is and where it listens: one line.
+    /// Returns a line with the replica's id and the addresses at which it listens.
     #[must_use]
     pub fn banner(&self) -> String {
         let Self { redis, admin, peers, scheme, .. } = self;
@@ -141,33 +142,34 @@ impl Serve {
         )
     }
 
-    /// Where clients are served.
+    /// Returns the address of the Redis port.
     #[must_use]
     pub fn redis(&self) -> SocketAddr {
         self.redis
     }
 
-    /// Where people and probes are answered.
+    /// Returns the address of the admin port.
     #[must_use]
     pub fn admin(&self) -> SocketAddr {
         self.admin
     }
 
-    /// Waits until the replica has ended by itself, and says why it did. Cancel-safe.
+    /// Waits until the replica stops by itself, and returns the reason. This method is cancel-safe.
     pub async fn failed(&self) -> ServeError {
         self.replica.join().await.err().unwrap_or(ReplicaError::Aborted).into()
     }
 
-    /// Ends in order: takes no more connections, answers what is under way, hands the view over, and returns when everything is written.
+    /// Shuts down gracefully: stops accepting connections, answers the requests in flight, hands over the
+    /// primary role, and waits for all writes to storage.
     ///
     /// # Errors
-    /// Why the replica had ended by itself before.
+    /// If the replica had already stopped by itself, returns the reason.
     pub async fn shutdown(mut self) -> Result<(), ServeError> {
         self.state.enter(Phase::Stopping(self.replica.clone()));
         self.stop_front.send_replace(true);
         while self.front.join_next().await.is_some() {}
         let ended = self.replica.shutdown().await;
-        // What it said at its end is still to be written.
+        // Send the replica's last messages.
         self.tcp.shutdown().await;
         Ok(ended?)
     }
@@ -181,7 +183,7 @@ async fn start_replica(
     store: Store,
 ) -> Result<Handle<Store>, ServeError> {
     let others: Vec<_> = members.iter().copied().filter(|id| *id != options.id).collect();
-    // One that has been a member knows its group from its directory, also where it is alone in it.
+    // A replica that has been a member reads its group from its directory, even if it is the only member.
     let builder = if options.join.is_empty() || others.is_empty() {
         ReplicaBuilder::new(options.id, members.iter().copied(), store)
     } else {
@@ -191,7 +193,7 @@ async fn start_replica(
     Ok(tcp.start(builder.config(options.config.clone()).storage(log).observer(journal)).await?)
 }
 
-/// Says once whom this side and another do not come together with, and why, until it is dropped: somebody has to change a setting.
+/// Logs each refused handshake once, because it takes an operator to fix the settings. Runs until dropped.
 async fn log_refusals(tcp: Arc<Tcp>) {
     let mut logged: HashMap<ReplicaId, String> = HashMap::new();
     let mut times = interval(REFUSALS_INTERVAL);
@@ -206,7 +208,7 @@ async fn log_refusals(tcp: Arc<Tcp>) {
     }
 }
 
-/// The peers that were reached, and with whom there is no connection all the same.
+/// Returns the peers that are reachable but disconnected because the handshake was refused, with the reasons.
 fn refusals(tcp: &Tcp) -> Vec<(ReplicaId, String)> {
     let refusal = |peer: TcpPeer| match (peer.connection, peer.last_error) {
         (TcpConnection::Connected { .. }, _) => None,
@@ -229,7 +231,7 @@ async fn listen(
     Ok((listener, bound))
 }
 
-/// What can be reached from other machines, and by whom: addresses of the ports for replicas, clients and people, and what to know of each.
+/// Returns a warning for each port that is open to other machines and not fully protected.
 fn exposure(
     [peers, redis, admin]: [SocketAddr; 3],
     options: &Options,
@@ -238,28 +240,32 @@ fn exposure(
     let to_replicas = match &options.peer_security {
         Some(security) if !security.is_optional() => None,
         Some(_) => Some(
-            "the port for replicas is open to other machines, and still lets in who proves nothing: restart without --peer-security-optional when \
-             all replicas have their secret or certificate",
+            "the peer port is open to other machines and still accepts unauthenticated peers: restart \
+             without --peer-security-optional once all replicas have a secret or certificate",
         ),
         None => Some(
-            "the port for replicas is open to other machines, and asks nobody who he is: whoever reaches it can change the data",
+            "the peer port is open to other machines without authentication, so anyone who reaches it can \
+             change the data: set --peer-secret-file",
         ),
     };
     let to_clients = match (options.settings.requirepass.is_some(), tls) {
         (true, Some(_)) => None,
-        // A certificate proves as much as a password.
+        // A client certificate is as good as a password.
         (false, Some(tls)) if tls.asks_for_certificates() => None,
         (true, None) => Some(
-            "the port for clients is open to other machines: the password and the data travel in the clear",
+            "the Redis port is open to other machines without TLS, so the password and the data are sent \
+             unencrypted: set --tls-cert-file and --tls-key-file",
         ),
         (false, _) => Some(
-            "the port for clients is open to other machines, and there is no --requirepass: whoever reaches it can read and change the data",
+            "the Redis port is open to other machines without a password, so anyone who reaches it can read \
+             and change the data: set --requirepass-file",
         ),
     };
     let to_people = match tls {
         Some(tls) if tls.asks_for_certificates() => None,
         _ => Some(
-            "the admin port is open to other machines, and asks nobody who he is: whoever reaches it sees the state of the group, no data",
+            "the admin port is open to other machines without authentication, so anyone who reaches it can \
+             see the status of the group, but not its data",
         ),
     };
     let ports = [(peers, to_replicas), (redis, to_clients), (admin, to_people)];

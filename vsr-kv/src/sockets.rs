@@ -1,17 +1,16 @@
-//! What the sockets of clients are given: room in the queue of a listener, signs of life, and no more descriptors than the log can spare.
+//! Socket setup for clients: the listen backlog, TCP keepalive, and the budget of file descriptors.
 
 use std::{io, net::SocketAddr, time::Duration};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, ToSocketAddrs, lookup_host};
 use tracing::info;
 
-/// Connections that wait to be taken: what Redis asks for. The system may have a lower bound.
+/// The listen backlog, the same as Redis's. The operating system may cap it.
 const BACKLOG: u32 = 511;
-/// A client that has said nothing for so long is asked by the system whether it is there, and three times more before it counts as
-/// gone: as Redis does.
+/// The idle time before the first keepalive probe. As in Redis, three unanswered probes close the connection.
 const KEEPALIVE: Duration = Duration::from_secs(300);
 const KEEPALIVE_RETRIES: u32 = 3;
 
-/// Descriptors that a replica needs besides those of its clients: for the log, the other replicas, the admin port, names.
+/// File descriptors reserved for the log, peer connections, the admin port and DNS.
 const RESERVED: u64 = 256;
 
 /// Checks that an address has a host and a port. The error describes the problem.
@@ -27,9 +26,9 @@ pub(crate) fn check_address(address: &str) -> Result<(), &'static str> {
     }
 }
 
-/// Listens at the first of these addresses that can be had.
+/// Listens at the first of the resolved addresses that can be bound.
 pub(crate) async fn listen(address: impl ToSocketAddrs) -> io::Result<TcpListener> {
-    let mut last = io::Error::new(io::ErrorKind::InvalidInput, "the name has no address");
+    let mut last = io::Error::new(io::ErrorKind::InvalidInput, "the host name resolves to no address");
     for address in lookup_host(address).await? {
         match listen_at(address) {
             Ok(listener) => return Ok(listener),
@@ -41,7 +40,7 @@ pub(crate) async fn listen(address: impl ToSocketAddrs) -> io::Result<TcpListene
 
 fn listen_at(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    // Elsewhere it would let two programs listen at the same port.
+    // On Windows, this option would let two processes bind the same port.
     if cfg!(unix) {
         socket.set_reuseaddr(true)?;
     }
@@ -49,7 +48,7 @@ fn listen_at(address: SocketAddr) -> io::Result<TcpListener> {
     socket.listen(BACKLOG)
 }
 
-/// Has the system find out whether a silent client is still there.
+/// Enables TCP keepalive, to detect clients that have disappeared.
 pub(crate) fn keep_alive(stream: &TcpStream) -> io::Result<()> {
     let keepalive = socket2::TcpKeepalive::new().with_time(KEEPALIVE);
     #[cfg(any(target_os = "linux", target_os = "android", target_vendor = "apple", windows))]
@@ -57,29 +56,30 @@ pub(crate) fn keep_alive(stream: &TcpStream) -> io::Result<()> {
     socket2::SockRef::from(stream).set_tcp_keepalive(&keepalive)
 }
 
-/// How many clients each of `ports` may have, if it asks for `wanted`: each takes a descriptor, and the log must never lack one. Raises
-/// the limit of this process as far as that needs it and the system lets it.
+/// Returns how many clients each of `ports` ports may accept, at most `wanted`, so that the log never runs
+/// out of file descriptors. Raises the process's limit as far as needed and allowed.
 pub(crate) fn places(ports: usize, wanted: usize) -> usize {
     let needed = ports as u64 * (wanted as u64 + RESERVED);
     let Some(limit) = raise_limit(needed) else { return wanted };
     let places = fitting(ports, wanted, limit);
     if places < wanted {
         info!(
-            "this process may open {limit} files: {places} clients are taken at a port instead of {wanted}; raise the limit (ulimit -n, \
-             LimitNOFILE) to {needed}"
+            "this process may open {limit} files: each port accepts {places} clients instead of {wanted}; \
+             raise the limit (ulimit -n, LimitNOFILE) to {needed}"
         );
     }
     places
 }
 
-/// What is left for clients of so many descriptors. Where there are few, half of them.
+/// Returns the descriptors per port that are left for clients. At most half of them are reserved.
 fn fitting(ports: usize, wanted: usize, limit: u64) -> usize {
     let each = limit / ports.max(1) as u64;
     let left = each - RESERVED.min(each / 2);
     usize::try_from(left).unwrap_or(usize::MAX).min(wanted)
 }
 
-/// The number of files that this process may open, after asking for `needed`; nothing where there is no such limit.
+/// Raises the limit of open files towards `needed`, and returns the resulting limit, or `None` if it is
+/// unknown.
 #[cfg(unix)]
 fn raise_limit(needed: u64) -> Option<u64> {
     use nix::sys::resource::{Resource::RLIMIT_NOFILE, getrlimit, setrlimit};

@@ -1,4 +1,4 @@
-//! TLS for the client port and the admin port.
+//! TLS for the Redis port and the admin port.
 
 mod client;
 mod renewal;
@@ -33,11 +33,11 @@ use vsr_actor::{
     pki::{self, FileError, Identity, Trust, Version},
 };
 
-/// How long a client may take to begin.
+/// How long a client may take to complete the handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How often the files are looked at.
+/// How often the files are checked for changes.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
-/// What every connection with TLS begins with.
+/// The first byte of every TLS connection.
 const HANDSHAKE: u8 = 0x16;
 /// How much is read from a refused client, and for how long, so that it receives the reason.
 const LINGER_BYTES_MAX: u64 = 64 << 10;
@@ -47,22 +47,22 @@ const EXPIRY: &str = "vsr_kv_certificate_seconds_until_expiry";
 const FAILING: &str = "vsr_kv_certificate_renewal_failing";
 const RENEWED: &str = "vsr_kv_certificates_renewed_total";
 
-/// Where the certificate of a server is. All are PEM.
+/// The PEM files of a TLS server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsFiles {
-    /// The certificate, and those between it and its authority.
+    /// The server certificate, followed by any intermediate CAs.
     pub certificate: PathBuf,
-    /// Its key.
+    /// The private key.
     pub key: PathBuf,
     /// The CAs that sign client certificates, and their CRLs. With `None`, clients need no certificate.
     pub authorities: Option<PathBuf>,
 }
 
-/// A file that cannot be used.
+/// The error for a TLS file that cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {reason}", path.display())]
 pub struct TlsError {
-    /// Which one.
+    /// The file.
     pub path: PathBuf,
     /// What is wrong with it.
     pub reason: String,
@@ -74,7 +74,7 @@ impl From<FileError> for TlsError {
     }
 }
 
-/// The side that is called. Clones are the same.
+/// The server side of TLS. Clones share the loaded certificate.
 #[derive(Clone)]
 pub struct Tls {
     files: Arc<TlsFiles>,
@@ -91,16 +91,16 @@ struct Loaded {
 }
 
 impl Tls {
-    /// Reads the files.
+    /// Loads the certificate, the key and the CAs.
     ///
     /// # Errors
-    /// One cannot be read, or they do not belong together.
+    /// Fails if a file cannot be read or parsed, or if the key does not match the certificate.
     pub fn new(files: TlsFiles) -> Result<Self, TlsError> {
         let loaded = Arc::new(RwLock::new(Arc::new(Loaded::read(&files)?)));
         Ok(Self { files: Arc::new(files), loaded })
     }
 
-    /// Whether only those are served who have a certificate.
+    /// Returns whether clients must present a certificate.
     pub(crate) fn asks_for_certificates(&self) -> bool {
         self.files.authorities.is_some()
     }
@@ -113,7 +113,8 @@ impl Tls {
         *self.loaded.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(loaded);
     }
 
-    /// Uses the files if they have changed and clients would accept the certificate. Returns whether they have changed.
+    /// Uses the files if they have changed and clients would accept the certificate. Returns whether they
+    /// have changed.
     fn renew(&self) -> Result<bool, TlsError> {
         let current = self.loaded();
         if current.version == version(&self.files) {
@@ -169,10 +170,10 @@ impl Tls {
         }
     }
 
-    /// Whoever speaks without TLS is given `answer`.
+    /// Performs the handshake. A client that does not use TLS is sent `answer` instead.
     ///
     /// # Errors
-    /// The other side does not go through the handshake, or not in time.
+    /// Fails if the handshake fails or times out.
     pub(crate) async fn accept(
         &self,
         stream: TcpStream,
@@ -183,7 +184,7 @@ impl Tls {
             let mut first = [0];
             if stream.peek(&mut first).await? == 1 && first[0] != HANDSHAKE {
                 refuse(stream, answer).await?;
-                return Err(io::Error::new(io::ErrorKind::InvalidData, "it speaks without TLS"));
+                return Err(io::Error::new(io::ErrorKind::InvalidData, "the client does not use TLS"));
             }
             match TlsAcceptor::from(config).accept(stream).into_fallible().await {
                 Ok(stream) => Ok(stream),
@@ -201,7 +202,7 @@ impl Tls {
 async fn refuse(mut stream: TcpStream, answer: &[u8]) -> io::Result<()> {
     stream.write_all(answer).await?;
     stream.shutdown().await?;
-    // Closing it with something unread would take the answer away.
+    // Closing a socket with unread data resets the connection, and the client would lose the answer.
     let mut unread = stream.take(LINGER_BYTES_MAX);
     let _ = timeout(LINGER, tokio::io::copy(&mut unread, &mut tokio::io::sink())).await;
     Ok(())
@@ -252,7 +253,8 @@ impl Loaded {
         }
     }
 
-    /// Returns the same with the new CRLs of the CA file, if there are any. A bad certificate must not delay a revocation.
+    /// Returns the same with the new CRLs of the CA file, if there are any. A bad certificate must not delay
+    /// a revocation.
     fn with_new_crls(&self, files: &TlsFiles) -> Option<Self> {
         let newer = Trust::read(files.authorities.as_ref()?, None, self.identity.chain()).ok()?;
         let trust = self.trust.as_ref()?.with_crls_of(&newer)?;

@@ -1,4 +1,4 @@
-//! `vsr-kv top`: the live page for machines without a browser.
+//! `vsr-kv top`: shows the data of the live page in a terminal.
 
 use crate::{
     admin_client::{self, AdminError},
@@ -10,31 +10,31 @@ use http_body_util::BodyExt;
 use std::{fmt::Write, io, time::Duration};
 use tokio::time::{sleep, timeout};
 
-/// Until somebody tries again whose connection has ended.
+/// The pause before reconnecting.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Something comes every few seconds: after so long the other machine is gone without a word.
+/// Updates arrive every few seconds, so a connection that is silent for this long is dead.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
-/// Of a terminal that does not say how large it is, and of files.
+/// The rows and columns to assume if the output has no known size.
 const SIZE: (usize, usize) = (40, 120);
 /// Heights of the bars for throughput.
 const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
-/// Why there is nothing to see.
+/// Why `top` cannot show the group.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TopError {
     #[error(
-        "no replica answers at {address}: say where its admin port is, with --admin HOST:PORT ({source})"
+        "no replica answers at {address} ({source}): give its admin port with --admin HOST:PORT"
     )]
     Unreachable { address: String, r#source: io::Error },
-    #[error("{address} shows nothing: {reason}")]
+    #[error("cannot get the status from {address}: {reason}")]
     Refused { address: String, reason: String },
     #[error("cannot write to the terminal: {0}")]
     Terminal(io::Error),
 }
 
-/// Shows the group until it is dropped, or `once`.
+/// Shows the group until dropped, or a single time if `once` is set.
 pub(crate) async fn run(address: &str, tls: &ClientTls, once: bool) -> Result<(), TopError> {
-    // As it is copied from a browser.
+    // Accept a URL that was copied from a browser.
     let address = address.trim_start_matches("http://").trim_start_matches("https://").trim_end_matches('/');
     let terminal = Term::stdout();
     let mut picture = Picture::default();
@@ -56,7 +56,7 @@ pub(crate) async fn run(address: &str, tls: &ClientTls, once: bool) -> Result<()
                             }
                         }
                     }
-                    "the connection has ended".to_owned()
+                    "the connection was closed".to_owned()
                 }
                 Err(AdminError::Refused(reason)) => {
                     return Err(TopError::Refused { address: address.to_owned(), reason });
@@ -65,22 +65,23 @@ pub(crate) async fn run(address: &str, tls: &ClientTls, once: bool) -> Result<()
                     return Err(TopError::Unreachable { address: address.to_owned(), source });
                 }
                 Err(AdminError::Broken(error)) if is_first => {
-                    let reason = format!("that is no admin port of a replica ({error})");
+                    let reason = format!("it is not the admin port of a replica ({error})");
                     return Err(TopError::Refused { address: address.to_owned(), reason });
                 }
                 Err(AdminError::Unreachable(error)) => error.to_string(),
                 Err(AdminError::Broken(error)) => error.to_string(),
             };
-        // A replica is restarted, perhaps: whoever watches wants to see it come back.
+        // The replica may be restarting, so keep the last state on screen and retry.
         picture.trouble = Some(format!(
-            "{address}: {ended}, trying again. This is what it said last; another replica may know more: --admin HOST:PORT"
+            "{address}: {ended}; retrying. Showing the last known state. To use another replica: --admin \
+             HOST:PORT"
         ));
         show(&terminal, &picture, once).map_err(TopError::Terminal)?;
         sleep(PAUSE).await;
     }
 }
 
-/// Takes the first whole event out of a stream of them.
+/// Removes the first complete server-sent event from `text`, and parses it.
 fn next(text: &mut Vec<u8>) -> Option<Update> {
     loop {
         let end = text.windows(2).position(|two| two == b"\n\n")?;
@@ -101,7 +102,7 @@ fn show(terminal: &Term, picture: &Picture, once: bool) -> io::Result<()> {
     if once || !terminal.is_term() {
         return terminal.write_str(&text);
     }
-    // Over the last one, line by line: a terminal that is emptied first flickers.
+    // Overwrite line by line, because clearing the screen first flickers.
     terminal.move_cursor_to(0, 0)?;
     for line in text.lines() {
         terminal.clear_line()?;
@@ -110,13 +111,13 @@ fn show(terminal: &Term, picture: &Picture, once: bool) -> io::Result<()> {
     terminal.clear_to_end_of_screen()
 }
 
-/// Everything that was told so far.
+/// The state accumulated from all updates.
 #[derive(Debug, Default)]
 struct Picture {
     now: Update,
     seconds: Vec<Second>,
     events: Vec<EventLine>,
-    /// Why nothing new comes.
+    /// Why updates have stopped.
     trouble: Option<String>,
 }
 
@@ -133,10 +134,10 @@ impl Picture {
         self.now = update;
     }
 
-    /// So many lines of at most this width.
+    /// Renders the state to fit `height` lines of `width` columns.
     fn draw(&self, height: usize, width: usize) -> String {
         let (good, bad, quiet) = (Style::new().green(), Style::new().red(), Style::new().dim());
-        // What was so once is told from what is so.
+        // Stale data is dimmed.
         let old = |style: Style| if self.trouble.is_some() { Style::new().dim() } else { style };
         let mut lines = vec![old(Style::new()).apply_to(self.headline()).to_string()];
         lines.extend(self.trouble.iter().map(|trouble| bad.apply_to(plain(trouble)).to_string()));
@@ -145,7 +146,7 @@ impl Picture {
             old(style).apply_to(plain(&it.summary)).to_string()
         }));
         let titles =
-            ["", "role", "state", "view", "op", "committed", "applied", "behind", "hears", "address"];
+            ["", "role", "state", "view", "op", "committed", "applied", "behind", "peers", "address"];
         let rows: Vec<_> = self.now.replicas.iter().map(cells).collect();
         let wide = |column: usize| {
             let cells = rows.iter().map(|row| measure_text_width(&row[column]));
@@ -155,7 +156,7 @@ impl Picture {
             let mut line = String::new();
             for (column, cell) in cells.iter().enumerate() {
                 let room = " ".repeat(wide(column) - measure_text_width(cell));
-                // Numbers are compared by their ends.
+                // Numbers are right-aligned.
                 let (left, right) =
                     if (3..8).contains(&column) { (room.as_str(), "") } else { ("", room.as_str()) };
                 // Writing to a String cannot fail.
@@ -184,7 +185,7 @@ impl Picture {
             let time = |time: Option<f64>| time.map_or("-".to_owned(), |time| format!("{time:.1} ms"));
             lines.push(String::new());
             lines.push(format!(
-                "  {} writes a second, {highest} at most; clients of this replica waited about {}, 1 % of them longer than {}",
+                "  {} writes/s (peak {highest}); latency at this replica: p50 {}, p99 {}",
                 now.writes,
                 time(now.median),
                 time(now.p99)
@@ -214,8 +215,8 @@ impl Picture {
 
     fn headline(&self) -> String {
         let leads = self.now.replicas.iter().find(|replica| replica.is_primary);
-        let leads = leads.map_or("nobody leads at the moment".to_owned(), |it| format!("R{} leads", it.id));
-        let change = if self.now.settled { "" } else { ", members are changing" };
+        let leads = leads.map_or("no primary".to_owned(), |it| format!("R{} is primary", it.id));
+        let change = if self.now.settled { "" } else { ", reconfiguration in progress" };
         match self.now.replicas.len() {
             0 => "the replica is starting".to_owned(),
             _ => format!("{leads}, epoch {}{change}", self.now.epoch),
@@ -233,7 +234,7 @@ fn cells(replica: &ReplicaInfo) -> [String; 10] {
     let hears =
         replica.hears.as_ref().map(|others| others.iter().map(|id| format!("R{id}")).collect::<Vec<_>>());
     let hears =
-        hears.map_or("-".to_owned(), |it| if it.is_empty() { "nobody".to_owned() } else { it.join(" ") });
+        hears.map_or("-".to_owned(), |it| if it.is_empty() { "none".to_owned() } else { it.join(" ") });
     [
         format!("R{}", replica.id),
         plain(role),
@@ -248,7 +249,7 @@ fn cells(replica: &ReplicaInfo) -> [String; 10] {
     ]
 }
 
-/// Text without what a terminal takes for orders.
+/// Replaces control characters, which a terminal would interpret.
 fn plain(text: &str) -> String {
     text.chars().map(|char| if char.is_control() { '\u{fffd}' } else { char }).collect()
 }
@@ -303,13 +304,13 @@ mod tests {
         assert_eq!(
             drawn,
             "\
-R1 leads, epoch 4
-      role     state      view    op  committed  applied  behind  hears  address
+R1 is primary, epoch 4
+      role     state      view    op  committed  applied  behind  peers  address
   R0  backup   reachable     -     -          -        -       -  -      10.0.0.0:7400
   R1  primary  normal     e1v3  1200       1200     1198       -  R0     10.0.0.1:7400
   R2  backup   silent        -     -          -        -      12  -      10.0.0.2:7400
 
-  70 writes a second, 70 at most; clients of this replica waited about 0.2 ms, 1 % of them longer than 0.2 ms
+  70 writes/s (peak 70); latency at this replica: p50 0.2 ms, p99 0.2 ms
   ▁▅█
 
   00:00:03Z R1 It is gone: \u{fffd}[2J

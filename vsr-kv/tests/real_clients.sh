@@ -1,9 +1,10 @@
 #!/bin/sh
-# Stock Redis clients against three replicas: redis-cli in both versions of the protocol, redis-benchmark against each port while
-# all replicas are up, redis-py with its defaults: pipelines, loops of WATCH, keys that end, SCAN; locks, caches and rate limiters of usual
-# libraries; scripts compared with redis-server; and a port with a password. A tool that is not installed is skipped, and named; STRICT=1 makes that a failure.
+# Runs stock Redis clients against three replicas: redis-cli with RESP2 and RESP3, redis-benchmark on each
+# port, redis-py (pipelines, WATCH loops, expiry, SCAN), and the locks, caches and rate limiters of common
+# libraries. It also compares scripts with redis-server, and tests a port with a password.
+# A tool that is not installed is reported and skipped; STRICT=1 makes that a failure.
 #
-# Usage: real_clients.sh [path of the program] [first port]
+# Usage: real_clients.sh [path of the binary] [first port]
 set -eu
 
 program=${1:-target/release/vsr-kv}

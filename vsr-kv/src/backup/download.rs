@@ -1,4 +1,4 @@
-//! Receives a backup from an admin port, and gives up when the replica is silent.
+//! Downloads a backup from an admin port, and times out if the replica stops responding.
 
 use super::BackupError;
 use crate::{
@@ -17,7 +17,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(20);
 /// How often the replica is checked while it prepares the backup.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// A backup that is arriving.
+/// A download in progress.
 pub(super) struct Download {
     address: String,
     answer: AdminResponse,
@@ -67,8 +67,8 @@ fn timed_out(address: &str) -> BackupError {
 
 /// Returns once the admin port has stopped answering.
 ///
-/// The replica copies its state before it sends a byte, which may take any time, so the request itself has no timeout. A replica that
-/// still answers closes the connection when the copy makes no progress.
+/// The replica copies its state before it sends a byte, which may take any time, so the request itself has no
+/// timeout. A replica that still answers closes the connection when the copy makes no progress.
 async fn silence(address: &str, tls: &ClientTls) {
     let answered = || async {
         loop {

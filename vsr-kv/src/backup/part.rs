@@ -12,7 +12,8 @@ use std::{
 pub(super) struct Part(PathBuf);
 
 impl Part {
-    /// Creates the file under a random name, so that it replaces neither a foreign file nor that of a concurrent backup.
+    /// Creates the file under a random name, so that it replaces neither a foreign file nor that of a
+    /// concurrent backup.
     pub(super) fn create(to: &Path) -> io::Result<(Self, fs::File)> {
         let mut path = to.as_os_str().to_owned();
         path.push(format!(".{:08x}.part", RandomState::new().hash_one(to) as u32));

@@ -1,6 +1,6 @@
-//! The signals that the program handles.
+//! The signals that the process handles.
 
-/// Ctrl-C, or the order of a supervisor to end. Listens from the beginning: a signal between two waits is not lost.
+/// Ctrl-C or SIGTERM. The handlers are installed on creation, so a signal between two waits is not lost.
 #[cfg(unix)]
 pub(crate) struct StopSignal {
     interrupt: tokio::signal::unix::Signal,
@@ -23,8 +23,8 @@ impl StopSignal {
     }
 }
 
-/// Keeps SIGHUP from killing the process, and logs it until the returned value is dropped. Log rotation, certificate hooks and closed
-/// terminals send it to all replicas at about the same time.
+/// Keeps SIGHUP from killing the process, and logs it until the returned value is dropped. Log rotation,
+/// certificate hooks and closed terminals send it to all replicas at about the same time.
 #[cfg(unix)]
 pub(crate) fn ignore_hangups() -> std::io::Result<tokio::task::JoinSet<()>> {
     use tokio::signal::unix::{SignalKind, signal};

@@ -1,4 +1,4 @@
-//! What happens to the replicas meanwhile.
+//! Injects faults while the clients run.
 
 use crate::store::Store;
 use indicatif::ProgressBar;
@@ -11,14 +11,14 @@ pub(super) struct Chaos {
     bar: ProgressBar,
 }
 
-/// What it did.
+/// The faults that were injected.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Failovers {
     pub(super) crashes: u32,
     pub(super) partitions: u32,
     /// Disks that were lost, and replaced.
     pub(super) disks: u32,
-    /// The view before a disk was lost: how often the group moved on from a primary.
+    /// The view number before the disk was replaced, which counts the view changes.
     pub(super) view: u64,
 }
 
@@ -29,10 +29,11 @@ impl Chaos {
         Self { cluster, bar }
     }
 
-    /// Crashes and restarts the primary three times, cuts it off once, replaces the disk of a backup, and leaves a healthy group; `total` long.
+    /// Crashes and restarts the primary three times, partitions it once, and replaces the disk of a backup.
+    /// Takes `total`, and leaves the group healthy.
     pub(super) async fn run(self, total: Duration) -> Result<Failovers, ClusterError> {
         let began = Instant::now();
-        // Each blow and each cure gets a slot, and the healthy group one before and after.
+        // Each fault and each recovery gets a time slot, and the healthy group gets one before and one after.
         let slot = total / (2 * (CRASHES + 1) + 2);
         let mut slots = 0;
         let mut next = || {
@@ -70,7 +71,7 @@ impl Chaos {
         self.cluster.primary().await
     }
 
-    /// A line above the bar, or on its own where there is no terminal for a bar.
+    /// Prints a line above the progress bar.
     fn report(&self, text: String) {
         self.bar.suspend(|| eprintln!("  {text}"));
     }

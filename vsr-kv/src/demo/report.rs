@@ -1,11 +1,11 @@
-//! The table at the end.
+//! The final report of the demo.
 
 use super::{chaos::Failovers, stats::Stats, verify::Verdict};
 use std::{fmt::Write, sync::atomic::Ordering, time::Duration};
 
 const PROBLEMS_SHOWN: usize = 10;
 
-/// A duration as a person reads it.
+/// Formats a duration with a suitable unit.
 pub(super) fn duration(duration: Duration) -> String {
     let micros = duration.as_micros();
     match micros {
@@ -20,9 +20,9 @@ pub(super) fn text(stats: &Stats, verdict: &Verdict, failovers: Failovers, worke
     let Failovers { crashes, partitions, disks, view } = failovers;
     let rows = [
         ("operations", done.to_string()),
-        ("operations a second", format!("{:.0}", done as f64 / worked.as_secs_f64())),
-        ("latency, median", duration(stats.latencies.percentile(50.0))),
-        ("latency, 99 %", duration(stats.latencies.percentile(99.0))),
+        ("operations per second", format!("{:.0}", done as f64 / worked.as_secs_f64())),
+        ("latency, p50", duration(stats.latencies.percentile(50.0))),
+        ("latency, p99", duration(stats.latencies.percentile(99.0))),
         (
             "failovers",
             format!("{} ({crashes} crashes, {partitions} partition; view {view})", crashes + partitions),
@@ -42,7 +42,7 @@ pub(super) fn text(stats: &Stats, verdict: &Verdict, failovers: Failovers, worke
     match verdict.problems.as_slice() {
         [] => {
             text +=
-                "\nEach acknowledged write is there exactly once, and all that clients saw is linearizable.\n"
+                "\nEach acknowledged write was applied exactly once, and the history is linearizable.\n"
         }
         problems => {
             let _ = writeln!(text, "\nFAILED, {} problems:", problems.len());

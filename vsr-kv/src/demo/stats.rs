@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-/// Durations in classes, each about 6 % wider than the one before: percentiles from a fixed amount of memory.
+/// A latency histogram of fixed size. Each bucket is about 6 % wider than the previous one.
 #[derive(Debug)]
 pub(super) struct Histogram {
     classes: Vec<AtomicU64>,
@@ -28,7 +28,7 @@ impl Histogram {
     pub(super) fn add(&self, duration: Duration) {
         let micros = u64::try_from(duration.as_micros()).unwrap_or(u64::MAX).clamp(1, u32::MAX.into());
         let doublings = u64::from(micros.ilog2());
-        // The bits below the highest one, as far as they tell classes apart.
+        // The bits after the highest one select the bucket within a doubling.
         let rest = ((micros - (1 << doublings)) * CLASSES_PER_DOUBLING) >> doublings;
         let class = (doublings * CLASSES_PER_DOUBLING + rest) as usize;
         self.classes[class.min(CLASSES - 1)].fetch_add(1, Ordering::Relaxed);
@@ -38,7 +38,7 @@ impl Histogram {
         self.classes.iter().map(|class| class.load(Ordering::Relaxed)).collect()
     }
 
-    /// The duration that `percent` of all stay below.
+    /// Returns the given percentile.
     pub(super) fn percentile(&self, percent: f64) -> Duration {
         percentile(&self.counts(), percent)
     }
@@ -62,21 +62,21 @@ fn end_of(class: u64) -> Duration {
     Duration::from_micros((1 << doublings) + (((rest + 1) << doublings) / CLASSES_PER_DOUBLING))
 }
 
-/// Of all clients together.
+/// The statistics of all clients together.
 #[derive(Debug, Default)]
 pub(super) struct Stats {
     pub(super) latencies: Histogram,
     pub(super) done: AtomicU64,
     pub(super) unknown: AtomicU64,
     pub(super) refused: AtomicU64,
-    /// How many requests to registers were begun.
+    /// The number of register requests started.
     pub(super) register_requests: AtomicU64,
     last_reply: AtomicU64,
     longest_pause: AtomicU64,
     shown: Mutex<Shown>,
 }
 
-/// What the bar showed last, to show what came since.
+/// The counts at the last update of the progress bar.
 #[derive(Debug, Default)]
 struct Shown {
     at: Duration,
@@ -84,7 +84,7 @@ struct Shown {
 }
 
 impl Stats {
-    /// A reply came `since_start`, after `took`.
+    /// Records a reply that arrived at `since_start` with a latency of `took`.
     pub(super) fn reply(&self, since_start: Duration, took: Duration) {
         self.latencies.add(took);
         self.done.fetch_add(1, Ordering::Relaxed);
@@ -98,7 +98,7 @@ impl Stats {
         Duration::from_micros(self.longest_pause.load(Ordering::Relaxed))
     }
 
-    /// Replies a second, and their 99th percentile, since this was asked last.
+    /// Returns the replies per second and the p99 latency since the previous call.
     pub(super) fn recent(&self, now: Duration) -> (f64, Duration) {
         let mut shown = self.shown.lock().unwrap_or_else(PoisonError::into_inner);
         let counts = self.latencies.counts();

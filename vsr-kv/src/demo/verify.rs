@@ -1,4 +1,4 @@
-//! Whether what the group ended with, and what clients saw on the way, is what they were promised.
+//! Checks the final state and the clients' history for lost writes, duplicated writes and linearizability.
 
 use super::workload::{Increments, Record, Tokens};
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -12,7 +12,7 @@ pub(super) struct FinalState {
     pub(super) logs: BTreeMap<u64, String>,
 }
 
-/// What came out.
+/// The result of the checks.
 #[derive(Debug, Default)]
 pub(super) struct Verdict {
     /// Increments and appends whose place in the final state was checked.
@@ -20,7 +20,7 @@ pub(super) struct Verdict {
     /// Requests in the history of the registers.
     pub(super) history: usize,
     pub(super) registers: usize,
-    /// What is wrong; empty if nothing is.
+    /// The violations that were found.
     pub(super) problems: Vec<String>,
 }
 
@@ -42,10 +42,11 @@ pub(super) fn verify(record: &Record, state: &FinalState) -> Verdict {
     Verdict { writes_checked, history: record.history.len(), registers: registers.len(), problems }
 }
 
-/// Each acknowledged increment counted once, each unknown one at most once, and no two were told the same number.
+/// Checks that each acknowledged increment was applied once, each unknown one at most once, and that no two
+/// returned the same number.
 fn check_counter(counter: u64, increments: &Increments, end: Option<i64>) -> Vec<String> {
     let Some(end) = end else {
-        return vec![format!("counter {counter} ends as something else than a number")];
+        return vec![format!("the final value of counter {counter} is not a number")];
     };
     let mut problems = Vec::new();
     let least = increments.acknowledged.len() as i64;
@@ -59,36 +60,36 @@ fn check_counter(counter: u64, increments: &Increments, end: Option<i64>) -> Vec
         let unknown = increments.unknown;
         problems.push(format!(
             "counter {counter} is {end}, but only {least} increments were acknowledged and {unknown} are unknown: \
-             some were done twice"
+             some were applied twice"
         ));
     }
     let mut replies = HashSet::new();
     for number in &increments.acknowledged {
         if !replies.insert(number) {
-            problems.push(format!("two increments of counter {counter} were both told {number}"));
+            problems.push(format!("two increments of counter {counter} both returned {number}"));
         }
         if !(1..=end).contains(number) {
             problems
-                .push(format!("an increment of counter {counter} was told {number}, but it ends at {end}"));
+                .push(format!("an increment of counter {counter} returned {number}, but it ends at {end}"));
         }
     }
     problems
 }
 
-/// Each acknowledged token once, each unknown one at most once, and no other.
+/// Checks that the log has each acknowledged token once, each unknown one at most once, and no others.
 fn check_log(writer: u64, tokens: &Tokens, log: &str) -> Vec<String> {
     let mut problems = Vec::new();
     let mut found: HashMap<u64, u32> = HashMap::new();
     for token in log.split_terminator(';') {
         match token.parse() {
             Ok(token) => *found.entry(token).or_default() += 1,
-            Err(_) => problems.push(format!("log {writer} holds {token:?}, which nobody wrote")),
+            Err(_) => problems.push(format!("log {writer} holds {token:?}, which no client wrote")),
         }
     }
     for token in &tokens.acknowledged {
         match found.remove(token) {
             Some(1) => {}
-            Some(times) => problems.push(format!("token {token} of log {writer} is there {times} times")),
+            Some(times) => problems.push(format!("token {token} of log {writer} occurs {times} times")),
             None => problems.push(format!("token {token} of log {writer} was acknowledged and is lost")),
         }
     }
@@ -97,11 +98,11 @@ fn check_log(writer: u64, tokens: &Tokens, log: &str) -> Vec<String> {
             && times > 1
         {
             problems.push(format!(
-                "token {token} of log {writer}, whose outcome is unknown, is there {times} times"
+                "token {token} of log {writer}, whose outcome is unknown, occurs {times} times"
             ));
         }
     }
-    problems.extend(found.keys().map(|token| format!("token {token} of log {writer} was written by nobody")));
+    problems.extend(found.keys().map(|token| format!("token {token} of log {writer} was never written")));
     problems
 }
 

@@ -1,4 +1,4 @@
-//! What a client does, and what it remembers of it.
+//! The clients of the demo, and the history that they record.
 
 use super::stats::Stats;
 use crate::store::{Condition, Expiry, Operation, Reply, Store};
@@ -16,8 +16,8 @@ use vsr_actor::linearizability::{
 use vsr_actor::{Client, Outcome, RequestError};
 
 const COUNTERS: u64 = 8;
-/// Clients that use the same register at a time, about, and how many requests it gets before they move on to a new one: few at once
-/// and a short history keep the check of linearizability quick.
+/// The average number of clients that share a register. Low concurrency and short histories keep the
+/// linearizability check fast.
 const CLIENTS_PER_REGISTER: u64 = 4;
 const REQUESTS_PER_REGISTER: u64 = 64;
 
@@ -44,13 +44,13 @@ pub(super) struct Tokens {
     pub(super) unknown: Vec<u64>,
 }
 
-/// All that clients remember.
+/// The recorded requests and replies of the clients.
 #[derive(Debug, Default)]
 pub(super) struct Record {
     pub(super) counters: BTreeMap<u64, Increments>,
     pub(super) tokens: BTreeMap<u64, Tokens>,
     pub(super) history: Vec<Call<(u64, Op), register::Reply>>,
-    /// Replies that no such operation can have.
+    /// Replies that are impossible for their operation.
     pub(super) unexpected: Vec<String>,
 }
 
@@ -169,7 +169,7 @@ impl Worker {
         let request = self.stats.register_requests.fetch_add(1, Ordering::Relaxed);
         let round = request / (self.registers * REQUESTS_PER_REGISTER);
         let register = round * self.registers + self.below(self.registers);
-        // No value is ever written twice: a read tells which write it saw.
+        // No value is written twice, so a read identifies the write that it saw.
         let new = self.number << 40 | self.requests;
         let text = |number: u64| Bytes::from(number.to_string());
         let key = Bytes::from(format!("register:{register}"));

@@ -1,4 +1,4 @@
-//! A client for who has none: a line as one types it into redis-cli, and the reply as one reads it there.
+//! The console of the live page: sends an inline command, and formats the reply as redis-cli does.
 
 use std::{fmt::Write, io, net::SocketAddr, time::Duration};
 use tokio::{
@@ -7,22 +7,22 @@ use tokio::{
     time::timeout,
 };
 
-/// More of a reply is not shown.
+/// Longer replies are truncated.
 const REPLY_BYTES_MAX: u64 = 256 << 10;
-/// How long a reply is waited for. The page asks again.
+/// How long to wait for a reply.
 const PATIENCE: Duration = Duration::from_secs(8);
 
 /// Sends one command, and returns its reply.
 ///
 /// # Errors
-/// What the server has against it, or why there is no answer.
+/// Returns the server's error reply, or the reason why there was no reply.
 pub(super) async fn ask(address: SocketAddr, line: &str) -> Result<String, String> {
     if line.trim().is_empty() || line.contains(['\r', '\n']) {
-        return Err("type one command, as SET key value".to_owned());
+        return Err("type one command, such as SET key value".to_owned());
     }
     let first = line.split_whitespace().next().unwrap_or_default().to_ascii_uppercase();
     if ["MULTI", "EXEC", "DISCARD", "WATCH"].contains(&first.as_str()) {
-        return Err("each line here is a connection of its own: for transactions use redis-cli".to_owned());
+        return Err("each command here uses a new connection: use redis-cli for transactions".to_owned());
     }
     let reply = match timeout(PATIENCE, exchange(address, line)).await {
         Ok(reply) => reply.map_err(|error| error.to_string())?,
@@ -30,7 +30,7 @@ pub(super) async fn ask(address: SocketAddr, line: &str) -> Result<String, Strin
     };
     let mut text = String::new();
     if read(&reply, 0, &mut text).is_none() {
-        text += " (the reply is longer)";
+        text += " (reply truncated)";
     }
     match text.strip_prefix("(error) ") {
         Some(error) => Err(error.to_owned()),
@@ -40,14 +40,15 @@ pub(super) async fn ask(address: SocketAddr, line: &str) -> Result<String, Strin
 
 async fn exchange(address: SocketAddr, line: &str) -> io::Result<Vec<u8>> {
     let mut stream = TcpStream::connect(address).await?;
-    // The server ends the connection behind the second reply, and so the first one.
+    // QUIT makes the server close the connection, which marks the end of the reply.
     stream.write_all(format!("{line}\r\nQUIT\r\n").as_bytes()).await?;
     let mut reply = Vec::new();
     stream.take(REPLY_BYTES_MAX).read_to_end(&mut reply).await?;
     Ok(reply)
 }
 
-/// Writes the first reply as redis-cli shows it, and returns what is behind it; nothing, if it is not whole.
+/// Formats the first reply as redis-cli does, and returns the remaining bytes. Returns `None` if the reply is
+/// incomplete.
 fn read<'a>(reply: &'a [u8], depth: usize, out: &mut String) -> Option<&'a [u8]> {
     let end = reply.windows(2).position(|two| two == b"\r\n")?;
     let (line, mut rest) = (String::from_utf8_lossy(&reply[..end]), &reply[end + 2..]);
@@ -62,7 +63,7 @@ fn read<'a>(reply: &'a [u8], depth: usize, out: &mut String) -> Option<&'a [u8]>
             let text = String::from_utf8_lossy(bytes);
             // Writing to a String cannot fail.
             let _ = match depth {
-                // A page for people, as that of INFO.
+                // Multi-line text, such as the reply to INFO.
                 0 if text.ends_with("\r\n") => write!(out, "{}", text.replace('\r', "")),
                 _ => write!(out, "{text:?}"),
             };

@@ -1,4 +1,4 @@
-//! The port for browsers: the live page, and what can be done to replicas there.
+//! The HTTP port of `vsr-kv dev`: the live page, with fault injection and a console.
 
 use super::console;
 use crate::{
@@ -11,14 +11,14 @@ use hyper::{Method, Request, Response, StatusCode, body::Incoming};
 use std::{net::SocketAddr, sync::Arc};
 use vsr_actor::{Cluster, ReplicaId, observe::prometheus::Metrics};
 
-/// Of a command that somebody types.
+/// The maximum size of a console command.
 const COMMAND_BYTES_MAX: usize = 64 << 10;
 
-/// What the page can do and show.
+/// The state from which requests are answered.
 #[derive(Clone, Debug)]
 struct Page {
     cluster: Arc<Cluster<Store>>,
-    /// Where clients are served, replica by replica.
+    /// The Redis port of each replica.
     ports: Vec<SocketAddr>,
     live: Live,
     metrics: Option<Metrics>,
@@ -50,26 +50,27 @@ impl Page {
             _ => full_response(
                 StatusCode::NOT_FOUND,
                 TEXT,
-                "there are /, /live and /metrics to be read, /do and /ask to be sent something by POST\n",
+                "not found: use GET for /, /live and /metrics, and POST for /do and /ask\n",
             ),
         }
     }
 
-    /// `/do` changes what the group suffers, `/ask` is a client. Only the page itself may use them, and programs of this machine.
+    /// Handles `/do`, which injects a fault, and `/ask`, which runs a command. Only the page itself and local
+    /// programs may use them.
     async fn act(&self, request: Request<Incoming>, caller: Caller) -> Response<ResponseBody> {
-        // A browser may have made the connection long before it had something to ask.
+        // A browser may open the connection long before it sends the request.
         caller.timer.renew();
         if !is_from_here(request.headers()) || looks_proxied(&request) {
             return full_response(
                 StatusCode::FORBIDDEN,
                 TEXT,
-                "only the page of this port may do that, and not through a proxy\n",
+                "requests from other sites or through a proxy are not allowed\n",
             );
         }
         let is_order = request.uri().path() == "/do";
         let body = Limited::new(request.into_body(), COMMAND_BYTES_MAX).collect().await;
         let Some(text) = body.ok().and_then(|body| String::from_utf8(body.to_bytes().into()).ok()) else {
-            return full_response(StatusCode::BAD_REQUEST, TEXT, "this is no text, or too long\n");
+            return full_response(StatusCode::BAD_REQUEST, TEXT, "the body is too long, or not UTF-8\n");
         };
         let done = if is_order { self.execute(text.trim()).await } else { self.ask(&text).await };
         match done {
@@ -78,10 +79,10 @@ impl Page {
         }
     }
 
-    /// `crash 1`, and its like.
+    /// Executes an action such as `crash 1`.
     async fn execute(&self, order: &str) -> Result<String, String> {
         let (what, who) = order.split_once(' ').unwrap_or((order, "0"));
-        let id = ReplicaId(who.parse().map_err(|_| format!("'{who}' is no replica"))?);
+        let id = ReplicaId(who.parse().map_err(|_| format!("'{who}' is not a replica id"))?);
         let cluster = &self.cluster;
         let done = match what {
             "crash" => cluster.crash(id).await,
@@ -93,16 +94,16 @@ impl Page {
                 cluster.heal();
                 Ok(())
             }
-            _ => return Err(format!("'{what}' is none of crash, restart, pause, resume, cut and heal")),
+            _ => return Err(format!("unknown action '{what}': use crash, restart, pause, resume, cut or heal")),
         };
         done.map(|()| "done".to_owned()).map_err(|error| error.to_string())
     }
 
-    /// A command for the port of a replica: `1 SET key value`.
+    /// Sends a command to a replica. `text` is its index and the command, such as `1 SET key value`.
     async fn ask(&self, text: &str) -> Result<String, String> {
         let (port, line) = text.split_once(' ').unwrap_or((text, ""));
         let port = port.parse().ok().and_then(|port: usize| self.ports.get(port));
-        let port = port.ok_or_else(|| format!("there are the replicas 0 to {}", self.ports.len() - 1))?;
+        let port = port.ok_or_else(|| format!("choose a replica from 0 to {}", self.ports.len() - 1))?;
         console::ask(*port, line).await
     }
 }

@@ -30,12 +30,12 @@ pub(super) struct Cursor {
     pub(super) tolerance: Option<Tolerance>,
 }
 
-/// It does nothing between two polls, and leaves nothing behind.
+/// The response body of `/live`. It spawns no task, so dropping it stops all of its work.
 pub(super) struct Feed {
     live: Live,
     timer: IdleTimer,
     next: Pin<Box<dyn Future<Output = (Bytes, Cursor)> + Send>>,
-    /// Free again with this value.
+    /// Released when the feed is dropped.
     _place: OwnedSemaphorePermit,
 }
 

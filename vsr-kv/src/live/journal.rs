@@ -1,4 +1,4 @@
-//! The last events that an operator should hear of.
+//! Keeps the most recent events that matter to an operator.
 
 use super::{EventLine, now};
 use std::{
@@ -11,24 +11,24 @@ use vsr_actor::{
     vsr_core::ViewNumber,
 };
 
-/// How many are kept.
+/// The number of events kept.
 const EVENTS_MAX: usize = 500;
-/// Of an event's fields: a reason may quote a long path.
+/// The maximum length of an event's fields, because a reason may quote a long path.
 const FIELDS_CHARS_MAX: usize = 300;
 
-/// Observes replicas. Clones are the same journal.
+/// An observer that records events. Clones share the journal.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Journal(Arc<Mutex<RecentEvents>>);
 
 #[derive(Debug, Default)]
 struct RecentEvents {
     last: VecDeque<EventLine>,
-    /// How many there were before them.
+    /// The number of older events that were discarded.
     before: usize,
 }
 
 impl Journal {
-    /// What was written after the first `seen` events, and how many there are now.
+    /// Returns the events after the first `seen`, and the total number so far.
     pub(super) fn since(&self, seen: usize) -> (Vec<EventLine>, usize) {
         let pages = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let new = pages.last.iter().skip(seen.saturating_sub(pages.before)).cloned();
@@ -42,7 +42,7 @@ impl Observer for Journal {
         let special = record.fields().skip(COMMON_FIELDS.len()).filter(|(_, value)| *value != Value::Absent);
         let format_field = |(name, value): (&str, Value<'_>)| match value {
             Value::F64(seconds) => format!("{name} {seconds:.3}"),
-            // In later epochs the number alone says nothing.
+            // After the first epoch, the raw view number is unreadable.
             Value::U64(view) if name.ends_with("view") => format!("{name} {}", ViewNumber(view)),
             value => format!("{name} {value}"),
         };
@@ -68,7 +68,7 @@ impl Observer for Journal {
     }
 }
 
-/// The first clause says what happened; what is behind it explains.
+/// Returns the first clause of an event's description, which states what happened.
 fn clause(meaning: &str) -> &str {
     let meaning = meaning.trim();
     let end = [". ", "; ", ": ", " ("].iter().filter_map(|end| meaning.find(end)).min();

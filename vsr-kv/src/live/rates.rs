@@ -5,24 +5,24 @@ use std::{collections::VecDeque, mem, time::Duration};
 
 /// Ten minutes.
 const SECONDS_MAX: usize = 600;
-/// Requests by how long they took, from their arrival at a replica to the answer.
+/// The histogram of request latency, from arrival at a replica to the reply.
 const HISTOGRAM: &str = "vsr_request_duration_seconds_bucket{";
 
 #[derive(Debug, Default)]
 pub(super) struct Rates {
     seconds: VecDeque<Second>,
-    /// How many there were before them.
+    /// The number of older samples that were discarded.
     before: usize,
-    /// How far the group was, and what was counted until then.
+    /// The commit number and the histogram at the previous sample.
     last: (Option<u64>, Buckets),
 }
 
-/// Upper bounds in seconds, and how many requests took at most so long. The last bound is infinite.
+/// Upper bounds in seconds, with cumulative counts. The last bound is infinite.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Buckets(Vec<(f64, u64)>);
 
 impl Rates {
-    /// Notes what has happened since the last time, `elapsed` ago. `committed` is how far the group is, if that is known.
+    /// Records a sample for the last `elapsed`. `committed` is the group's commit number, if it is known.
     pub(super) fn sample(&mut self, at: u64, elapsed: Duration, committed: Option<u64>, metrics: &str) {
         let now = Buckets::read(metrics);
         let (before, last) = mem::replace(&mut self.last, (committed, now.clone()));
@@ -37,7 +37,7 @@ impl Rates {
         self.seconds.push_back(Second { at, writes, median, p99 });
     }
 
-    /// What was noted after the first `seen` seconds, and how many there are now.
+    /// Returns the samples after the first `seen`, and the total number so far.
     pub(super) fn since(&self, seen: usize) -> (Vec<Second>, usize) {
         let new = self.seconds.iter().skip(seen.saturating_sub(self.before)).copied();
         (new.collect(), self.before + self.seconds.len())
@@ -45,7 +45,7 @@ impl Rates {
 }
 
 impl Buckets {
-    /// Of all replicas of this process together.
+    /// Parses the histogram, summed over all replicas of this process.
     fn read(metrics: &str) -> Self {
         let mut all = Self::default();
         for line in metrics.lines().filter_map(|line| line.strip_prefix(HISTOGRAM)) {
@@ -66,7 +66,7 @@ impl Buckets {
         all
     }
 
-    /// What came after another.
+    /// Returns the counts added since `before`.
     fn without(&self, before: &Self) -> Self {
         let known =
             |bound: f64| before.0.iter().find(|(known, _)| *known == bound).map_or(0, |(_, count)| *count);
@@ -77,8 +77,8 @@ impl Buckets {
         self.0.last().map_or(0, |(_, count)| *count)
     }
 
-    /// How long this share of the requests took at most, in seconds, about: within a bucket they are taken to be spread evenly, so a single one is
-    /// taken to be in its middle.
+    /// Estimates a quantile in seconds. Requests are assumed to be spread evenly within a bucket, so a single
+    /// request counts as its middle.
     fn quantile(&self, share: f64) -> Option<f64> {
         let rank = self.count() as f64 * share;
         let place = self.0.iter().position(|(_, count)| *count > 0 && *count as f64 >= rank)?;

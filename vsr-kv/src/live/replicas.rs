@@ -1,10 +1,11 @@
-//! What is known of each replica in this process.
+//! Combines the member list and the status of local replicas into one row for each replica.
 
 use super::ReplicaInfo;
 use crate::{error_message, group::state, server::MemberLine};
 use vsr_actor::Status;
 
-/// Each member, whoever asks to be one, and whoever runs here without being either. `statuses` are those of the replicas in this process.
+/// Returns a row for each member, each replica that asks to join, and each other local replica. `statuses`
+/// are those of the replicas in this process.
 pub(super) fn replicas(members: &[MemberLine], statuses: &[Status]) -> Vec<ReplicaInfo> {
     let status_of = |id: u64| statuses.iter().find(|status| u64::from(status.protocol.replica.0) == id);
     let mut replicas: Vec<_> = members
@@ -19,23 +20,23 @@ pub(super) fn replicas(members: &[MemberLine], statuses: &[Status]) -> Vec<Repli
             replicas.push(here(status, None, members, statuses));
         }
     }
-    // The order of the members changes with them.
+    // The order of `members` changes with reconfigurations.
     replicas.sort_by_key(|replica| replica.id);
     replicas
 }
 
-/// A replica of this process, which knows itself.
+/// Describes a replica of this process from its status.
 fn here(status: &Status, member: Option<&MemberLine>, members: &[MemberLine], all: &[Status]) -> ReplicaInfo {
     let (protocol, runs) = (&status.protocol, status.health.is_running());
     let furthest = all.iter().map(|status| status.protocol.op.0).max().unwrap_or_default();
-    // Who asks to be a member has no place yet.
+    // A replica that asks to join has no position in the peer bitmap yet.
     let inside = members.iter().filter(|other| other.role != "outside").enumerate();
     let hears = inside.filter(|(place, _)| protocol.peers >> place & 1 == 1);
     let hears = hears.map(|(_, other)| other.id).filter(|other| *other != u64::from(protocol.replica.0));
     ReplicaInfo {
         id: protocol.replica.0.into(),
         role: member.map_or("outside", |member| member.role).to_owned(),
-        // One that was left behind may not know it yet, one that gives up its role does.
+        // A deposed primary may still consider itself the primary, so the member list must agree.
         is_primary: runs && protocol.is_primary && member.is_some_and(|member| member.is_primary),
         state: state(status),
         unready: status.readiness().err().map(|reason| error_message(&reason)),
@@ -44,13 +45,14 @@ fn here(status: &Status, member: Option<&MemberLine>, members: &[MemberLine], al
         op: Some(protocol.op.0),
         commit: Some(protocol.commit.0),
         applied: Some(protocol.applied.0),
-        // A replica alone in its process is behind what it has heard to be committed, as far as it knows.
+        // Without other local replicas, the lag is measured against the highest known commit number.
         behind: Some(furthest.max(protocol.commit_target.0) - protocol.op.0),
         hears: runs.then(|| hears.collect()),
     }
 }
 
-/// A replica of another process, as `own` hears it. Its messages would not be taken if it were in another view.
+/// Describes a replica of another process, as `own` sees it. A reachable replica is in the same view, or its
+/// messages would be rejected.
 fn elsewhere(member: &MemberLine, own: Option<&Status>) -> ReplicaInfo {
     let own = own.filter(|status| member.heard && status.health.is_running()).map(|status| &status.protocol);
     ReplicaInfo {
@@ -61,7 +63,7 @@ fn elsewhere(member: &MemberLine, own: Option<&Status>) -> ReplicaInfo {
         unready: None,
         address: member.address.clone(),
         view: own.filter(|_| member.role != "outside").map(|own| own.view.to_string()),
-        // Only the primary is told how far the others are.
+        // Only the primary knows how far the others lag.
         op: own.zip(member.behind).map(|(own, behind)| own.op.0.saturating_sub(behind)),
         commit: own.filter(|_| member.is_primary).map(|own| own.commit_target.0),
         applied: None,

@@ -10,17 +10,17 @@ pub(crate) struct Update {
     pub(crate) first: bool,
     /// Whether replicas can be crashed and cut off from the page.
     pub(crate) dev: bool,
-    /// How often the members have changed.
+    /// The number of reconfigurations so far.
     pub(crate) epoch: u64,
-    /// Whether the last change is complete.
+    /// Whether the last reconfiguration is complete.
     pub(crate) settled: bool,
     /// `None` while no primary is known, and from older releases.
     pub(crate) fault_tolerance: Option<Tolerance>,
-    /// All of them, as they are. None: the process is starting.
+    /// The current state of all replicas. Empty while the process is starting.
     pub(crate) replicas: Vec<ReplicaInfo>,
     /// Throughput and latency, second by second.
     pub(crate) seconds: Vec<Second>,
-    /// What happened.
+    /// The new events.
     pub(crate) events: Vec<EventLine>,
 }
 
@@ -48,18 +48,18 @@ impl From<FaultTolerance> for Tolerance {
     }
 }
 
-/// A replica as far as it is known here. Numbers are missing where only the replica itself knows them, and it is another process.
+/// What this process knows about a replica. Some numbers are `None` for replicas of other processes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ReplicaInfo {
     pub(crate) id: u64,
     /// `voter`, `learner` or `outside`.
     pub(crate) role: String,
     pub(crate) is_primary: bool,
-    /// What it does; of another process whether it was heard lately: `reachable` or `silent`.
+    /// The replica's state. For another process: `reachable` or `silent`.
     pub(crate) state: String,
-    /// Why it would not serve now.
+    /// The reason why it is not ready.
     pub(crate) unready: Option<String>,
-    /// Where it listens for the others.
+    /// The address at which it listens for other replicas.
     pub(crate) address: String,
     /// Such as `v3`, or `e1v0` in a later epoch.
     pub(crate) view: Option<String>,
@@ -68,36 +68,36 @@ pub(crate) struct ReplicaInfo {
     pub(crate) applied: Option<u64>,
     /// How many operations it lacks.
     pub(crate) behind: Option<u64>,
-    /// The members it has heard lately.
+    /// The members from which it has recently received messages.
     pub(crate) hears: Option<Vec<u64>>,
 }
 
-/// What the group did in a second.
+/// The throughput and latency during one second.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Second {
-    /// When it ended, in milliseconds since 1970.
+    /// The end of the second, as Unix time in milliseconds.
     pub(crate) at: u64,
     /// Operations that were committed.
     pub(crate) writes: u64,
-    /// How long half of those that clients of this process asked for took at most, in milliseconds.
+    /// The p50 latency of this process's clients, in milliseconds.
     pub(crate) median: Option<f64>,
-    /// The same of 99 %.
+    /// The p99 latency, in milliseconds.
     pub(crate) p99: Option<f64>,
 }
 
-/// An event that an operator should hear of.
+/// An event that matters to an operator.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct EventLine {
-    /// When, in milliseconds since 1970.
+    /// The Unix time in milliseconds.
     pub(crate) at: u64,
-    /// To whom.
+    /// The replica that reported it.
     pub(crate) replica: u64,
     /// `ERROR`, `WARN`, `INFO` or `DEBUG`.
     pub(crate) level: String,
     /// Its name in docs/telemetry.md.
     pub(crate) name: String,
-    /// What that says, in short.
+    /// A short description.
     pub(crate) meaning: String,
-    /// What is special to it this time.
+    /// The event's fields, formatted.
     pub(crate) fields: String,
 }

@@ -1,4 +1,4 @@
-//! `vsr-kv force`: makes a replica a group of its own after the majority is lost.
+//! `vsr-kv force`: makes a replica a group of one after the majority is lost.
 
 use super::{
     Force, OfflineError, confirm, names, print, restore::restore_from, survivors::Survivors, with_history,
@@ -15,26 +15,26 @@ use vsr_actor::{FileLog, Inspection, ReplicaId, vsr_core::Record};
 pub(crate) struct ForceFlags {
     #[command(flatten)]
     force: Force,
-    /// Proceeds although a process at this address accepts connections without identifying itself, as a proxy in front of a lost replica
-    /// does. May be repeated.
+    /// Proceeds although a process at this address accepts connections without identifying itself, as a proxy
+    /// in front of a lost replica does. May be repeated.
     #[arg(long, value_name = "HOST:PORT")]
     assume_lost: Vec<String>,
-    /// As for `serve`. Needed to ask the other members, if the group uses a secret.
+    /// As for `serve`. Needed to contact the other members, if the group uses a secret.
     #[arg(long, value_name = "FILE")]
     peer_secret_file: Option<PathBuf>,
-    /// As for `serve`. Needed to ask the other members, if the group uses certificates.
+    /// As for `serve`. Needed to contact the other members, if the group uses certificates.
     #[arg(long, value_name = "FILE")]
     peer_cert_file: Option<PathBuf>,
-    /// As for `serve`.
+    /// As for `serve`: the private key of the peer certificate.
     #[arg(long, value_name = "FILE")]
     peer_key_file: Option<PathBuf>,
-    /// As for `serve`.
+    /// As for `serve`: the CA that signs peer certificates.
     #[arg(long, value_name = "FILE")]
     peer_ca_cert_file: Option<PathBuf>,
-    /// As for `serve`.
+    /// As for `serve`: certificate revocation lists (CRLs) for peer certificates.
     #[arg(long, value_name = "FILE")]
     peer_crl_file: Option<PathBuf>,
-    /// As for `serve`.
+    /// As for `serve`: also accepts peers that have no secret or certificate.
     #[arg(long)]
     peer_security_optional: bool,
 }
@@ -72,7 +72,7 @@ impl ForceFlags {
         let log = FileLog::new(&data);
         let found = super::inspect::read(&log)?;
         if log.is_interrupted() {
-            print("An earlier force was interrupted after its commit point. It is completed now.\n");
+            print("An earlier force was interrupted after its commit point. Completing it now.\n");
             return Ok(next_steps(&log.force(Store::default()).await?));
         }
         secrets::check(&data, security.as_ref())?;
@@ -97,7 +97,7 @@ fn consequences(found: &Inspection, others: &[ReplicaId], data: &Path) -> String
     if let Some(what) = &found.damage {
         text += &format!("Its log is damaged: {what}.\n");
     }
-    text += "It becomes a group of its own:\n";
+    text += "It will become a group of one:\n";
     if !others.is_empty() {
         text += &format!(
             "- Writes that only {} had are lost. Members that return learn that they were removed; they can join again with empty directories.\n",
@@ -115,7 +115,7 @@ fn consequences(found: &Inspection, others: &[ReplicaId], data: &Path) -> String
 
 fn next_steps(record: &Record) -> String {
     format!(
-        "{} is a group of its own now{}. Start it as before, and let others join it.",
+        "{} is now a group of one{}. Start it as before, and let other replicas join it.",
         record.replica,
         with_history(record)
     )

@@ -1,4 +1,4 @@
-//! `vsr-kv inspect`.
+//! `vsr-kv inspect`: describes the directory of a stopped replica.
 
 use super::OfflineError;
 use std::{fmt::Write as _, path::Path};
@@ -10,7 +10,7 @@ use vsr_actor::{
 /// Describes the directory of a stopped replica. Changes nothing.
 ///
 /// # Errors
-/// The replica runs, or there is none.
+/// Fails if the replica is running, or if the directory is unreadable or holds no replica.
 pub fn inspect(directory: &Path) -> Result<String, OfflineError> {
     let log = FileLog::new(directory);
     let found = read(&log)?;
@@ -31,7 +31,7 @@ pub fn inspect(directory: &Path) -> Result<String, OfflineError> {
     line("epoch", now.epoch.0.to_string());
     line("members", list(&now, &now.members));
     if !now.learners.is_empty() {
-        line("without a vote", list(&now, &now.learners));
+        line("learners", list(&now, &now.learners));
     }
     for later in found.later_memberships() {
         line(
@@ -40,13 +40,13 @@ pub fn inspect(directory: &Path) -> Result<String, OfflineError> {
         );
     }
     if log.is_interrupted() {
-        line("interrupted", "a force or restore has files left to move: the next start does that".into());
+        line("interrupted", "a force or restore is unfinished: the next start completes it".into());
     }
     if record.is_removed() {
-        line("removed", "the group does without this replica".into());
+        line("removed", "this replica was removed from the group".into());
     }
     if let Some(what) = damage {
-        line("damaged", format!("{what}: what came after it is missing above"));
+        line("damaged", format!("{what}: the figures above stop at the damage"));
     }
     Ok(text)
 }

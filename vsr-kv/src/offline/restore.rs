@@ -40,7 +40,7 @@ pub(super) async fn restore_from(
         confirm()?;
     }
     let usual = cluster_of(slice::from_ref(peer));
-    // The original group may be alive, and must not take the new one for its own.
+    // The original group may still be running, so the new one needs a different cluster id.
     let choose =
         |original| if original == usual { ClusterId(RandomState::new().hash_one(from) >> 1) } else { usual };
     let record = log.force_from_with(input_path(from), id, choose, Store::default()).await?;
@@ -50,7 +50,7 @@ pub(super) async fn restore_from(
         "The new group is {cluster}{history}.\n\
          - Restore on this machine only. The other replicas start on empty directories, with --join.\n\
          - Peer certificates name the cluster, so those of the original group do not work: issue new ones for {cluster}, or r<ID>.{cluster}.\n\
-         Start it with `vsr-kv serve --id {} --peer {peer} --data '{shown}'{flag}`, and with --redis and --admin if the usual ports are taken.",
+         Start it with `vsr-kv serve --id {} --peer {peer} --data '{shown}'{flag}`, and with --redis and --admin if the default ports are in use.",
         id.0,
     ))
 }

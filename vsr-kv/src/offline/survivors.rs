@@ -1,7 +1,8 @@
-//! The guard of `vsr-kv force`: it asks every known address whether a replica of the group still runs there.
+//! The safety check of `vsr-kv force`: probes every known address for a running replica of the group.
 //!
-//! One running replica is enough to refuse. It may be part of a serving group that the forced replica's record does not know, and its
-//! log cannot be compared while it runs. Only a replica that says that it is empty is harmless.
+//! One running replica is enough to refuse. It may belong to a serving group that is missing from the forced
+//! replica's record, and its log cannot be compared while it runs. Only a replica that reports an empty
+//! directory is harmless.
 
 use super::{OfflineError, names, print};
 use crate::serve::Peer;
@@ -81,7 +82,7 @@ impl Survivors {
         if ids.is_empty() { Ok(survivors) } else { Err(OfflineError::Unasked { ids }) }
     }
 
-    /// The replicas besides the forced one that have a vote, or may have got one.
+    /// Returns the other replicas that are voters, or may have become voters.
     pub(super) fn other_voters(&self) -> Vec<ReplicaId> {
         let voters: BTreeSet<_> =
             self.memberships.iter().flat_map(|it| &it.members).map(|it| it.id).collect();
@@ -93,7 +94,8 @@ impl Survivors {
         self.is_voter && self.other_voters().is_empty()
     }
 
-    /// Asks all addresses at once and prints the answers. Fails unless the group is gone from all of them.
+    /// Probes all addresses concurrently and prints the results. Fails if the group may still run at any of
+    /// them.
     pub(super) async fn check(&self) -> Result<(), OfflineError> {
         let mut questions = JoinSet::new();
         for address in self.addresses.iter().cloned() {

@@ -1,4 +1,4 @@
-//! The port for people, probes and Prometheus: HTTP, to read only.
+//! The admin port: read-only HTTP for operators, health probes and Prometheus.
 
 use super::{Options, state::ProcessState};
 use crate::{
@@ -22,14 +22,14 @@ use vsr_actor::observe::prometheus::Metrics;
 const BINARY: HeaderValue = HeaderValue::from_static("application/octet-stream");
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
-/// What it answers from.
+/// The state from which requests are answered.
 #[derive(Clone, Debug)]
 pub(super) struct Admin {
     pub(super) state: Arc<ProcessState>,
     pub(super) live: Live,
-    /// Nothing, where somebody else shows the metrics of this process.
+    /// `None` if the host application exports the metrics of this process.
     pub(super) metrics: Option<Metrics>,
-    /// What is needed to read data.
+    /// The credential required for `/backup`.
     key: Option<Credential>,
     tls: Option<Tls>,
     auth_throttle: Arc<AuthThrottle>,
@@ -40,7 +40,7 @@ pub(super) struct Admin {
 enum Credential {
     /// A token for this port.
     Token(Password),
-    /// What clients must know, here as at their own port.
+    /// The client password of the Redis port.
     Password(Password),
 }
 
@@ -57,7 +57,7 @@ impl Admin {
     }
 }
 
-/// Answers until it is dropped.
+/// Serves the admin port until dropped.
 pub(super) async fn serve(listener: TcpListener, admin: Admin) {
     let tls = admin.tls.clone();
     let site = Site::new(move |request, caller| {
@@ -69,11 +69,11 @@ pub(super) async fn serve(listener: TcpListener, admin: Admin) {
 
 impl Admin {
     async fn answer(&self, request: &Request<Incoming>, caller: Caller) -> Response<ResponseBody> {
-        // hyper leaves the body of an answer to HEAD away.
+        // hyper omits the body of a response to HEAD.
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
         match request.uri().path() {
             "/" | "/live" | "/healthz" | "/readyz" | "/status" | "/metrics" | "/backup" if !is_read => {
-                let text = "only GET and HEAD are answered here\n";
+                let text = "only GET and HEAD are allowed\n";
                 let mut response = full_response(StatusCode::METHOD_NOT_ALLOWED, TEXT, text);
                 response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
                 response
@@ -88,16 +88,16 @@ impl Admin {
                 None => full_response(
                     StatusCode::NOT_FOUND,
                     TEXT,
-                    "this process does not show its metrics here\n",
+                    "metrics are not exported on this port\n",
                 ),
             },
-            // Nobody needs a copy of the state for its head.
+            // A HEAD request must not cost a copy of the state.
             "/backup" if *request.method() == Method::HEAD => full_response(StatusCode::OK, BINARY, ""),
             "/backup" => self.backup(request, caller).await,
             _ => full_response(
                 StatusCode::NOT_FOUND,
                 TEXT,
-                "there are /, /live, /healthz, /readyz, /status, /metrics and /backup\n",
+                "not found: use /, /live, /healthz, /readyz, /status, /metrics or /backup\n",
             ),
         }
     }
@@ -107,11 +107,11 @@ impl Admin {
             None => return Ok(()),
             Some(Credential::Token(token)) => (
                 token,
-                "a token is needed: that of --admin-token-file, in the environment as VSR_ADMIN_TOKEN\n",
+                "a token is needed: set VSR_ADMIN_TOKEN to the contents of --admin-token-file\n",
             ),
             Some(Credential::Password(password)) => (
                 password,
-                "a password is needed: that of --requirepass, in the environment as REDISCLI_AUTH\n",
+                "a password is needed: set REDISCLI_AUTH to the client password (--requirepass)\n",
             ),
         };
         let Some(guess) = guess else { return Err(full_response(StatusCode::UNAUTHORIZED, TEXT, text)) };
@@ -137,10 +137,10 @@ impl Admin {
                 "this request seems to come through a proxy (HTTP/1.0, or a header such as X-Forwarded-For)",
             );
         }
-        if is_local { Ok(()) } else { Err("a backup is given to programs on this machine only") }
+        if is_local { Ok(()) } else { Err("backups are served to this machine only") }
     }
 
-    /// All else here shows no data, so this port may be open to more people than that of the clients.
+    /// Serves `/backup`. It is the only route that exposes data, so it alone is restricted.
     async fn backup(&self, request: &Request<Incoming>, caller: Caller) -> Response<ResponseBody> {
         if let Err(why) = self.check_origin(request, &caller) {
             let text = format!(

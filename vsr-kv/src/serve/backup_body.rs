@@ -15,13 +15,13 @@ use tokio::{
 };
 use vsr_actor::{Handle, remove_large_file};
 
-/// So much is sent at a time.
+/// The size of a chunk.
 const PART_BYTES: usize = 256 << 10;
 
-/// What a start removes, if a crash has left it.
+/// The next start removes files with this prefix, in case a crash left one behind.
 const PREFIX: &str = "stage-backup-";
 
-/// The file, as the body of an answer.
+/// A response body that streams the temporary file, and removes it when dropped.
 #[derive(Debug)]
 pub(super) struct BackupBody {
     file: File,
@@ -31,10 +31,10 @@ pub(super) struct BackupBody {
 }
 
 impl BackupBody {
-    /// Lets the replica write a backup into its directory.
+    /// Makes the replica write a backup into its directory, and opens the file.
     ///
     /// # Errors
-    /// Why there is none, for a person.
+    /// Returns a message for the operator.
     pub(super) async fn make(
         replica: &Handle<Store>,
         directory: &Path,
@@ -49,7 +49,7 @@ impl BackupBody {
             let left = file.metadata().await?.len();
             Ok::<_, io::Error>((file, left))
         };
-        let failed = |error| format!("{} cannot be read: {error}", path.display());
+        let failed = |error| format!("cannot read {}: {error}", path.display());
         let (file, left) = open.await.map_err(failed)?;
         Ok(Self { file, path, left, timer })
     }
@@ -84,7 +84,7 @@ impl Body for BackupBody {
 
 impl Drop for BackupBody {
     fn drop(&mut self) {
-        // If that fails, the next start does it.
+        // If this fails, the next start removes the file.
         let _ = remove_large_file(&self.path);
     }
 }

@@ -1,4 +1,5 @@
-//! Compares the directory with the settings before the replica starts, so that an error can name the setting to change.
+//! Compares the directory with the settings before the replica starts, so that an error can name the setting
+//! to change.
 
 use super::{DirectoryError, Options, Peer, ServeError, cluster_of};
 use std::slice;
@@ -44,7 +45,8 @@ fn check_members(options: &Options, record: &Record, membership: &Membership) ->
     {
         let error =
             DirectoryError::Restored { path: options.data.clone(), flags: flags_alone(own, record.cluster) };
-        // A group that an earlier release restored may be in service with these flags, and an upgrade must not stop it.
+        // A group that an earlier release restored may be in service with these flags, and an upgrade must
+        // not stop it.
         let has_started_so = membership.history().is_none()
             && (!options.join.is_empty() || options.config.cluster == record.cluster);
         if !has_started_so {
@@ -55,7 +57,8 @@ fn check_members(options: &Options, record: &Record, membership: &Membership) ->
     Ok(())
 }
 
-/// Returns whether the members have not changed since a restore. A force and every change store addresses; a restore stores none.
+/// Returns whether the members have not changed since a restore. A force and every change store addresses; a
+/// restore stores none.
 fn is_freshly_restored(membership: &Membership) -> bool {
     membership.epoch > EpochNumber(0) && membership.everybody().count() == 1 && membership.places.is_empty()
 }
@@ -68,7 +71,8 @@ fn flags_alone(own: &Peer, cluster: ClusterId) -> String {
     }
 }
 
-/// Refuses a directory that was prepared for another cluster. With `--join`, call it once the cluster is known.
+/// Refuses a directory that was prepared for another cluster. With `--join`, call it once the cluster is
+/// known.
 pub(super) fn check_cluster(options: &Options, record: Option<&Record>) -> Result<(), DirectoryError> {
     let wanted = options.config.cluster;
     match record {

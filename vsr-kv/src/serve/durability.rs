@@ -1,20 +1,20 @@
-//! When an operation counts as stored, in the words of the flag.
+//! Parses and formats the value of `--durability`.
 
 use serde::Deserialize;
 use std::{fmt, str::FromStr};
 use vsr_actor::Durability;
 
-/// When an operation counts as stored.
+/// The value of `--durability`: when an operation counts as stored.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub struct StoredWhen(pub Durability);
 
-/// A text that says nothing about durability.
+/// The error for an invalid value of `--durability`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is none of `sync`, `interval=100ms` (or another time) and `none`")]
+#[error("`{text}` is not a durability mode: use `sync`, `none`, or an interval such as `interval=100ms`")]
 #[non_exhaustive]
 pub struct DurabilityError {
-    /// The text.
+    /// The invalid value.
     pub text: String,
 }
 

@@ -8,28 +8,29 @@ use vsr_actor::{
     vsr_core::{ClusterId, StartError, StopReason},
 };
 
-/// Why a replica does not run, or does not run any more.
+/// The reason why a replica did not start, or has stopped.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ServeError {
-    /// The settings are incomplete, or do not fit together.
+    /// The settings are incomplete or inconsistent.
     #[error(transparent)]
     Options(#[from] OptionsError),
     /// The directory does not fit the settings.
     #[error(transparent)]
     Directory(#[from] DirectoryError),
-    /// A listener has no place.
+    /// A port cannot be bound.
     #[error(
-        "cannot listen at {address} for {whom}: {error}; give another address with --{flag}, or end the program that listens there"
+        "cannot listen at {address} for {whom}: {error}; give another address with --{flag}, or stop the \
+         process that listens there"
     )]
     Listen {
-        /// Where.
+        /// The address.
         address: String,
-        /// For whom.
+        /// What the port is for.
         whom: &'static str,
-        /// The flag that says where.
+        /// The flag that sets the address.
         flag: &'static str,
-        /// Why not.
+        /// The cause.
         error: io::Error,
     },
     /// The replica did not start, or stopped by itself.
@@ -38,13 +39,13 @@ pub enum ServeError {
     /// The connections to the other replicas cannot be set up.
     #[error(transparent)]
     Tcp(#[from] TcpError),
-    /// Signals cannot be listened to.
-    #[error("signals cannot be listened to: {0}")]
+    /// The signal handlers cannot be installed.
+    #[error("cannot install the signal handlers: {0}")]
     Signals(io::Error),
-    /// Threads cannot be started.
-    #[error("the threads that serve cannot be started: {0}")]
+    /// The runtime cannot be started.
+    #[error("cannot start the worker threads: {0}")]
     Threads(io::Error),
-    /// Metrics cannot be taken.
+    /// The metrics recorder cannot be installed.
     #[error(transparent)]
     Metrics(#[from] PrometheusError),
 }
@@ -55,14 +56,15 @@ impl From<io::Error> for ServeError {
     }
 }
 
-/// What a person must mend: starting again does not help. `EX_CONFIG` of sysexits.h.
+/// The exit code for errors that need an operator, because a restart does not help. It is `EX_CONFIG` of
+/// `sysexits.h`.
 pub const NEEDS_A_PERSON: u8 = 78;
-/// As of a command line that cannot be read.
+/// The exit code that clap uses for an invalid command line.
 const WRONG_SETTINGS: u8 = 2;
 const MAY_BE_TRIED_AGAIN: u8 = 1;
 
 impl ServeError {
-    /// What to do in terms of the flags, where the error does not say it.
+    /// Returns advice in terms of flags, for errors whose message lacks it.
     #[must_use]
     pub fn advice(&self) -> Option<String> {
         match self {
@@ -81,15 +83,17 @@ impl ServeError {
             Self::Replica(ReplicaError::Fenced(StopReason::LimitsDiffer { theirs, ours, .. })) => {
                 let mut others = *theirs;
                 others.lease_ms = ours.lease_ms;
-                let advice = "what has no flag comes with the program: run the same version everywhere";
+                let advice = "settings without a flag are built into the binary: run the same version everywhere";
                 (others != *ours).then(|| advice.to_owned())
             }
             _ => None,
         }
     }
 
-    /// How the process ends: 2 for settings that are wrong, [`NEEDS_A_PERSON`] for what no new start mends, 1 for the rest, which a
-    /// supervisor may try again.
+    /// Returns the exit code of the process.
+    ///
+    /// It is 2 for invalid settings, [`NEEDS_A_PERSON`] if a restart does not help, and 0 if the replica was
+    /// removed from its group. All other errors give 1, and a supervisor may retry them.
     #[must_use]
     pub fn exit_code(&self) -> ExitCode {
         ExitCode::from(self.code())
@@ -106,13 +110,13 @@ impl ServeError {
                 match error.kind() {
                     io::ErrorKind::InvalidInput => WRONG_SETTINGS,
                     io::ErrorKind::PermissionDenied => NEEDS_A_PERSON,
-                    // The port may become free, the address or the name be there later.
+                    // The port may become free later, and the address or the name may appear later.
                     _ => MAY_BE_TRIED_AGAIN,
                 }
             }
             Self::Replica(ReplicaError::Storage(error)) if !error.needs_a_person() => MAY_BE_TRIED_AGAIN,
             Self::Replica(ReplicaError::Aborted) => MAY_BE_TRIED_AGAIN,
-            // An operator wanted it so, and the process has nothing to do any more.
+            // An operator removed the replica, so this is not a failure.
             Self::Replica(ReplicaError::Fenced(StopReason::Removed { .. })) => 0,
             Self::Replica(_) | Self::Directory(_) => NEEDS_A_PERSON,
             Self::Tcp(_) | Self::Signals(_) | Self::Threads(_) | Self::Metrics(_) => MAY_BE_TRIED_AGAIN,
@@ -120,41 +124,41 @@ impl ServeError {
     }
 }
 
-/// What is wrong with the settings.
+/// An error in the flags or the configuration file.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OptionsError {
-    /// The file cannot be read.
-    #[error("the file {} of --config cannot be read: {error}", path.display())]
+    /// The configuration file cannot be read.
+    #[error("cannot read the --config file {}: {error}", path.display())]
     Unreadable {
-        /// Which file.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         error: io::Error,
     },
-    /// The file is not TOML, has a key that is none, or a value that does not fit.
-    #[error("the file {} of --config: {error}", path.display())]
+    /// The configuration file is not valid TOML, or has an unknown key or an invalid value.
+    #[error("invalid --config file {}: {error}", path.display())]
     File {
-        /// Which file.
+        /// The file.
         path: PathBuf,
-        /// Where and what.
+        /// The position and the cause.
         error: toml::de::Error,
     },
-    /// Something was not told.
-    #[error("{name} is missing: give --{name}, or `{name} = …` in the file of --config")]
+    /// A required setting is missing.
+    #[error("{name} is missing: give --{name}, or `{name} = …` in the --config file")]
     Missing {
-        /// What.
+        /// The name of the setting.
         name: &'static str,
     },
-    /// Two peers have the same number.
-    #[error("there are two peers {id}: each has a number of its own")]
+    /// Two peers have the same id.
+    #[error("two peers have the id {id}: give each peer a unique id")]
     PeerTwice {
-        /// Which.
+        /// The id.
         id: u32,
     },
     /// This replica is not among the peers.
     #[error(
-        "the id is {id}, but the peers are {known}: give this replica's own address, too, as --peer {id}=HOST:PORT"
+        "the id is {id}, but the peers are {known}: add this replica's address with --peer {id}=HOST:PORT"
     )]
     NotAPeer {
         /// The id.
@@ -163,30 +167,30 @@ pub enum OptionsError {
         known: String,
     },
     /// An address of `--join` is malformed.
-    #[error("--join {text}: {what}; it is like `10.0.0.1:7400`")]
+    #[error("--join {text}: {what}; expected an address such as `10.0.0.1:7400`")]
     Join {
-        /// As given.
+        /// The address as given.
         text: String,
-        /// What is wrong.
+        /// What is wrong with it.
         what: &'static str,
     },
-    /// So many operations do not fit between two snapshots.
-    #[error("--snapshot-interval is {value}, at most {max} makes sense: the log keeps what no snapshot has")]
+    /// The snapshot interval exceeds the capacity of the log.
+    #[error("--snapshot-interval is {value}, but must be at most {max}: the log cannot hold more operations")]
     SnapshotInterval {
-        /// As given.
+        /// The value as given.
         value: u64,
-        /// The largest.
+        /// The largest valid value.
         max: u64,
     },
-    /// A number that breaks a rule.
+    /// A setting is out of range, or conflicts with another.
     #[error(transparent)]
     Config(#[from] ConfigError),
     /// A file with a secret cannot be used.
     #[error("{} cannot be used as a secret: {error}", path.display())]
     Secret {
-        /// Which file.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         error: io::Error,
     },
     /// A password that is not in a file cannot be used.
@@ -198,25 +202,25 @@ pub enum OptionsError {
         /// The cause, and the next step.
         reason: &'static str,
     },
-    /// What the other replicas must prove makes no sense.
+    /// The peer secret or the peer certificates cannot be used.
     #[error(transparent)]
     Peers(#[from] SecurityError),
     /// The certificate for clients cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// Members prove one thing.
-    #[error("--peer-secret-file and --peer-cert-file are two ways to prove the same: give one of them")]
+    /// Both a peer secret and a peer certificate were given.
+    #[error("--peer-secret-file and --peer-cert-file cannot be combined: give one of them")]
     TwoProofs,
-    /// Everybody could take the name of who may do everything.
-    #[error("--reader needs a password for everybody else: give --requirepass-file")]
+    /// `--reader` was given without a client password, so any client would have full access.
+    #[error("--reader needs a password for full access as well: give --requirepass-file")]
     ReadersOnly,
-    /// The replica had a secret or a certificate.
+    /// The replica was previously started with a peer secret or certificate, and now has neither.
     #[error(
         "this replica was started with a secret or a certificate for its peers, and there is none now: give --peer-secret-file or \
-         --peer-cert-file, or the file of `serve` with --config; remove {} to start without one", path.display()
+         --peer-cert-file, or a --config file that sets one; to start without peer authentication, remove {}", path.display()
     )]
     Unsecured {
-        /// What says so.
+        /// The marker file that records this.
         path: PathBuf,
     },
 }
@@ -248,8 +252,8 @@ pub enum DirectoryError {
     },
     /// An earlier start prepared the directory for another cluster, which the replica never entered.
     #[error(
-        "an earlier start prepared {} for {found}, but the settings now lead to {wanted}. The replica never became a member and holds no data: \
-         empty the directory, and start it again",
+        "an earlier start prepared {} for {found}, but the settings now select {wanted}. The replica never \
+         became a member and holds no data: empty the directory, and start it again",
         path.display()
     )]
     PreparedForOtherCluster {

@@ -1,4 +1,4 @@
-//! Finds out what `--join` leaves open: the cluster, and the id of the member at the address.
+//! Discovers the cluster id and the id of the member at an address of `--join`.
 
 use super::{
     Options, Peer, ServeError,
@@ -18,8 +18,8 @@ use vsr_actor::{
 /// The pause between two rounds through the addresses.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// Completes the options. A replica that has been a member finds its group in its record. Any other waits until a member answers, and
-/// serves probes on `admin` meanwhile.
+/// Completes the options. A replica that has been a member finds its group in its record. Any other waits
+/// until a member answers, and serves probes on `admin` meanwhile.
 pub(super) async fn find_group(
     options: &mut Options,
     record: Option<&Record>,
@@ -35,7 +35,7 @@ pub(super) async fn find_group(
     }
     let failed = |error| ServeError::Listen {
         address: options.admin.clone(),
-        whom: "people and probes",
+        whom: "admin requests",
         flag: "admin",
         error,
     };
@@ -69,7 +69,7 @@ async fn wait_for_member(options: &Options, state: &ProcessState) -> (ClusterId,
                 Err(error) => {
                     failures.push((
                         address,
-                        format!("no member of a group answers at {address}, as --join says: {error}"),
+                        format!("no member of a group answers at {address} (--join): {error}"),
                     ));
                 }
             }

@@ -77,12 +77,14 @@ pub(super) fn bounds(maxmemory: Option<u64>, meter: &Meter) -> Bounds {
     bounds
 }
 
-/// The store may exist twice: a snapshot keeps replaced values, and a state transfer builds a new store beside the old one.
+/// The store may exist twice: a snapshot keeps replaced values, and a state transfer builds a new store
+/// beside the old one.
 fn default_maxmemory(available: u64) -> u64 {
     (available.saturating_sub(RESERVED_BYTES) / 2).max(available / 5)
 }
 
-/// Returns the smallest of the machine's memory, the limits of the process and those of its cgroups. `None` except on Linux.
+/// Returns the smallest of the machine's memory, the limits of the process and those of its cgroups. `None`
+/// except on Linux.
 fn available(read: &dyn Fn(&Path) -> Option<String>) -> Option<u64> {
     let number = |path: &Path, label: &str| -> Option<u64> {
         read(path)?.lines().find_map(|line| line.strip_prefix(label))?.split_whitespace().next()?.parse().ok()

@@ -10,43 +10,44 @@ use tokio::runtime::{self, Runtime};
 use toml::de::{DeTable, Deserializer, ValueDeserializer};
 use vsr_actor::{Config, PeerSecurity, ReplicaId, TcpConfig, vsr_core::ClusterId};
 
-/// Settings that are complete and fit together.
+/// The complete and validated settings of `vsr-kv serve`.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Options {
-    /// Which replica this is.
+    /// The id of this replica.
     pub id: ReplicaId,
-    /// All members, in the order of their numbers. Of a replica that joins: itself.
+    /// All members, sorted by id. With `--join`, only this replica.
     pub peers: Vec<Peer>,
-    /// Members of the group that it joins; empty if it does not.
+    /// The addresses of `--join`. Empty if this replica does not join a group.
     pub join: Vec<String>,
-    /// Where to listen for them.
+    /// The address to listen at for other replicas.
     pub listen: String,
-    /// Where to listen for clients.
+    /// The address of the Redis port.
     pub redis: String,
-    /// Where to listen for people and probes.
+    /// The address of the admin port.
     pub admin: String,
-    /// Where the replica keeps what it must not forget.
+    /// The data directory.
     pub data: PathBuf,
     /// When an operation counts as stored.
     pub durability: StoredWhen,
-    /// How many threads serve clients and the other replicas.
+    /// The number of threads that serve clients and other replicas.
     pub threads: NonZeroUsize,
-    /// It is to lead whenever it can.
+    /// Whether this replica is the preferred primary.
     pub lead: bool,
-    /// The replica refuses to found a group on an empty directory.
+    /// Whether the replica refuses to found a group on an empty directory.
     pub no_new_group: bool,
-    /// The size of the store above which writes are refused. 0 means no limit, and `None` a limit derived from the available memory.
+    /// The size of the store above which writes are refused. 0 means no limit, and `None` a limit derived
+    /// from the available memory.
     pub maxmemory: Option<u64>,
-    /// Everything else that the replica is told.
+    /// The configuration of the replica.
     pub config: Config,
-    /// What connections of clients are told.
+    /// The settings for client connections.
     pub settings: server::Settings,
-    /// What they must prove besides the password.
+    /// The TLS settings and the read-only users.
     pub access: server::Access,
-    /// What is needed at the admin port for whatever shows data.
+    /// The token that `/backup` requires on the admin port.
     pub admin_token: Option<server::Password>,
-    /// What the other replicas must prove.
+    /// How replicas authenticate each other.
     pub peer_security: Option<PeerSecurity>,
 }
 
@@ -58,7 +59,7 @@ pub(crate) struct MoreKeys {
 }
 
 impl Flags {
-    /// Reads the file, if there is one, and takes from it what the flags leave open.
+    /// Merges the flags with the configuration file, if there is one, and validates the result.
     ///
     /// # Errors
     /// See [`OptionsError`].
@@ -91,7 +92,7 @@ impl Flags {
         Self {
             config: None,
             id: self.id.or(file.id),
-            // As one thing: half a group from here and half from there is none.
+            // Lists are not merged: a mix of two peer lists would describe no real group.
             peer: if self.peer.is_empty() { file.peer } else { self.peer },
             join: if self.join.is_empty() { file.join } else { self.join },
             listen: self.listen.or(file.listen),
@@ -102,7 +103,7 @@ impl Flags {
             snapshot_interval: self.snapshot_interval.or(file.snapshot_interval),
             threads: self.threads.or(file.threads),
             cluster_id: self.cluster_id.or(file.cluster_id),
-            // Given in one way, it is not wanted in the other.
+            // A password flag overrides both password keys of the file.
             requirepass_file: if self.requirepass.is_some() {
                 None
             } else {
@@ -165,7 +166,8 @@ impl Flags {
         config.heartbeat_interval = self.heartbeat_interval.unwrap_or(config.heartbeat_interval);
         config.heartbeat_timeout = self.heartbeat_timeout.unwrap_or(config.heartbeat_timeout);
         config.client.deadline = self.deadline.unwrap_or(config.client.deadline);
-        // A part of a millisecond is one; what is too long for the number is too long for the time-outs, too.
+        // Round up to milliseconds. A lease that overflows also exceeds the timeout, so validation rejects
+        // it.
         let lease = self.lease.unwrap_or_default().as_micros().div_ceil(1000);
         config.replicated.lease_ms = lease.try_into().unwrap_or(u32::MAX);
         let limits = &mut config.limits;
@@ -197,13 +199,13 @@ impl Flags {
     }
 }
 
-/// The longest wait between attempts to connect to a peer: one that has come back should not be missed for long.
+/// The longest wait between attempts to connect to a peer, so that a restarted peer is found soon.
 const RETRY_MAX: Duration = Duration::from_secs(1);
-/// So many replicas may ask to join at a time.
+/// The maximum number of replicas that may ask to join at the same time.
 const NEWCOMERS_MAX: usize = 16;
 
 impl Options {
-    /// How this replica talks to the others.
+    /// Returns the configuration of the TCP transport.
     pub(super) fn tcp(&self, members: impl IntoIterator<Item = ReplicaId>) -> TcpConfig {
         let mut tcp = TcpConfig::of(&self.config, self.id, members);
         tcp.retry_max = RETRY_MAX;
@@ -212,12 +214,12 @@ impl Options {
         tcp
     }
 
-    /// What [`Serve::start`](super::Serve::start) is to run on.
+    /// Builds the runtime on which to run [`Serve::start`](super::Serve::start).
     ///
     /// # Errors
-    /// When the system has no threads left, or no descriptors.
+    /// Fails if the system is out of threads or file descriptors.
     pub fn runtime(&self) -> io::Result<Runtime> {
-        // One thread that is not one of a pool: nobody is woken to see whether there is something to steal.
+        // A current-thread runtime avoids the wake-ups of work stealing.
         let mut runtime = match self.threads.get() {
             1 => runtime::Builder::new_current_thread(),
             several => {

@@ -1,28 +1,28 @@
-//! Who belongs to the group, and where each listens for the others.
+//! The members that `--peer` names, and the default cluster id.
 
 use crate::sockets::check_address;
 use serde::Deserialize;
 use std::{fmt, str::FromStr};
 use vsr_actor::{ReplicaId, vsr_core::ClusterId};
 
-/// A member of the group: `0=127.0.0.1:7400`.
+/// A member of the group and its address, written as `0=127.0.0.1:7400`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(try_from = "String")]
 pub struct Peer {
-    /// Its name.
+    /// The replica id.
     pub id: ReplicaId,
-    /// A host, by name or number, and a port.
+    /// A host name or IP address, and a port.
     pub address: String,
 }
 
-/// What is wrong with a text that should name a member.
+/// The error for an invalid value of `--peer`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is not like `0=127.0.0.1:7400`: {what}")]
+#[error("`{text}` is not a peer such as `0=127.0.0.1:7400`: {what}")]
 #[non_exhaustive]
 pub struct PeerError {
-    /// The text.
+    /// The invalid value.
     pub text: String,
-    /// What is wrong.
+    /// What is wrong with it.
     pub what: &'static str,
 }
 
@@ -32,7 +32,7 @@ impl FromStr for Peer {
     fn from_str(text: &str) -> Result<Self, PeerError> {
         let wrong = |what| PeerError { text: text.to_owned(), what };
         let (id, address) = text.split_once('=').ok_or_else(|| wrong("there is no `=`"))?;
-        let id = id.parse().map_err(|_| wrong("what is before `=` is no number"))?;
+        let id = id.parse().map_err(|_| wrong("the id before `=` is not a number"))?;
         check_address(address).map_err(wrong)?;
         Ok(Self { id: ReplicaId(id), address: address.to_owned() })
     }
@@ -52,8 +52,8 @@ impl fmt::Display for Peer {
     }
 }
 
-/// The name of the cluster of these peers, where none was given: the same for all who were told the same list, and another for any other
-/// list, so that groups do not form of replicas whose lists differ. Short enough to be read aloud.
+/// Returns the default cluster id: a hash of the peer list, so that replicas with different lists do not form
+/// a group. It has 32 bits, to be easy to type.
 pub(crate) fn cluster_of(peers: &[Peer]) -> ClusterId {
     let mut sorted: Vec<_> = peers.iter().map(ToString::to_string).collect();
     sorted.sort_unstable();

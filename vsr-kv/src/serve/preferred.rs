@@ -1,17 +1,20 @@
-//! `lead = true`: a replica that is to be the primary whenever it can, for its machine is the fastest, or the nearest to the clients.
+//! `--lead`: makes a replica the primary whenever possible, for example because it is closest to the clients.
 //!
-//! That is a wish of who runs the group, and no rule of the protocol. One replica of a group should have it: two would take turns.
+//! This is a policy on top of the protocol. At most one replica of a group should have it, because two would
+//! keep taking the role from each other.
 
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tracing::info;
 use vsr_actor::{Handle, StateMachine};
 
-/// For so long it must have been up to date: one that comes and goes does not make the others change their primary each time.
+/// How long the replica must have been ready, so that a flapping replica does not cause repeated view
+/// changes.
 const PATIENCE: Duration = Duration::from_secs(60);
 const INTERVAL: Duration = Duration::from_secs(5);
 
-/// Asks for the role whenever it is time, until the replica ends.
+/// Requests the primary role whenever the replica has been a ready backup for [`PATIENCE`]. Runs until the
+/// replica stops.
 pub(super) async fn lead_when_ready<M: StateMachine>(replica: Handle<M>) {
     let mut since = Instant::now();
     loop {
@@ -23,8 +26,8 @@ pub(super) async fn lead_when_ready<M: StateMachine>(replica: Handle<M>) {
         if status.protocol.is_primary || status.readiness().is_err() {
             since = Instant::now();
         } else if since.elapsed() >= PATIENCE {
-            info!("up to date for a minute, and preferred: asks for the primary's role");
-            // If it does not come to that, it is tried again.
+            info!("requesting the primary role: --lead is set, and this replica has been ready for a minute");
+            // A failed handover is retried in a later round.
             let _ = replica.hand_over(Some(replica.id())).await;
             since = Instant::now();
         }

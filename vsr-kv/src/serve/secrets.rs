@@ -1,4 +1,4 @@
-//! Secrets and certificates: `serve` is told in which files they are.
+//! Loads the passwords, secrets and certificates that the flags of `serve` name.
 
 use super::{Flags, OptionsError};
 use crate::{
@@ -12,15 +12,15 @@ use std::{
 };
 use vsr_actor::{CertificateFiles, PeerSecurity};
 
-/// There is such a file in the directory of a replica that was started with a secret or a certificate for its peers.
+/// The marker file in the directory of a replica that was started with a peer secret or certificate.
 const MARK: &str = "secured";
 const MARK_TEXT: &str = "This replica was started with a secret or a certificate, and starts no more without one.\n\
     Removing this file lets it.\n";
 
-/// Where the password is in the environment, if no flag gives it.
+/// The environment variable for the client password, used if no setting gives one.
 const PASSWORD: &str = "VSR_REQUIREPASS";
 
-/// What the other replicas must prove.
+/// Loads the credentials with which replicas authenticate each other.
 pub(crate) fn of_peers(flags: &Flags) -> Result<Option<PeerSecurity>, OptionsError> {
     let files = [&flags.peer_cert_file, &flags.peer_key_file, &flags.peer_ca_cert_file];
     let security = match (&flags.peer_secret_file, files) {
@@ -46,7 +46,7 @@ pub(crate) fn of_peers(flags: &Flags) -> Result<Option<PeerSecurity>, OptionsErr
     Ok(Some(if flags.peer_security_optional { security.optional() } else { security }))
 }
 
-/// What clients must prove besides the first password, and whether their port speaks TLS.
+/// Loads the TLS files and the read-only users.
 pub(super) fn of_clients(flags: &Flags) -> Result<Access, OptionsError> {
     let tls = match (&flags.tls_cert_file, &flags.tls_key_file) {
         (None, None) if flags.tls_ca_cert_file.is_none() => None,
@@ -65,7 +65,7 @@ pub(super) fn of_clients(flags: &Flags) -> Result<Access, OptionsError> {
     Ok(Access { tls, readers: readers.collect::<Result<_, OptionsError>>()? })
 }
 
-/// The password of who may do everything: as it is, from a file, or from the environment.
+/// Returns the password for full access, from a file, a flag or the environment.
 pub(super) fn requirepass(flags: &Flags) -> Result<Option<Password>, OptionsError> {
     if let Some(path) = &flags.requirepass_file {
         return password(path).map(Some);
@@ -93,7 +93,8 @@ pub(super) fn password(path: &Path) -> Result<Password, OptionsError> {
 const EMPTY: &str = "it is empty: set a password, or remove the setting";
 const NOT_UTF8: &str = "it is not UTF-8 text: save it as UTF-8";
 
-/// Drops what editors add: a byte order mark and final line breaks. Other invisible characters may or may not be meant, so they are refused.
+/// Drops what editors add: a byte order mark and final line breaks. Other invisible characters may or may not
+/// be meant, so they are refused.
 fn parse_password(bytes: &[u8]) -> Result<Password, &'static str> {
     let text = str::from_utf8(bytes).ok().filter(|it| !it.contains('\0')).ok_or(NOT_UTF8)?;
     let text = text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
@@ -116,13 +117,13 @@ fn read(path: &Path) -> Result<Vec<u8>, OptionsError> {
     fs::read(path).map_err(|error| OptionsError::Secret { path: path.into(), error })
 }
 
-/// A replica that was told once whom to trust does not forget it because of a flag that is missing.
+/// Refuses to start a secured replica without credentials, so that a forgotten flag cannot open its port.
 pub(crate) fn check(data: &Path, security: Option<&PeerSecurity>) -> Result<(), OptionsError> {
     let path = data.join(MARK);
     if security.is_none() && path.exists() { Err(OptionsError::Unsecured { path }) } else { Ok(()) }
 }
 
-/// From now on it needs a secret or a certificate.
+/// Records that the replica needs a peer secret or certificate at every later start.
 pub(super) fn mark(data: &Path) -> io::Result<()> {
     let path = data.join(MARK);
     if path.exists() { Ok(()) } else { fs::write(path, MARK_TEXT) }

@@ -1,4 +1,4 @@
-//! What can be asked of the replica from outside, at any moment of its life.
+//! The health, readiness and status that the admin port reports, in every phase of the process.
 
 use super::{Options, Peer, StoredWhen, backup_body::BackupBody, refusals};
 use crate::{error_message, http::IdleTimer, store::Store};
@@ -14,19 +14,19 @@ use vsr_actor::{
     vsr_core::{ClusterId, Membership, Unready},
 };
 
-/// How long the replica's task may take to tell about itself, if it is busy.
+/// How long to wait for a busy replica task to report its state.
 const DUMP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Where the process is in its life.
+/// The phase of the process.
 #[derive(Clone, Debug)]
 pub(super) enum Phase {
     /// No member has answered at the addresses of `--join` yet, for this reason.
     Joining(String),
     /// The directory is being read.
     Starting,
-    /// The replica runs, or has ended by itself.
+    /// The replica is running, or has stopped by itself.
     Running(Handle<Store>),
-    /// It hands over and ends.
+    /// The replica is shutting down.
     Stopping(Handle<Store>),
 }
 
@@ -62,11 +62,11 @@ impl ProcessState {
     }
 
     fn phase(&self) -> Phase {
-        // Assigned at once: whole after any panic.
+        // The value is replaced by a single assignment, so it is valid even after a panic.
         self.phase.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Whether the process is worth keeping: all but a replica that has failed.
+    /// Checks liveness. Fails only if the replica has failed.
     pub(super) fn health(&self) -> Result<(), String> {
         match self.phase() {
             Phase::Running(replica) => match replica.status().health {
@@ -77,7 +77,7 @@ impl ProcessState {
         }
     }
 
-    /// Whether requests should be sent here: the replica would answer them soon.
+    /// Checks readiness: whether the replica would answer requests promptly.
     pub(super) async fn readiness(&self) -> Result<(), String> {
         let replica = match self.phase() {
             Phase::Joining(reason) => return Err(format!("outside: {reason}")),
@@ -85,7 +85,8 @@ impl ProcessState {
             Phase::Stopping(_) => return Err("stopping".into()),
             Phase::Running(replica) => replica,
         };
-        // The replica's task has its say first: one that does not answer does not serve either, and what it shows is as it is now.
+        // Wait for the replica's task first: if it does not respond it cannot serve, and if it does, its
+        // status is current.
         timeout(DUMP_TIMEOUT, replica.dump()).await.map_err(|_| "busy".to_owned())?.ok();
         replica.status().readiness().map_err(|reason| {
             let refusals = match reason {
@@ -98,18 +99,18 @@ impl ProcessState {
         })
     }
 
-    /// The state of the group, as a file.
+    /// Creates a backup, and returns it as a response body.
     pub(super) async fn copy(&self, timer: IdleTimer) -> Result<BackupBody, String> {
         match self.phase() {
             Phase::Running(replica) => BackupBody::make(&replica, &self.data, timer).await,
             Phase::Joining(_) | Phase::Starting => {
-                Err("the replica is starting: ask again, or ask another one".into())
+                Err("the replica is starting: retry, or use another replica".into())
             }
-            Phase::Stopping(_) => Err("the replica is stopping: ask another one".into()),
+            Phase::Stopping(_) => Err("the replica is stopping: use another replica".into()),
         }
     }
 
-    /// Who belongs to the group, and where each listens: as the group says, or as this replica was told at its start.
+    /// Returns the members and their addresses from the membership, falling back to the flags.
     fn members(&self, now: &Membership) -> Vec<(ReplicaId, Option<String>)> {
         let configured = |id| self.peers.iter().find(|peer| peer.id == id).map(|peer| peer.address.clone());
         let place = |id| now.place(id).map(|place| place.replicas.clone()).filter(|place| !place.is_empty());
@@ -118,7 +119,7 @@ impl ProcessState {
         if now.members.is_empty() { first.collect() } else { members.collect() }
     }
 
-    /// Everything, for people and programs.
+    /// Returns the JSON of `/status`.
     pub(super) async fn report(&self) -> Value {
         let ready = self.readiness().await;
         let (phase, replica) = match self.phase() {
@@ -127,14 +128,14 @@ impl ProcessState {
             Phase::Stopping(replica) => ("stopping", Some(replica)),
         };
         let status = replica.as_ref().map(Handle::status);
-        // The inside is told by the replica's task; one that has ended tells nothing.
+        // Only a running replica task can report its internals.
         let inside = match &replica {
             Some(replica) => timeout(DUMP_TIMEOUT, replica.dump()).await.ok().and_then(Result::ok),
             None => None,
         };
         let stalled = inside.as_ref().and_then(|inside| inside.storage_stalled.clone());
         let behind = inside.as_ref().map(|inside| inside.behind.clone());
-        // What is told elsewhere, too, and of a replica that tells nothing any more.
+        // These fields are reported elsewhere in the document.
         let mut inside = json!(inside);
         for field in ["protocol", "behind", "storage_stalled"] {
             inside.as_object_mut().and_then(|inside| inside.remove(field));

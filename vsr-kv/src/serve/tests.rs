@@ -1,4 +1,4 @@
-//! What is told of a replica before anybody can ask it, and while its disk is full.
+//! Tests of what the admin port reports while a replica starts and while its disk is full.
 
 use super::{
     Flags, Options,
@@ -40,11 +40,11 @@ fn who_can_be_reached_from_other_machines_is_told_port_by_port() {
         for (peers, redis, admin, has_password, expected) in [
             (here, here_6, here, false, &[][..]),
             (here_6, here, here_6, true, &[]),
-            (open, here, here, true, &["asks nobody who he is: whoever reaches it can change the data"]),
-            (here, open, here, true, &["the password and the data travel in the clear"]),
-            (here, open, here, false, &["no --requirepass: whoever reaches it can read and change the data"]),
-            (here, here, open, false, &["sees the state of the group, no data"]),
-            (open, open, open, false, &["port for replicas", "no --requirepass", "the admin port"]),
+            (open, here, here, true, &["authentication, so anyone who reaches it can change the data"]),
+            (here, open, here, true, &["the password and the data are sent unencrypted"]),
+            (here, open, here, false, &["password, so anyone who reaches it can read and change the data"]),
+            (here, here, open, false, &["see the status of the group, but not its data"]),
+            (open, open, open, false, &["the peer port", "without a password", "the admin port"]),
         ] {
             let warnings: Vec<_> = exposure([peers, redis, admin], &with(has_password)).collect();
             assert_eq!(warnings.len(), expected.len(), "{warnings:?}");
@@ -58,7 +58,7 @@ fn who_can_be_reached_from_other_machines_is_told_port_by_port() {
             exposure([open, here, here], &options).map(|(_, warning)| warning).collect::<String>()
         };
         assert_eq!(peers(secret.clone()), "");
-        assert!(peers(secret.optional()).contains("still lets in who proves nothing"));
+        assert!(peers(secret.optional()).contains("still accepts unauthenticated peers"));
     }
 }
 
@@ -168,7 +168,7 @@ async fn a_replica_whose_disk_is_full_is_worth_keeping_but_not_ready_until_there
         let waits = client.try_submit(Operation::Size).expect("the window has room");
         disk.0.stuck.notified().await;
         let full = get(admin, "/readyz").await;
-        assert_eq!(full, (503, "the storage waits for room: the log cannot grow\n".to_owned()));
+        assert_eq!(full, (503, "the storage is stalled: the log cannot grow\n".to_owned()));
         assert_eq!(get(admin, "/healthz").await, fine, "another process would find the same disk");
         let status = get(admin, "/status").await.1;
         let status: serde_json::Value = serde_json::from_str(&status).expect("JSON");

@@ -1,11 +1,13 @@
 //! Decides whether the clients that accept the current certificate would accept its replacement.
 //!
-//! The server does not know which CAs its clients trust, or by which names they connect. The current certificate stands in for both.
+//! The server does not know which CAs its clients trust, or by which names they connect. The current
+//! certificate stands in for both.
 
 use std::time::SystemTime;
 use vsr_actor::pki::Certificate;
 
-/// Returns why clients would reject `new`, as a phrase that follows "the certificate". Both chains start with their leaf.
+/// Returns why clients would reject `new`, as a phrase that follows "the certificate". Both chains start with
+/// their leaf.
 pub(super) fn objection(
     current: &[Certificate],
     new: &[Certificate],

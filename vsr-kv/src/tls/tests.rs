@@ -1,3 +1,5 @@
+//! Tests of TLS on the Redis and admin ports, and of certificate renewal.
+
 use super::*;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,

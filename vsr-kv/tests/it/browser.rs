@@ -1,6 +1,7 @@
-//! Pages in a real browser. These tests need Chromium, so `cargo test` leaves them out: `.ci/browser` installs it and runs them.
+//! Tests of the HTML pages in a real browser. They need Chromium, so `cargo test` skips them; `.ci/browser`
+//! installs it and runs them.
 //!
-//! `SCREENSHOTS=docs/images` writes the pictures of the manual anew.
+//! Set `SCREENSHOTS=docs/images` to regenerate the screenshots in the docs.
 
 mod driver;
 mod live;

@@ -1,4 +1,4 @@
-//! Directories of tests.
+//! Temporary directories for tests.
 
 use std::{fs, path::PathBuf};
 

@@ -1,4 +1,4 @@
-//! Keys that end while nobody does anything: the primary's clock, under the test's hand, is all that moves.
+//! Keys expire without any client activity. The tests advance only the primary's clock.
 
 use super::{dev, peer::Peer, port, roles};
 use bytes::Bytes;
@@ -70,7 +70,8 @@ async fn a_key_ends_after_a_failover_too() {
     cluster.shutdown().await.expect("healthy replicas");
 }
 
-/// After downtime the first reads arrive before the tick is committed. Here its Prepare is lost, to the same effect.
+/// After downtime the first reads arrive before the tick is committed. Here its Prepare is lost, to the same
+/// effect.
 #[tokio::test]
 async fn an_expired_key_is_not_read_while_its_tick_is_uncommitted() {
     let dev = dev().await;

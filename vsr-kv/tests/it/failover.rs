@@ -1,4 +1,4 @@
-//! Replicas that die and are cut off while clients work.
+//! Replicas crash and are partitioned while clients send requests.
 
 use super::peer::Peer;
 use super::{dev, dev_with, port, roles};
@@ -72,7 +72,7 @@ async fn the_port_of_a_crashed_replica_still_serves() {
     let refused = format!("-ERR {}", dev.cluster().crash(primary).await.expect_err("it is down"));
     assert_eq!(peer.ask(&format!("VSR.CRASH {}", primary.0)).await, refused);
     assert!(peer.ask("VSR.CRASH 7").await.starts_with("-ERR there is no replica 7"));
-    assert!(peer.ask("VSR.RESTART x").await.starts_with("-ERR 'x' is no replica"));
+    assert!(peer.ask("VSR.RESTART x").await.starts_with("-ERR 'x' is not a replica id"));
     assert_eq!(peer.ask(&format!("VSR.RESTART {}", primary.0)).await, "+OK");
     assert_eq!(peer.ask("INCR n").await, ":3");
     dev.shutdown().await.expect("healthy replicas");

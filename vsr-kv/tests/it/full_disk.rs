@@ -1,4 +1,4 @@
-//! Disks without room: nothing is acknowledged, reads go on, and what had waited is done when there is room again.
+//! Full disks: no write is acknowledged, reads still work, and waiting writes complete once there is space.
 
 use super::peer::Peer;
 use std::{

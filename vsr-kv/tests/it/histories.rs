@@ -1,5 +1,5 @@
-//! What clients of all front-ends saw, over sockets, while primaries died and were cut off: reads beside the log, writes, pipelines of both
-//! and transactions must look as if one store had done them one at a time.
+//! Checks that reads, writes, pipelines and transactions are linearizable. Clients use all Redis ports over
+//! TCP while primaries crash and are partitioned.
 
 use super::peer::Peer;
 use super::{dev, port, roles};

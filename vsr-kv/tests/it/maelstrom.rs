@@ -1,4 +1,5 @@
-//! Nodes of Maelstrom as their clients meet them: by lines. Time is paused, and messages between nodes arrive in any order.
+//! Tests Maelstrom nodes through their JSON lines. The clock is paused, and messages between nodes are
+//! reordered.
 
 mod alone;
 mod group;

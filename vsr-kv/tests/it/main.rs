@@ -1,4 +1,4 @@
-//! The server as its users meet it: clients over TCP in front of three replicas, and the program itself.
+//! Integration tests of `vsr-kv`: TCP clients against three replicas, and the binary itself.
 
 mod browser;
 mod directory;
@@ -35,7 +35,8 @@ async fn dev_with(deadline: Duration) -> Dev {
     Dev::start(0, None, config, Settings::default()).await.expect("free ports and a valid configuration")
 }
 
-/// Three replicas with the time-outs a user has: for tests that keep the machine busy rather than wait for a failover.
+/// Three replicas with the time-outs a user has: for tests that keep the machine busy rather than wait for a
+/// failover.
 async fn patient_dev() -> Dev {
     Dev::start(0, None, dev::config(), Settings::default())
         .await

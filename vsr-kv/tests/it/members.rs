@@ -1,4 +1,4 @@
-//! A newcomer tries what operators do, in one process.
+//! Reconfiguration commands in `vsr-kv dev`.
 
 use super::{patient_dev, peer::Peer, port};
 use std::time::Duration;
@@ -11,7 +11,8 @@ use vsr_kv::{
 
 #[tokio::test]
 async fn members_come_and_go_in_dev_mode() {
-    // Nothing here waits for a time-out, and orders are refused if one passes: a machine that stands still must not look like a failure.
+    // Nothing here waits for a time-out, and orders are refused if one passes: a machine that stands still
+    // must not look like a failure.
     let mut config = dev::config();
     config.heartbeat_interval = Duration::from_millis(20);
     config.heartbeat_timeout = Duration::from_secs(10);
@@ -37,7 +38,8 @@ async fn members_come_and_go_in_dev_mode() {
     dev.shutdown().await.expect("nobody failed");
 }
 
-/// Such an order waits some time-outs for the replica to ask. If the view changes meanwhile, the refusal is another one.
+/// Such an order waits some time-outs for the replica to ask. If the view changes meanwhile, the refusal is
+/// another one.
 #[tokio::test]
 async fn nobody_is_admitted_who_does_not_ask_nor_replaced_twice() {
     let dev = patient_dev().await;

@@ -1,4 +1,4 @@
-//! The program: its flags, its exit codes, its end.
+//! The flags, exit codes and shutdown of the binary.
 
 use super::{directory::Directory, peer::Peer};
 use std::io::{BufRead, BufReader, Read};
@@ -48,7 +48,7 @@ fn settings_that_do_not_fit_are_told_by_their_flags() {
         ),
         ("--lease", "1h", "--lease must be at most --heartbeat-timeout less --heartbeat-interval,"),
         ("--snapshot-interval", "0", "--snapshot-interval must be positive"),
-        ("--snapshot-interval", "9999999", "--snapshot-interval is 9999999, at most "),
+        ("--snapshot-interval", "9999999", "--snapshot-interval is 9999999, but must be at most "),
     ] {
         let (code, text) =
             run(&["serve", "--id", "0", "--peer", "0=127.0.0.1:1", "--data", "unused", flag, value]);
@@ -95,7 +95,7 @@ fn interrupt(mut running: Running, mut output: BufReader<ChildStdout>) {
 async fn it_says_how_to_connect_serves_and_ends_when_interrupted() {
     let (running, output, banner, port) = started(&["dev", "--port", "0", "--memory"]);
     assert!(banner.contains("primary") && banner.contains("VSR.CRASH"), "{banner}");
-    assert!(banner.contains("in memory") && banner.contains("the data goes with it"), "{banner}");
+    assert!(banner.contains("in memory") && banner.contains("the data is then lost"), "{banner}");
     assert_eq!(Peer::connect(port).await.ask("INCR n").await, ":1");
     interrupt(running, output);
 }
@@ -108,7 +108,7 @@ async fn what_is_kept_in_a_directory_is_there_at_the_next_start_and_used_by_one_
     let arguments = ["dev", "--port", "0", "--data", &data];
     for number in [":1", ":2"] {
         let (running, output, banner, port) = started(&arguments);
-        assert!(banner.contains(&data) && banner.contains("it goes on there"), "{banner}");
+        assert!(banner.contains(&data) && banner.contains("kept for the next start"), "{banner}");
         assert_eq!(Peer::connect(port).await.ask("INCR n").await, number);
         if number == ":1" {
             let (code, told) = run(&arguments);

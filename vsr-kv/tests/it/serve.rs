@@ -21,7 +21,8 @@ use std::{
     net::TcpStream,
 };
 
-/// Nothing that the others have not done yet is asked of them: settings of another group, on a directory of this one.
+/// Nothing that the others have not done yet is asked of them: settings of another group, on a directory of
+/// this one.
 fn refuse(group: &Group, arguments: &[String], data: usize) -> (Option<i32>, String) {
     let mut arguments = arguments.to_vec();
     arguments.extend(["--data".to_owned(), group.data(data).display().to_string()]);
@@ -105,7 +106,7 @@ fn told_to_end_twice_a_process_ends_at_once() {
     last.signal(&["TERM", "INT"]);
     let (code, told) = last.ended();
     assert_eq!(code, Some(1), "{told}");
-    assert!(told.contains("told to end again: ending at once") && !told.contains("ended in order"), "{told}");
+    assert!(told.contains("second signal: exiting immediately") && !told.contains("shutdown complete"), "{told}");
 }
 
 #[test]

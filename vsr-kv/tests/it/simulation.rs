@@ -1,5 +1,5 @@
-//! The store under the simulator: replicas that crash, are cut off and come back from snapshots agree on every reply, on every key that
-//! ends and on every transaction, in whatever order messages arrive and whatever clocks show.
+//! Runs the store in the simulator, with crashes, partitions, snapshots, reordered messages and skewed
+//! clocks. All replicas must agree on every reply, expiry and transaction.
 
 use bytes::Bytes;
 use vsr_kv::store::{Condition, Expiry, ExpiryCondition, Moment, Operation, Store, TimeUnit, When};

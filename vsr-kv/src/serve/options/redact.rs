@@ -3,7 +3,8 @@
 use serde::de::Error as _;
 use toml::de::Error;
 
-/// Returns the error with its position and key, but without the line that the parser quotes and the value that serde quotes.
+/// Returns the error with its position and key, but without the line that the parser quotes and the value
+/// that serde quotes.
 ///
 /// Every line is treated alike, because a misspelt key or a missing quote can put a password on any of them.
 pub(super) fn redact(mut error: Error, text: &str) -> Error {

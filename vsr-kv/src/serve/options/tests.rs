@@ -1,4 +1,4 @@
-//! Flags, the file, and what is made of them.
+//! Tests of how flags and the configuration file are merged and validated.
 
 use super::*;
 use clap::Parser;
@@ -111,7 +111,7 @@ fn what_does_not_fit_is_named() {
         ("--id 0".into(), "peer is missing"),
         (format!("--id 0 {GROUP}"), "data is missing"),
         (format!("--id 3 {GROUP} --data d"), "the id is 3, but the peers are 0=a:1, 1=b:1, 2=c:1"),
-        (format!("--id 0 {GROUP} --peer 1=d:1 --data d"), "there are two peers 1"),
+        (format!("--id 0 {GROUP} --peer 1=d:1 --data d"), "two peers have the id 1"),
         ("--id 3 --join a --listen d:1 --data d".into(), "--join a: the address has no port"),
         (format!("--id 0 {GROUP} --data d --heartbeat-timeout 10ms"), "heartbeat_interval"),
         (format!("--id 0 {GROUP} --data d --peer-secret-file no/such"), "no/such cannot be used as a secret"),
@@ -129,11 +129,11 @@ fn what_does_not_fit_is_named() {
         ),
         (
             format!("--id 0 {GROUP} --data d --reader r=Cargo.toml"),
-            "--reader needs a password for everybody else",
+            "--reader needs a password for full access",
         ),
         (
             format!("--id 0 {GROUP} --data d --lease 2months"),
-            "at most heartbeat_timeout less heartbeat_interval",
+            "at most heartbeat_timeout minus heartbeat_interval",
         ),
     ] {
         let error = flags(&line).complete().expect_err(&line).to_string();
@@ -156,7 +156,7 @@ fn a_file_with_a_key_that_is_none_is_refused_by_its_name() {
         assert!(error.contains(expected), "{text}: {error}");
     }
     let error = flags("--config no/such/file.toml").complete().expect_err("there is none").to_string();
-    assert!(error.contains("no/such/file.toml of --config cannot be read"), "{error}");
+    assert!(error.contains("cannot read the --config file no/such/file.toml"), "{error}");
 }
 
 #[test]

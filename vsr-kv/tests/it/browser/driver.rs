@@ -1,4 +1,5 @@
-//! Headless Chromium, driven by its own protocol: JSON over two pipes, each message with a zero byte behind it.
+//! Drives headless Chromium with the DevTools protocol: JSON messages over two pipes, each terminated by a
+//! zero byte.
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use serde_json::{Value, json};

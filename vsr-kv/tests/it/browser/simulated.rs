@@ -1,4 +1,4 @@
-//! Simulated runs as pages.
+//! The HTML pages that show simulator runs.
 
 use super::driver::Browser;
 use std::{fs, path::PathBuf};

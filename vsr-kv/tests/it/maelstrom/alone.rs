@@ -1,4 +1,4 @@
-//! One node: what it answers.
+//! The replies of a single node.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Several nodes: requests at any of them, and errors that say no more than is known.
+//! Several nodes: each accepts requests, and an error is definite only if the outcome is known.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! The program: nothing but messages on its output.
+//! The `vsr-kv maelstrom` process writes only protocol messages to standard output.
 
 use super::super::directory::Directory;
 use serde_json::{Value, json};

@@ -1,4 +1,5 @@
-//! Access to the data of a running process: file modes, proxies, client certificates, the password, and SIGHUP.
+//! Access to the data of a running process: file modes, proxies, client certificates, the password, and
+//! SIGHUP.
 
 use super::{
     lost_majority::told,

@@ -1,4 +1,4 @@
-//! `vsr-kv backup`, `verify` and `restore`: the state of three processes begins a fourth.
+//! `vsr-kv backup`, `verify` and `restore`: a backup of three processes is restored into a new group.
 
 use super::{
     lost_majority::told,
@@ -19,7 +19,7 @@ fn a_running_group_is_saved_and_another_begins_with_it() {
     assert!(done && text.contains("has the state of cluster-"), "{text}");
     replicas[0].set("key-0", "later");
     let (done, text) = told(&["backup", "--to", &file, "--admin", &admin]);
-    assert!(!done && text.contains("is there already"), "{text}");
+    assert!(!done && text.contains("already exists"), "{text}");
     let (done, text) = told(&["verify", &file]);
     let keys = |text: &str| text.lines().last().unwrap_or_default().to_owned();
     let saved = keys(&text);
@@ -31,7 +31,7 @@ fn a_running_group_is_saved_and_another_begins_with_it() {
     let (done, text) = told(&["backup", "--to", "x", "--admin", "127.0.0.1:1"]);
     assert!(!done && text.contains("no replica answers at 127.0.0.1:1"), "{text}");
     let (done, text) = told(&["verify", &group.data(0).join("record").display().to_string()]);
-    assert!(!done && text.contains("is no snapshot"), "{text}");
+    assert!(!done && text.contains("is not a backup"), "{text}");
 
     // The group goes on, and the new one is another.
     let data = group.directory.join("restored").display().to_string();
@@ -40,7 +40,7 @@ fn a_running_group_is_saved_and_another_begins_with_it() {
     let (done, text) = restore();
     assert!(done && text.contains("vsr-kv serve --id 5"), "{text}");
     let (done, text) = restore();
-    assert!(!done && text.contains("holds a replica already"), "{text}");
+    assert!(!done && text.contains("already holds a replica"), "{text}");
     let start = |more: &[&str]| {
         let common = [
             "--id",
@@ -61,7 +61,8 @@ fn a_running_group_is_saved_and_another_begins_with_it() {
     restored.await_ready();
     assert_eq!(restored.value("key-0"), "value".repeat(1000));
 
-    // Whoever may not read the keys gets no copy of them, nor does a page in a browser that calls this port by another name.
+    // Whoever may not read the keys gets no copy of them, nor does a page in a browser that calls this port
+    // by another name.
     assert_eq!(restored.get("/backup").0, 403);
     restored.kill();
     let restored = start(&["--requirepass", "pässwört"]);

@@ -1,4 +1,4 @@
-//! A broken link between two backups shows everywhere, although all replicas are ready.
+//! A broken link between two backup replicas is reported everywhere, although all replicas are ready.
 
 use super::{
     lost_majority::told,

@@ -1,4 +1,4 @@
-//! What an earlier program has stored opens whole, and the group can change its members from there on.
+//! Directories written by earlier releases open without data loss, and their groups can be reconfigured.
 
 use super::{
     members::remove,

@@ -1,4 +1,4 @@
-//! Two of three machines are lost for ever, and the third goes on as a group of its own (rule R10).
+//! Two of three machines are permanently lost, and the third continues as a group of one (rule R10).
 
 use super::{
     members::order,
@@ -28,7 +28,7 @@ fn the_last_replica_is_forced_to_be_a_group() {
     let (done, text) = told(&["inspect", "--data", &data]);
     assert!(done && text.contains("members           R0, R1, R2\n"), "{text}");
     let (done, text) = force(&["--yes"]);
-    assert!(!done && text.contains("R1 and R2 may be alive, and must be asked first"), "{text}");
+    assert!(!done && text.contains("no address is known for R1 and R2, so force"), "{text}");
     let (done, text) = force(&[&peers[..], &["--yes"]].concat());
     assert!(!done && text.contains("start this one instead"), "{text}");
 
@@ -48,12 +48,12 @@ fn the_last_replica_is_forced_to_be_a_group() {
     let (done, text) = force(&peers);
     assert!(!done && text.contains("nothing was changed"), "nobody has said yes: {text}");
     let (done, text) = force(&[&peers[..], &["--yes"]].concat());
-    assert!(done && text.contains("R0 is a group of its own now"), "{text}");
+    assert!(done && text.contains("R0 is now a group of one"), "{text}");
     let history = &text.split_once("with history ").expect("it is printed").1[..16];
     let (_, text) = told(&["inspect", "--data", &data]);
     assert!(text.contains(&format!("history           {history} (forced)\n")), "{text}");
     let (done, text) = force(&["--yes"]);
-    assert!(!done && text.contains("R0 is a group of its own already"), "{text}");
+    assert!(!done && text.contains("R0 is already a group of one"), "{text}");
     let first = group.start(0);
     first.await_ready();
     assert_eq!(first.value("a"), "1");

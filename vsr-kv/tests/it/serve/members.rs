@@ -1,4 +1,4 @@
-//! Members come, go and lose their disks, while three processes serve.
+//! Members are added, removed and replaced while three processes serve clients.
 
 use super::process::{Group, Replica, port, refused, until};
 use std::fs;
@@ -33,7 +33,7 @@ pub(super) fn order(replicas: &[&Replica], order: &str) {
 
 /// Has the others remove a member. Where it leads, as it may on a busy machine, it hands over first.
 pub(super) fn remove(id: usize, member: &Replica, others: &[&Replica]) {
-    let leads = format!("give this command to R{id}:");
+    let leads = format!("send this command to R{id}:");
     let mut told = Vec::new();
     let done = || {
         told = others.iter().flat_map(|replica| replica.say(&format!("VSR.REMOVE {id}"))).collect();
@@ -101,7 +101,8 @@ fn a_lost_disk_is_replaced_and_members_come_and_go() {
     }
 }
 
-/// A supervisor starts it as it always has, on an empty disk: its flags know of no group but one that begins with it.
+/// A supervisor starts it as it always has, on an empty disk: its flags know of no group but one that begins
+/// with it.
 #[test]
 fn a_founder_that_lost_its_disk_does_not_begin_a_second_group() {
     let mut group = Group::new("founder");
@@ -142,7 +143,8 @@ fn await_addresses(replica: &Replica, wanted: &[String]) {
     until(has_all, || format!("{wanted:?} are not in {:?}", replica.say("VSR.MEMBERS")));
 }
 
-/// Gives two of three seats to joiners at new addresses with `VSR.REPLACE` alone, and then stops the third replica.
+/// Gives two of three seats to joiners at new addresses with `VSR.REPLACE` alone, and then stops the third
+/// replica.
 fn replace_both_backups(name: &str, new_ids: [usize; 2]) {
     let group = Group::new(name);
     let mut founders = group.start_all();

@@ -1,4 +1,4 @@
-//! The offline commands on real machines: pipes, read-only files, foreign files and interruptions.
+//! The offline commands with pipes, read-only files, unrelated files and interruptions.
 
 use super::{
     lost_majority::told,

@@ -1,4 +1,4 @@
-//! `vsr-kv serve` as processes, asked over their ports.
+//! Helpers that start `vsr-kv serve` processes and query their ports.
 
 use super::super::directory::Directory;
 use std::{
@@ -17,7 +17,8 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// The ports that are stored in the directories of the fixtures.
 pub(super) const FIXTURE_PORTS: [u16; 3] = [24_500, 24_501, 24_502];
 
-/// A port that must be known before anybody listens there: below those that the system gives to whoever asks for any.
+/// A port that must be known before anybody listens there: below those that the system gives to whoever asks
+/// for any.
 pub(super) fn port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let first = (std::process::id() % 1000) as u16 * 12;
@@ -197,7 +198,8 @@ impl Replica {
         lines
     }
 
-    /// Has something under way at the Redis port, on a connection that stays open: what was sent with it is answered.
+    /// Has something under way at the Redis port, on a connection that stays open: what was sent with it is
+    /// answered.
     pub(super) fn begin(&self, request: &str) -> TcpStream {
         let mut connection = TcpStream::connect(self.redis).expect("it listens");
         connection.set_read_timeout(Some(PATIENCE)).expect("a connection");

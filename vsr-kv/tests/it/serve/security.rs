@@ -1,4 +1,4 @@
-//! A group that serves gets a secret, and trusts nobody without from then on.
+//! A running group is given a peer secret, and then rejects replicas without it.
 
 use super::{
     lost_majority::told,

@@ -1,4 +1,4 @@
-//! Starts that `serve` refuses or that have to wait, and whether its advice works.
+//! Cases in which `serve` refuses to start or has to wait, and whether following its advice works.
 
 use super::{
     members::order,
