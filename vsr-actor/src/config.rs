@@ -1,4 +1,4 @@
-//! What a replica and its clients are told before they start.
+//! The settings of a replica and of its clients.
 
 use crate::util::{
     backoff::Backoff,
@@ -8,7 +8,9 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use vsr_core::{ClusterId, GroupId, Limits, ReplicaId, ReplicatedLimits};
 
-/// How a replica and the clients made from it behave: the same for all replicas of a group, but for `seed`.
+/// The settings of a replica and of the clients that are created from it.
+///
+/// Use the same settings on all replicas of a group, except for `seed`.
 ///
 /// ```
 /// use std::time::Duration;
@@ -17,7 +19,7 @@ use vsr_core::{ClusterId, GroupId, Limits, ReplicaId, ReplicatedLimits};
 /// let mut config = Config::default();
 /// config.heartbeat_interval = Duration::from_millis(20);
 /// config.heartbeat_timeout = Duration::from_millis(100);
-/// config.validate().expect("the time-out is more than twice the interval");
+/// config.validate().expect("the timeout is more than twice the interval");
 ///
 /// let client: &mut ClientConfig = &mut config.client;
 /// client.deadline = Duration::from_secs(60);
@@ -29,79 +31,96 @@ use vsr_core::{ClusterId, GroupId, Limits, ReplicaId, ReplicatedLimits};
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Config {
-    /// The cluster the group belongs to.
+    /// The id of the cluster that the group belongs to.
     pub cluster: ClusterId,
-    /// The group the replicas belong to.
+    /// The id of the group that the replica belongs to.
     pub group: GroupId,
-    /// How often the primary speaks, and how often what got no answer is sent again. Default: 100 ms.
+    /// How often the primary sends heartbeats, and how often unanswered messages are retransmitted. Default:
+    /// 100 ms.
     #[serde(with = "humantime_serde")]
     pub heartbeat_interval: Duration,
-    /// How long a backup waits for its primary before it votes to leave the view. Default: 500 ms.
+    /// How long a backup replica waits for a message from the primary before it votes for a view change.
+    /// Default: 500 ms.
     #[serde(with = "humantime_serde")]
     pub heartbeat_timeout: Duration,
-    /// How often the primary of a group speaks that has nothing to do, at least: its interval doubles step by step up to this, backups
-    /// wait for it accordingly longer, and whoever wants something brings back the usual pace. With it a dead primary that nobody needs
-    /// is missed later, after up to `heartbeat_timeout` times this by `heartbeat_interval`. At most 1024 times `heartbeat_interval`.
-    /// Default: none, an idle group speaks like any other.
+    /// The longest heartbeat interval of an idle group, or `None` to keep `heartbeat_interval` at all times.
+    ///
+    /// The primary of an idle group doubles its interval step by step up to this value, and the backup
+    /// replicas extend their timeout by the same factor. Any work restores the normal interval. While the
+    /// group is idle, detecting a failed primary takes up to `heartbeat_timeout * idle_heartbeat_interval /
+    /// heartbeat_interval`.
+    ///
+    /// The value may be at most 1024 times `heartbeat_interval`. Default: `None`, which a
+    /// [`Node`](crate::Node) replaces with 5 s.
     #[serde(with = "humantime_serde")]
     pub idle_heartbeat_interval: Option<Duration>,
-    /// Bounds that are each replica's own business. Only `operation_bytes_max` should be equal on all: a primary with a smaller one
-    /// does not take what a backup forwards to it.
+    /// The [`Limits`] of this replica, which may differ between replicas. Only `operation_bytes_max` should
+    /// be the same everywhere: a primary with a smaller value rejects large operations that a backup replica
+    /// forwards to it.
     pub limits: Limits,
-    /// Bounds that shape the replicated state, for a new group: equal on all its replicas. A group keeps those that it was formed with,
-    /// whatever is configured later.
+    /// The [`ReplicatedLimits`] of a new group, which must be the same on all replicas. A group keeps the
+    /// limits that it was formed with, even if the configuration changes later.
     pub replicated: ReplicatedLimits,
-    /// Keeps the group from changing over to a later [version](crate::StateMachine::VERSION) of its state machine by itself, as long as one of its
-    /// replicas is configured so. Then it changes over when [`Handle::change`](crate::Handle::change) says so, with
-    /// [`Change::version`](crate::Change::version). Default: no.
+    /// Whether to prevent the group from activating a newer [version](crate::StateMachine::VERSION) of its
+    /// state machine automatically. It is enough to set this on one replica. To activate a version then, pass
+    /// [`Change::version`](crate::Change::version) to [`Handle::change`](crate::Handle::change). Default:
+    /// `false`.
     pub hold_version: bool,
-    /// Entropy for the jitter of timers. Default: fresh at each start. With a seed they are repeatable. Identities and nonces never come
-    /// from it: a replica that repeats them passes for its former self.
+    /// The seed for timer jitter, or `None` for a random seed at each start. A fixed seed makes the timers
+    /// reproducible. Identities and nonces are never derived from it, because a replica that repeated them
+    /// would be mistaken for its previous incarnation. Default: `None`.
     pub seed: Option<u64>,
-    /// How much may wait for the replica's task.
+    /// The capacities of the replica's queues, as [`Mailboxes`].
     pub mailboxes: Mailboxes,
-    /// How long [`VsrServer::init`](crate::VsrServer::init) may take. Default: 10 s.
+    /// The timeout for [`VsrServer::init`](crate::VsrServer::init). Default: 10 s.
     #[serde(with = "humantime_serde")]
     pub init_timeout: Duration,
-    /// How long [`VsrServer::terminate`](crate::VsrServer::terminate) may take, and the end of spawned work with it. Default: 5 s.
+    /// The timeout for stopping spawned work and running
+    /// [`VsrServer::terminate`](crate::VsrServer::terminate), taken together. Default: 5 s.
     #[serde(with = "humantime_serde")]
     pub terminate_timeout: Duration,
-    /// A callback that takes longer than this is reported: it kept the replica from its heartbeats. Default: 50 ms.
+    /// The duration above which a callback is reported as slow. The replica sends no heartbeats while a
+    /// callback runs. Default: 50 ms.
     #[serde(with = "humantime_serde")]
     pub slow_callback: Duration,
-    /// How clients behave.
+    /// The deadline and retry settings of clients, as a [`ClientConfig`].
     pub client: ClientConfig,
 }
 
-/// Capacity of a replica's queues, in messages.
+/// The capacities of a replica's queues, in messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Mailboxes {
-    /// Shutdown and other orders of the owner; a full queue makes the owner wait. Default: 64.
+    /// The capacity for commands from the replica's handles, such as a shutdown. Senders wait while the queue
+    /// is full. Default: 64.
     pub control: usize,
-    /// Messages of other replicas; what does not fit is dropped, and the protocol repairs it. Default: 1024.
+    /// The capacity for messages from other replicas. Messages that do not fit are dropped, and the protocol
+    /// recovers from the loss. Default: 1024.
     pub peers: usize,
-    /// Clients that have requests, each once; a full queue makes them wait. Default: 4096.
+    /// The capacity for clients with requests to send, each of which takes one slot. Clients wait while the
+    /// queue is full. Default: 4096.
     pub clients: usize,
-    /// Reads of clients beside the log; a full queue makes them wait. Default: 4096.
+    /// The capacity for reads. Clients wait while the queue is full. Default: 4096.
     pub reads: usize,
-    /// Calls, casts and infos of a [`VsrServer`](crate::VsrServer); a full queue makes senders wait. Default: 1024.
+    /// The capacity for the calls, casts and infos of a [`VsrServer`](crate::VsrServer). Senders wait while
+    /// the queue is full. Default: 1024.
     pub calls: usize,
 }
 
-/// What a client does when nobody says otherwise.
+/// The default deadline and the retry settings of a [`Client`](crate::Client).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ClientConfig {
-    /// How long a request may take before its caller gets an error. Default: 10 s.
+    /// How long a request, read or call may take before it returns an error. Default: 10 s.
     #[serde(with = "humantime_serde")]
     pub deadline: Duration,
-    /// How long the first attempt may go without an answer before everything unanswered is sent again. Default: 100 ms.
+    /// How long a client waits for a reply before it first resends its unanswered requests. The delay doubles
+    /// with each retry. Default: 100 ms.
     #[serde(with = "humantime_serde")]
     pub retry_min: Duration,
-    /// Bound of the doubling of `retry_min`. Default: 1 s.
+    /// The longest delay between two retries. Default: 1 s.
     #[serde(with = "humantime_serde")]
     pub retry_max: Duration,
 }
@@ -150,10 +169,10 @@ impl ClientConfig {
 }
 
 impl Config {
-    /// Checks every rule a configuration must keep, before anything starts.
+    /// Checks that the configuration is valid, without starting a replica.
     ///
     /// # Errors
-    /// The first broken rule, by name and with the values that break it.
+    /// Returns the first invalid setting, with its name and value.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let queues = [
             ("mailboxes.control", self.mailboxes.control),
@@ -189,14 +208,14 @@ impl Config {
         Ok(self.core(only, vec![only], 0).validate()?)
     }
 
-    /// Lets an idle group become quiet, where nothing was said about that: as far as the rules allow.
+    /// Sets `idle_heartbeat_interval` if it is unset, clamped to its valid range.
     pub(crate) fn quiet_by_default(&mut self, interval: Duration) {
         const DOUBLINGS_MAX: u32 = 1024;
         let (usual, most) = (self.heartbeat_interval, self.heartbeat_interval.saturating_mul(DOUBLINGS_MAX));
         self.idle_heartbeat_interval.get_or_insert(interval.clamp(usual, most));
     }
 
-    /// What the protocol is told.
+    /// Returns the configuration for the protocol core.
     pub(crate) fn core(&self, replica: ReplicaId, members: Vec<ReplicaId>, seed: u64) -> vsr_core::Config {
         let mut core = vsr_core::Config::new(replica, members);
         core.cluster = self.cluster;
@@ -213,67 +232,67 @@ impl Config {
         core
     }
 
-    /// The seed of one start of one replica: never the same twice unless the configuration says so.
+    /// Returns the seed for one start of one replica. It is random unless `seed` is set.
     pub(crate) fn seed_of(&self, replica: ReplicaId, start: u64) -> u64 {
         let base = self.seed.unwrap_or_else(entropy);
         mix(mix(base ^ u64::from(replica.0)) ^ start)
     }
 }
 
-/// Beyond this a mailbox is no bound.
+/// The largest capacity of a mailbox. A larger one would not bound memory in practice.
 pub(crate) const MAILBOX_MAX: usize = 1 << 24;
 
-/// Which rule a configuration breaks.
+/// The reason why a configuration is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
-    /// Something is zero that must not be.
+    /// A setting that must be positive is zero.
     #[error("{name} must be positive")]
     Zero {
-        /// Its name.
+        /// The name of the setting.
         name: &'static str,
     },
-    /// A bound that is none.
-    #[error("{name} is {value}, at most {max} makes sense")]
+    /// A setting exceeds its maximum.
+    #[error("{name} is {value}, but must be at most {max}")]
     TooLarge {
-        /// Its name.
+        /// The name of the setting.
         name: &'static str,
-        /// As configured.
+        /// The configured value.
         value: usize,
-        /// The largest value.
+        /// The largest allowed value.
         max: usize,
     },
-    /// The bounds of the client's retries do not fit together.
+    /// `client.retry_min` is zero or exceeds `client.retry_max`.
     #[error(
         "client.retry_min must be positive and at most client.retry_max; they are {retry_min:?} and {retry_max:?}"
     )]
     Retries {
-        /// As configured.
+        /// The configured `retry_min`.
         retry_min: Duration,
-        /// As configured.
+        /// The configured `retry_max`.
         retry_max: Duration,
     },
-    /// A lease would keep the group waiting for a primary that is dead.
+    /// The lease is too long: it would delay the failover after a primary fails.
     #[error(
-        "replicated.lease_ms must be at most heartbeat_timeout less heartbeat_interval, which is {longest:?}; it is {lease:?}"
+        "replicated.lease_ms must be at most heartbeat_timeout minus heartbeat_interval, which is {longest:?}; it is {lease:?}"
     )]
     Lease {
-        /// As configured.
+        /// The configured lease.
         lease: Duration,
-        /// What the timers allow.
+        /// The longest lease that the heartbeat settings allow.
         longest: Duration,
     },
-    /// The bounds of a supervisor's back-off do not fit together.
+    /// A supervisor's `backoff_min` is zero or exceeds its `backoff_max`.
     #[error(
         "backoff_min must be positive and at most backoff_max; they are {backoff_min:?} and {backoff_max:?}"
     )]
     Backoff {
-        /// As configured.
+        /// The configured `backoff_min`.
         backoff_min: Duration,
-        /// As configured.
+        /// The configured `backoff_max`.
         backoff_max: Duration,
     },
-    /// A rule of the protocol.
+    /// The protocol core rejected a setting.
     #[error(transparent)]
     Protocol(#[from] vsr_core::ConfigError),
 }

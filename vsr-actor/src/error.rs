@@ -1,11 +1,13 @@
-//! What can go wrong, and what is known then.
+//! The errors of requests, replicas and in-process clusters.
 
 use crate::{ConfigError, PrimaryHint, RequestId, Stop, StorageError};
 use std::{error::Error, fmt, sync::Arc, time::Duration};
 use vsr_core::{OpNumber, ReplicaId, StartError, StopReason};
 
-/// An error and all that caused it, in one line: `what: why: why that`. For a [`StorageError`], and for errors of other libraries: those of this one say
-/// all that is known in their own text.
+/// Displays an error and all its sources on one line, as `error: source: source`.
+///
+/// Use it for a [`StorageError`] and for the errors of other libraries. The other errors of this crate
+/// already include their cause in their message.
 ///
 /// ```
 /// use std::io;
@@ -31,16 +33,19 @@ impl fmt::Display for ErrorChain<'_> {
     }
 }
 
-/// What is known of a request that got no reply (P8 of the protocol).
+/// Whether a request that returned an error may have been executed (protocol rule P8).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Outcome {
-    /// It was not executed and never will be.
+    /// The request was not executed, and never will be.
     NotExecuted,
-    /// It may have been executed, or may be yet.
+    /// The request may have been executed, or may still be executed later.
     Unknown,
 }
 
-/// Why a request got no reply.
+/// The reason why a request or a read failed.
+///
+/// [`outcome`](Self::outcome) returns whether the operation may have been executed, and
+/// [`is_retryable`](Self::is_retryable) returns whether a retry is safe and may succeed.
 ///
 /// ```
 /// use vsr_actor::{Outcome, RequestError};
@@ -48,135 +53,145 @@ pub enum Outcome {
 /// fn advice(error: &RequestError) -> String {
 ///     match (error.outcome(), error.primary_hint()) {
 ///         (Outcome::Unknown, _) => "resolve it: it may have been executed".into(),
-///         (Outcome::NotExecuted, Some(hint)) => format!("ask {} elsewhere", hint.replica),
-///         (Outcome::NotExecuted, None) if error.is_retryable() => "ask again".into(),
-///         (Outcome::NotExecuted, None) => format!("ask for something else: {error}"),
+///         (Outcome::NotExecuted, Some(hint)) => format!("retry at {}", hint.replica),
+///         (Outcome::NotExecuted, None) if error.is_retryable() => "retry".into(),
+///         (Outcome::NotExecuted, None) => format!("do not retry: {error}"),
 ///     }
 /// }
-/// let told = advice(&RequestError::TooLarge { bytes: 9, bytes_max: 8 });
-/// assert_eq!(told, "ask for something else: the operation has 9 bytes, at most 8 are taken");
+/// let text = advice(&RequestError::TooLarge { bytes: 9, bytes_max: 8 });
+/// assert_eq!(text, "do not retry: the operation has 9 bytes, but operation_bytes_max is 8");
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RequestError {
-    /// No replica that could be asked knew a primary before the deadline. Not executed.
+    /// No reachable replica knew a primary before the deadline. The request was not executed.
     #[error("no primary within {waited:?}: a quorum of replicas cannot be reached{}", known(.hint))]
     NoPrimary {
         /// How long the request waited.
         waited: Duration,
-        /// The last primary that this client knows of, for callers who can ask it elsewhere.
+        /// The last primary that the client knows, for callers that have another route to it.
         hint: Option<PrimaryHint>,
     },
-    /// There was no room for the request before the deadline, or not at once for `try_submit`. Not executed.
-    #[error("overloaded: no room for the request within {waited:?}")]
+    /// There was no capacity for the request before the deadline (immediately, for `try_submit`). The request
+    /// was not executed.
+    #[error("overloaded: no capacity for the request within {waited:?}; retry later")]
     Overloaded {
         /// How long the request waited.
         waited: Duration,
     },
-    /// The operation is larger than the group takes. Not executed.
-    #[error("the operation has {bytes} bytes, at most {bytes_max} are taken")]
+    /// The encoded operation exceeds the group's size limit. It was not executed.
+    #[error("the operation has {bytes} bytes, but operation_bytes_max is {bytes_max}")]
     TooLarge {
-        /// Its size.
+        /// The size of the encoded operation.
         bytes: usize,
         /// The limit `operation_bytes_max`.
         bytes_max: usize,
     },
-    /// Replicas could not read the operation: its type does not come back from the bytes that serde writes of it. Not executed.
-    #[error("replicas could not read {operation}, so it was not sent: {why}")]
+    /// Replicas would be unable to decode the operation, because its type does not survive a serde round
+    /// trip. The operation was not sent.
+    #[error("replicas would be unable to decode {operation}, so it was not sent: {why}")]
     Unreadable {
         /// The type of the operation.
         operation: &'static str,
-        /// What is wrong with it, and what to do.
+        /// The problem with the type, and how to fix it.
         why: String,
     },
-    /// The operation belongs to a [version](crate::StateMachine::introduced_in) of the state machine that was not in force before the deadline, or at once
-    /// for `try_submit`: not all replicas run a program that knows it. Not executed.
+    /// The operation needs a [version](crate::StateMachine::introduced_in) of the state machine that did not
+    /// become active before the deadline (immediately, for `try_submit`). Either some replica's binary does
+    /// not support that version, or [`Config::hold_version`](crate::Config::hold_version) is set. The
+    /// operation was not executed.
     #[error(
-        "the operation belongs to version {needed} of the state machine, and the group is in version {in_force}: it changes over when the programs of all its replicas know the new one"
+        "the operation needs version {needed} of the state machine, but the active version is {in_force}: upgrade the binaries of all replicas, and check that the version is not held"
     )]
     NotInForce {
-        /// The version that it needs.
+        /// The version that the operation needs.
         needed: u32,
-        /// That of the group.
+        /// The group's active version.
         in_force: u32,
     },
-    /// The request was sent, and no reply came before the deadline. It may have been executed.
-    /// [`Client::resolve`](crate::Client::resolve) tells when it is known.
+    /// The request was sent, but no reply arrived before the deadline. It may have been executed. Use
+    /// [`Client::resolve`](crate::Client::resolve) to wait for the outcome.
     #[error("no reply within {waited:?}; whether the request was executed is unknown")]
     Deadline {
         /// How long the request waited.
         waited: Duration,
-        /// Which request it is, to the client that sent it. One that a replica sent for others ([`Handle::try_submit_to`](crate::Handle::try_submit_to),
-        /// [`Context::request`](crate::Context::request)) cannot be resolved.
+        /// The id to pass to `resolve` on the client that sent the request. Requests from
+        /// [`Handle::try_submit_to`](crate::Handle::try_submit_to) and
+        /// [`Context::request`](crate::Context::request) cannot be resolved.
         request: RequestId,
     },
-    /// The same, and a replica that may have had the request has stopped by itself: this is why. It may have been executed.
-    /// [`Client::resolve`](crate::Client::resolve) tells when it is known.
+    /// No reply arrived before the deadline, and a replica that may have received the request has failed. The
+    /// request may have been executed. Use [`Client::resolve`](crate::Client::resolve) to wait for the
+    /// outcome.
     #[error(
         "no reply within {waited:?}, and {replica} has stopped: {reason}; whether the request was executed is unknown"
     )]
     ReplicaFailed {
         /// How long the request waited.
         waited: Duration,
-        /// Which request it is: see [`Deadline`](Self::Deadline).
+        /// The id of the request, as in [`Deadline`](Self::Deadline).
         request: RequestId,
-        /// The replica.
+        /// The replica that failed.
         replica: ReplicaId,
-        /// Why it stopped.
+        /// Why the replica failed.
         reason: Arc<str>,
     },
-    /// The session of the request was evicted while it was under way. It may have been executed.
+    /// The client's session was evicted while the request was in flight. The request may have been executed.
     #[error("the session was evicted; whether the request was executed is unknown")]
     SessionEvicted,
-    /// The request was executed, but its reply is not kept any more.
-    #[error("the request was executed, but its reply is gone")]
+    /// The request was executed, but its reply is no longer stored.
+    #[error("the request was executed, but its reply is no longer stored")]
     ReplyGone,
-    /// The group says that the request's number was used for another operation. This is a bug of the client library: please report it.
+    /// The group has a different operation under this request's number. This is a bug in the client library:
+    /// please report it.
     #[error(
-        "the group knows another operation under this request's number: a bug in the client, please report it"
+        "the group has a different operation under this request's number: this is a bug, please report it"
     )]
     Conflict,
-    /// No replica that could be asked got to what the read must reflect before the deadline. A read: it was not executed.
-    #[error("no replica that can be reached has what the read must reflect within {waited:?}{}", known(.hint))]
+    /// No reachable replica caught up with the state that the read requires before the deadline. The read was
+    /// not executed.
+    #[error("no reachable replica caught up far enough to serve the read within {waited:?}{}", known(.hint))]
     Behind {
         /// How long the read waited.
         waited: Duration,
-        /// The last primary that this client knows of: it is the first to have it.
+        /// The last primary that the client knows. The primary is the first replica to reach that state.
         hint: Option<PrimaryHint>,
     },
-    /// The code of a read panicked. The replica lives on, for a read cannot change its state. A read: it was not executed.
+    /// The closure of a read panicked. The replica keeps running, because a read cannot change its state.
     #[error("the read panicked: {reason}")]
     ReadPanicked {
-        /// What it said.
+        /// The panic message.
         reason: String,
     },
-    /// The reply cannot be read as the type the client expects.
-    #[error("the reply cannot be read: {0}")]
+    /// The reply cannot be decoded as the type that the client expects.
+    #[error("the reply cannot be decoded: {0}")]
     Reply(crate::PayloadError),
-    /// To [`Client::resolve`](crate::Client::resolve): the request was made by another client.
+    /// [`Client::resolve`](crate::Client::resolve) was given the request of another client.
     #[error(
         "{request} is unknown here: only the client that sent a request, or a clone of it, can resolve it"
     )]
     Foreign {
-        /// Which request was asked for.
+        /// The id that was passed to `resolve`.
         request: RequestId,
     },
-    /// To [`Client::resolve`](crate::Client::resolve): somebody else waits for the reply, with a ticket or by resolving.
-    #[error("{request} is awaited by somebody else, who will get the reply")]
+    /// [`Client::resolve`](crate::Client::resolve) was given a request that a ticket, or another call to
+    /// `resolve`, is already waiting for.
+    #[error("{request} is already awaited by another caller, which will receive the reply")]
     Awaited {
-        /// Which request was asked for.
+        /// The id that was passed to `resolve`.
         request: RequestId,
     },
-    /// To [`Client::resolve`](crate::Client::resolve): so many later requests had no good end that this one's is not known any more.
-    #[error("what became of {request} is not kept any more; its caller was told")]
+    /// [`Client::resolve`](crate::Client::resolve) was given a request whose outcome is no longer stored,
+    /// because too many later requests have failed.
+    #[error("the outcome of {request} is no longer stored: too many later requests have failed")]
     Forgotten {
-        /// Which request was asked for.
+        /// The id that was passed to `resolve`.
         request: RequestId,
     },
-    /// All replicas this client knows are stopped for good. `outcome` says what is known of the request.
-    #[error("all replicas this client knows have stopped")]
+    /// All replicas that the client knows have stopped permanently.
+    #[error("all replicas that this client knows have stopped")]
     Stopped {
-        /// What is known of the request.
+        /// Whether the request may have been executed.
         outcome: Outcome,
     },
 }
@@ -188,7 +203,7 @@ impl From<crate::PayloadError> for RequestError {
 }
 
 impl RequestError {
-    /// What is known of the request.
+    /// Returns whether the request may have been executed.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
         match self {
@@ -212,7 +227,8 @@ impl RequestError {
         }
     }
 
-    /// The request whose outcome [`Client::resolve`](crate::Client::resolve) may find out.
+    /// Returns the id to pass to [`Client::resolve`](crate::Client::resolve), if the outcome may still become
+    /// known.
     ///
     /// ```
     /// # use vsr_actor::{Client, RequestError, StateMachine};
@@ -220,11 +236,11 @@ impl RequestError {
     /// where
     ///     M: StateMachine,
     /// {
-    ///     let mut told = client.request(operation).await;
-    ///     while let Some(request) = told.as_ref().err().and_then(RequestError::request) {
-    ///         told = client.resolve(request).await;
+    ///     let mut result = client.request(operation).await;
+    ///     while let Some(request) = result.as_ref().err().and_then(RequestError::request) {
+    ///         result = client.resolve(request).await;
     ///     }
-    ///     told
+    ///     result
     /// }
     /// ```
     #[must_use]
@@ -235,8 +251,8 @@ impl RequestError {
         }
     }
 
-    /// Where the group's primary is, as far as the client knew: for callers who reach other replicas by ways of their own. The
-    /// primary may have changed, or be what cannot be reached.
+    /// Returns the last primary that the client knew, for callers that have their own route to other
+    /// replicas. The primary may have changed since, or may be the replica that is unreachable.
     #[must_use]
     pub fn primary_hint(&self) -> Option<PrimaryHint> {
         match self {
@@ -245,7 +261,7 @@ impl RequestError {
         }
     }
 
-    /// Whether asking again, as a new request, may do better and cannot execute the operation twice.
+    /// Returns `true` if submitting the operation again may succeed and cannot execute it twice.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         matches!(self, Self::NoPrimary { .. } | Self::Overloaded { .. } | Self::Behind { .. })
@@ -256,73 +272,79 @@ fn known(hint: &Option<PrimaryHint>) -> String {
     hint.map(|hint| format!("; the last primary known is {hint}")).unwrap_or_default()
 }
 
-/// Why a replica did not start, or does not run any more.
+/// The reason why a replica failed to start or has stopped.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReplicaError {
-    /// The configuration breaks a rule.
+    /// The configuration is invalid.
     #[error("the configuration is not valid: {0}")]
     Config(ConfigError),
-    /// The protocol refused to start.
+    /// The protocol core refused to start.
     #[error("the replica cannot start: {0}")]
     Start(StartError),
     /// The storage failed.
     #[error("the storage failed: {}", ErrorChain(.0))]
     Storage(StorageError),
-    /// The protocol fenced the replica off.
+    /// The protocol stopped the replica, for example because it was removed from the group or its state
+    /// diverged.
     #[error("the replica stopped: {0}")]
     Fenced(StopReason),
-    /// The user's code could not apply a committed operation: it panicked, or could not read it. The replica's state is discarded.
-    /// Started again, the replica meets the same operation: the cure is code that can apply it.
+    /// The state machine panicked on a committed operation, or could not decode it. The replica's state is
+    /// discarded.
+    ///
+    /// After a restart the replica replays the same operation, so the fix is a binary that can apply it.
     #[error("poisoned at {op}: {reason}")]
     Poisoned {
-        /// The operation.
+        /// The op number of the operation.
         op: OpNumber,
-        /// What the panic, or the failed reading, said.
+        /// The panic message or the decoding error.
         reason: String,
     },
-    /// Another callback of the user's code panicked or failed.
+    /// Another callback panicked or failed.
     #[error("{callback} failed: {reason}")]
     Callback {
         /// The name of the method.
         callback: &'static str,
-        /// What it said.
+        /// The panic message or the error.
         reason: String,
     },
-    /// The actor's `init` refused to start. With [`Stop::Normal`] there was nothing to do; anything else is a fault.
+    /// The actor's `init` returned an error. [`Stop::Normal`] means that the actor had nothing to do, and any
+    /// other value is a failure.
     #[error("init refused to start: {stop}")]
     Init {
-        /// What it said.
+        /// The value that `init` returned.
         stop: Stop,
     },
-    /// The actor's `init` was not done in time, and was dropped.
-    #[error("init was not done within {after:?}: make it faster, or raise `init_timeout`")]
+    /// The actor's `init` timed out, and its future was dropped.
+    #[error("init timed out after {after:?}: make it faster, or raise `init_timeout`")]
     InitTimedOut {
-        /// The bound: [`Config::init_timeout`](crate::Config::init_timeout).
+        /// The value of [`Config::init_timeout`](crate::Config::init_timeout).
         after: Duration,
     },
-    /// A callback of the actor said that it failed.
+    /// A callback stopped the actor with [`Stop::Failed`].
     #[error("the actor stopped: {reason}")]
     Stopped {
-        /// What it said.
+        /// The reason that the callback gave.
         reason: String,
     },
-    /// Something was set too late.
+    /// A setting was changed after the replica had joined its group.
     #[error(transparent)]
     AlreadyRunning(#[from] AlreadyRunning),
-    /// Some value of a type of the state machine would be lost: it cannot be read back from its bytes.
+    /// The state machine uses a type with values that cannot be decoded again, so storing them would lose
+    /// data.
     #[error("the state machine has a type that cannot be stored: {reason}")]
     Unfit {
-        /// Which type, why, and what to do.
+        /// The type, the problem and how to fix it.
         reason: String,
     },
-    /// An assertion of this library failed. Please report it.
-    #[error("a broken assertion, please report it: {reason}")]
+    /// An internal assertion of this library failed. Please report it.
+    #[error("an internal assertion failed, please report it: {reason}")]
     Bug {
-        /// What it said.
+        /// The message of the assertion.
         reason: String,
     },
-    /// The task was aborted: by [`Cluster::crash`](crate::Cluster::crash), by dropping the last handle, or with its runtime.
+    /// The replica's task was aborted: by [`Cluster::crash`](crate::Cluster::crash), because the last handle
+    /// was dropped, or because the runtime shut down.
     #[error("the replica's task was aborted")]
     Aborted,
 }
@@ -351,7 +373,7 @@ impl From<StopReason> for ReplicaError {
     }
 }
 
-/// What a [`Supervisor`](crate::Supervisor) is told of a replica of a cluster that did not start.
+/// Lets the factory of a [`Supervisor`](crate::Supervisor) return a [`ClusterError`].
 impl From<ClusterError> for ReplicaError {
     fn from(error: ClusterError) -> Self {
         match error {
@@ -362,7 +384,7 @@ impl From<ClusterError> for ReplicaError {
     }
 }
 
-/// Why something could not be done with an in-process cluster.
+/// The reason why a method of a [`Cluster`](crate::Cluster) failed.
 ///
 /// ```
 /// # use vsr_actor::{ClusterError, ReplicaId, prelude::*};
@@ -378,52 +400,52 @@ impl From<ClusterError> for ReplicaError {
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClusterError {
-    /// There is no such replica.
+    /// The cluster has no replica with this id.
     #[error("there is no {id} in this cluster")]
     NoSuchReplica {
-        /// Which one was asked for.
+        /// The requested id.
         id: ReplicaId,
     },
-    /// The replica does not run.
+    /// The replica is not running.
     #[error("{id} is not running")]
     NotRunning {
-        /// Which one.
+        /// The id of the replica.
         id: ReplicaId,
     },
-    /// The replica runs.
+    /// The replica is running, but the method requires it to be stopped.
     #[error("{id} is running: crash it first")]
     Running {
-        /// Which one.
+        /// The id of the replica.
         id: ReplicaId,
     },
-    /// A replica did not start, or had stopped by itself.
-    #[error("{id} does not run: {error}")]
+    /// A replica failed to start, or failed later.
+    #[error("{id} failed: {error}")]
     Replica {
-        /// Which one.
+        /// The id of the replica.
         id: ReplicaId,
-        /// Why.
+        /// Why the replica failed.
         error: ReplicaError,
     },
-    /// The configuration breaks a rule.
+    /// The configuration is invalid.
     #[error("the configuration is not valid: {0}")]
     Config(ConfigError),
-    /// The members cannot change.
-    #[error("the members do not change: {0}")]
+    /// A reconfiguration (membership change) failed.
+    #[error("the reconfiguration failed: {0}")]
     Change(vsr_core::ChangeError),
-    /// No primary was found in time.
+    /// No primary was found before the timeout.
     #[error("no primary within {waited:?}: {replicas}")]
     NoPrimary {
-        /// How long it was waited for.
+        /// How long the call waited.
         waited: Duration,
-        /// What each replica was doing.
+        /// The status of each replica.
         replicas: String,
     },
-    /// The running replicas did not come to the same state in time.
-    #[error("not converged within {waited:?}: {replicas}")]
+    /// The running replicas did not reach the same state before the timeout.
+    #[error("the replicas have not converged within {waited:?}: {replicas}")]
     NotConverged {
-        /// How long it was waited for.
+        /// How long the call waited.
         waited: Duration,
-        /// What each replica was doing.
+        /// The status of each replica.
         replicas: String,
     },
 }
@@ -439,11 +461,11 @@ impl From<ConfigError> for ClusterError {
 /// ```
 /// # use vsr_actor::{AlreadyRunning, MemoryStorage, prelude::*};
 /// fn too_late<S: VsrServer>(ctx: &mut Context<S>) -> Result<(), AlreadyRunning> {
-///     ctx.set_log(MemoryStorage::default()) // an error everywhere but in `init`
+///     ctx.set_log(MemoryStorage::default()) // fails outside `init`
 /// }
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the replica has joined its group: {what} can be set before that only")]
+#[error("cannot set {what}: the replica has already joined its group")]
 pub struct AlreadyRunning {
     pub(crate) what: &'static str,
 }

@@ -1,11 +1,21 @@
-//! Replicated actors for tokio: write one method, survive the loss of any minority of replicas.
+//! Replicated actors for tokio, built on Viewstamped Replication (VSR).
 //!
-//! A [`StateMachine`] says what an operation does; this crate runs it on several replicas with Viewstamped Replication. [`Client`]
-//! sends operations, each executed exactly once and linearizably. [`Cluster`] is a whole group in one process, for embedding and for
-//! tests; [`ReplicaBuilder`] starts one replica behind a [`Transport`] of your own; [`linearizability`] checks what clients saw.
+//! You write a deterministic [`StateMachine`], and this crate runs it on a *group* of replicas. One replica,
+//! the *primary*, orders the operations. The others are *backup replicas*, and one of them takes over if the
+//! primary fails. The group stays available while a majority of its replicas is running and connected.
 //!
-//! `replica` waits, steps the protocol of [`vsr_core`] and carries its effects out; `client` numbers, sends and resends requests;
-//! `transport` and `storage` are the outside; [`observe`] is the only place that knows tracing and metrics.
+//! - [`Client`] sends operations and reads, and handles retries and failover. Operations are linearizable.
+//!   Each one is executed at most once, and a reply means that it was executed exactly once.
+//! - [`Cluster`] runs a whole group in one process, for embedding and for tests.
+//! - [`ReplicaBuilder`] starts a single replica, with a [`Transport`] such as [`Tcp`] and a [`LogStorage`]
+//!   such as [`FileLog`]. [`Config`] holds its settings.
+//! - [`VsrServer`] adds actor callbacks to a state machine: calls, casts, infos and timers.
+//! - [`Node`] hosts replicas of many groups over one transport, and [`Supervisor`] restarts replicas that
+//!   fail.
+//! - [`observe`] covers tracing events and metrics, and [`linearizability`] checks the histories that a test
+//!   records.
+//!
+//! The protocol itself is in [`vsr_core`], which does no I/O.
 #![deny(missing_docs)]
 
 mod client;
@@ -34,7 +44,7 @@ pub use hosting::supervisor::{
 };
 pub use observe::{Observer, Record};
 pub use replica::backup::{Backup, BackupError};
-#[expect(deprecated, reason = "programs that use the former name go on working")]
+#[expect(deprecated, reason = "programs that use the previous name must keep compiling")]
 pub use replica::builder::Builder;
 pub use replica::builder::ReplicaBuilder;
 pub use replica::dump::{Callbacks, Depths, Dump};
@@ -89,7 +99,10 @@ where
         .unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
 }
 
-/// What most programs need. With it `#[tokio::main]` works without a dependency on tokio; serde's derives need one on serde.
+/// The items that most programs need.
+///
+/// The prelude re-exports `tokio`, so `#[tokio::main]` works without a direct dependency on tokio. The derive
+/// macros of serde still need a dependency on serde.
 pub mod prelude {
     pub use crate::{
         Client, Cluster, Commit, Context, HandleCall, HandleCast, HandleInfo, Next, Record, ReplyToken,

@@ -1,4 +1,5 @@
-//! What a client does without being asked: opens its session, finds a replica, sends again, keeps deadlines. One task a session.
+//! The background task of a session. It opens the session, chooses a replica, resends requests and enforces
+//! deadlines.
 
 use super::{
     PrimaryHint,
@@ -18,10 +19,10 @@ use tokio::{
 };
 use vsr_core::{ReplicaId, ViewNumber};
 
-/// Which replica a client likes best.
+/// The replica that a client prefers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Preference {
-    /// The primary: its clients are answered one hop earlier.
+    /// The primary, which saves one network hop.
     Primary,
     /// The replica at this index, as long as it answers.
     Replica(usize),
@@ -44,34 +45,35 @@ pub(super) struct Driver<R> {
     preference: Preference,
     /// The index of the replica that requests go to.
     current: usize,
-    /// The replica that the client likes best, as far as it knows.
+    /// The index of the preferred replica, if it is known.
     best: Option<usize>,
-    /// The view it was in when its endpoint was read last; nothing while it was down, or coming up.
+    /// The preferred replica's view when its endpoint was last read. `None` while it was down or starting.
     best_seen: Option<ViewNumber>,
-    /// When it is tried again, while another one is the current replica.
+    /// When to retry the preferred replica, while another one is the current replica.
     return_at: Option<Instant>,
     return_after: Duration,
-    /// The view in which the current replica was when everything was sent to it; a later one is a reason to send again.
+    /// The current replica's view when all requests were last sent to it. A later view triggers a resend.
     current_view: Option<ViewNumber>,
     /// The latest view whose primary was followed.
     followed: Option<ViewNumber>,
     backoff: Backoff,
-    /// How often in a row everything was sent again without an answer to anything.
+    /// The number of consecutive resends without any reply.
     fruitless: u32,
-    /// When there was an answer, or everything was sent again.
+    /// The time of the last reply or resend.
     last_sign: Instant,
-    /// Takes errors for clients that the user's `Replies` answers.
+    /// Delivers errors for the requests that the user's `Replies` answers.
     custom: Option<mpsc::Sender<Control<R>>>,
 }
 
-/// After how many fruitless attempts another replica is tried.
+/// The number of unanswered attempts after which the next replica is tried.
 const ATTEMPTS_PER_REPLICA: u32 = 2;
 
-/// No endpoint tells that a network has healed, so the best replica is tried again after this many `retry_max`. In vain, that costs the requests
-/// of that moment one attempt; two, if an earlier one was answered from elsewhere meanwhile.
+/// No endpoint reports that a partition has healed, so the preferred replica is retried after this many
+/// `retry_max`. If it is still unreachable, in-flight requests lose one attempt, or two if another replica
+/// answered an earlier request meanwhile.
 const RETURN_AFTER: u32 = 10;
 
-/// Whatever ends the driver ends the session: nobody would keep its deadlines.
+/// The session is closed with its driver, because nothing else would enforce its deadlines.
 impl<R> Drop for Driver<R> {
     fn drop(&mut self) {
         for (to, error) in self.session.close().errors {
@@ -135,13 +137,14 @@ impl<R> Driver<R> {
                 }
                 () = self.session.nudge.notified() => {}
                 reserved = reserve(queue) => permit = reserved,
-                // Going back is no business of `wake_at`, by which a caller knows whether the driver minds its request.
+                // `return_at` is kept out of `wake_at`, which callers use to check that the driver will wake
+                // in time for their request.
                 () = sleep(earlier(wake_at, self.return_at)) => {}
             }
         }
     }
 
-    /// Does what is due.
+    /// Handles the deadlines and retries that are due.
     fn attend(&mut self, permit: Option<mpsc::OwnedPermit<SessionReady<R>>>) -> (Notified, Released<R>) {
         let session = self.session.clone();
         let now = Instant::now();
@@ -185,7 +188,7 @@ impl<R> Driver<R> {
                 state.resend();
             }
         }
-        // The queue of the permit may not be the current replica's any more.
+        // The permit may belong to a replica that is no longer the current one.
         let fits = permit
             .as_ref()
             .zip(state.notifications())
@@ -202,13 +205,13 @@ impl<R> Driver<R> {
         primary_hint(&self.endpoints.borrow(), self.preference.only())
     }
 
-    /// Why a replica that this client may have asked has stopped, if one has.
+    /// Returns a failed replica that this client may have used, and the reason for its failure.
     fn failure(&self) -> Option<(ReplicaId, Arc<str>)> {
         let endpoints = self.endpoints.borrow();
         failure(self.preference.only().map_or(&endpoints[..], |index| &endpoints[index..=index]))
     }
 
-    /// An endpoint has changed: a replica started, ended, or saw a view start.
+    /// Handles a change of an endpoint: a replica started, stopped, or saw a view start.
     fn read_endpoints(&mut self) {
         let (index, queue, view) = {
             let endpoints = self.endpoints.borrow_and_update();
@@ -225,7 +228,7 @@ impl<R> Driver<R> {
             }
             if let Some(best) = self.best {
                 let seen = endpoints[best].started.map(|(view, _)| view);
-                // Whoever sees a view start is in touch with the others: it is worth a try at once.
+                // A replica that sees a view start can reach the others, so it is tried immediately.
                 news |= seen > self.best_seen;
                 self.best_seen = seen;
                 if news && open(best) {
@@ -254,7 +257,7 @@ impl<R> Driver<R> {
         self.settle(index, queue, view);
     }
 
-    /// Tries the best replica again, unless it is known to lag behind.
+    /// Retries the preferred replica, unless it is known to lag behind.
     fn go_back(&mut self, now: Instant) {
         self.return_at = None;
         let found = {
@@ -278,7 +281,7 @@ impl<R> Driver<R> {
         self.fruitless = ATTEMPTS_PER_REPLICA - 1;
     }
 
-    /// Makes a replica the current replica; sends everything again if it is another one, or saw a view start.
+    /// Sets the current replica. Resends all requests if the replica or its view has changed.
     fn settle(&mut self, index: usize, queue: Option<Notifications<R>>, view: Option<ViewNumber>) {
         let _old = {
             let mut state = self.session.state();
@@ -305,7 +308,7 @@ impl<R> Driver<R> {
     async fn deliver_errors(&self, released: Released<R>) {
         for (to, error) in released.errors {
             match (to, &self.custom) {
-                // A replica that is gone has nobody left to answer.
+                // A replica that has stopped has no clients left to answer.
                 (to @ ReplyTo::Custom(_), Some(control)) => {
                     let _ = control.send(Control::Reply(to, Err(error))).await;
                 }

@@ -1,4 +1,4 @@
-//! Where clients find replicas: shared by the replicas of a group that live in this process and the clients that know them.
+//! The list through which clients find the replicas of a group that run in this process.
 
 use crate::{
     PrimaryHint, ReplicaError,
@@ -8,27 +8,28 @@ use std::{fmt, sync::Arc};
 use tokio::sync::{mpsc, watch};
 use vsr_core::{ReplicaId, ViewNumber};
 
-/// Where one replica takes requests and reads. What is the same for all state machines with replies of one type is compiled once: so it
-/// names that type and not the machine.
+/// The queues through which one replica receives requests and reads. It is generic over the reply type only,
+/// so that state machines with the same reply type share the compiled code.
 pub(crate) struct Endpoint<R> {
     pub(crate) id: ReplicaId,
-    /// Nothing while the replica does not run.
+    /// The queue for requests. `None` while the replica is not running.
     pub(crate) queue: Option<mpsc::Sender<SessionReady<R>>>,
-    /// The same for reads.
+    /// The queue for reads. `None` while the replica is not running.
     pub(crate) reads: Option<mpsc::Sender<ReadJob>>,
     /// The latest view that the replica saw start, and its primary.
     pub(crate) started: Option<(ViewNumber, ReplicaId)>,
-    /// The version of the state machine that is active, as far as the replica knows. It never decreases. `None` before the replica has a group.
+    /// The version of the state machine that is active, as far as the replica knows. It never decreases.
+    /// `None` before the replica has a group.
     pub(crate) version: Option<u32>,
-    /// Why the replica stopped, if it did so by itself and was not started again.
+    /// Why the replica failed, until it is restarted.
     pub(crate) failed: Option<Arc<str>>,
 }
 
-/// All replicas of a group in this process. Clients take a closed channel for "stopped for good".
+/// All replicas of a group in this process. A closed channel means that they have stopped permanently.
 pub(crate) type Endpoints<R> = watch::Sender<Vec<Endpoint<R>>>;
 pub(crate) type EndpointsView<R> = watch::Receiver<Vec<Endpoint<R>>>;
 
-/// That of a replica which does not run.
+/// Returns the endpoint of a replica that is not running.
 pub(crate) fn closed<R>(id: ReplicaId) -> Endpoint<R> {
     Endpoint { id, queue: None, reads: None, started: None, version: None, failed: None }
 }
@@ -58,12 +59,12 @@ pub(crate) fn next_open(current: usize, replicas: usize, open: impl Fn(usize) ->
     (1..=replicas).map(|step| (current + step) % replicas).find(|index| open(*index))
 }
 
-/// A replica that a client knows, and that has stopped by itself; and why.
+/// Returns a replica that has failed, and the reason.
 pub(crate) fn failure<R>(endpoints: &[Endpoint<R>]) -> Option<(ReplicaId, Arc<str>)> {
     endpoints.iter().find_map(|endpoint| Some((endpoint.id, endpoint.failed.clone()?)))
 }
 
-/// Keeps one replica's endpoint open, and closes it when the replica's task ends, whatever ends it.
+/// Keeps a replica's endpoint open, and closes it when the replica's task exits for any reason.
 pub(crate) struct EndpointGuard<R> {
     endpoints: Endpoints<R>,
     index: usize,
@@ -87,7 +88,7 @@ impl<R> EndpointGuard<R> {
         keeper
     }
 
-    /// Tells clients that a view has started.
+    /// Notifies clients that a view has started.
     pub(crate) fn announce(&mut self, view: ViewNumber, primary: ReplicaId) {
         if self.started != Some((view, primary)) {
             self.started = Some((view, primary));
@@ -95,7 +96,7 @@ impl<R> EndpointGuard<R> {
         }
     }
 
-    /// Tells clients which version of the state machine is in force.
+    /// Notifies clients of the state machine's active version.
     pub(crate) fn announce_version(&mut self, version: Option<u32>) {
         if self.version < version {
             self.version = version;
@@ -103,7 +104,7 @@ impl<R> EndpointGuard<R> {
         }
     }
 
-    /// Tells clients why there will be no answer, if the replica has failed.
+    /// Publishes the replica's error, if it has failed, so that clients can report it.
     pub(crate) fn ended(&self, error: Option<&ReplicaError>) {
         if let Some(error) = error {
             let reason: Arc<str> = error.to_string().into();
@@ -121,15 +122,15 @@ impl<R> EndpointGuard<R> {
             ));
             endpoint.started = None;
         });
-        // Dropping the last sender drops the notifications in the channel, and their `Drop` locks the session: not inside of the watch's lock,
-        // so that the two locks never nest.
+        // Dropping the last sender drops the queued notifications, whose `Drop` locks the session. Do that
+        // outside the watch's lock, so that the two locks never nest.
         drop(old);
     }
 }
 
 impl<R> Drop for EndpointGuard<R> {
     fn drop(&mut self) {
-        // Not one that its successor has opened meanwhile.
+        // Do not close an endpoint that the restarted replica has opened meanwhile.
         let own = self.own.upgrade().is_some_and(|own| {
             self.endpoints.borrow()[self.index].queue.as_ref().is_some_and(|queue| queue.same_channel(&own))
         });

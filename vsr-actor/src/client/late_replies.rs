@@ -1,25 +1,26 @@
-//! What became of requests that nobody waits for any more, in case somebody asks.
+//! Keeps the outcomes of requests that no caller is waiting for, for `Client::resolve`.
 
 use crate::{RequestError, state_machine::replies::ReplyReceiver};
 use std::collections::BTreeMap;
 
-/// By the requests' serial numbers. Of both kinds the newest `max` are kept.
+/// Outcomes by serial number. The newest `max` replies and the newest `max` errors are kept.
 pub(super) struct LateReplies<R> {
     max: usize,
-    /// Replies that nobody has taken: there already, or on their way.
+    /// Replies that no caller has taken, whether they have arrived or not.
     replies: BTreeMap<u64, ReplyReceiver<R>>,
-    /// Of requests that left without being executed, or with an outcome that nobody will ever know.
+    /// The errors of requests that were not executed, or whose outcome will never be known.
     errors: BTreeMap<u64, RequestError>,
     /// Errors of requests before this one are forgotten.
     complete_from: u64,
 }
 
-/// What is known of a request that is not under way.
+/// The stored outcome of a request.
 #[derive(Debug)]
 pub(super) enum Found<R> {
     Reply(ReplyReceiver<R>),
     Error(RequestError),
-    /// No error is known: it was executed, and somebody took the reply, or it fell out.
+    /// Nothing is stored. Unless the request is still in flight, it was executed and its reply was taken or
+    /// evicted.
     Nothing,
     Forgotten,
 }
@@ -29,7 +30,8 @@ impl<R> LateReplies<R> {
         Self { max, replies: BTreeMap::new(), errors: BTreeMap::new(), complete_from: 0 }
     }
 
-    /// Keeps the place of a reply, unless there is another one for the request. Returns what is not kept any more.
+    /// Stores the receiver of a reply, unless the request already has one. Returns the receiver that is no
+    /// longer kept.
     #[must_use]
     pub(super) fn keep_reply(&mut self, serial: u64, reply: ReplyReceiver<R>) -> Option<ReplyReceiver<R>> {
         if self.replies.contains_key(&serial) || self.errors.contains_key(&serial) {
@@ -40,7 +42,7 @@ impl<R> LateReplies<R> {
         full.then(|| self.replies.pop_first()).flatten().map(|(_, oldest)| oldest)
     }
 
-    /// Keeps why there will be no reply. Returns what is not kept any more.
+    /// Stores the error of a request. Returns the receiver that is no longer kept.
     #[must_use]
     pub(super) fn keep_error(&mut self, serial: u64, error: RequestError) -> Option<ReplyReceiver<R>> {
         self.errors.insert(serial, error);
@@ -52,7 +54,7 @@ impl<R> LateReplies<R> {
         self.replies.remove(&serial)
     }
 
-    /// A reply is handed out once; an error as often as it is asked for.
+    /// Looks up a request. A reply is returned only once, an error any number of times.
     pub(super) fn find(&mut self, serial: u64) -> Found<R> {
         if let Some(error) = self.errors.get(&serial) {
             return Found::Error(error.clone());

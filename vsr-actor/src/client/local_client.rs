@@ -1,4 +1,4 @@
-//! The way into the group through one replica: for the replica's owner, and for its own callbacks.
+//! Clients that use a single replica, for that replica's handles and callbacks.
 
 use crate::{
     Client, Config, ReplyTo, RequestError, StateMachine,
@@ -12,13 +12,13 @@ use vsr_core::ReplicatedLimits;
 
 pub(crate) struct LocalClient<M: StateMachine> {
     pub(crate) config: Config,
-    /// What the group was formed with, if that is known: it holds, whatever is configured.
+    /// The limits that the group was formed with, once they are known. They override the configuration.
     pub(crate) formed_with: Arc<OnceLock<ReplicatedLimits>>,
     pub(crate) endpoints: EndpointsView<M::Reply>,
     pub(crate) index: usize,
     pub(crate) runtime: Runtime,
     pub(crate) control: mpsc::Sender<Control<M::Reply>>,
-    /// Made when it is needed.
+    /// The replica's own client, created on first use.
     own: OnceLock<Client<M>>,
 }
 
@@ -49,12 +49,12 @@ impl<M: StateMachine> LocalClient<M> {
         self.formed_with.get().copied().unwrap_or(self.config.replicated)
     }
 
-    /// A new client whose only way in is this replica.
+    /// Creates a client that uses only this replica.
     pub(crate) fn client(&self) -> Client<M> {
         self.start(None)
     }
 
-    /// Submits to the replica's own session. `to` comes back with an error, without an answer.
+    /// Submits an operation on the replica's own session. On an error, returns `to` unanswered.
     pub(crate) fn submit(
         &self,
         operation: M::Operation,

@@ -163,7 +163,7 @@ impl<M: StateMachine> Client<M> {
     /// sent. After that, it is executed anyway. Later requests are not affected.
     ///
     /// # Errors
-    /// See [`RequestError`]. [`outcome`](RequestError::outcome) says whether the operation may have been
+    /// See [`RequestError`]. [`outcome`](RequestError::outcome) returns whether the operation may have been
     /// executed.
     #[expect(clippy::manual_async_fn, reason = "the future of an `async fn` would hold the operation twice")]
     pub fn request(&self, operation: M::Operation) -> impl Future<Output = Result<M::Reply, RequestError>> {

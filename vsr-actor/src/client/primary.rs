@@ -1,4 +1,4 @@
-//! Where the primary is, for those who want to know.
+//! Reports which replica is the primary, as far as a client knows.
 
 use super::Client;
 use crate::{
@@ -13,9 +13,11 @@ use std::{
 };
 
 impl<M: StateMachine> Client<M> {
-    /// The primary, as far as this client knows: what the running replicas that it can ask saw last, or the only one it has, if it is
-    /// that of a [`Handle`](crate::Handle). Nothing, if none of them runs, or none has seen a view start. Not needed to send requests:
-    /// they find their way.
+    /// Returns the latest primary that the client's running replicas know. The client of a
+    /// [`Handle`](crate::Handle) uses only that handle's replica.
+    ///
+    /// Returns `None` if none of these replicas is running, or if none has seen a view start. You do not need
+    /// this to send requests, because they are routed to the primary automatically.
     ///
     /// ```
     /// # use vsr_actor::{PrimaryChanges, PrimaryHint, prelude::*};
@@ -25,7 +27,7 @@ impl<M: StateMachine> Client<M> {
     /// let cluster = Cluster::in_process(3, Counter::default).await?;
     /// let counter = cluster.client();
     /// counter.request(5).await?;
-    /// let hint: PrimaryHint = counter.primary_hint().expect("somebody answered");
+    /// let hint: PrimaryHint = counter.primary_hint().expect("a replica answered");
     /// assert_eq!(hint.replica, cluster.primary().await?);
     /// # Ok(cluster.shutdown().await?)
     /// # }
@@ -35,15 +37,18 @@ impl<M: StateMachine> Client<M> {
         primary_hint(&self.route.endpoints.borrow(), self.route.only)
     }
 
-    /// The primaries of the views that start: first that of [`primary_hint`](Self::primary_hint), then each later one that this client
-    /// hears of. Views that follow each other quickly may be seen as one. It ends when there will be no replica any more.
+    /// Returns a stream of the group's primaries.
+    ///
+    /// The stream yields the current [`primary_hint`](Self::primary_hint) first, and then the primary of each
+    /// later view that the client learns of. It may skip views that follow each other quickly. It ends when
+    /// all the client's replicas have stopped permanently.
     ///
     /// ```
     /// # use vsr_actor::{PrimaryChanges, PrimaryHint, prelude::*};
     /// # use vsr_actor::doc_example::Counter;
     /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// use tokio_stream::StreamExt; // or the one of `futures`
+    /// use tokio_stream::StreamExt; // or `futures::StreamExt`
     ///
     /// let cluster = Cluster::in_process(3, Counter::default).await?;
     /// let mut primaries: PrimaryChanges = cluster.client().primary_changes();
@@ -60,7 +65,7 @@ impl<M: StateMachine> Client<M> {
     }
 }
 
-/// The primaries of a group as a stream: see [`Client::primary_changes`].
+/// A stream of the primaries of a group, created by [`Client::primary_changes`].
 #[derive(Debug)]
 pub struct PrimaryChanges(Changes<PrimaryHint>);
 

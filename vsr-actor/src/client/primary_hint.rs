@@ -10,7 +10,7 @@ use vsr_core::{ReplicaId, ViewNumber};
 pub struct PrimaryHint {
     /// The primary.
     pub replica: ReplicaId,
-    /// Its view.
+    /// The view in which that replica is the primary.
     pub view: ViewNumber,
 }
 

@@ -1,4 +1,4 @@
-//! Reads beside the log: what a caller holds, and what a replica holds of a caller that reads.
+//! The public types of reads, and the job that carries a read to a replica.
 
 use crate::util::panics::caught;
 use serde::{Deserialize, Serialize};
@@ -6,10 +6,12 @@ use std::{any::Any, marker::PhantomData, sync::Arc};
 use tokio::sync::oneshot;
 use vsr_core::{OpNumber, ReadKind, Refusal};
 
-/// What a client knows to have happened, to be handed to whoever must not know less: see
-/// [`Client::read_after`](crate::Client::read_after). Means something to the group it came from only.
+/// A position in the log that a client has observed.
 ///
-/// Of two tokens the greater one stands for both: `a.max(b)`.
+/// Pass it to [`Client::read_after`](crate::Client::read_after), on any client, to read a state that is at
+/// least as recent. A token is only valid for the group that it came from.
+///
+/// To combine two tokens, take the greater one: `a.max(b)`.
 ///
 /// ```
 /// # use vsr_actor::{Token, prelude::*};
@@ -35,20 +37,20 @@ impl Token {
         Self(op)
     }
 
-    /// The op that a read with this token reflects at least.
+    /// Returns the lowest op number that a read with this token can reflect.
     #[must_use]
     pub fn op(self) -> OpNumber {
         self.0
     }
 }
 
-/// What a replica's state was when it was looked at: correct for `op`, and perhaps long outdated.
+/// The result of a stale read. It is correct as of `op`, but may be arbitrarily old.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Stale<T> {
-    /// What was read.
+    /// The value that the read returned.
     pub value: T,
-    /// The op that the state reflected.
+    /// The op number of the last operation that the state reflected.
     pub op: OpNumber,
 }
 
@@ -58,11 +60,11 @@ impl<T> Stale<T> {
     }
 }
 
-/// How one attempt at a read ended. No answer at all: the replica is gone.
+/// The result of one attempt at a read. A replica that has stopped sends none.
 pub(crate) enum Attempt<T> {
-    /// With what was read, and the op that the state reflected.
+    /// The value that was read, and the op that the state reflected.
     Seen(T, OpNumber),
-    /// The replica did not run it.
+    /// The replica refused to run the read.
     Refused(Refusal),
     /// The caller's code panicked.
     Panicked(String),
@@ -71,15 +73,15 @@ pub(crate) enum Attempt<T> {
 /// A read in a replica's mailbox.
 /// It does not name the state machine, so that queues of them are compiled once.
 pub(crate) struct ReadJob {
-    /// What it must reflect; nothing for a stale read.
+    /// The required consistency, or `None` for a stale read.
     pub(crate) kind: Option<ReadKind>,
     work: Box<dyn Work>,
 }
 
-/// The caller's code, whatever it returns.
+/// The caller's closure, with its types erased.
 trait Work: Send {
     fn is_wanted(&self) -> bool;
-    /// The state machine is that of the replica in whose mailbox the caller has put it.
+    /// Runs the closure on the state machine of the replica that received the job.
     fn run(self: Box<Self>, machine: &dyn Any, at: OpNumber);
     fn refuse(self: Box<Self>, reason: Refusal);
 }
@@ -102,8 +104,8 @@ where
 
     fn run(self: Box<Self>, machine: &dyn Any, at: OpNumber) {
         let machine = machine.downcast_ref().expect("a client knows replicas of its own type only");
-        // The code has a shared reference, so a panic leaves the state as it was. What it changes all the same, through a cell or a
-        // lock of the state's own, is the user's business: such a state would differ between replicas anyway.
+        // The closure has a shared reference, so a panic leaves the state unchanged. A closure that uses
+        // interior mutability would make the replicas diverge with or without a panic.
         let attempt = match caught(|| (self.read)(machine)) {
             Ok(value) => Attempt::Seen(value, at),
             Err(reason) => Attempt::Panicked(reason),
@@ -117,7 +119,8 @@ where
 }
 
 impl<M, T, F> Typed<M, T, F> {
-    /// Nobody may be waiting any more: then what was read, and perhaps the code, is dropped here, and a panic of that is nobody's loss.
+    /// Sends the result. If the caller is gone, the result and the closure are dropped here, so panics in
+    /// their `Drop` are caught.
     fn answer(self, attempt: Attempt<T>) {
         let Self { read, to, .. } = self;
         let _ = caught(|| drop(to.send(attempt)));
@@ -126,7 +129,7 @@ impl<M, T, F> Typed<M, T, F> {
 }
 
 impl ReadJob {
-    /// A read, and where its outcome will be.
+    /// Creates a job and the receiver for its result.
     pub(crate) fn new<M, T, F>(kind: Option<ReadKind>, read: Arc<F>) -> (Self, oneshot::Receiver<Attempt<T>>)
     where
         T: Send + 'static,

@@ -11,14 +11,16 @@ use tokio::{sync::mpsc, time::Instant};
 use vsr_core::{OpNumber, ReadKind, Refusal};
 
 impl<M: StateMachine> Client<M> {
-    /// Reads the state as of now: the read reflects every operation and every read, of whatever client, that was answered before
-    /// this was called. It has no entry in the log; a quorum of replicas confirms it instead, one round for all reads of a turn.
-    /// It works at any replica, primary or backup.
+    /// Runs `read` on the current state and returns its result.
     ///
-    /// `read` runs on a replica's task, between two operations: it must not block, and what it returns should be small. It may be
-    /// run more than once, at several replicas, if one of them dies or is cut off meanwhile.
+    /// The read is linearizable: it reflects every operation and every read, from any client, that completed
+    /// before this call. It adds no entry to the log. Instead a quorum of replicas confirms it, and reads
+    /// that arrive together share one round trip. Both the primary and backup replicas can serve it.
     ///
-    /// Cancel-safe: a read changes nothing.
+    /// `read` runs on a replica's task between two operations, so it must not block and should return a small
+    /// value. It may run more than once, on different replicas, if a replica fails or becomes unreachable.
+    ///
+    /// This method is cancel safe, because a read changes nothing.
     ///
     /// ```
     /// # use vsr_actor::prelude::*;
@@ -33,9 +35,10 @@ impl<M: StateMachine> Client<M> {
     /// ```
     ///
     /// # Errors
-    /// [`NoPrimary`](RequestError::NoPrimary), if no quorum could be reached before the deadline,
-    /// [`Overloaded`](RequestError::Overloaded), [`Behind`](RequestError::Behind), [`Stopped`](RequestError::Stopped), and
-    /// [`ReadPanicked`](RequestError::ReadPanicked). The outcome is always [`NotExecuted`](Outcome::NotExecuted).
+    /// [`NoPrimary`](RequestError::NoPrimary) if no quorum was reachable before the deadline,
+    /// [`Overloaded`](RequestError::Overloaded), [`Behind`](RequestError::Behind),
+    /// [`Stopped`](RequestError::Stopped) and [`ReadPanicked`](RequestError::ReadPanicked). The outcome is
+    /// always [`NotExecuted`](Outcome::NotExecuted).
     pub async fn read_linearizable<T: Send + 'static>(
         &self,
         read: impl Fn(&M) -> T + Send + Sync + 'static,
@@ -43,13 +46,17 @@ impl<M: StateMachine> Client<M> {
         self.read(Some(ReadKind::Linearizable), read).await.map(|(value, _)| value)
     }
 
-    /// The same promise as [`read_linearizable`](Self::read_linearizable), as long as clocks keep time: a primary that holds a lease asks
-    /// nobody, and a backup asks the primary alone. It holds one while it is asked for such reads. Needs
-    /// [`lease_ms`](crate::vsr_core::ReplicatedLimits::lease_ms), equal on all replicas; without it, and where there is no lease at the moment, the
-    /// read is an ordinary linearizable one.
+    /// Like [`read_linearizable`](Self::read_linearizable), but uses the primary's lease to skip the round
+    /// trip to a quorum.
     ///
-    /// What it takes on trust: no replica's clock gains more than a tenth on that of another while a lease lasts. The time that Linux, macOS
-    /// and Windows sleep counts; that in which a virtual machine is stopped from outside may not.
+    /// A primary that holds a lease answers without contacting other replicas, and a backup replica contacts
+    /// only the primary. The primary renews its lease while it receives leased reads. Leases require
+    /// [`lease_ms`](crate::vsr_core::ReplicatedLimits::lease_ms), with the same value on all replicas.
+    /// Without that setting, or while the primary holds no lease, this is an ordinary linearizable read.
+    ///
+    /// The read is linearizable only if no replica's clock runs more than 10% faster than another's during a
+    /// lease. The clock includes the time that Linux, macOS or Windows is suspended, but may miss the time
+    /// that a hypervisor pauses a virtual machine.
     ///
     /// ```
     /// # use vsr_actor::prelude::*;
@@ -57,7 +64,7 @@ impl<M: StateMachine> Client<M> {
     /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// let mut config = vsr_actor::Config::default();
-    /// config.replicated.lease_ms = 400; // no more than heartbeat_timeout less heartbeat_interval
+    /// config.replicated.lease_ms = 400; // at most heartbeat_timeout - heartbeat_interval
     /// let cluster = Cluster::builder(3, Counter::default).config(config).start().await?;
     /// cluster.client().request(5).await?;
     /// assert_eq!(cluster.client().read_leased(|counter| counter.total).await?, 5);
@@ -66,7 +73,7 @@ impl<M: StateMachine> Client<M> {
     /// ```
     ///
     /// # Errors
-    /// As [`read_linearizable`](Self::read_linearizable).
+    /// The same as for [`read_linearizable`](Self::read_linearizable).
     pub async fn read_leased<T: Send + 'static>(
         &self,
         read: impl Fn(&M) -> T + Send + Sync + 'static,
@@ -74,11 +81,11 @@ impl<M: StateMachine> Client<M> {
         self.read(Some(ReadKind::Leased), read).await.map(|(value, _)| value)
     }
 
-    /// Reads a state that reflects at least the writes and reads that `token` stands for.
+    /// Runs `read` on a state that reflects at least the writes and reads that `token` covers.
     ///
-    /// With this client's own token, it reads its own writes. It may miss later writes of other clients.
-    /// A replica that has the state answers without asking the others. A backup that is behind asks the
-    /// primary for the commit number first.
+    /// With the client's own [`token`](Self::token), this gives read-your-writes consistency. The read may
+    /// miss later writes of other clients. A replica that has reached the token answers without contacting
+    /// the others. A backup replica that is behind first asks the primary for the commit number.
     ///
     /// ```
     /// # use vsr_actor::prelude::*;
@@ -88,7 +95,7 @@ impl<M: StateMachine> Client<M> {
     /// let cluster = Cluster::in_process(3, Counter::default).await?;
     /// let writer = cluster.client();
     /// writer.request(5).await?;
-    /// let token = writer.token(); // it may travel: it is small, and serde knows it
+    /// let token = writer.token(); // serializable, so it can be sent to another process
     /// let reader = cluster.client_at(cluster.ids()[2])?;
     /// assert_eq!(reader.read_after(token, |counter| counter.total).await?, 5);
     /// # Ok(cluster.shutdown().await?)
@@ -96,7 +103,8 @@ impl<M: StateMachine> Client<M> {
     /// ```
     ///
     /// # Errors
-    /// As [`read_linearizable`](Self::read_linearizable); [`Behind`](RequestError::Behind), if no replica got there in time.
+    /// The same as for [`read_linearizable`](Self::read_linearizable). [`Behind`](RequestError::Behind) means
+    /// that no replica reached the token before the deadline.
     pub async fn read_after<T: Send + 'static>(
         &self,
         token: Token,
@@ -105,8 +113,12 @@ impl<M: StateMachine> Client<M> {
         self.read(Some(ReadKind::After(token.op())), read).await.map(|(value, _)| value)
     }
 
-    /// Reads the state of the client's replica as it is, and says which op it reflects. Nobody else is asked: a replica that is cut off
-    /// answers with what it last knew. A later stale read may reflect an earlier op, if another replica serves it, or this one was started again.
+    /// Runs `read` on the local state of one replica, and returns the result with the op number that it
+    /// reflects.
+    ///
+    /// No other replica is contacted, so a partitioned replica answers with outdated state. Stale reads are
+    /// not monotonic: a later one may reflect an earlier op if another replica serves it, or if the replica
+    /// has restarted.
     ///
     /// ```
     /// # use vsr_actor::{Stale, prelude::*};
@@ -122,7 +134,7 @@ impl<M: StateMachine> Client<M> {
     /// ```
     ///
     /// # Errors
-    /// As [`read_linearizable`](Self::read_linearizable), except that no quorum is needed.
+    /// The same as for [`read_linearizable`](Self::read_linearizable), except that no quorum is needed.
     pub async fn read_stale<T: Send + 'static>(
         &self,
         read: impl Fn(&M) -> T + Send + Sync + 'static,
@@ -130,7 +142,8 @@ impl<M: StateMachine> Client<M> {
         self.read(None, read).await.map(|(value, op)| Stale::new(value, op))
     }
 
-    /// Stands for all that this client and its clones were told: every reply, and every read.
+    /// Returns a token for [`read_after`](Self::read_after) that covers every reply and every read result
+    /// that this client and its clones have received.
     #[must_use]
     pub fn token(&self) -> Token {
         Token::new(self.owner.session.seen())
@@ -163,7 +176,7 @@ impl<M: StateMachine> Client<M> {
                         return Err(RequestError::ReadPanicked { reason });
                     }
                     Some(Some(Attempt::Refused(reason))) => refusal = Some(reason),
-                    // The replica is gone, or silent.
+                    // The replica has stopped, or did not answer in time.
                     Some(None) | None => {}
                 }
             }
@@ -187,14 +200,14 @@ impl<M: StateMachine> Client<M> {
     }
 }
 
-/// Hands a read in, and waits for what becomes of it. Nothing: the replica is gone.
+/// Sends a read to a replica and waits for the result. Returns `None` if the replica has stopped.
 async fn attempt<T>(
     queue: mpsc::Sender<ReadJob>,
     job: ReadJob,
     outcome: tokio::sync::oneshot::Receiver<Attempt<T>>,
 ) -> Option<Attempt<T>> {
     queue.send(job).await.ok()?;
-    // The queue is the replica's as long as an endpoint has it, not as long as somebody waits.
+    // A waiting reader must not keep the queue open after the endpoint has closed it.
     drop(queue);
     outcome.await.ok()
 }

@@ -1,15 +1,18 @@
-//! What a request is called by the one who sent it.
+//! The id that a client gives to each of its requests.
 
 use std::fmt;
 
-/// Names one request of one [`Client`](crate::Client) and its clones, for [`Client::resolve`](crate::Client::resolve). It means
-/// nothing to any other client, nor after the end of this process. The default one names nobody's request: it is for tests that make
-/// up errors.
+/// Identifies a request of a [`Client`](crate::Client) and its clones, for
+/// [`Client::resolve`](crate::Client::resolve).
+///
+/// The id is not valid for any other client, or after the process exits. The default value identifies no
+/// request, and is meant for tests that construct errors.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct RequestId {
-    /// Drawn by the client when it was made.
+    /// A random number that identifies the client.
     client: u64,
-    /// Counts the client's requests from 1, whatever numbers they get in which session of the group.
+    /// Counts the client's requests from 1. It is independent of their request numbers, which belong to a
+    /// session.
     serial: u64,
 }
 
@@ -18,7 +21,7 @@ impl RequestId {
         Self { client, serial }
     }
 
-    /// The serial number, if it is one of this client's.
+    /// Returns the serial number if the request belongs to `client`.
     pub(crate) fn serial_at(self, client: u64) -> Option<u64> {
         (self.client == client).then_some(self.serial)
     }

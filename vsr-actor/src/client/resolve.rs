@@ -1,18 +1,22 @@
-//! Finding out what became of a request whose outcome is unknown.
+//! Finds out the outcome of a request that timed out, or whose ticket was dropped.
 
 use super::{Client, RequestId, Ticket, late_replies::Found, owner::SessionOwner};
 use crate::{Outcome, ReplyTo, RequestError, StateMachine, state_machine::replies::Waiting};
 use std::sync::Arc;
 
 impl<M: StateMachine> Client<M> {
-    /// What became of a request of this client, or of a clone, that ended with [`Deadline`](RequestError::Deadline), or whose
-    /// [`Ticket`] was dropped after its [`id`](Ticket::id) was asked for. Such a request is sent until it is answered; this waits for
-    /// that, up to the client's deadline, and sends nothing itself: the operation is executed at most once, as ever.
+    /// Waits for the outcome of an earlier request of this client or of one of its clones.
     ///
-    /// Replies that nobody has taken are kept for this: those of the newest `window` requests of the client that have one. A reply is
-    /// handed out once.
+    /// Use this after a request returned [`Deadline`](RequestError::Deadline), or after you called
+    /// [`Ticket::id`] and dropped the ticket. The client keeps resending such a request until it is answered.
+    /// This method only waits for that answer, up to the client's deadline. It submits nothing, so the
+    /// operation is still executed at most once.
     ///
-    /// Cancel-safe: it can be asked for again.
+    /// The client keeps the newest [`window`](crate::ReplicatedLimits::window) replies that no caller has
+    /// received. Each reply is returned only once.
+    ///
+    /// # Cancel safety
+    /// If the future is dropped, the request can be resolved again.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -26,21 +30,29 @@ impl<M: StateMachine> Client<M> {
     /// let cut = cluster.rule(|_from, _to, _message| Verdict::Drop);
     /// let asked = counter.with_deadline(Duration::from_millis(50)).request(7).await;
     /// let Err(RequestError::Deadline { request, .. }) = asked else { panic!("{asked:?}") };
-    /// drop(cut); // the network is back
-    /// assert_eq!(counter.resolve(request).await?, 12); // executed, once
+    /// drop(cut); // heal the network
+    /// assert_eq!(counter.resolve(request).await?, 12); // executed exactly once
     /// # Ok(cluster.shutdown().await?)
     /// # }
     /// ```
     ///
     /// # Errors
-    /// What it would have told the request's caller: among them [`Deadline`](RequestError::Deadline), if the outcome is still unknown
-    /// (ask again), [`SessionEvicted`](RequestError::SessionEvicted), if it will never be known, and those with the outcome
-    /// [`NotExecuted`](Outcome::NotExecuted). And [`ReplyGone`](RequestError::ReplyGone): executed, but the reply was handed out, or is
-    /// too old; [`Awaited`](RequestError::Awaited): somebody else waits for the reply; [`Forgotten`](RequestError::Forgotten), for old
-    /// requests; [`Foreign`](RequestError::Foreign): another client's.
+    /// Returns the error of the request itself, such as:
+    ///
+    /// - [`Deadline`](RequestError::Deadline) if the outcome is still unknown. Call `resolve` again.
+    /// - [`SessionEvicted`](RequestError::SessionEvicted) if the outcome will never be known.
+    /// - An error whose outcome is [`NotExecuted`](Outcome::NotExecuted).
+    ///
+    /// Or returns the reason why the request cannot be resolved:
+    ///
+    /// - [`ReplyGone`](RequestError::ReplyGone) if it was executed, but its reply was already returned or is
+    ///   too old.
+    /// - [`Awaited`](RequestError::Awaited) if another caller is waiting for the reply.
+    /// - [`Forgotten`](RequestError::Forgotten) if the request is too old.
+    /// - [`Foreign`](RequestError::Foreign) if another client sent it.
     pub async fn resolve(&self, request: RequestId) -> Result<M::Reply, RequestError> {
         let mut ticket = self.owner.reclaim(request)?;
-        // A ticket that is dropped leaves its reply for the next one who asks.
+        // On a timeout the ticket is dropped, which keeps the reply for the next call.
         let told = self.owner.timers.timeout(self.deadline, &mut ticket).await;
         told.unwrap_or(Err(RequestError::Deadline { waited: self.deadline, request }))
     }

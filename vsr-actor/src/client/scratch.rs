@@ -1,26 +1,29 @@
-//! The memory of operations on a caller's thread: where one is written, and where it is kept until it is answered.
+//! Thread-local memory for operations: a buffer to encode them in, and blocks that hold them until they are
+//! answered.
 
 use bytes::{Bytes, BytesMut};
 use std::cell::{Cell, RefCell};
 
-/// The thread's buffer, empty. Taken out of its place as long as this lives, so that an `encode` that sends requests itself finds
-/// another one.
+/// The thread's encoding buffer. It is taken out of its thread-local while in use, so that an `encode` that
+/// itself sends requests gets another buffer.
 pub(super) struct Scratch(pub(super) Vec<u8>);
 
-/// A larger one is not kept.
+/// The largest buffer that is kept for reuse.
 const KEPT_BYTES_MAX: usize = 64 << 10;
 
-/// Small operations share blocks of this size, so that none needs an allocation. A request keeps its block until it is answered or sent again.
+/// Small operations share blocks of this size, so that none needs an allocation. A request keeps its block
+/// until it is answered or sent again.
 const BLOCK_BYTES: usize = 16 << 10;
 pub(super) const SHARED_BYTES_MAX: usize = BLOCK_BYTES / 8;
 
 thread_local! {
-    /// The thread's, not the session's: it is written without a lock, and a thousand sessions have no thousand blocks.
+    /// One block per thread rather than per session: it needs no lock, and many sessions do not need many
+    /// blocks.
     static BLOCK: RefCell<BytesMut> = RefCell::new(BytesMut::new());
     static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// A copy of an operation, for as long as its request is not answered.
+/// Copies an operation into memory that lives until its request is answered.
 pub(super) fn store(operation: &[u8]) -> Bytes {
     if operation.len() > SHARED_BYTES_MAX {
         return Bytes::copy_from_slice(operation);

@@ -1,5 +1,5 @@
-//! What cannot be seen from outside. Most of it is about a replica that takes less than the client was told: no group of this crate's
-//! own making has one.
+//! Client tests that need private access. Most use a replica whose limits are lower than the client's, which
+//! the public API cannot set up.
 
 use super::{
     queue::Released,
@@ -48,7 +48,8 @@ impl Fixture {
         reply
     }
 
-    /// Sends what may be sent, and takes it out of the mailbox: the requests' numbers (0 registers), and whose they are.
+    /// Sends what may be sent, and takes it out of the mailbox: the requests' numbers (0 registers), and
+    /// whose they are.
     fn sent(&mut self) -> (Vec<u64>, Option<SessionRef<u64>>) {
         let notified = self.session.state().notify(&self.session, None);
         assert_ne!(notified, Notified::Full);
@@ -117,7 +118,7 @@ fn a_request_that_is_too_large_for_the_home_leaves_and_the_session_goes_on() {
     assert_eq!(large.try_recv(), Ok(Err(RequestError::TooLarge { bytes: 20, bytes_max: BYTES_MAX })));
     assert!(home.session.state().queue.is_empty());
     let mut small = home.submit(5);
-    // In the same session: nobody saw the number before.
+    // The session is the same, because no replica has seen the number.
     complete(&home.home_has(&[1]), 1, 3, 7);
     assert_eq!(small.try_recv(), Ok(Ok(7)));
 }
@@ -292,7 +293,8 @@ fn a_client_that_ends_knows_what_was_not_executed() {
     assert_eq!(outcomes, [Outcome::Unknown, Outcome::NotExecuted, Outcome::NotExecuted]);
 }
 
-/// Otherwise each request to a group that does not answer would keep a block that requests to other groups have filled.
+/// Otherwise each request to a group that does not answer would keep a block that requests to other groups
+/// have filled.
 #[test]
 fn a_request_that_is_sent_again_shares_no_memory_with_others() {
     let mut home = Fixture::new();

@@ -1,4 +1,4 @@
-//! A request that was submitted, in the hands of whoever waits for its reply.
+//! The future for the reply to a submitted request.
 
 use super::{RequestId, owner::SessionOwner};
 use crate::{RequestError, observe::RequestSpan, state_machine::replies::ReplyReceiver};
@@ -13,9 +13,10 @@ use std::{
     task::{Context, Poll},
 };
 
-/// The reply to a submitted request, to be awaited. Dropping it changes nothing for the request: it is executed all the same.
+/// A future for the reply to a submitted request. Dropping the ticket does not cancel the request.
 ///
-/// Who has asked for its [`id`](Self::id) can have the reply later, too, after the ticket was dropped:
+/// If you call [`id`](Self::id) before you drop the ticket, [`Client::resolve`](crate::Client::resolve) can
+/// still return the reply later:
 ///
 /// ```
 /// use vsr_actor::{RequestId, Ticket, prelude::*};
@@ -25,7 +26,8 @@ use std::{
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let cluster = Cluster::in_process(3, Counter::default).await?;
 /// let counter = cluster.client();
-/// let (first, second): (Ticket<i64>, Ticket<i64>) = (counter.submit(1).await?, counter.submit(2).await?); // both are under way
+/// // Both requests are in flight at the same time.
+/// let (first, second): (Ticket<i64>, Ticket<i64>) = (counter.submit(1).await?, counter.submit(2).await?);
 /// let id: RequestId = second.id();
 /// drop(second);
 /// assert_eq!(first.await?, 1);
@@ -33,15 +35,15 @@ use std::{
 /// # Ok(cluster.shutdown().await?)
 /// # }
 /// ```
-#[must_use = "a ticket is how the reply is received; the request is executed without it, too"]
+#[must_use = "await the ticket to receive the reply; dropping it does not cancel the request"]
 pub struct Ticket<R> {
-    /// Nothing after it was received.
+    /// `None` after the reply was returned.
     reply: Option<ReplyReceiver<R>>,
     id: RequestId,
-    /// Somebody knows the id, and may ask for the reply when the ticket is gone.
+    /// Whether `id` was called, so that the caller may resolve the request after the ticket is dropped.
     named: AtomicBool,
     owner: Arc<SessionOwner<R>>,
-    /// The request's: it ends with the reply.
+    /// The request's span, which is closed when the reply arrives.
     span: Option<Box<RequestSpan>>,
 }
 
@@ -60,8 +62,8 @@ impl<R> Ticket<R> {
         self
     }
 
-    /// The request's name, for [`Client::resolve`](crate::Client::resolve). From now on the reply is kept if the ticket is dropped
-    /// before it came.
+    /// Returns the id of the request, for [`Client::resolve`](crate::Client::resolve). After this call, the
+    /// client keeps the reply even if the ticket is dropped.
     #[must_use]
     pub fn id(&self) -> RequestId {
         self.named.store(true, Ordering::Relaxed);
@@ -73,7 +75,7 @@ impl<R> Future for Ticket<R> {
     type Output = Result<R, RequestError>;
 
     /// # Panics
-    /// When it is polled after it was ready, as futures may.
+    /// If the ticket is polled again after it has completed.
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let reply = self.reply.as_mut().expect("a ticket is not polled after it was ready");
         let reply = std::task::ready!(Pin::new(reply).poll(context));

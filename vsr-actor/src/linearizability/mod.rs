@@ -1,11 +1,14 @@
-//! Checks that what clients saw could have been produced by one machine that does one operation at a time.
+//! A linearizability checker. It checks that the replies that clients received could have come from a single
+//! machine that executes one operation at a time.
 //!
-//! A test records [`Call`]s, with [`Recorder`] or on its own, and hands them to [`check`] or, if operations on different keys do not
-//! influence each other, to [`check_by_key`], which is far faster. A call whose outcome is unknown may have taken effect at any time
-//! after it was made, or never. A call that is known not to have been executed must not be recorded.
+//! Record a history of [`Call`]s, with a [`Recorder`] or by hand, and pass it to [`check`]. If operations on
+//! different keys are independent, use [`check_by_key`], which is much faster. A call with an unknown outcome
+//! may have taken effect at any time after its invocation, or never. Leave out calls that are known not to
+//! have been executed.
 //!
-//! The search is Wing and Gong's with Lowe's cache. It gives up after five million configurations ([`Violation::Undecided`]): a few dozen
-//! calls of unknown outcome on one key, whose order matters, are too many. So use many keys, and deadlines longer than a failover.
+//! The checker uses the algorithm of Wing and Gong with Lowe's cache. It returns [`Violation::Undecided`]
+//! after five million search states. A few dozen calls with unknown outcomes on one key can reach that limit
+//! if their order matters, so use many keys, and deadlines that are longer than a failover.
 //!
 //! ```
 //! use vsr_actor::linearizability::{Model, Recorder, check};
@@ -25,10 +28,11 @@
 //! let second = recorder.invoke(2);
 //! recorder.returned(second, 0);
 //! recorder.returned(first, 2);
-//! check::<Register>(&recorder.into_calls()).expect("2 came before 1, and both were under way at once");
+//! check::<Register>(&recorder.into_calls()).expect("2 came before 1, and the two calls overlapped");
 //! ```
 
-// It is in this crate, not in vsr-test, because `vsr-kv demo` uses it too: vsr-test enables the feature `inject`, which no product may.
+// This module is not in vsr-test because `vsr-kv demo` uses it too, and vsr-test enables the `inject`
+// feature, which production binaries must not have.
 
 pub mod register;
 mod search;
@@ -40,73 +44,74 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-/// The machine, one operation at a time.
+/// The sequential specification that a history is checked against.
 pub trait Model {
-    /// What it remembers.
+    /// The state of the model.
     type State: Clone + Eq + Hash;
-    /// What it is asked.
+    /// An operation on the model.
     type Op;
-    /// What it answers.
+    /// The reply to an operation.
     type Reply: PartialEq;
 
-    /// The state before the first operation.
+    /// Returns the initial state.
     fn initial() -> Self::State;
 
-    /// The state after an operation, and the reply.
+    /// Applies an operation, and returns the new state and the reply.
     fn step(state: &Self::State, op: &Self::Op) -> (Self::State, Self::Reply);
 }
 
-/// One call of a client, as the client saw it. Times are of one clock, in any unit.
+/// One call, as the client observed it. All times must come from the same clock, in any unit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call<O, R> {
-    /// What was asked.
+    /// The operation.
     pub op: O,
-    /// When.
+    /// The time of the invocation.
     pub invoked: u64,
-    /// How it ended.
+    /// The outcome of the call.
     pub outcome: CallOutcome<R>,
 }
 
-/// How a call ended.
+/// The outcome of a [`Call`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallOutcome<R> {
-    /// With a reply.
+    /// The call returned a reply.
     Returned {
-        /// When the reply came; not before the call.
+        /// The time of the reply, which must not be before the invocation.
         at: u64,
         /// The reply.
         reply: R,
     },
-    /// Without one: it may have taken effect at any time after the call, may do so still, or never.
+    /// The call got no reply. It may take effect at any time after its invocation, or never.
     Unknown,
 }
 
-/// Why a history was not accepted. Positions are indices into the checked calls.
+/// The reason why a history was not accepted. Calls are identified by their index in the checked slice.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Violation {
     /// No order of the calls explains all replies.
-    #[error("not linearizable: {explained} replies can be explained, but then not that of call {call}")]
+    #[error("not linearizable: the best order explains {explained} replies, but not the reply to call {call}")]
     NotLinearizable {
-        /// The first reply, in the order of the returns, that no order of the calls explains together with those before it.
+        /// The first call, in the order of returns, whose reply no order can explain together with the
+        /// earlier replies.
         call: usize,
-        /// How many replies the best order explains.
+        /// The number of replies that the best order explains.
         explained: usize,
     },
-    /// The search was given up: too many calls at once that do not tell their order.
-    #[error("undecided after {configurations} configurations, at call {call}")]
+    /// The search reached its limit, because too many concurrent calls have an ambiguous order.
+    #[error("undecided after {configurations} search states, at call {call}: use more keys or longer deadlines")]
     Undecided {
-        /// How many were looked at.
+        /// The number of search states that were visited.
         configurations: usize,
-        /// How far the best order came, as above.
+        /// The first call whose reply the best order so far does not explain.
         call: usize,
     },
 }
 
-/// After how many configurations a search is given up.
+/// The maximum number of search states.
 const CONFIGURATIONS_MAX: usize = 5_000_000;
 
-/// Checks a history.
+/// Checks that a history is linearizable.
 ///
 /// # Errors
 /// See [`Violation`].
@@ -115,10 +120,11 @@ pub fn check<M: Model>(calls: &[Call<M::Op, M::Reply>]) -> Result<(), Violation>
     search::search::<M>(&all, CONFIGURATIONS_MAX)
 }
 
-/// Checks a history of operations that each concern one key, and do not influence other keys: key by key, each from the initial state.
+/// Checks a history in which each operation affects only one key. Each key is checked separately, starting
+/// from the initial state.
 ///
 /// # Errors
-/// The first key found whose history is not accepted, and why.
+/// Returns the first key whose history is rejected, and the reason.
 pub fn check_by_key<M: Model, K: Eq + Hash>(
     calls: &[Call<M::Op, M::Reply>],
     key: impl Fn(&M::Op) -> K,
@@ -138,12 +144,12 @@ pub fn check_by_key<M: Model, K: Eq + Hash>(
     Ok(())
 }
 
-/// Records calls of many tasks; its clock counts events, so no two happen at once.
+/// Records the calls of many tasks. It uses a logical clock, so no two events have the same time.
 ///
 /// ```
 /// use vsr_actor::linearizability::{Call, CallId, CallOutcome, Model, Recorder, Violation, check, check_by_key};
 ///
-/// /// Many registers: writing one returns what was in it.
+/// /// Many registers: writing one returns its previous value.
 /// struct Registers;
 /// impl Model for Registers {
 ///     type State = u64;
@@ -160,7 +166,7 @@ pub fn check_by_key<M: Model, K: Eq + Hash>(
 /// recorder.invoke(("x", 2)); // never answered: it may be executed at any time
 /// let calls: Vec<Call<_, _>> = recorder.into_calls_without(&[refused]);
 /// assert_eq!(calls[1].outcome, CallOutcome::Unknown);
-/// check_by_key::<Registers, _>(&calls, |(key, _)| *key).expect("each register by itself");
+/// check_by_key::<Registers, _>(&calls, |(key, _)| *key).expect("each register is linearizable");
 ///
 /// let late = Call { op: ("x", 3), invoked: 10, outcome: CallOutcome::Returned { at: 11, reply: 0 } };
 /// let wrong = check::<Registers>(&[calls[0].clone(), late]);
@@ -175,18 +181,19 @@ struct Recorded<O, R> {
     calls: Vec<Call<O, R>>,
 }
 
-/// A call that a [`Recorder`] knows.
+/// Identifies a call in a [`Recorder`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct CallId(usize);
 
 impl<O, R> Recorder<O, R> {
-    /// Nothing recorded.
+    /// Creates an empty recorder.
     #[must_use]
     pub fn new() -> Self {
         Self { recorded: Mutex::new(Recorded { clock: 0, calls: Vec::new() }) }
     }
 
-    /// A call is about to be made. Until it is said to have returned, its outcome is unknown.
+    /// Records the invocation of a call. Use it just before you send the operation. The outcome is unknown
+    /// until you call [`returned`](Self::returned).
     pub fn invoke(&self, op: O) -> CallId {
         let mut recorded = self.recorded();
         recorded.clock += 1;
@@ -195,7 +202,7 @@ impl<O, R> Recorder<O, R> {
         CallId(recorded.calls.len() - 1)
     }
 
-    /// The reply has come.
+    /// Records the reply to a call.
     pub fn returned(&self, call: CallId, reply: R) {
         let mut recorded = self.recorded();
         recorded.clock += 1;
@@ -203,14 +210,14 @@ impl<O, R> Recorder<O, R> {
         recorded.calls[call.0].outcome = CallOutcome::Returned { at, reply };
     }
 
-    /// All calls, in the order in which they were made. Calls that are known not to have been executed must be taken out: see
-    /// [`into_calls_without`](Self::into_calls_without).
+    /// Returns all calls in the order of their invocation. If some are known not to have been executed, use
+    /// [`into_calls_without`](Self::into_calls_without) instead.
     #[must_use]
     pub fn into_calls(self) -> Vec<Call<O, R>> {
         self.recorded.into_inner().unwrap_or_else(PoisonError::into_inner).calls
     }
 
-    /// All calls but those that were not executed.
+    /// Returns all calls except those in `not_executed`, in the order of their invocation.
     #[must_use]
     pub fn into_calls_without(self, not_executed: &[CallId]) -> Vec<Call<O, R>> {
         let out: std::collections::HashSet<_> = not_executed.iter().map(|call| call.0).collect();
@@ -219,7 +226,7 @@ impl<O, R> Recorder<O, R> {
     }
 
     fn recorded(&self) -> MutexGuard<'_, Recorded<O, R>> {
-        // Each change is whole before anything of the caller's can panic.
+        // Each update completes before any code of the caller can panic.
         self.recorded.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,13 +1,15 @@
-//! The search of Wing and Gong with Lowe's memory, in a form whose memory does not grow with the length of the history: all calls that
-//! returned before some point are placed, so only the calls that are open at that point are remembered one by one.
+//! The search of Wing and Gong with Lowe's cache. The size of a search state does not grow with the history:
+//! all calls that returned before the current point are already placed in the order, so a state lists only
+//! the calls that are open at that point.
 
 use super::{Call, CallOutcome, Model, Violation};
 use std::collections::HashMap;
 
-/// A call, and its position among those of the user.
+/// A call and its index in the user's history.
 pub(super) type Numbered<'a, O, R> = (usize, &'a Call<O, R>);
 
-/// Where a search is: every call whose return is before `returns[at]` is placed, and `placed` says which of the open calls are.
+/// A search state. Every call that returned before `returns[at]` is placed, and `placed` holds the open calls
+/// that are placed too.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Configuration<S> {
     at: usize,
@@ -15,7 +17,8 @@ struct Configuration<S> {
     state: S,
 }
 
-/// A set of slots: a call has one from its invocation to its return, a call that never returned has one among those for ever.
+/// A set of slots. A call holds a slot from its invocation to its return, or permanently if it never
+/// returned.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Set(Box<[u64]>);
 
@@ -45,9 +48,11 @@ impl Set {
 struct Prepared {
     /// Calls in the order of their returns.
     returns: Vec<usize>,
-    /// For each return: the calls that are open when it happens and return themselves, in the order of their returns.
+    /// For each return: the calls that are open when it happens and return themselves, in the order of their
+    /// returns.
     open: Vec<Vec<u32>>,
-    /// Calls that never returned, in the order of their invocations, and for each return how many of them were made before it.
+    /// Calls that never returned, in the order of their invocations, and for each return how many of them
+    /// were made before it.
     unknown: Vec<usize>,
     unknown_before: Vec<usize>,
     slot: Vec<usize>,
@@ -77,7 +82,7 @@ fn prepare<O, R>(calls: &[Numbered<'_, O, R>]) -> Prepared {
     let mut coming = by_invocation.into_iter().peekable();
     for call in &returns {
         let at = returned_at(*call).unwrap_or(u64::MAX);
-        // What is invoked at the very time of a return counts as open then: equal times do not tell an order.
+        // A call that is invoked at the time of a return counts as open, because equal times imply no order.
         while let Some(next) = coming.next_if(|next| invoked(*next) <= at) {
             slot[next] = free.pop().unwrap_or_else(|| {
                 slots += 1;
@@ -95,14 +100,15 @@ fn prepare<O, R>(calls: &[Numbered<'_, O, R>]) -> Prepared {
     Prepared { returns, open, unknown, unknown_before, slot, slots }
 }
 
-/// What was reached already, and which unknown calls were used for it. Who reached the same with fewer can do all that others can.
+/// The visited states, with the unknown calls that were used to reach each. A visit that used fewer of them
+/// covers every visit that used more.
 struct Seen<S> {
     used: HashMap<Configuration<S>, Vec<Set>>,
     count: usize,
 }
 
 impl<S: Clone + Eq + std::hash::Hash> Seen<S> {
-    /// False, if the same was reached before with the same unknown calls, or fewer.
+    /// Returns `false` if the state was already reached with a subset of these unknown calls.
     fn insert(&mut self, configuration: &Configuration<S>, used: &Set) -> bool {
         if let Some(others) = self.used.get_mut(configuration) {
             if others.iter().any(|other| other.is_subset_of(used)) {
@@ -124,8 +130,8 @@ struct Step<S> {
     candidate: usize,
 }
 
-/// Depth-first: calls that return first are placed first. Unknown ones are tried when no other fits, the latest first: most take effect
-/// soon or never.
+/// Depth-first: calls that return first are placed first. Unknown ones are tried when no other fits, the
+/// latest first: most take effect soon or never.
 pub(super) fn search<M: Model>(
     calls: &[Numbered<'_, M::Op, M::Reply>],
     configurations_max: usize,
@@ -158,7 +164,7 @@ pub(super) fn search<M: Model>(
         } else if let Some(index) = (made + open.len()).checked_sub(tried + 1) {
             if !used.contains(index) {
                 let (state, _) = M::step(&here.state, &calls[history.unknown[index]].1.op);
-                // One that changes nothing might as well never have taken effect.
+                // An unknown call that changes nothing is equivalent to one that never took effect.
                 if state != here.state {
                     let mut more = used.clone();
                     more.insert(index);

@@ -1,3 +1,5 @@
+//! Tests of the linearizability checker.
+
 use super::*;
 
 /// A register that is read and written, and a counter that is added to: enough to tell all mistakes apart.
@@ -210,7 +212,7 @@ fn honest_history(ops: u64, clients: usize, seed: u64) -> Vec<Call<Op, u8>> {
     let mut numbers = Numbers(seed);
     let recorder = Recorder::new();
     let mut state = 0;
-    // For each client: the call under way, and its reply as soon as it took effect.
+    // For each client: the call in flight, and its reply as soon as it took effect.
     let mut open: Vec<Option<(CallId, Op, Option<u8>)>> = vec![None; clients];
     let mut made = 0;
     while made < ops {
@@ -254,7 +256,7 @@ fn one_false_reply_in_a_long_history_is_found() {
             CallOutcome::Returned { reply, .. } => Some(reply),
             CallOutcome::Unknown => None,
         });
-        // Nobody ever wrote this.
+        // No call wrote this value.
         *told.last().expect("half of the calls are reads") = 255;
         assert!(matches!(check::<Cell>(&calls), Err(Violation::NotLinearizable { .. })), "seed {seed}");
     }

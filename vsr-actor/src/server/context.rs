@@ -1,4 +1,4 @@
-//! What a callback can do beside changing its actor.
+//! The context that is passed to an actor's callbacks.
 
 use super::{
     CallError, HandleInfo, Next, ReplyToken, ServerRef, Timer, Turn,
@@ -15,7 +15,8 @@ use std::{fmt, future::Future, sync::Arc, time::Duration};
 use tokio::sync::oneshot;
 use vsr_core::{ReplicaId, Status};
 
-/// What a callback of a [`VsrServer`](super::VsrServer) can do beside changing its actor.
+/// Lets a callback of a [`VsrServer`](super::VsrServer) submit operations, start timers, spawn work and read
+/// the replica's status.
 ///
 /// ```
 /// use std::time::Duration;
@@ -42,7 +43,7 @@ use vsr_core::{ReplicaId, Status};
 ///
 /// impl HandleInfo<Tick> for Clock {
 ///     fn handle_info(&mut self, _: Tick, ctx: &mut Context<Self>) -> Next {
-///         if ctx.status().is_primary { ctx.request_detached(()) } else { Next::Wait } // one of the replicas is enough
+///         if ctx.status().is_primary { ctx.request_detached(()) } else { Next::Wait } // once per group
 ///     }
 /// }
 ///
@@ -76,14 +77,14 @@ use vsr_core::{ReplicaId, Status};
 ///
 /// impl VsrServer for Watcher {
 ///     async fn init(&mut self, ctx: &mut Context<Self>) -> Result<(), Stop> {
-///         ctx.set_log(MemoryStorage::default())?; // only here, before the replica joins its group
+///         ctx.set_log(MemoryStorage::default())?; // allowed only in `init`
 ///         ctx.set_cluster(ctx.node_id(), [ctx.node_id()])?;
 ///         self.alarm = Some(ctx.send_after(Duration::from_secs(60), Alarm));
 ///         ctx.continue_after(); // `handle_continue` comes next
 ///         Ok(())
 ///     }
 ///     fn handle_continue(&mut self, ctx: &mut Context<Self>) -> Next {
-///         ctx.spawn(async { Weather(21) }); // in life: asks another service
+///         ctx.spawn(async { Weather(21) }); // a real actor would call another service
 ///         Next::Wait
 ///     }
 /// }
@@ -118,21 +119,21 @@ pub struct Context<S: StateMachine> {
     server: ServerRef<S>,
     local_client: Arc<LocalClient<S>>,
     pub(super) timers: Timers<Turn>,
-    /// Work under way. It ends with the actor, and what it brings comes back as a turn.
+    /// Spawned work. It is aborted when the actor stops, and each result is queued as a callback.
     pub(super) spawned: Tasks<Option<Turn>>,
-    /// What was asked for beside the returned [`Next`].
+    /// Whether the running callback has called `continue_after`.
     pub(super) go_on: bool,
     joining: Option<Joining>,
 }
 
-/// What [`init`](super::VsrServer::init) may still decide.
+/// The settings that [`init`](super::VsrServer::init) may override.
 #[derive(Default)]
 pub(crate) struct Joining {
     pub(crate) log: Option<Box<dyn LogStorage>>,
     pub(crate) cluster: Option<(ReplicaId, Vec<ReplicaId>)>,
 }
 
-/// Shorter periods would keep the replica from its work.
+/// The shortest interval of a timer. Shorter ones would starve the protocol.
 const PERIOD_MIN: Duration = Duration::from_millis(1);
 
 impl<S: StateMachine> Context<S> {
@@ -154,7 +155,7 @@ impl<S: StateMachine> Context<S> {
         }
     }
 
-    /// What `init` decided. After that it is too late.
+    /// Takes the settings that `init` chose. They cannot be changed afterwards.
     pub(crate) fn joining(&mut self) -> Joining {
         self.joining.take().unwrap_or_default()
     }
@@ -163,30 +164,33 @@ impl<S: StateMachine> Context<S> {
         self.status = status;
     }
 
-    /// Which replica this is.
+    /// Returns the id of this replica.
     #[must_use]
     pub fn node_id(&self) -> ReplicaId {
         self.status.replica
     }
 
-    /// What the replica knows of itself, at the end of the protocol's last turn.
+    /// Returns the replica's protocol status, as of the last protocol step before this callback.
     #[must_use]
     pub fn status(&self) -> Status {
         self.status
     }
 
-    /// The actor's own mailbox: to be given to whoever has something to say to it.
+    /// Returns a reference to this actor's mailbox, which other tasks can use to send it messages.
     #[must_use]
     pub fn server(&self) -> ServerRef<S> {
         self.server.clone()
     }
 
-    /// Has an operation executed on the group. Its reply, by way of `map`, answers the caller that `from` stands for; `map` runs on the
-    /// replica's task or on one of its client's and must not block. If the request fails the caller gets [`CallError::Request`].
+    /// Submits an operation to the group, and answers the call `from` with `map(reply)`.
     ///
-    /// Requests of one replica's callbacks are executed in the order in which they were made; they share the replica's own session with
-    /// [`Handle::try_submit_to`](crate::Handle::try_submit_to). When its window is full the caller gets
-    /// [`Overloaded`](RequestError::Overloaded) at once. The deadline is [`ClientConfig::deadline`](crate::ClientConfig::deadline).
+    /// If the request fails, the caller receives [`CallError::Request`]. `map` runs on the replica's task or
+    /// on its client's task, and must not block.
+    ///
+    /// The requests from one replica's callbacks are executed in the order in which they were submitted. They
+    /// share one session with [`Handle::try_submit_to`](crate::Handle::try_submit_to). If that session's
+    /// window is full, the caller immediately receives [`Overloaded`](RequestError::Overloaded). The deadline
+    /// is [`ClientConfig::deadline`](crate::ClientConfig::deadline).
     pub fn request<A: Send + 'static>(
         &mut self,
         operation: S::Operation,
@@ -196,15 +200,15 @@ impl<S: StateMachine> Context<S> {
         self.submit(operation, move |reply| from.finish(reply.map(map).map_err(CallError::Request)))
     }
 
-    /// Has an operation executed on the group, with nobody to hear of its reply, nor of an error.
+    /// Submits an operation to the group, and discards its reply or error.
     pub fn request_detached(&mut self, operation: S::Operation) -> Next {
-        // Who wants to know uses one of the others.
+        // Callers that need the error use `request` or `request_info`.
         let _ = self.local_client.submit(operation, ReplyTo::Nobody);
         Next::Wait
     }
 
-    /// Has an operation executed on the group; the outcome, by way of `map`, comes back to this actor as an info. A panic in `map` is one
-    /// in [spawned](Self::spawn) work.
+    /// Submits an operation to the group, and delivers `map(result)` to this actor as an info. A panic in
+    /// `map` is treated like a panic in [spawned](Self::spawn) work.
     pub fn request_info<I: Send + 'static>(
         &mut self,
         operation: S::Operation,
@@ -215,8 +219,8 @@ impl<S: StateMachine> Context<S> {
     {
         let (tell, outcome) = oneshot::channel();
         let next = self.submit(operation, move |reply| drop(tell.send(reply)));
-        // Not told only if the session is gone without a word, and with it the replica. `map` runs here, where a panic has an owner: a
-        // session that tells of errors has other callers, too.
+        // The sender is dropped only if the session disappears with its replica. `map` runs in the actor's
+        // spawned work, because a panic in the session would also affect its other callers.
         self.spawned.spawn(async move { outcome.await.ok().map(|reply| info_turn::<_, S>(map(reply))) });
         next
     }
@@ -233,8 +237,10 @@ impl<S: StateMachine> Context<S> {
         Next::Wait
     }
 
-    /// Starts asynchronous work beside the actor. What it brings comes back as an info. It cannot borrow the actor, and it is aborted when
-    /// the actor ends. If it panics, so does the actor: [`ReplicaError::Callback`](crate::ReplicaError::Callback) names `spawn`.
+    /// Runs `work` on a separate task, and delivers its output to this actor as an info.
+    ///
+    /// The work cannot borrow the actor, and is aborted when the actor stops. If it panics, the replica stops
+    /// with a [`ReplicaError::Callback`](crate::ReplicaError::Callback) that names `spawn`.
     pub fn spawn<I: Send + 'static>(&mut self, work: impl Future<Output = I> + Send + 'static)
     where
         S: HandleInfo<I>,
@@ -242,8 +248,11 @@ impl<S: StateMachine> Context<S> {
         self.spawned.spawn(async move { Some(info_turn::<_, S>(work.await)) });
     }
 
-    /// Sends `info` to this actor after `delay`, by the runtime's clock and not the replicated one. Timers need no room in the mailbox,
-    /// and end with the actor: a replica that starts again starts them again in [`init`](super::VsrServer::init).
+    /// Sends `info` to this actor after `delay`.
+    ///
+    /// Timers use the runtime's clock, not replicated time, and take no capacity in the mailbox. They are
+    /// cancelled when the actor stops, so start them in [`init`](super::VsrServer::init) if they must run
+    /// after a restart.
     pub fn send_after<I: Send + 'static>(&mut self, delay: Duration, info: I) -> Timer
     where
         S: HandleInfo<I>,
@@ -252,8 +261,10 @@ impl<S: StateMachine> Context<S> {
         self.timers.start(at, Tick::Once(info_turn::<_, S>(info)))
     }
 
-    /// Sends a clone of `info` to this actor every `period`, beginning after one. Periods shorter than a millisecond count as one. An actor
-    /// that was late gets one info, not all that it missed.
+    /// Sends a clone of `info` to this actor every `period`, starting one period from now.
+    ///
+    /// A period shorter than 1 ms is rounded up to 1 ms. An actor that misses several periods receives only
+    /// one info.
     pub fn send_interval<I: Clone + Send + 'static>(&mut self, period: Duration, info: I) -> Timer
     where
         S: HandleInfo<I>,
@@ -263,33 +274,37 @@ impl<S: StateMachine> Context<S> {
         self.timers.start(at, Tick::Every(period, Box::new(move || info_turn::<_, S>(info.clone()))))
     }
 
-    /// Stops a timer; whether there was something to stop.
+    /// Cancels a timer. Returns `true` if the timer was still pending.
     pub fn cancel(&mut self, timer: Timer) -> bool {
         self.timers.cancel(timer)
     }
 
-    /// Asks for [`handle_continue`](super::VsrServer::handle_continue) after this callback, as [`Next::Continue`] does: for callbacks that
-    /// return something else, such as `init`.
+    /// Schedules [`handle_continue`](super::VsrServer::handle_continue) to run after this callback. Use it in
+    /// callbacks that cannot return [`Next::Continue`], such as `init`.
     pub fn continue_after(&mut self) {
         self.go_on = true;
     }
 
-    /// Hands over the log that the replica starts on, in place of the one its builder was given. In
-    /// [`init`](super::VsrServer::init) only; outside of it, [`Handle::set_log`](crate::Handle::set_log) does it before the replica joins.
+    /// Sets the storage that the replica starts with, replacing the builder's.
+    ///
+    /// This works only in [`init`](super::VsrServer::init). Code outside the actor can call
+    /// [`Handle::set_log`](crate::Handle::set_log) before the replica joins its group.
     ///
     /// # Errors
-    /// [`AlreadyRunning`]: `init` is over.
+    /// [`AlreadyRunning`] if `init` has already returned.
     pub fn set_log(&mut self, log: impl LogStorage) -> Result<(), AlreadyRunning> {
         let joining = self.joining.as_mut().ok_or(AlreadyRunning { what: "the log" })?;
         joining.log = Some(Box::new(log));
         Ok(())
     }
 
-    /// Says which replica this is and of which group, in place of what its builder was given. In [`init`](super::VsrServer::init) only;
-    /// outside of it, [`Handle::set_cluster`](crate::Handle::set_cluster) does it before the replica joins.
+    /// Sets the replica's id and the members of its group, replacing the builder's.
+    ///
+    /// This works only in [`init`](super::VsrServer::init). Code outside the actor can call
+    /// [`Handle::set_cluster`](crate::Handle::set_cluster) before the replica joins its group.
     ///
     /// # Errors
-    /// [`AlreadyRunning`]: `init` is over.
+    /// [`AlreadyRunning`] if `init` has already returned.
     pub fn set_cluster(
         &mut self,
         id: ReplicaId,

@@ -1,9 +1,9 @@
-//! Why a call, a cast or an info did not get through, or got no answer.
+//! The error of calls, casts and infos.
 
 use crate::{Outcome, RequestError};
 use std::time::Duration;
 
-/// Why an actor did not take a message, or a call got no answer.
+/// The reason why a message did not reach an actor, or why a call got no answer.
 ///
 /// ```
 /// use vsr_actor::{CallError, Outcome};
@@ -20,33 +20,35 @@ use std::time::Duration;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CallError {
-    /// The mailbox has no room now. The message was not handled.
-    #[error("the mailbox is full: try again later, or wait for room with the sends that wait")]
+    /// The mailbox is full. The message was not handled.
+    #[error("the mailbox is full: retry later, or use `call`, `cast` or `info`, which wait for capacity")]
     Full,
-    /// The mailbox had no room for the message in time. The message was not handled.
-    #[error("no room in the mailbox within {waited:?}")]
+    /// The mailbox stayed full until the timeout. The message was not handled.
+    #[error("the mailbox stayed full for {waited:?}: retry later, or raise `mailboxes.calls`")]
     NoRoom {
-        /// How long it was waited for.
+        /// How long the sender waited.
         waited: Duration,
     },
-    /// The actor took the call, and did not answer in time. It may have handled it, or may do so yet.
+    /// The call was queued, but no answer arrived before the timeout. The actor may have handled it, or may
+    /// still handle it later.
     #[error("no answer within {waited:?}; whether the call was handled is unknown")]
     Timeout {
         /// How long the call waited.
         waited: Duration,
     },
-    /// The actor dropped the call's token: its code never answers such a call, or panicked on it.
-    #[error("the actor let go of the call without an answer")]
+    /// The actor dropped the call's [`ReplyToken`](crate::ReplyToken) without answering, possibly because it
+    /// panicked.
+    #[error("the actor dropped the call without an answer")]
     Unanswered,
-    /// The replica has ended. A call that was in its mailbox was not handled.
-    #[error("the replica has ended")]
+    /// The replica has stopped. The message was not handled, even if it was already in the mailbox.
+    #[error("the replica has stopped")]
     Stopped,
     /// The replica was started as a plain state machine, which has no callbacks.
     #[error(
         "this replica runs a plain state machine: start it with `ReplicaBuilder::server` or `Cluster::servers`"
     )]
     NotAServer,
-    /// The replicated request that should have answered the call failed.
+    /// The replicated request that was submitted to answer the call failed.
     #[error("the replicated request failed: {0}")]
     Request(RequestError),
 }
@@ -58,8 +60,8 @@ impl From<RequestError> for CallError {
 }
 
 impl CallError {
-    /// What is known of the message: whether a callback may have run for it, and of a replicated request whether it may have been
-    /// executed.
+    /// Returns whether a callback may have handled the message. For [`Request`](Self::Request), returns
+    /// whether the operation may have been executed.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
         match self {
@@ -69,7 +71,7 @@ impl CallError {
         }
     }
 
-    /// Whether sending it again may do better and cannot do it twice.
+    /// Returns `true` if sending the message again may succeed and cannot execute it twice.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match self {

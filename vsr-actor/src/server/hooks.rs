@@ -1,4 +1,5 @@
-//! The callbacks of a [`VsrServer`] behind one type, so that a replica of a plain state machine needs no wrapper and pays nothing.
+//! Erases the callbacks of a [`VsrServer`] behind one trait object, so that a plain state machine needs no
+//! wrapper and has no overhead.
 
 use super::{Context, Next, PeerState, Stop, VsrServer};
 use crate::{Replies, ReplyTo, RequestError, StateMachine, Transport};
@@ -7,7 +8,7 @@ use vsr_core::{Message, ReplicaId};
 
 type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// What [`VsrServer`] has beside [`StateMachine`], without its generic futures.
+/// The methods that [`VsrServer`] adds to [`StateMachine`], with boxed futures.
 pub(crate) trait Hooks<M: StateMachine>: Send + Sync {
     fn init<'a>(&self, server: &'a mut M, ctx: &'a mut Context<M>) -> Boxed<'a, Result<(), Stop>>;
     fn handle_continue(&self, server: &mut M, ctx: &mut Context<M>) -> Next;
@@ -26,7 +27,7 @@ pub(crate) trait Hooks<M: StateMachine>: Send + Sync {
 
 struct Served<S>(PhantomData<fn(S)>);
 
-/// The callbacks of `S`.
+/// Returns the callbacks of `S`.
 pub(crate) fn hooks_of<S: VsrServer>() -> &'static dyn Hooks<S> {
     const { &Served::<S>(PhantomData) }
 }

@@ -1,4 +1,4 @@
-//! Where callbacks run: their mailbox, their timers, the work they started, and what they asked for.
+//! Runs an actor's callbacks for the messages from its mailbox, its timers and its spawned work.
 
 use super::{Context, Hooks, Next, PeerState, Stop, Turn, context::Joining};
 use crate::{
@@ -14,7 +14,7 @@ use std::{
 use tokio::{sync::mpsc, task::JoinError, time::timeout};
 use vsr_core::{ReplicaId, Status, Time};
 
-/// What callbacks are called for.
+/// The sources of messages.
 #[derive(Clone, Copy)]
 enum Source {
     Peers,
@@ -23,33 +23,36 @@ enum Source {
     Mailbox,
 }
 
-/// In this order, and so many of each in one turn of the replica: none shuts the others out, and the protocol has its next turn soon.
+/// The order of the sources, and the most messages that each may deliver in one iteration of the replica's
+/// loop. The limits keep a source from starving the others or the protocol.
 const SOURCES: [(Source, usize); 4] =
     [(Source::Peers, 64), (Source::Spawned, 64), (Source::Timers, 64), (Source::Mailbox, 128)];
 
 pub(crate) struct Host<M: StateMachine> {
     hooks: &'static dyn Hooks<M>,
     mailbox: mpsc::Receiver<Turn>,
-    /// A message that was waited for, and came. All others stay in the mailbox until they are handled: its bound is one for a busy actor, too.
+    /// The message that woke the task. All others stay in the mailbox until they are handled, so that its
+    /// capacity also bounds a busy actor.
     received: Option<Turn>,
-    /// The same for spawned work.
+    /// The result of spawned work that woke the task.
     done: Option<Turn>,
-    /// Replicas that went up or down. One that did both since the actor was told last is not in it.
+    /// Unreported changes of the peers' states. Two opposite changes cancel out.
     peers: Vec<(ReplicaId, PeerState)>,
-    /// Where the next turn begins among the [`SOURCES`]: behind the one whose callback asked to go on.
+    /// The index in [`SOURCES`] where the next run starts. After a `Continue` it is the source that follows
+    /// the interrupted one.
     source: usize,
     context: Context<M>,
     /// A callback asked for `handle_continue`.
     continuing: bool,
     idle_at: Option<Time>,
-    /// A callback asked for the end.
+    /// A callback asked to stop.
     stop: Option<Stop>,
     failed: Option<ReplicaError>,
     slow: Duration,
     terminate_timeout: Duration,
 }
 
-/// What a host is made of.
+/// The inputs for creating a [`Host`].
 pub(crate) struct Parts<M: StateMachine> {
     pub(crate) hooks: &'static dyn Hooks<M>,
     pub(crate) mailbox: mpsc::Receiver<Turn>,
@@ -58,14 +61,14 @@ pub(crate) struct Parts<M: StateMachine> {
     pub(crate) terminate_timeout: Duration,
 }
 
-/// Runs `init` to its end, on a task of its own, so that its panic is an error and its time is bounded.
+/// Runs `init` on a separate task, so that a panic becomes an error and the timeout can be enforced.
 pub(crate) async fn run_init<M: StateMachine>(
     mut server: M,
     parts: Parts<M>,
     bound: Duration,
 ) -> Result<(M, Host<M>, Joining), ReplicaError> {
     let Parts { hooks, mailbox, mut context, slow, terminate_timeout } = parts;
-    // A set, since a task in it does not outlive this future.
+    // The set aborts the task if this future is dropped.
     let mut task = Tasks::new();
     task.spawn(async move {
         let result = hooks.init(&mut server, &mut context).await;
@@ -96,7 +99,7 @@ pub(crate) async fn run_init<M: StateMachine>(
     Ok((server, host, joining))
 }
 
-/// What spawned work brings, if it brings something.
+/// Returns the result of spawned work, or an error if it panicked.
 fn result_of(done: Result<Option<Turn>, JoinError>) -> Result<Option<Turn>, ReplicaError> {
     done.map_err(|error| ended_badly("spawn", error))
 }
@@ -122,7 +125,7 @@ impl<M: StateMachine> Host<M> {
         }
     }
 
-    /// Messages in the mailbox.
+    /// Returns the number of messages that are waiting.
     pub(crate) fn waiting(&self) -> usize {
         self.mailbox.len() + usize::from(self.received.is_some())
     }
@@ -151,13 +154,13 @@ impl<M: StateMachine> Host<M> {
         }
     }
 
-    /// Whether there is something that only waits for its turn.
+    /// Returns whether a callback or an error is already pending.
     fn has_work(&self) -> bool {
         let Self { continuing, received, done, peers, failed, .. } = self;
         *continuing || received.is_some() || done.is_some() || !peers.is_empty() || failed.is_some()
     }
 
-    /// When there is something to do that no message brings.
+    /// Returns when the host must run next, even if no message arrives.
     pub(crate) fn deadline(&self) -> Option<Time> {
         if self.stop.is_some() {
             // Nothing is handled any more.
@@ -172,7 +175,7 @@ impl<M: StateMachine> Host<M> {
     /// Runs the callbacks that are due.
     ///
     /// # Errors
-    /// A callback panicked, or said that it failed: the replica ends.
+    /// A callback panicked or returned a failure. The replica must stop.
     pub(crate) fn run(
         &mut self,
         server: &mut M,
@@ -204,7 +207,7 @@ impl<M: StateMachine> Host<M> {
         Ok(())
     }
 
-    /// Handles what has come, until a callback asks to go on: that comes before anything else.
+    /// Handles pending messages until a callback returns `Continue`, which takes priority over them.
     fn run_sources(
         &mut self,
         server: &mut M,
@@ -230,7 +233,7 @@ impl<M: StateMachine> Host<M> {
         Ok(())
     }
 
-    /// The next one of a source.
+    /// Takes the next message from a source.
     fn take(&mut self, source: Source, now: Time) -> Result<Option<Turn>, ReplicaError> {
         Ok(match source {
             Source::Peers if self.peers.is_empty() => None,
@@ -247,7 +250,7 @@ impl<M: StateMachine> Host<M> {
                     None => None,
                 },
             },
-            // One that repeats clones its info: that is the user's code.
+            // An interval clones its info, which runs user code.
             Source::Timers => panics::called("send_interval", || self.context.timers.take_due(now))?,
             Source::Mailbox => self.received.take().or_else(|| self.mailbox.try_recv().ok()),
         })
@@ -279,13 +282,13 @@ impl<M: StateMachine> Host<M> {
         Ok(())
     }
 
-    /// Whether a callback asked for the end.
+    /// Returns whether a callback asked to stop.
     pub(crate) fn wants_to_stop(&self) -> bool {
         self.stop.is_some()
     }
 
-    /// The end: messages that wait are dropped, so that their callers hear of it; work under way is aborted and waited for; then
-    /// `terminate` has the last word.
+    /// Stops the actor. Drops the queued messages, which fails their calls, aborts and awaits spawned work,
+    /// and then runs `terminate`.
     pub(crate) async fn terminate(
         &mut self,
         server: &mut M,
@@ -297,7 +300,7 @@ impl<M: StateMachine> Host<M> {
             (None, Some(stop)) => stop,
             (None, None) => Stop::Shutdown,
         };
-        // These hold values of the user, whose `Drop` may panic: that must not hide why the replica ends, either.
+        // These hold user values, whose `Drop` may panic. That must not hide why the replica stops.
         let let_go = || {
             self.mailbox.close();
             (self.received, self.done) = (None, None);
@@ -306,7 +309,7 @@ impl<M: StateMachine> Host<M> {
         drop(panics::caught(let_go));
         let last = async {
             self.context.spawned.shutdown().await;
-            // A panic of it must not hide why the replica ends.
+            // A panic in `terminate` must not hide why the replica stops.
             drop(panics::caught_future(self.hooks.terminate(server, &why)).await);
         };
         if timeout(self.terminate_timeout, last).await.is_err() {

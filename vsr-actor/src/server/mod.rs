@@ -1,7 +1,8 @@
-//! The GenServer-style face: an actor with calls, casts, infos and timers around a replicated state.
+//! Actors in the style of `gen_server`: calls, casts, infos and timers around a replicated state.
 //!
-//! A replica's task runs these callbacks between two turns of the protocol, one at a time. They see the state as of the last operation
-//! that was applied here. Nothing of them is replicated: what all replicas must know goes through [`Context::request`].
+//! A replica's task runs the callbacks one at a time, between two steps of the protocol. They see the state
+//! as of the last operation that this replica applied. Callbacks are not replicated: a change that all
+//! replicas must see goes through [`Context::request`].
 
 mod context;
 mod error;
@@ -29,20 +30,30 @@ use crate::{Replies, ReplyTo, RequestError, StateMachine, Transport};
 use std::{future::Future, time::Duration};
 use vsr_core::{Message, ReplicaId};
 
-/// An actor around a replicated state, in the manner of Erlang's `gen_server`. Every method has a default; typed messages come by
-/// [`HandleCall`], [`HandleCast`] and [`HandleInfo`].
+/// An actor around a replicated state, modelled on Erlang's `gen_server`.
 ///
-/// Started by [`ReplicaBuilder::server`](crate::ReplicaBuilder::server) or [`Cluster::servers`](crate::Cluster::servers); reached through
-/// [`ServerRef`]. The callbacks run on the replica's task, between turns of the protocol, so they **must not block**: while one runs
-/// there is no heartbeat and no commit. One that takes longer than [`Config::slow_callback`](crate::Config::slow_callback) is reported
-/// with its name and duration. Asynchronous work goes through [`Context::spawn`] and comes back as an info.
+/// Every method has a default. An actor receives three kinds of typed messages: *calls*, which are answered
+/// ([`HandleCall`]), *casts*, which are not ([`HandleCast`]), and *infos*, which come from timers and
+/// background work ([`HandleInfo`]).
+///
+/// Start an actor with [`ReplicaBuilder::server`](crate::ReplicaBuilder::server) or
+/// [`Cluster::servers`](crate::Cluster::servers), and send it messages through a [`ServerRef`].
+///
+/// Callbacks run on the replica's task, so they **must not block**: while one runs, the replica sends no
+/// heartbeats and commits nothing. A callback that takes longer than
+/// [`Config::slow_callback`](crate::Config::slow_callback) is logged with its name and duration. Run
+/// asynchronous work with [`Context::spawn`], which delivers the result as an info.
 ///
 /// # What is replicated, and what is not
-/// Only [`handle_commit`](StateMachine::handle_commit) may change what replicas must agree on. A callback that changes it too makes its
-/// replica differ from the others, which they notice and it stops. What lives beside the replicated state (tokens of callers, sockets,
-/// caches) is each replica's own. It survives a snapshot that arrives from another replica if [`restore`](crate::Snapshot::restore)
-/// leaves it alone: keep the replicated part in a field of its own and implement [`Snapshot`](crate::Snapshot) with
-/// [`delegate_snapshot!`](crate::delegate_snapshot), as below. It does not survive a crash: a new start begins with what the factory makes, and [`init`](Self::init).
+/// Only [`handle_commit`](StateMachine::handle_commit) and [`handle_tick`](StateMachine::handle_tick) may
+/// change the replicated state. If a callback changes it, the replica diverges from the others, and stops
+/// once that is detected.
+///
+/// Everything else, such as reply tokens, sockets and caches, is local to one replica. Local state survives a
+/// snapshot from another replica if [`restore`](crate::Snapshot::restore) does not touch it. So keep the
+/// replicated state in a separate field, and implement [`Snapshot`](crate::Snapshot) with
+/// [`delegate_snapshot!`](crate::delegate_snapshot), as below. Local state does not survive a crash: a
+/// restart creates a new actor and runs [`init`](Self::init) again.
 ///
 /// ```
 /// use vsr_actor::prelude::*;
@@ -53,7 +64,7 @@ use vsr_core::{Message, ReplicaId};
 /// #[derive(Default)]
 /// struct Account {
 ///     balance: Balance,
-///     /// Callers that wait for money: beside the replicated state.
+///     /// Callers that are waiting for money. This field is not replicated.
 ///     waiting: Vec<ReplyToken<i64>>,
 /// }
 ///
@@ -79,7 +90,7 @@ use vsr_core::{Message, ReplicaId};
 /// impl HandleCall<Deposit> for Account {
 ///     type Answer = i64;
 ///     fn handle_call(&mut self, Deposit(cents): Deposit, from: ReplyToken<i64>, ctx: &mut Context<Self>) -> Next {
-///         ctx.request(cents, from, |balance| balance) // replicated; the caller is answered when it is committed
+///         ctx.request(cents, from, |balance| balance) // answers the caller after the commit
 ///     }
 /// }
 ///
@@ -102,54 +113,70 @@ use vsr_core::{Message, ReplicaId};
 /// # }
 /// ```
 pub trait VsrServer: StateMachine {
-    /// Before anything else, and before the replica joins its group: opens what the actor needs. It may hand over a log with
-    /// [`Context::set_log`] and the group with [`Context::set_cluster`].
+    /// Initializes the actor. This is the first callback, and it runs before the replica joins its group. It
+    /// may set the storage with [`Context::set_log`] and the members with [`Context::set_cluster`].
     ///
-    /// An error, a panic, or taking longer than [`Config::init_timeout`](crate::Config::init_timeout) is the error of the start
-    /// ([`ReplicaError::Init`](crate::ReplicaError::Init), [`InitTimedOut`](crate::ReplicaError::InitTimedOut)); the actor is dropped.
+    /// If it returns an error, panics or exceeds [`Config::init_timeout`](crate::Config::init_timeout), the
+    /// actor is dropped. The start then fails with [`Init`](crate::ReplicaError::Init),
+    /// [`Callback`](crate::ReplicaError::Callback) or [`InitTimedOut`](crate::ReplicaError::InitTimedOut)
+    /// respectively.
     fn init(&mut self, ctx: &mut Context<Self>) -> impl Future<Output = Result<(), Stop>> + Send {
         let _ = ctx;
         async { Ok(()) }
     }
 
-    /// What a callback left for later: called after one that returned [`Next::Continue`], before any other.
+    /// Called after a callback has returned [`Next::Continue`], before any other callback.
     fn handle_continue(&mut self, ctx: &mut Context<Self>) -> Next {
         let _ = ctx;
         Next::Wait
     }
 
-    /// No call, cast or info came in the time that [`Next::Idle`] gave.
+    /// Called when no call, cast or info has arrived within the duration of a [`Next::Idle`].
     fn handle_idle(&mut self, ctx: &mut Context<Self>) -> Next {
         let _ = ctx;
         Next::Wait
     }
 
-    /// Another replica was not heard any more, or is heard again: called on every change that lasts until the actor has time for it, from the start of the view that this replica
-    /// joins on. It is what heartbeats show, no more than a time-out old (in an [idle](crate::Config::idle_heartbeat_interval) group as much
-    /// older as it is quieter): the primary knows whom it hears, and tells the others. A transport that knows better may send an info.
+    /// Called when another replica becomes unreachable, or reachable again.
+    ///
+    /// Changes are reported once this replica has joined a view. A change is skipped if it is reversed before
+    /// the actor can handle it.
+    ///
+    /// Reachability comes from heartbeats: the primary tracks which replicas answer, and reports that to the
+    /// others. It can be out of date by one heartbeat timeout, which is longer in an
+    /// [idle](crate::Config::idle_heartbeat_interval) group. A transport that detects failures sooner can
+    /// send the actor an info.
     fn monitor_node(&mut self, peer: ReplicaId, state: PeerState, ctx: &mut Context<Self>) -> Next {
         let _ = (peer, state, ctx);
         Next::Wait
     }
 
-    /// The replica is about to end: politely, by a [`Next::Stop`], or by a failure. Not called when the task is aborted: by
-    /// [`Cluster::crash`](crate::Cluster::crash), by dropping the last [`Handle`](crate::Handle), or with its runtime. After a panic the
-    /// state may be half-changed. Bounded by [`Config::terminate_timeout`](crate::Config::terminate_timeout).
+    /// Called when the replica stops because of a shutdown, a [`Next::Stop`] or a failure.
+    ///
+    /// It is not called when the task is aborted: by [`Cluster::crash`](crate::Cluster::crash), because the
+    /// last [`Handle`](crate::Handle) was dropped, or because the runtime shut down. After a panic, the state
+    /// may be inconsistent. The future is dropped after
+    /// [`Config::terminate_timeout`](crate::Config::terminate_timeout).
     fn terminate(&mut self, why: &Stop) -> impl Future<Output = ()> + Send {
         let _ = why;
         async {}
     }
 
-    /// Sends a message to another replica. Overriding this is all that a transport of one's own takes; what arrives there is handed to
-    /// [`Handle::deliver`](crate::Handle::deliver). `default` is the transport that the replica was started with. The duties are those
-    /// of [`Transport::send_vsr`].
+    /// Sends a protocol message to another replica.
+    ///
+    /// Override this to use a custom transport, and pass incoming messages to
+    /// [`Handle::deliver`](crate::Handle::deliver). `default` is the transport that the replica was started
+    /// with. The requirements of [`Transport::send_vsr`] apply.
     fn send_vsr(&mut self, to: ReplicaId, message: Message, default: &mut dyn Transport) {
         default.send_vsr(to, message);
     }
 
-    /// Answers a request that was submitted through this replica. Override it to answer clients of one's own: what
-    /// [`Handle::try_submit_to`](crate::Handle::try_submit_to) was given comes back here. `default` is what the replica was started with. The duties
-    /// are those of [`Replies::send_reply`]; a [`ReplyTo::Waiter`] must be passed on to `default` or [sent to](ReplyTo::send).
+    /// Delivers the reply to a request that was submitted through this replica.
+    ///
+    /// Override this to answer clients that connect through your own protocol. For their requests, `to` holds
+    /// the tag that was passed to [`Handle::try_submit_to`](crate::Handle::try_submit_to). A
+    /// [`ReplyTo::Waiter`] must be forwarded to `default` or answered with [`ReplyTo::send`]. `default` is
+    /// the [`Replies`] that the replica was started with. The requirements of [`Replies::send_reply`] apply.
     ///
     /// ```
     /// use vsr_actor::{Message, ReplicaId, Replies, ReplyTo, RequestError, Transport, prelude::*};
@@ -183,29 +210,34 @@ pub trait VsrServer: StateMachine {
     }
 }
 
-/// Answers calls of type `C`.
+/// Handles calls of type `C`. A call is a message whose sender waits for an answer.
 pub trait HandleCall<C: Send + 'static>: VsrServer {
-    /// What callers get.
+    /// The answer that callers receive.
     type Answer: Send + 'static;
 
-    /// Handles one call. `from` answers it: now, by [`ReplyToken::reply`]; when an operation is committed, by [`Context::request`]; later,
-    /// from another callback or task, if it is kept; never, if it is dropped: then the caller gets [`CallError::Unanswered`].
+    /// Handles one call. `from` is the token that answers it. You can:
+    ///
+    /// - answer immediately, with [`ReplyToken::reply`];
+    /// - answer when an operation is committed, with [`Context::request`];
+    /// - keep the token, and answer later from another callback or task;
+    /// - drop the token, which returns [`CallError::Unanswered`] to the caller.
     fn handle_call(&mut self, call: C, from: ReplyToken<Self::Answer>, ctx: &mut Context<Self>) -> Next;
 }
 
-/// Takes casts of type `C`: messages nobody waits for.
+/// Handles casts of type `C`. A cast is a message that gets no answer.
 pub trait HandleCast<C: Send + 'static>: VsrServer {
     /// Handles one cast.
     fn handle_cast(&mut self, cast: C, ctx: &mut Context<Self>) -> Next;
 }
 
-/// Takes infos of type `I`: results of [spawned work](Context::spawn), timers, and whatever other tasks have to say.
+/// Handles infos of type `I`. An info is the result of [spawned work](Context::spawn), a timer's message, or
+/// a notification from another task.
 pub trait HandleInfo<I: Send + 'static>: VsrServer {
     /// Handles one info.
     fn handle_info(&mut self, info: I, ctx: &mut Context<Self>) -> Next;
 }
 
-/// Whether another replica is heard.
+/// Whether another replica is reachable.
 ///
 /// ```
 /// use vsr_actor::{PeerState, ReplicaId, prelude::*};
@@ -229,13 +261,13 @@ pub trait HandleInfo<I: Send + 'static>: VsrServer {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum PeerState {
-    /// It is heard, by this replica or by the primary that this one hears.
+    /// This replica, or the primary that it follows, receives messages from the peer.
     Up,
-    /// It was not heard for a time-out.
+    /// No message from the peer has arrived within the heartbeat timeout.
     Down,
 }
 
-/// What an actor does after a callback.
+/// What an actor does after a callback returns.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -247,7 +279,7 @@ pub enum PeerState {
 /// #     type Reply = i64;
 /// #     fn handle_commit(&mut self, _commit: &Commit, add: i64) -> i64 { self.total += add; self.total }
 /// # }
-/// /// Counts again in a moment; stops when nothing is left to do.
+/// /// Adds one in `handle_continue`, and stops after a minute without messages.
 /// struct Again;
 /// impl HandleCast<Again> for Counter {
 ///     fn handle_cast(&mut self, _: Again, _: &mut Context<Self>) -> Next { Next::Continue }
@@ -273,16 +305,19 @@ pub enum PeerState {
 /// # }
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[must_use = "a callback returns it"]
+#[must_use = "return this value from the callback"]
 #[non_exhaustive]
 pub enum Next {
-    /// Waits for what comes.
+    /// Waits for the next message.
     Wait,
-    /// Calls [`handle_continue`](VsrServer::handle_continue) at once.
+    /// Calls [`handle_continue`](VsrServer::handle_continue) before any other callback.
     Continue,
-    /// Waits for what comes; [`handle_idle`](VsrServer::handle_idle) is called if no call, cast or info comes for so long.
+    /// Waits for the next message, and calls [`handle_idle`](VsrServer::handle_idle) if no call, cast or info
+    /// arrives within this duration.
     Idle(Duration),
-    /// Ends the replica. With [`Stop::Normal`] a primary hands over first, as in [`Handle::shutdown`](crate::Handle::shutdown); with an
-    /// error it ends at once, and its owner gets [`ReplicaError::Stopped`](crate::ReplicaError::Stopped).
+    /// Stops the replica. With [`Stop::Normal`], a primary first hands over to another replica, as in
+    /// [`Handle::shutdown`](crate::Handle::shutdown). With [`Stop::Failed`], the replica stops immediately,
+    /// and [`Handle::join`](crate::Handle::join) returns
+    /// [`ReplicaError::Stopped`](crate::ReplicaError::Stopped).
     Stop(Stop),
 }

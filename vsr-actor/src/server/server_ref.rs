@@ -1,4 +1,4 @@
-//! Sending to an actor.
+//! Sends calls, casts and infos to an actor.
 
 use super::{CallError, HandleCall, HandleCast, HandleInfo, Turn};
 use crate::{StateMachine, util::timers::Timers};
@@ -8,10 +8,12 @@ use tokio::sync::{
     oneshot,
 };
 
-/// The mailbox of one replica's [`VsrServer`](super::VsrServer). Clone it freely; it does not keep the replica alive.
+/// Sends messages to the [`VsrServer`](super::VsrServer) of one replica. It is cheap to clone, and does not
+/// keep the replica alive.
 ///
-/// The mailbox holds [`Mailboxes::calls`](crate::Mailboxes::calls) messages. Of each send there are three forms: one that waits for room,
-/// one that tries, and one with a time of its own. Messages of one sender are handled in the order in which they were sent.
+/// The actor's mailbox holds up to [`Mailboxes::calls`](crate::Mailboxes::calls) messages. Each kind of
+/// message has three methods: the plain one waits while the mailbox is full, `try_*` fails instead, and
+/// `*_timeout` takes a timeout. The messages of one sender are handled in the order in which they were sent.
 ///
 /// ```
 /// use std::time::Duration;
@@ -41,12 +43,12 @@ use tokio::sync::{
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let cluster = Cluster::servers(3, Counter::default).await?;
 /// let counter: ServerRef<Counter> = cluster.handle(cluster.primary().await?)?.server();
-/// counter.cast(Add(1)).await?; // nobody waits for what becomes of it
+/// counter.cast(Add(1)).await?; // does not wait until it is handled
 /// assert_eq!(counter.call(Add(2)).await?, 3);
 ///
 /// let soon = Duration::from_millis(10);
-/// counter.try_cast(Add(3))?; // if there is room now
-/// counter.cast_timeout(Add(4), soon).await?; // if there is room soon
+/// counter.try_cast(Add(3))?; // fails if the mailbox is full
+/// counter.cast_timeout(Add(4), soon).await?; // fails if the mailbox stays full
 /// assert_eq!(counter.try_call(Add(5)).await?, 15);
 /// let late = counter.call_timeout(Add(6), Duration::ZERO).await;
 /// assert!(matches!(late, Err(CallError::Timeout { .. })), "its outcome is unknown: {late:?}");
@@ -58,7 +60,7 @@ use tokio::sync::{
 /// # }
 /// ```
 pub struct ServerRef<S: StateMachine> {
-    /// None: a plain state machine.
+    /// `None` for a plain state machine.
     queue: Option<mpsc::Sender<Turn>>,
     deadline: Duration,
     timers: Timers,
@@ -70,12 +72,15 @@ impl<S: StateMachine> ServerRef<S> {
         Self { queue, deadline, timers, actor: PhantomData }
     }
 
-    /// Calls the actor and waits for the answer, for at most [`ClientConfig::deadline`](crate::ClientConfig::deadline).
+    /// Sends a call and waits for the answer, for at most
+    /// [`ClientConfig::deadline`](crate::ClientConfig::deadline).
     ///
-    /// Cancel-safe in this sense: dropped before the mailbox had room, nothing was sent; after that the call is handled all the same.
+    /// # Cancel safety
+    /// If the future is dropped while the mailbox is full, the call is not sent. Once the call is queued, it
+    /// is handled anyway.
     ///
     /// # Errors
-    /// See [`CallError`]; [`outcome`](CallError::outcome) says what is known of the call.
+    /// See [`CallError`]. [`outcome`](CallError::outcome) returns whether the call may have been handled.
     pub async fn call<C: Send + 'static>(&self, call: C) -> Result<S::Answer, CallError>
     where
         S: HandleCall<C>,
@@ -83,10 +88,10 @@ impl<S: StateMachine> ServerRef<S> {
         self.call_timeout(call, self.deadline).await
     }
 
-    /// [`call`](Self::call), if the mailbox has room now.
+    /// Like [`call`](Self::call), but fails immediately if the mailbox is full.
     ///
     /// # Errors
-    /// As [`call`](Self::call), and [`Full`](CallError::Full).
+    /// The same as for [`call`](Self::call), and [`Full`](CallError::Full).
     pub async fn try_call<C: Send + 'static>(&self, call: C) -> Result<S::Answer, CallError>
     where
         S: HandleCall<C>,
@@ -99,10 +104,11 @@ impl<S: StateMachine> ServerRef<S> {
         }
     }
 
-    /// [`call`](Self::call) with a time of its own, for room and answer together.
+    /// Like [`call`](Self::call), with the given timeout. It covers both the wait for the mailbox and the
+    /// wait for the answer.
     ///
     /// # Errors
-    /// As [`call`](Self::call).
+    /// The same as for [`call`](Self::call).
     pub async fn call_timeout<C: Send + 'static>(
         &self,
         call: C,
@@ -125,7 +131,9 @@ impl<S: StateMachine> ServerRef<S> {
         }
     }
 
-    /// Sends a cast; waits for room for as long as the replica lives. Cancel-safe: dropped before it is ready, nothing was sent.
+    /// Sends a cast, and waits without a timeout while the mailbox is full.
+    ///
+    /// This method is cancel safe: if the future is dropped before it completes, the cast is not sent.
     ///
     /// # Errors
     /// [`Stopped`](CallError::Stopped), [`NotAServer`](CallError::NotAServer).
@@ -136,10 +144,10 @@ impl<S: StateMachine> ServerRef<S> {
         self.push(cast_turn::<C, S>(cast)).await
     }
 
-    /// Sends a cast, if the mailbox has room now.
+    /// Like [`cast`](Self::cast), but fails immediately if the mailbox is full.
     ///
     /// # Errors
-    /// As [`cast`](Self::cast), and [`Full`](CallError::Full).
+    /// The same as for [`cast`](Self::cast), and [`Full`](CallError::Full).
     pub fn try_cast<C: Send + 'static>(&self, cast: C) -> Result<(), CallError>
     where
         S: HandleCast<C>,
@@ -147,10 +155,10 @@ impl<S: StateMachine> ServerRef<S> {
         self.try_push(cast_turn::<C, S>(cast))
     }
 
-    /// Sends a cast, if the mailbox has room in this time.
+    /// Like [`cast`](Self::cast), but waits for at most `time` while the mailbox is full.
     ///
     /// # Errors
-    /// As [`cast`](Self::cast), and [`NoRoom`](CallError::NoRoom).
+    /// The same as for [`cast`](Self::cast), and [`NoRoom`](CallError::NoRoom).
     pub async fn cast_timeout<C: Send + 'static>(&self, cast: C, time: Duration) -> Result<(), CallError>
     where
         S: HandleCast<C>,
@@ -158,7 +166,9 @@ impl<S: StateMachine> ServerRef<S> {
         self.push_within(cast_turn::<C, S>(cast), time).await
     }
 
-    /// Sends an info; waits for room for as long as the replica lives. Cancel-safe: dropped before it is ready, nothing was sent.
+    /// Sends an info, and waits without a timeout while the mailbox is full.
+    ///
+    /// This method is cancel safe: if the future is dropped before it completes, the info is not sent.
     ///
     /// # Errors
     /// [`Stopped`](CallError::Stopped), [`NotAServer`](CallError::NotAServer).
@@ -169,10 +179,10 @@ impl<S: StateMachine> ServerRef<S> {
         self.push(info_turn::<I, S>(info)).await
     }
 
-    /// Sends an info, if the mailbox has room now.
+    /// Like [`info`](Self::info), but fails immediately if the mailbox is full.
     ///
     /// # Errors
-    /// As [`info`](Self::info), and [`Full`](CallError::Full).
+    /// The same as for [`info`](Self::info), and [`Full`](CallError::Full).
     pub fn try_info<I: Send + 'static>(&self, info: I) -> Result<(), CallError>
     where
         S: HandleInfo<I>,
@@ -180,10 +190,10 @@ impl<S: StateMachine> ServerRef<S> {
         self.try_push(info_turn::<I, S>(info))
     }
 
-    /// Sends an info, if the mailbox has room in this time.
+    /// Like [`info`](Self::info), but waits for at most `time` while the mailbox is full.
     ///
     /// # Errors
-    /// As [`info`](Self::info), and [`NoRoom`](CallError::NoRoom).
+    /// The same as for [`info`](Self::info), and [`NoRoom`](CallError::NoRoom).
     pub async fn info_timeout<I: Send + 'static>(&self, info: I, time: Duration) -> Result<(), CallError>
     where
         S: HandleInfo<I>,
@@ -213,7 +223,8 @@ impl<S: StateMachine> ServerRef<S> {
 
 type Answer<A> = oneshot::Receiver<Result<A, CallError>>;
 
-/// The token is made when the call is handled: a caller whose call was never looked at is told so.
+/// The token is created only when the call is handled, so that a call that is dropped from the mailbox
+/// returns `Stopped` rather than `Unanswered`.
 fn call_turn<C: Send + 'static, S: HandleCall<C>>(call: C) -> (Turn, Answer<S::Answer>) {
     let (caller, answer) = oneshot::channel();
     let turn = Turn::new::<C, S>("handle_call", move |server, ctx| {

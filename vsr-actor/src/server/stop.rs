@@ -7,21 +7,22 @@ use std::fmt;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Stop {
-    /// Its work is done. From `init`: there is nothing to do here, and the start is refused without a fault.
+    /// The actor has finished its work. Returned from `init`, it means that the actor has nothing to do: the
+    /// replica does not start, and a supervisor does not count that as a failure.
     Normal,
-    /// Its owner shut it down.
+    /// The replica was shut down.
     Shutdown,
-    /// Something failed.
+    /// The actor or its replica failed, for the given reason.
     Failed(String),
 }
 
 impl Stop {
-    /// A failure, in words.
+    /// Creates a [`Failed`](Self::Failed) with the given reason.
     pub fn because(reason: impl fmt::Display) -> Self {
         Self::Failed(reason.to_string())
     }
 
-    /// Whether nothing failed.
+    /// Returns `true` unless this is a failure.
     #[must_use]
     pub fn is_normal(&self) -> bool {
         !matches!(self, Self::Failed(_))

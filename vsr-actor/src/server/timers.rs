@@ -1,4 +1,4 @@
-//! Timers of an actor: they live in it, so they end with it.
+//! The timers of an actor. The actor's context owns them, so they are cancelled when it stops.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -6,8 +6,9 @@ use std::{
 };
 use vsr_core::Time;
 
-/// A timer that was started by [`Context::send_after`](super::Context::send_after) or
-/// [`send_interval`](super::Context::send_interval); [`Context::cancel`](super::Context::cancel) stops it. Dropping it changes nothing.
+/// Identifies a timer that was started by [`Context::send_after`](super::Context::send_after) or
+/// [`send_interval`](super::Context::send_interval). Pass it to [`Context::cancel`](super::Context::cancel)
+/// to cancel the timer. Dropping it does not cancel the timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Timer(u64);
 
@@ -39,7 +40,7 @@ impl<T> Timers<T> {
         self.at.insert(id, at);
     }
 
-    /// Whether there was something to stop.
+    /// Returns `true` if the timer was still pending.
     pub(super) fn cancel(&mut self, Timer(id): Timer) -> bool {
         let at = self.at.remove(&id);
         at.is_some_and(|at| self.due.remove(&(at, id)).is_some())
@@ -53,8 +54,8 @@ impl<T> Timers<T> {
         self.due.len()
     }
 
-    /// The next timer that is due. One that repeats is armed again: from when it was due, or from now if a whole period was missed, so
-    /// that an actor that was late gets no burst of ticks.
+    /// Takes the next timer that is due. An interval is rearmed from its due time, or from now if a whole
+    /// period was missed, so that a late actor gets no burst of infos.
     pub(super) fn take_due(&mut self, now: Time) -> Option<T> {
         let entry = self.due.first_entry().filter(|entry| entry.key().0 <= now)?;
         let ((at, id), tick) = entry.remove_entry();

@@ -1,17 +1,19 @@
-//! The right, and the duty, to answer one call.
+//! The token that answers a call.
 
 use super::CallError;
 use std::{any::type_name, fmt};
 use tokio::sync::oneshot;
 
-/// Answers one call: at once, or later from wherever it was kept. Dropped, the caller gets [`CallError::Unanswered`].
+/// Answers one call, either immediately or later. If the token is dropped, the caller receives
+/// [`CallError::Unanswered`].
 ///
-/// It belongs beside the replicated state, never into it: it means something to this replica only. See [`VsrServer`](super::VsrServer).
+/// A token is only valid on this replica, so keep it outside the replicated state. See
+/// [`VsrServer`](super::VsrServer).
 ///
 /// ```
 /// use vsr_actor::{RequestError, prelude::*};
 ///
-/// /// Callers that are answered together, whatever comes of it.
+/// /// Callers that all receive the same result.
 /// #[derive(Default)]
 /// struct Waiting(Vec<ReplyToken<i64>>);
 ///
@@ -27,7 +29,7 @@ use tokio::sync::oneshot;
 ///     }
 /// }
 /// ```
-#[must_use = "the caller waits for an answer"]
+#[must_use = "the caller is waiting for an answer; dropping the token fails the call"]
 pub struct ReplyToken<A> {
     caller: Option<oneshot::Sender<Result<A, CallError>>>,
 }
@@ -37,17 +39,17 @@ impl<A> ReplyToken<A> {
         Self { caller: Some(caller) }
     }
 
-    /// Answers. A caller that is gone is no error.
+    /// Sends the answer. Does nothing if the caller is no longer waiting.
     pub fn reply(self, answer: A) {
         self.finish(Ok(answer));
     }
 
-    /// Tells the caller that the replicated request that should have answered it failed.
+    /// Fails the call with [`CallError::Request`].
     pub fn fail(self, error: crate::RequestError) {
         self.finish(Err(error.into()));
     }
 
-    /// Whether nobody waits for the answer any more.
+    /// Returns `true` if the caller is no longer waiting for the answer.
     #[must_use]
     pub fn is_abandoned(&self) -> bool {
         self.caller.as_ref().is_none_or(oneshot::Sender::is_closed)

@@ -1,4 +1,4 @@
-//! What a user implements.
+//! The `StateMachine` and `Payload` traits.
 
 use crate::{
     Snapshot,
@@ -10,33 +10,38 @@ use serde::{Serialize, de::DeserializeOwned};
 use std::ops::Range;
 use vsr_core::{Entry, OpNumber, Origin, RequestNumber, SessionId, ViewNumber};
 
-/// All that a commit may depend on beside the state and the operation: equal on every replica.
+/// The context of a committed operation, which is the same on every replica.
+///
+/// Apart from the state and the operation, this is the only input that [`StateMachine::handle_commit`] may
+/// use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Commit {
-    /// Place of the operation in the log.
+    /// The position of the operation in the log.
     pub op: OpNumber,
-    /// The view in which it was proposed.
+    /// The view in which the operation was proposed.
     pub view: ViewNumber,
-    /// Replicated time, in nanoseconds since 1970. It grows with every operation, and moves on like a steady clock while the group runs:
-    /// add a duration to it to know when something ends. It is the time of day where the clocks of primaries are right, and goes on a
-    /// hundredth faster or slower where one was wrong, until it is right again: see
+    /// The replicated time, in nanoseconds since the Unix epoch.
+    ///
+    /// It increases with every operation, and advances like a monotonic clock while the group runs, so you
+    /// can add a duration to it to compute an expiry time. It equals wall-clock time while the primaries'
+    /// clocks are correct. After a clock error it runs 1% faster or slower until it matches again. See
     /// [`Handle::replicated_time`](crate::Handle::replicated_time).
     pub timestamp: u64,
-    /// Whose request it is; `None` for a tick.
+    /// The session and the number of the request, or `None` for a tick.
     pub request: Option<(SessionId, RequestNumber)>,
-    /// A number to draw other numbers from, equal on every replica.
+    /// A seed for random numbers, which is the same on every replica.
     pub seed: u64,
-    /// The [version](StateMachine::VERSION) of the state machine that is in force.
+    /// The active [version](StateMachine::VERSION) of the state machine.
     pub version: u32,
 }
 
 impl Commit {
-    /// What goes with the operation at `index` of a committed entry: for the runtime, and for whoever drives a state machine
-    /// without it.
+    /// Returns the context of the operation at `index` in a committed entry. You need this only to drive a
+    /// state machine without this crate's runtime.
     ///
     /// # Panics
-    /// When the entry has no such operation.
+    /// If `index` is out of bounds.
     #[must_use]
     #[inline]
     pub fn of(entry: &Entry, index: usize) -> Self {
@@ -49,28 +54,30 @@ impl Commit {
         Self { op, view: entry.view(), timestamp, request, seed: mix(timestamp ^ mix(op.0)), version: 0 }
     }
 
-    /// The same while `version` is in force.
+    /// Returns this context with `version` as the active version.
     #[must_use]
     pub fn in_version(self, version: u32) -> Self {
         Self { version, ..self }
     }
 }
 
-/// A deterministic state machine: the same operations in the same order give the same replies and the same state.
+/// A deterministic state machine: the same operations in the same order must produce the same replies and the
+/// same state.
 ///
-/// Only [`handle_commit`](Self::handle_commit) must be written. No clock, no randomness, no input but the arguments; a `HashMap` is
-/// fine as long as its order does not reach a reply. Business errors belong into the reply type. A panic stops the replica.
+/// Only [`handle_commit`](Self::handle_commit) is required. It must not use a clock, a random source, or any
+/// input other than its arguments and the state. A `HashMap` is fine as long as its iteration order does not
+/// affect a reply. Return application errors in the reply type, because a panic stops the replica.
 ///
 /// ```
 /// use std::time::Duration;
 /// use vsr_actor::prelude::*;
 ///
-/// /// A lease that ends by itself.
+/// /// A lease that expires automatically.
 /// #[derive(Default, Serialize, Deserialize)]
 /// struct Lease { until: Option<u64> }
 ///
 /// impl StateMachine for Lease {
-///     type Operation = u64; // for how many nanoseconds
+///     type Operation = u64; // the duration in nanoseconds
 ///     type Reply = bool;
 ///     fn handle_commit(&mut self, commit: &Commit, nanoseconds: u64) -> bool {
 ///         let free = self.until.is_none();
@@ -93,41 +100,51 @@ impl Commit {
 /// # }
 /// ```
 pub trait StateMachine: Snapshot + Sized {
-    /// What clients ask for.
+    /// The operation that clients submit.
     type Operation: Payload;
-    /// What they get.
+    /// The reply that clients receive.
     type Reply: Payload;
 
-    /// Which version of its behaviour this program knows. Replicas of several programs must execute one log alike, so whatever an operation does otherwise
-    /// than before, it does from a new version on: [`Commit::version`] says which one is in force. The group changes over by itself, at one operation, as
-    /// soon as the programs of all voters know the next one; [`Config::hold_version`](crate::Config::hold_version) keeps it from that. A new group begins
-    /// with the version of its founders, so what nobody runs any more can be removed.
+    /// The newest version of the state machine's behaviour that this binary supports.
     ///
-    /// A replica whose program does not know the version in force does not start.
+    /// During a rolling upgrade, replicas with different binaries must execute the same log identically. So
+    /// put every change of behaviour behind a new version, and check the active version in
+    /// [`Commit::version`]. The group activates the next version automatically, at one position in the log,
+    /// as soon as the binaries of all voters support it.
+    /// [`Config::hold_version`](crate::Config::hold_version) prevents that. A new group starts at the version
+    /// of its founding replicas, so you can remove the code for versions that no group uses any more.
+    ///
+    /// A replica whose binary does not support the active version refuses to start.
     const VERSION: u32 = 0;
 
-    /// The version from which operations, replies and the state are encoded with the names of their fields and variants. Use `Some(0)` for
-    /// any state machine that is stored on disk.
+    /// The version from which operations, replies and the state are encoded with the names of their fields
+    /// and variants. Use `Some(0)` for any state machine that is stored on disk.
     ///
-    /// With names, a type may gain a variant or a `#[serde(default)]` field, lose a field, or change their order. Without names, a replica
-    /// refuses data that was written with other types. Named encoding takes about twice the bytes and two to three times as long. Data from
-    /// before this version stays readable. Types with a custom encoding are not affected.
+    /// With names, a type may gain a variant or a `#[serde(default)]` field, lose a field, or change their
+    /// order. Without names, a replica refuses data that was written with other types. Named encoding takes
+    /// about twice the bytes and two to three times as long. Data from before this version stays readable.
+    /// Types with a custom encoding are not affected.
     const NAMED_SINCE: Option<u32> = None;
 
-    /// How many operations [`prefetch`](Self::prefetch) is shown at a time; 16 to 32 suit today's processors. Below 2 it is never called.
+    /// The maximum number of operations that are passed to [`prefetch`](Self::prefetch) at a time. Values
+    /// from 16 to 32 suit current processors. Values below 2 disable prefetching.
     const PREFETCH: usize = 0;
 
-    /// Applies one committed operation. Called on every replica, once for each operation, in log order. It must not block: it
-    /// runs on the replica's task, or on that of a client that is the only one.
+    /// Applies one committed operation and returns its reply.
+    ///
+    /// Every replica calls this once for each operation, in log order. It runs on the replica's task and must
+    /// not block.
     fn handle_commit(&mut self, commit: &Commit, operation: Self::Operation) -> Self::Reply;
 
-    /// The version that must be in force before `operation` may be asked for: replicas with earlier programs do not know it. A client waits for that
-    /// version until its deadline, and then says so.
+    /// Returns the [version](Self::VERSION) that introduced `operation`.
+    ///
+    /// Older binaries cannot execute the operation, so a client sends it only once that version is active. If
+    /// its deadline passes first, the client returns [`NotInForce`](crate::RequestError::NotInForce).
     ///
     /// ```
     /// use vsr_actor::prelude::*;
     ///
-    /// /// Since its second version it can be set back, and its first one counted in twos.
+    /// /// Version 0 counted in twos. Version 1 counts in ones and adds a reset.
     /// #[derive(Default, Serialize, Deserialize)]
     /// struct Clicks(u64);
     ///
@@ -158,7 +175,7 @@ pub trait StateMachine: Snapshot + Sized {
     ///
     /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// let clicks = Cluster::in_process(3, Clicks::default).await?; // a new group begins with version 1
+    /// let clicks = Cluster::in_process(3, Clicks::default).await?; // starts at version 1
     /// assert_eq!(clicks.client().request(Ask::Click).await?, 1);
     /// assert_eq!(clicks.client().request(Ask::Reset).await?, 0);
     /// # Ok(clicks.shutdown().await?)
@@ -169,11 +186,15 @@ pub trait StateMachine: Snapshot + Sized {
         0
     }
 
-    /// These operations are applied next: two or more, and at most [`PREFETCH`](Self::PREFETCH). A state that is larger than the processor's caches may
-    /// read now what they will touch. Reads that do not depend on each other wait for memory together, where `handle_commit` would wait for each.
+    /// Lets the state machine load the memory that the next operations will use. `operations` has at least
+    /// two elements and at most [`PREFETCH`](Self::PREFETCH).
     ///
-    /// It is a hint: which operations are shown differs between replicas, so no reply and no part of the state may depend on it. A panic in it stops nothing.
-    /// It is not called for entries with traces, nor while each operation is logged or observed.
+    /// This helps when the state is larger than the CPU caches. The cache misses of independent reads overlap
+    /// here, whereas `handle_commit` would wait for each one in turn.
+    ///
+    /// This is only a hint. Replicas see different sets of operations, so neither the replies nor the state
+    /// may depend on it. A panic in this method is ignored. The method is not called for entries with traces,
+    /// or while individual operations are being logged or observed.
     ///
     /// ```
     /// # use vsr_actor::prelude::*;
@@ -202,22 +223,29 @@ pub trait StateMachine: Snapshot + Sized {
         let _ = operations;
     }
 
-    /// The earliest replicated time, in nanoseconds since 1970, at which [`handle_tick`](Self::handle_tick) has something to do.
+    /// Returns the earliest replicated time at which [`handle_tick`](Self::handle_tick) has work to do, in
+    /// nanoseconds since the Unix epoch, or `None` if no tick is needed.
     fn next_tick(&self) -> Option<u64> {
         None
     }
 
-    /// Replicated time has reached what [`next_tick`](Self::next_tick) asked for. Committed like an operation.
+    /// Called when replicated time reaches the value of [`next_tick`](Self::next_tick). A tick is committed
+    /// through the log like an operation, so every replica handles it at the same position.
     fn handle_tick(&mut self, commit: &Commit) {
         let _ = commit;
     }
 }
 
-/// Operations and replies as bytes. Free for types with serde's traits, whose values come back from a form without names: the
-/// attributes `tag`, `untagged`, `flatten`, `skip` on a variant, `skip_serializing`, `skip_serializing_if` and
-/// `skip_deserializing` break that. Such a type needs a form of its own, as below. [`Raw`] carries bytes as they are.
+/// The encoding of operations and replies.
 ///
-/// An operation or a state may be nested 1000 levels deep with names, and 4000 without. Each struct, variant with data, tuple, list and map is a level.
+/// This trait is implemented for every type that implements `Serialize` and `DeserializeOwned`. The default
+/// encoding omits field names, so it does not support these serde attributes: `tag`, `untagged`, `flatten`,
+/// `skip` on a variant, `skip_serializing`, `skip_serializing_if` and `skip_deserializing`. A type that uses
+/// them needs a custom encoding, as shown below. [`Raw`] passes bytes through unchanged.
+///
+/// An operation or a state may be nested 1000 levels deep with the [named
+/// encoding](StateMachine::NAMED_SINCE), and 4000 without it. Each struct, variant with data, tuple, list and
+/// map counts as one level.
 ///
 /// ```
 /// use vsr_actor::{Payload, PayloadError, Raw};
@@ -229,7 +257,7 @@ pub trait StateMachine: Snapshot + Sized {
 /// let too_short: Result<u64, PayloadError> = u64::decode(bytes.clone().into());
 /// assert!(too_short.is_err());
 ///
-/// /// Cannot be read back: its form does not say that the field is missing.
+/// /// Cannot be decoded: the encoding does not record that the field was skipped.
 /// #[derive(serde::Serialize, serde::Deserialize)]
 /// struct Sparse {
 ///     #[serde(skip_serializing_if = "Option::is_none")]
@@ -241,7 +269,7 @@ pub trait StateMachine: Snapshot + Sized {
 /// # Ok::<(), PayloadError>(())
 /// ```
 ///
-/// A format of one's own, which copies what it reads and so needs no [`Bytes`] of its own:
+/// A custom encoding that copies what it decodes, and so does not need to hold a [`Bytes`]:
 ///
 /// ```
 /// use bytes::Bytes;
@@ -267,47 +295,52 @@ pub trait StateMachine: Snapshot + Sized {
 /// # Ok::<(), PayloadError>(())
 /// ```
 pub trait Payload: Sized + Send + 'static {
-    /// Appends the value to `into`, which may hold other values already: what is there is not to be changed. The free form appends nothing
-    /// for a value that serde cannot write.
+    /// Appends the encoded value to `into`, whose existing contents must not be changed. The serde
+    /// implementation appends nothing if serialization fails.
     fn encode(&self, into: &mut Vec<u8>);
 
-    /// Reads what [`encode`](Self::encode) wrote.
+    /// Decodes a value that [`encode`](Self::encode) wrote.
     ///
     /// # Errors
-    /// When the bytes are not such a value.
+    /// If the bytes are not a valid encoding of this type.
     fn decode(from: Bytes) -> Result<Self, PayloadError>;
 
-    /// [`decode`](Self::decode), from a part of a buffer that holds other values, too: this is what replicas call. It hands
-    /// `decode` a slice, whose reference is counted by all threads of all replicas in the process. A type that copies what it needs
-    /// can spare that, and read `body[part]`.
+    /// Decodes a value from `body[part]`. Replicas call this method, because one buffer holds many
+    /// operations.
+    ///
+    /// The default passes a slice of `body` to [`decode`](Self::decode), which updates a reference count that
+    /// all replicas in the process share. A type that copies its data can avoid that cost by reading
+    /// `body[part]` directly.
     ///
     /// # Errors
-    /// As [`decode`](Self::decode).
+    /// The same as for [`decode`](Self::decode).
     fn decode_part(body: &Bytes, part: Range<usize>) -> Result<Self, PayloadError> {
         Self::decode(body.slice(part))
     }
 
-    /// [`encode`](Self::encode), for a client that sends an operation: the replicas must be able to read it. The free form makes sure of
-    /// that; one of your own is taken at its word.
+    /// Like [`encode`](Self::encode), but fails if replicas could not decode the value. A client calls this
+    /// before it sends an operation. The serde implementation performs the check, and the default for a
+    /// custom encoding does not.
     ///
     /// # Errors
-    /// When [`decode`](Self::decode) would not give the same value.
+    /// If [`decode`](Self::decode) would not return the same value.
     fn encode_checked(&self, into: &mut Vec<u8>) -> Result<(), PayloadError> {
         self.encode(into);
         Ok(())
     }
 
-    /// [`decode`](Self::decode), for a reply that was kept until its client asked again. The free form makes sure that it is the reply that
-    /// was given.
+    /// Like [`decode`](Self::decode), for a stored reply that is returned to a retried request. The serde
+    /// implementation checks that the result matches the original reply.
     ///
     /// # Errors
-    /// When it is not, or cannot be read at all.
+    /// If the bytes cannot be decoded, or the result does not match.
     fn decode_checked(from: Bytes) -> Result<Self, PayloadError> {
         Self::decode(from)
     }
 
-    /// [`encode_checked`](Self::encode_checked) for a state machine that wants [names](StateMachine::NAMED_SINCE). A form of one's own has its own way to
-    /// change, and is the same there.
+    /// Like [`encode_checked`](Self::encode_checked), for a state machine that uses the [named
+    /// encoding](StateMachine::NAMED_SINCE). The default calls `encode_checked`, because a custom encoding
+    /// handles its own format changes.
     ///
     /// ```
     /// # use vsr_actor::{Payload, PayloadError, prelude::*};
@@ -329,15 +362,16 @@ pub trait Payload: Sized + Send + 'static {
     /// ```
     ///
     /// # Errors
-    /// As [`encode_checked`](Self::encode_checked).
+    /// The same as for [`encode_checked`](Self::encode_checked).
     fn encode_named(&self, into: &mut Vec<u8>) -> Result<(), PayloadError> {
         self.encode_checked(into)
     }
 
-    /// Reads what [`encode_named`](Self::encode_named) wrote, or, before the state machine wanted names, [`encode`](Self::encode).
+    /// Decodes a value that [`encode_named`](Self::encode_named) wrote, or that [`encode`](Self::encode)
+    /// wrote before the named encoding became active.
     ///
     /// # Errors
-    /// As [`decode`](Self::decode).
+    /// The same as for [`decode`](Self::decode).
     fn decode_named(body: &Bytes, part: Range<usize>) -> Result<Self, PayloadError> {
         Self::decode_part(body, part)
     }
@@ -360,7 +394,7 @@ pub trait Payload: Sized + Send + 'static {
         0
     }
 
-    /// Why operations could not be read back, as far as that can be known before there is one.
+    /// Returns why operations of this type could not be decoded, if the type alone shows it.
     #[doc(hidden)]
     fn unfit<const HAS_NAMES: bool>() -> Option<String> {
         None
@@ -411,7 +445,7 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Payload for T {
     }
 }
 
-/// Bytes as they are, without serde and without a copy.
+/// A [`Payload`] of raw bytes. It bypasses serde, and is decoded without a copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Raw(pub Bytes);
 

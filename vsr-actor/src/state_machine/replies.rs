@@ -9,19 +9,20 @@ use std::{
 };
 use tokio::sync::oneshot;
 
-/// Who waits for a reply.
+/// The destination of a reply.
 #[derive(Debug)]
 pub enum ReplyTo<R> {
     /// A caller of [`Client`](crate::Client).
     Waiter(Waiting<R>),
-    /// Whatever [`Handle::try_submit_to`](crate::Handle::try_submit_to) was given: a connection, a request id. Means something to [`Replies`] only.
+    /// The tag that was passed to [`Handle::try_submit_to`](crate::Handle::try_submit_to), such as a
+    /// connection or request id. Only your [`Replies`] interprets it.
     Custom(Bytes),
-    /// Nobody.
+    /// The reply is discarded.
     Nobody,
 }
 
 impl<R> ReplyTo<R> {
-    /// Whether somebody may still want the reply.
+    /// Returns whether the recipient may still want the reply.
     pub(crate) fn is_awaited(&self) -> bool {
         match self {
             Self::Waiter(Waiting(Recipient::Caller(caller))) => !caller.is_closed(),
@@ -30,12 +31,13 @@ impl<R> ReplyTo<R> {
         }
     }
 
-    /// Whether it is a caller of a client that can resolve the request later.
+    /// Returns whether the recipient is the caller of a client, which can resolve the request later.
     pub(crate) fn is_caller(&self) -> bool {
         matches!(self, Self::Waiter(Waiting(Recipient::Caller(_))))
     }
 
-    /// Answers a waiter; does nothing for the others. A caller that is gone is no error.
+    /// Sends the reply to a [`Waiter`](Self::Waiter). Does nothing for the other variants, or if the caller
+    /// is no longer waiting.
     pub fn send(self, reply: Result<R, RequestError>) {
         if let Self::Waiter(waiting) = self {
             waiting.send(reply);
@@ -43,7 +45,7 @@ impl<R> ReplyTo<R> {
     }
 }
 
-/// Somebody of this process that waits.
+/// A caller in this process that is waiting for a reply.
 pub struct Waiting<R>(Recipient<R>);
 
 enum Recipient<R> {
@@ -52,18 +54,18 @@ enum Recipient<R> {
 }
 
 impl<R> Waiting<R> {
-    /// A caller, and where it waits.
+    /// Creates a waiter and the receiver for its reply.
     pub(crate) fn caller() -> (Self, ReplyReceiver<R>) {
         let (caller, reply) = oneshot::channel();
         (Self(Recipient::Caller(caller)), ReplyReceiver(reply))
     }
 
-    /// Whoever is told by a call.
+    /// Creates a waiter that passes its reply to a callback.
     pub(crate) fn callback(told: impl FnOnce(Result<R, RequestError>) + Send + 'static) -> Self {
         Self(Recipient::Callback(Box::new(told)))
     }
 
-    /// Answers it, if it still waits.
+    /// Sends the reply, unless the caller is no longer waiting.
     pub fn send(self, reply: Result<R, RequestError>) {
         match self.0 {
             Recipient::Caller(caller) => drop(caller.send(reply.map_err(Box::new))),
@@ -72,7 +74,8 @@ impl<R> Waiting<R> {
     }
 }
 
-/// A reply on its way between threads. An error is rare, and would make each a cache line longer.
+/// A reply as it is sent between threads. The error is boxed because it is rare, and would add a cache line
+/// to every reply.
 type Compact<R> = Result<R, Box<RequestError>>;
 
 /// The caller's end of a [`Waiting`].
@@ -104,15 +107,17 @@ impl<R> fmt::Debug for Waiting<R> {
     }
 }
 
-/// Gives replies to those who asked this replica. The default answers the callers of [`Client`](crate::Client); override it to
-/// answer clients that a transport of your own brought.
+/// Delivers the replies to the requests that were submitted through this replica.
+///
+/// The default answers the callers of [`Client`](crate::Client). Override [`send_reply`](Self::send_reply) to
+/// answer clients that connect through your own protocol.
 ///
 /// ```
 /// use tokio::sync::mpsc;
 /// use vsr_actor::{ReplicaBuilder, Replies, ReplicaId, ReplyTo, RequestError, Waiting, prelude::*};
 ///
 /// # use vsr_actor::doc_example::Counter;
-/// /// Answers clients of its own by their names.
+/// /// Answers custom clients by name.
 /// struct Post(mpsc::UnboundedSender<(String, i64)>);
 ///
 /// impl Replies<i64> for Post {
@@ -123,10 +128,10 @@ impl<R> fmt::Debug for Waiting<R> {
 ///             }
 ///             (ReplyTo::Custom(_), Err(error)) => println!("{error}"),
 ///             (ReplyTo::Waiter(caller), reply) => {
-///                 let caller: Waiting<i64> = caller; // of a `Client`
+///                 let caller: Waiting<i64> = caller; // the caller of a `Client`
 ///                 caller.send(reply);
 ///             }
-///             (nobody, reply) => nobody.send(reply),
+///             (other, reply) => other.send(reply),
 ///         }
 ///     }
 /// }
@@ -142,15 +147,17 @@ impl<R> fmt::Debug for Waiting<R> {
 /// # }
 /// ```
 pub trait Replies<R>: Send + 'static {
-    /// Answers one request. Called on the replica's task: it must not block. A panic stops the replica. Called at most once for each
-    /// request that was submitted through this replica; not at all for those [`Custom`](ReplyTo::Custom) ones that are under way when
-    /// the replica ends.
+    /// Delivers the reply to one request.
+    ///
+    /// This runs on the replica's task and must not block. A panic stops the replica. It is called at most
+    /// once for each request that was submitted through this replica. It is not called for
+    /// [`Custom`](ReplyTo::Custom) requests that are still in flight when the replica stops.
     fn send_reply(&mut self, to: ReplyTo<R>, reply: Result<R, RequestError>) {
         to.send(reply);
     }
 }
 
-/// Answers the callers of [`Client`](crate::Client), and nobody else.
+/// The default [`Replies`], which answers only the callers of [`Client`](crate::Client).
 #[derive(Clone, Copy, Debug, Default)]
 pub struct InProcessReplies;
 

@@ -4,25 +4,27 @@ use crate::codec::{self, StoredType};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{fmt, io};
 
-/// A consistent view of the state, taken between two operations. It is written out on a thread of its own while the state changes.
+/// A consistent view of the state, captured between two operations. It is written out on a background thread
+/// while the replica continues to apply operations.
 pub struct Frozen {
     write: Box<WriteState>,
-    /// The serde type that is written without names. It reveals the state of an actor that forwards `snapshot` to a field by hand.
+    /// The serde type that is written without names. It reveals the state of an actor that forwards
+    /// `snapshot` to a field by hand.
     pub(crate) stored_type: Option<StoredType>,
 }
 
 type WriteState = dyn FnOnce(&mut dyn io::Write) -> io::Result<()> + Send;
 
 impl Frozen {
-    /// A view that is written by calling `write` once.
+    /// Creates a view whose contents are produced by calling `write` once.
     pub fn new(write: impl FnOnce(&mut dyn io::Write) -> io::Result<()> + Send + 'static) -> Self {
         Self { write: Box::new(write), stored_type: None }
     }
 
-    /// Writes the state.
+    /// Writes the state to `to`.
     ///
     /// # Errors
-    /// Those of `to`, and those of the user's code.
+    /// Returns the errors of `to` and of the closure that was passed to [`new`](Self::new).
     pub fn write(self, to: &mut dyn io::Write) -> io::Result<()> {
         (self.write)(to)
     }
@@ -34,21 +36,28 @@ impl fmt::Debug for Frozen {
     }
 }
 
-/// The state as bytes. Free for a type that is `Serialize + DeserializeOwned`, with the exceptions of [`Payload`](crate::Payload): one that could not be
-/// restored gets no snapshot, and the log is kept. A type with a format of its own implements this and must not derive both serde traits.
-/// An actor that keeps its replicated state in one field uses [`delegate_snapshot!`](crate::delegate_snapshot).
+/// Saves and restores the state of a state machine.
 ///
-/// The free one encodes the whole state in [`snapshot`](Self::snapshot), on the replica's task, which does nothing else meanwhile: no
-/// heartbeat, no commit. A state that takes a good part of a heartbeat interval to encode should implement this trait itself and freeze
-/// what it shares: keep its parts in `Arc`s, clone those in `snapshot`, write them out in the [`Frozen`], and change them with
+/// This trait is implemented for every type that implements `Serialize` and `DeserializeOwned`, with the
+/// restrictions that [`Payload`](crate::Payload) lists. If the state could not be restored, the replica takes
+/// no snapshot and keeps its log. To use a custom format, implement this trait on a type that does not
+/// implement both serde traits. An actor that keeps its replicated state in one field can use
+/// [`delegate_snapshot!`](crate::delegate_snapshot).
+///
+/// The serde implementation encodes the whole state inside [`snapshot`](Self::snapshot). That runs on the
+/// replica's task, which sends no heartbeats and commits nothing meanwhile. If encoding takes a significant
+/// part of a heartbeat interval, implement this trait with copy-on-write instead. Keep the parts of the state
+/// in `Arc`s, clone them in `snapshot`, and write them out in the [`Frozen`]. Modify them with
 /// `Arc::make_mut`, which copies a part only while a snapshot holds it.
 ///
-/// It also reads the first snapshot back, and each in which a type takes a form that was not seen before, an enum a variant for example: on a
-/// thread of its own, where the state is in memory a second time meanwhile.
+/// The serde implementation also verifies some snapshots by decoding them: the first one, and each one that
+/// contains a shape not seen before, such as a new enum variant. This runs on a background thread, and
+/// temporarily holds a second copy of the state in memory.
 ///
-/// A state may be larger than memory where the storage keeps it elsewhere ([`LogStorage::stage`](crate::LogStorage::stage)): what a
-/// [`Frozen`] writes goes there as it comes, and `restore` reads it from there a part at a time. So write and read in parts, too. A write that
-/// fails for lack of room is not the [`Frozen`]'s fault: pass the error on, and the snapshot is taken again later.
+/// The state may be larger than memory if the storage keeps snapshots elsewhere
+/// ([`LogStorage::stage`](crate::LogStorage::stage)). The output of a [`Frozen`] is streamed to the storage,
+/// and `restore` reads it back in chunks, so write and read incrementally too. If a write fails because the
+/// disk is full, return the error: the replica retries the snapshot later.
 ///
 /// ```
 /// use std::{io, sync::Arc};
@@ -72,7 +81,7 @@ impl fmt::Debug for Frozen {
 ///
 /// let mut book = Book { text: Arc::new("once".into()) };
 /// let frozen = book.snapshot();
-/// Arc::make_mut(&mut book.text).push_str(" upon a time"); // the snapshot keeps what it froze
+/// Arc::make_mut(&mut book.text).push_str(" upon a time"); // does not affect the snapshot
 /// let mut bytes = Vec::new();
 /// frozen.write(&mut bytes)?;
 /// book.restore(&mut bytes.as_slice())?;
@@ -80,18 +89,21 @@ impl fmt::Debug for Frozen {
 /// # Ok::<(), io::Error>(())
 /// ```
 pub trait Snapshot: Send + 'static {
-    /// A view of the state as it is now. Called on the replica's task: it should cost next to nothing.
+    /// Captures the current state. This runs on the replica's task, so it should be cheap.
     fn snapshot(&self) -> Frozen;
 
-    /// Takes over a state that [`snapshot`](Self::snapshot) wrote, in place: what is not state (handles, caches) may stay. The replica does
-    /// nothing else meanwhile; a state of more than 64 KiB is restored on a thread of tokio's that may block, so that other tasks on the
-    /// runtime continue.
+    /// Replaces the state, in place, with one that [`snapshot`](Self::snapshot) wrote. Fields that are not
+    /// replicated, such as handles and caches, may keep their values.
+    ///
+    /// The replica does nothing else meanwhile. A state larger than 64 KiB is restored on tokio's blocking
+    /// thread pool, so that other tasks on the runtime keep running.
     ///
     /// # Errors
-    /// When the bytes are not such a state; the replica then stops.
+    /// If the bytes are not a valid snapshot. The replica then stops.
     fn restore(&mut self, from: &mut dyn io::Read) -> io::Result<()>;
 
-    /// [`snapshot`](Self::snapshot) for a state machine that wants [names](crate::StateMachine::NAMED_SINCE). A form of one's own is the same there.
+    /// Like [`snapshot`](Self::snapshot), for a state machine that uses the [named
+    /// encoding](crate::StateMachine::NAMED_SINCE). The default calls `snapshot`.
     ///
     /// ```
     /// # use vsr_actor::{doc_example::Counter, prelude::*};
@@ -105,17 +117,17 @@ pub trait Snapshot: Send + 'static {
         self.snapshot()
     }
 
-    /// [`restore`](Self::restore) for what [`snapshot_named`](Self::snapshot_named) wrote, or, before the state machine wanted names,
-    /// [`snapshot`](Self::snapshot).
+    /// Like [`restore`](Self::restore), for a state that [`snapshot_named`](Self::snapshot_named) wrote, or
+    /// that [`snapshot`](Self::snapshot) wrote before the named encoding became active.
     ///
     /// # Errors
-    /// As [`restore`](Self::restore).
+    /// The same as for [`restore`](Self::restore).
     fn restore_named(&mut self, from: &mut dyn io::Read) -> io::Result<()> {
         self.restore(from)
     }
 
     #[doc(hidden)]
-    #[deprecated(note = "it is no longer called: use `delegate_snapshot!`")]
+    #[deprecated(note = "no longer called; use `delegate_snapshot!`")]
     fn layout(_name: &str) -> String
     where
         Self: Sized,
@@ -123,7 +135,7 @@ pub trait Snapshot: Send + 'static {
         String::new()
     }
 
-    /// As `Payload::operation_type`.
+    /// Like `Payload::operation_type`, for the state.
     #[doc(hidden)]
     fn state_type() -> Option<StoredType>
     where
@@ -132,7 +144,7 @@ pub trait Snapshot: Send + 'static {
         None
     }
 
-    /// As `Payload::unfit`.
+    /// Like `Payload::unfit`, for the state.
     #[doc(hidden)]
     fn unfit_state<const HAS_NAMES: bool>() -> Option<String>
     where
@@ -141,10 +153,14 @@ pub trait Snapshot: Send + 'static {
         None
     }
 
-    /// A digest of the state: equal states must give equal digests. Replicas compare it every
-    /// [`digest_interval_ops`](crate::ReplicatedLimits::digest_interval_ops), as they compare their replies: one that differs from a
-    /// quorum stops with [`ReplicaError::Fenced`](crate::ReplicaError::Fenced), which names the first differing range of operations. Called on
-    /// the replica's task. `None`: replicas are compared by their replies alone.
+    /// Returns a digest of the state, which replicas use to detect divergence. Equal states must have equal
+    /// digests.
+    ///
+    /// Replicas compare their digests and replies every
+    /// [`digest_interval_ops`](crate::ReplicatedLimits::digest_interval_ops) operations. A replica that
+    /// differs from a quorum stops with [`ReplicaError::Fenced`](crate::ReplicaError::Fenced), which names
+    /// the first range of operations that differs. With the default, `None`, only the replies are compared.
+    /// This method runs on the replica's task.
     fn digest(&self) -> Option<u128> {
         None
     }
@@ -183,9 +199,9 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Snapshot for T {
 
 /// Implements all of [`Snapshot`] by forwarding to the field that holds the replicated state.
 ///
-/// The other fields stay local to each replica. Unlike a hand-written `snapshot` and `restore`, this also forwards
-/// [named encoding](crate::StateMachine::NAMED_SINCE), the digest and the type checks. Snapshots that hand-written methods forwarded to the
-/// same field can still be restored.
+/// The other fields stay local to each replica. Unlike a hand-written `snapshot` and `restore`, this also
+/// forwards [named encoding](crate::StateMachine::NAMED_SINCE), the digest and the type checks. Snapshots
+/// that hand-written methods forwarded to the same field can still be restored.
 ///
 /// `after_restore` names an optional function that is called with `&mut self` after the state was replaced.
 ///

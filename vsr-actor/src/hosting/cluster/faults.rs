@@ -1,10 +1,10 @@
-//! What tests can do to an in-process cluster.
+//! Fault injection for an in-process cluster.
 
 use super::{Cluster, storage::ReplicaStorage};
 use crate::{ClusterError, Rule, StateMachine, StorageError, Verdict};
 use vsr_core::{Message, ReplicaId};
 
-/// Everything that may go wrong can be made to:
+/// Methods that inject faults, for tests.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -19,39 +19,41 @@ use vsr_core::{Message, ReplicaId};
 ///
 /// let late = cluster.rule(|_from, _to, _message| Verdict::Delay(Duration::from_millis(3)));
 /// assert_eq!(counter.request(5).await?, 5);
-/// drop(late); // so long it was in force
+/// drop(late); // removes the rule
 ///
 /// cluster.isolate(*first)?;
 /// assert!(cluster.is_isolated(*first)?);
-/// // Or into sides:
+/// // Or partition the network:
 /// cluster.partition(&[&[*first], &[*second, *third]]);
 /// assert_eq!(counter.request(7).await?, 12);
 /// cluster.heal();
 ///
-/// cluster.pause(*third)?; // it stands still, and its mailboxes fill
+/// cluster.pause(*third)?; // its mailboxes fill up
 /// assert!(cluster.is_paused(*third)?);
 /// cluster.resume(*third)?;
 ///
 /// cluster.crash(*first).await?;
-/// cluster.lose_log(*first)?; // its memory: it gets its log from the others
+/// cluster.lose_log(*first)?; // it recovers its log from the others
 /// cluster.restart(*first).await?;
 /// cluster.await_convergence().await?;
 /// cluster.crash(*third).await?;
-/// cluster.wipe(*third)?; // its disk: it is gone for good
+/// cluster.wipe(*third)?; // its disk is lost permanently
 /// for status in cluster.statuses() {
 ///     println!("{status}");
 /// }
 /// assert!(cluster.handle(*second)?.status().health.is_running());
-/// cluster.running(*first).await?; // its handle; started again, if it is down
+/// cluster.running(*first).await?; // restarts the replica if it is down
 /// # Ok(cluster.shutdown().await?)
 /// # }
 /// ```
 impl<M: StateMachine> Cluster<M> {
-    /// Ends a replica's task at once, as a crash of its process would. What its storage holds stays. Returns when the task is gone.
-    /// Not cancel-safe: dropped before it is ready, the replica may be going down still.
+    /// Aborts a replica's task, as if its process had crashed, and waits until the task is gone. The
+    /// replica's storage is kept.
+    ///
+    /// This method is not cancel safe: if the future is dropped, the replica may still be stopping.
     ///
     /// # Errors
-    /// There is no such replica, or it is down already.
+    /// If there is no such replica, or if it is already down.
     pub async fn crash(&self, id: ReplicaId) -> Result<(), ClusterError> {
         let slot = self.slot_of(id)?;
         let _changing = slot.changing.lock().await;
@@ -62,20 +64,24 @@ impl<M: StateMachine> Cluster<M> {
         Ok(())
     }
 
-    /// Empties the storage of a crashed replica, as if its disk were lost. The group takes what starts on it for a stranger.
+    /// Erases the storage of a crashed replica, as if its disk were lost. The group does not recognize a
+    /// replica that restarts on the empty storage. Use [`replace`](Self::replace) to readmit it.
     ///
     /// # Errors
-    /// There is no such replica, it runs, or its directory cannot be emptied.
+    /// If there is no such replica, if it is running, or if its directory cannot be emptied.
     pub fn wipe(&self, id: ReplicaId) -> Result<(), ClusterError> {
         self.change_storage(id, ReplicaStorage::wipe)
     }
 
-    /// Takes the log of a crashed replica, as if it had kept it in memory only. What it promised about views stays, as it must.
-    /// Started again it recovers: it has no vote until it has the log back from the others, which takes a quorum of them with
-    /// logs of their own, the primary of their view among them. Where too many have lost theirs at once, they stop and say so.
+    /// Deletes the log of a crashed replica, as if the log had been kept only in memory. Its durable view
+    /// numbers are kept, because safety depends on them.
+    ///
+    /// After a restart, the replica cannot vote until it has recovered the log from the others. That requires
+    /// a quorum of replicas that still have their logs, including the primary of their view. If too many
+    /// replicas lose their logs at once, they stop with an error.
     ///
     /// # Errors
-    /// There is no such replica, it runs, or its directory cannot be changed.
+    /// If there is no such replica, if it is running, or if its directory cannot be changed.
     pub fn lose_log(&self, id: ReplicaId) -> Result<(), ClusterError> {
         self.change_storage(id, ReplicaStorage::lose_log)
     }
@@ -93,66 +99,71 @@ impl<M: StateMachine> Cluster<M> {
         change(&slot.storage).map_err(|error| ClusterError::Replica { id, error: error.into() })
     }
 
-    /// Cuts the network into sides: replicas reach those on their own side only. Replicas that are on no side given here are together
-    /// on one more. Replaces the partition before. Clients of this process still reach every replica.
+    /// Partitions the network so that replicas can only reach those on the same side.
+    ///
+    /// Replicas that are not listed form one more side. This replaces any previous partition. Clients in this
+    /// process can still reach every replica.
     pub fn partition(&self, sides: &[&[ReplicaId]]) {
         self.network.partition(sides);
     }
 
-    /// Cuts one replica off from all others.
+    /// Disconnects one replica from all others.
     ///
     /// # Errors
-    /// There is no such replica.
+    /// If there is no such replica.
     pub fn isolate(&self, id: ReplicaId) -> Result<(), ClusterError> {
         self.index_of(id)?;
         self.network.isolate(id);
         Ok(())
     }
 
-    /// Whether a replica was cut off by [`isolate`](Self::isolate).
+    /// Returns whether a replica is disconnected by [`isolate`](Self::isolate).
     ///
     /// # Errors
-    /// There is no such replica.
+    /// If there is no such replica.
     pub fn is_isolated(&self, id: ReplicaId) -> Result<bool, ClusterError> {
         self.index_of(id)?;
         Ok(self.network.is_isolated(id))
     }
 
-    /// Ends every partition. Rules stay.
+    /// Removes all partitions and isolations. It does not remove [rules](Self::rule).
     pub fn heal(&self) {
         self.network.heal();
     }
 
-    /// Makes a replica stand still: it handles nothing, and its mailboxes fill, until [`resume`](Self::resume). Takes effect with the
-    /// replica's next turn.
+    /// Pauses a replica until [`resume`](Self::resume) is called. The replica finishes its current work and
+    /// then handles nothing, so its mailboxes fill up.
     ///
     /// # Errors
-    /// There is no such replica, or it does not run.
+    /// If there is no such replica, or if it is not running.
     pub fn pause(&self, id: ReplicaId) -> Result<(), ClusterError> {
         self.handle(id)?.pause().pause();
         Ok(())
     }
 
-    /// Lets a paused replica go on.
+    /// Resumes a paused replica.
     ///
     /// # Errors
-    /// There is no such replica, or it does not run.
+    /// If there is no such replica, or if it is not running.
     pub fn resume(&self, id: ReplicaId) -> Result<(), ClusterError> {
         self.handle(id)?.pause().resume();
         Ok(())
     }
 
-    /// Whether a replica runs and was told to stand still.
+    /// Returns `true` if the replica is running and paused.
     ///
     /// # Errors
-    /// There is no such replica.
+    /// If there is no such replica.
     pub fn is_paused(&self, id: ReplicaId) -> Result<bool, ClusterError> {
         let slot = self.slot_of(id)?;
         Ok(slot.state().handle.as_ref().is_some_and(|handle| handle.pause().is_on()))
     }
 
-    /// Decides, for as long as the returned value lives, what becomes of each message (from, to, message) between replicas. Of several
-    /// rules the strictest verdict counts. Called on the senders' tasks: it must not block.
+    /// Adds a rule that decides what happens to each message between replicas, until the returned [`Rule`] is
+    /// dropped.
+    ///
+    /// `rule` receives the sender, the receiver and the message. It runs on the sender's task and must not
+    /// block. If there are several rules, the strictest verdict applies.
     pub fn rule(
         &self,
         rule: impl Fn(ReplicaId, ReplicaId, &Message) -> Verdict + Send + Sync + 'static,

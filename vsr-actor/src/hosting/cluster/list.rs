@@ -1,8 +1,8 @@
-//! A list that grows behind a shared reference: nothing in it moves, and nothing leaves it.
+//! An append-only list that grows through a shared reference. Its elements never move.
 
 use std::{iter::successors, sync::OnceLock};
 
-/// It has one value at least.
+/// A list with at least one value.
 pub(super) struct List<T> {
     value: T,
     next: OnceLock<Box<List<T>>>,
@@ -13,11 +13,11 @@ impl<T> List<T> {
         Self { value: first, next: OnceLock::new() }
     }
 
-    /// Adds a value at the end. Its place.
+    /// Appends a value and returns its index.
     pub(super) fn push(&self, value: T) -> usize {
         let (mut last, mut place, mut link) = (self, 1, Box::new(Self::of(value)));
         loop {
-            // Somebody else may add one at the same time.
+            // Another thread may append at the same time.
             let Err(rejected) = last.next.set(link) else { return place };
             link = rejected;
             last = last.next.get().expect("it is there, or it could be set");

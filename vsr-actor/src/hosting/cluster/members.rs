@@ -1,4 +1,4 @@
-//! Members come and go, as in a group whose replicas are machines.
+//! Adds, removes and replaces the members of an in-process cluster.
 
 use super::{Cluster, Slot, generation::Generation};
 use crate::{ClusterError, StateMachine, client::endpoints};
@@ -6,11 +6,12 @@ use std::sync::atomic::Ordering::Relaxed;
 use tokio::time::{Duration, Instant, sleep};
 use vsr_core::{Change, ChangeError, Membership, ReplicaId};
 
-/// How long a new replica may take to fetch what the others have.
+/// How long a new replica may take to catch up.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 impl<M: StateMachine> Cluster<M> {
-    /// Starts one more replica, on an empty storage, and gives it a vote when it has caught up. The group serves meanwhile.
+    /// Adds a replica with empty storage, and returns its id. The replica joins as a learner, and becomes a
+    /// voter once it has caught up. The group keeps serving requests meanwhile.
     ///
     /// ```
     /// # use vsr_actor::prelude::*;
@@ -24,14 +25,14 @@ impl<M: StateMachine> Cluster<M> {
     ///     cluster.add().await?;
     /// }
     /// let first = cluster.ids()[0];
-    /// cluster.remove(first).await?; // two are left, and have all that it had
+    /// cluster.remove(first).await?; // the two others have all the data
     /// assert_eq!(counter.request(7).await?, 12);
     /// # Ok(cluster.shutdown().await?)
     /// # }
     /// ```
     ///
     /// # Errors
-    /// It cannot start, or the members cannot change.
+    /// If the replica fails to start, or if the reconfiguration fails.
     pub async fn add(&self) -> Result<ReplicaId, ClusterError> {
         let id = ReplicaId(self.slots.iter().map(|slot| slot.id.0 + 1).max().unwrap_or_default());
         self.join(id).await?;
@@ -40,14 +41,16 @@ impl<M: StateMachine> Cluster<M> {
         Ok(id)
     }
 
-    /// Starts a replica on an empty storage, as a new machine would, or one with a new disk. It asks to join the group, and waits until
-    /// [`Handle::change`](crate::Handle::change) of the primary makes it a member. [`add`](Self::add) and [`replace`](Self::replace) do all of it.
+    /// Starts a replica with empty storage, like a new machine or a machine with a new disk.
+    ///
+    /// The replica asks to join the group, and waits until [`Handle::change`](crate::Handle::change) on the
+    /// primary makes it a member. [`add`](Self::add) and [`replace`](Self::replace) perform both steps.
     ///
     /// # Errors
-    /// A replica with this id runs, its storage cannot be emptied, or it cannot start.
+    /// If a replica with this id is running, if its storage cannot be wiped, or if it fails to start.
     pub async fn join(&self, id: ReplicaId) -> Result<(), ClusterError> {
         if self.index_of(id).is_err() {
-            // Both at the same place, whoever else adds one.
+            // Under the watch's lock, so that the slot and the endpoint get the same index.
             self.endpoints.send_modify(|all| {
                 self.slots.push(Slot::new(self.data_dir.as_deref(), id, true));
                 all.push(endpoints::closed(id));
@@ -58,7 +61,7 @@ impl<M: StateMachine> Cluster<M> {
         self.start_again(id).await
     }
 
-    /// Who belongs to the group, as its replicas know it.
+    /// Returns the latest members that any replica knows.
     pub(super) fn members(&self) -> &Generation {
         let handles = self.slots.iter().filter_map(|slot| slot.state().handle.clone());
         let newest = handles.map(|handle| handle.members().now).max_by_key(|now| now.epoch);
@@ -70,25 +73,26 @@ impl<M: StateMachine> Cluster<M> {
         self.generations.last()
     }
 
-    /// Takes a replica out of the group, whether it runs or not. Its storage is of no use any more.
+    /// Removes a replica from the group, whether it is running or not. Its storage cannot be used again.
     ///
     /// # Errors
-    /// There is no such replica, or the others could not go on.
+    /// If there is no such replica, or if the reconfiguration fails, for example because the remaining
+    /// replicas would have no quorum.
     pub async fn remove(&self, id: ReplicaId) -> Result<(), ClusterError> {
         let slot = self.slot_of(id)?;
         self.change(|now| now.change().without(id)).await?;
         slot.has_left.store(true, Relaxed);
         let handle = slot.state().handle.take();
         if let Some(handle) = handle {
-            // It ends by itself when it hears of it; nobody waits for that.
+            // The replica would stop by itself once it learned of its removal. Do not wait for that.
             let _ = handle.end(false).await;
         }
         self.network.disconnect(id);
         Ok(())
     }
 
-    /// Replaces the storage of a replica by an empty one, as if its machine had a new disk, and gives that its seat in one step. The replica is
-    /// crashed, if it runs.
+    /// Simulates the replacement of a disk. Crashes the replica if it is running, starts it with empty
+    /// storage, and readmits it under the same id in a single reconfiguration.
     ///
     /// ```
     /// # use vsr_actor::prelude::*;
@@ -99,14 +103,14 @@ impl<M: StateMachine> Cluster<M> {
     /// let counter = cluster.client();
     /// counter.request(5).await?;
     /// cluster.replace(cluster.ids()[2]).await?;
-    /// cluster.crash(cluster.ids()[1]).await?; // the group can lose one, as before
+    /// cluster.crash(cluster.ids()[1]).await?; // the group still tolerates one failure
     /// assert_eq!(counter.request(7).await?, 12);
     /// # Ok(cluster.shutdown().await?)
     /// # }
     /// ```
     ///
     /// # Errors
-    /// There is no such replica, its storage cannot be emptied, or the others could not go on.
+    /// If there is no such replica, if its storage cannot be wiped, or if the reconfiguration fails.
     pub async fn replace(&self, id: ReplicaId) -> Result<(), ClusterError> {
         match self.crash(id).await {
             Ok(()) | Err(ClusterError::NotRunning { .. }) => {}
@@ -117,7 +121,8 @@ impl<M: StateMachine> Cluster<M> {
         Ok(())
     }
 
-    /// Asks whoever is primary, until a new replica has what it needs.
+    /// Submits a reconfiguration to the primary, and retries through failovers and while a new replica
+    /// catches up.
     async fn change(&self, change: impl Fn(&Membership) -> Change) -> Result<(), ClusterError> {
         let until = Instant::now() + PATIENCE;
         loop {

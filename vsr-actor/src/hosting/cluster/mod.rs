@@ -1,4 +1,5 @@
-//! A whole group in one process: to embed it, and to see how a state machine behaves when replicas die and networks break.
+//! A whole group in one process, for embedding and for testing a state machine under crashes and network
+//! faults.
 
 mod faults;
 mod generation;
@@ -35,8 +36,10 @@ use storage::ReplicaStorage;
 use tokio::{runtime::Handle as Runtime, sync::mpsc, time::timeout};
 use vsr_core::{Message, ReplicaId, StatusName, StopReason};
 
-/// The replicas of a group, all in this process, with ids 0 to N − 1. Each keeps its log in memory that survives the crash of its
-/// task, not that of the process; or in a [directory](ClusterBuilder::data_dir).
+/// A group whose replicas all run in this process, with the ids 0 to N − 1.
+///
+/// By default each replica keeps its log in memory, where it survives a [`crash`](Self::crash) of the replica
+/// but not the exit of the process. Use [`data_dir`](ClusterBuilder::data_dir) to keep the logs on disk.
 ///
 /// Dropping the cluster crashes all replicas.
 ///
@@ -58,7 +61,7 @@ use vsr_core::{Message, ReplicaId, StatusName, StopReason};
 /// let counter = cluster.client();
 /// assert_eq!(counter.request(5).await?, 5);
 /// cluster.crash(cluster.primary().await?).await?; // the others take over
-/// assert_eq!(counter.request(7).await?, 12); // exactly once, without a line of retry code
+/// assert_eq!(counter.request(7).await?, 12); // exactly once, with no retry code
 /// # Ok(cluster.shutdown().await?)
 /// # }
 /// ```
@@ -68,9 +71,9 @@ pub struct Cluster<M: StateMachine> {
     hooks: Option<&'static dyn Hooks<M>>,
     wrap: Option<Wrap>,
     listeners: Listeners,
-    /// Those that the group began with.
+    /// The members that the cluster was started with.
     founders: Vec<ReplicaId>,
-    /// Who belonged to it, in each epoch that somebody asked in.
+    /// The members in each epoch that `members` has observed.
     generations: List<Generation>,
     data_dir: Option<PathBuf>,
     slots: List<Slot<M>>,
@@ -84,22 +87,22 @@ type Wrap = Box<dyn Fn(ReplicaId, Box<dyn Transport>) -> Box<dyn Transport> + Se
 
 type PeersChannel = (mpsc::Sender<Message>, mpsc::Receiver<Message>);
 
-/// One replica's place: what stays when its task goes.
+/// The data of a replica that outlives its task.
 struct Slot<M: StateMachine> {
     id: ReplicaId,
-    /// An empty storage of it joins the group, and founds none.
+    /// Whether the replica joins the group when its storage is empty, instead of founding one.
     joins: AtomicBool,
     /// The group has removed it.
     has_left: AtomicBool,
     storage: ReplicaStorage,
     state: Mutex<SlotState<M>>,
-    /// Held while the replica is going down or coming up: its storage must never serve two tasks.
+    /// Held while the replica stops or starts, so that two tasks never use its storage.
     changing: tokio::sync::Mutex<()>,
 }
 
 struct SlotState<M: StateMachine> {
     handle: Option<Handle<M>>,
-    /// What was known of it when it crashed.
+    /// The replica's status when it last crashed.
     last: Option<Status>,
     starts: u64,
 }
@@ -108,11 +111,14 @@ struct SlotState<M: StateMachine> {
 const PATIENCE: Duration = Duration::from_secs(30);
 
 impl<M: StateMachine> Cluster<M> {
-    /// Starts `n` replicas with the default configuration. `factory` makes the state before the first operation; it is called for
-    /// each start of each replica, and a panic of it is an error of that start. Returns when the group has formed, or after a heartbeat time-out: requests wait for it, too.
+    /// Starts `n` replicas with the default configuration.
+    ///
+    /// `factory` creates the initial state, and is called for every start of every replica. A panic in it
+    /// fails that start. This function returns once the group has formed, or after one heartbeat timeout. In
+    /// the second case, requests wait until the group has formed.
     ///
     /// # Errors
-    /// A number of replicas that is not between 1 and 63; a factory that panics.
+    /// If `n` is not between 1 and 63, or if `factory` panics.
     pub async fn in_process(
         n: usize,
         factory: impl Fn() -> M + Send + Sync + 'static,
@@ -120,7 +126,7 @@ impl<M: StateMachine> Cluster<M> {
         Self::builder(n, factory).start().await
     }
 
-    /// The same with settings.
+    /// Returns a builder for a cluster like that of [`in_process`](Self::in_process), with custom settings.
     pub fn builder(n: usize, factory: impl Fn() -> M + Send + Sync + 'static) -> ClusterBuilder<M> {
         ClusterBuilder {
             n,
@@ -133,10 +139,10 @@ impl<M: StateMachine> Cluster<M> {
         }
     }
 
-    /// [`in_process`](Self::in_process) for actors with callbacks: each replica runs those of its own [`VsrServer`].
+    /// Like [`in_process`](Self::in_process), but each replica also runs the callbacks of its [`VsrServer`].
     ///
     /// # Errors
-    /// A number of replicas that is not between 1 and 63; an `init` that fails.
+    /// If `n` is not between 1 and 63, if `factory` panics, or if an `init` fails.
     pub async fn servers(
         n: usize,
         factory: impl Fn() -> M + Send + Sync + 'static,
@@ -147,7 +153,7 @@ impl<M: StateMachine> Cluster<M> {
         Self::server_builder(n, factory).start().await
     }
 
-    /// The same with settings.
+    /// Returns a builder for a cluster like that of [`servers`](Self::servers), with custom settings.
     pub fn server_builder(n: usize, factory: impl Fn() -> M + Send + Sync + 'static) -> ClusterBuilder<M>
     where
         M: VsrServer,
@@ -155,39 +161,44 @@ impl<M: StateMachine> Cluster<M> {
         ClusterBuilder { hooks: Some(hooks_of::<M>()), ..Self::builder(n, factory) }
     }
 
-    /// A new client of the group. It talks to the primary, finds another replica when that one does not answer, and goes back to the
-    /// primary as a client of [`client_at`](Self::client_at) does to its replica.
+    /// Creates a client that prefers the primary.
+    ///
+    /// If the primary does not answer, the client fails over to another replica. It returns to the primary in
+    /// the way that [`client_at`](Self::client_at) describes.
     #[must_use]
     pub fn client(&self) -> Client<M> {
         Client::start(&self.config, self.endpoints.subscribe(), Preference::Primary, &self.runtime, None)
     }
 
-    /// A new client that talks to one replica as long as that one answers, and to others meanwhile. It goes back as soon as the replica
-    /// joins a view, after a restart or with the others; short of that it tries again every ten
+    /// Creates a client that prefers replica `id`, and uses other replicas while that one does not answer.
+    ///
+    /// The client returns to replica `id` as soon as that replica joins a view, after a restart or a view
+    /// change. Until then it retries the replica at intervals of ten times
     /// [`retry_max`](crate::ClientConfig::retry_max).
     ///
     /// # Errors
-    /// There is no such replica.
+    /// If there is no such replica.
     pub fn client_at(&self, id: ReplicaId) -> Result<Client<M>, ClusterError> {
         let preference = Preference::Replica(self.index_of(id)?);
         Ok(Client::start(&self.config, self.endpoints.subscribe(), preference, &self.runtime, None))
     }
 
-    /// The ids of all replicas that belong to the group.
+    /// Returns the ids of all members of the group.
     #[must_use]
     pub fn ids(&self) -> &[ReplicaId] {
         &self.members().ids
     }
 
-    /// The handle of a running replica.
+    /// Returns the handle of a running replica.
     ///
     /// # Errors
-    /// There is no such replica, or it was crashed.
+    /// If there is no such replica, or if it has been crashed.
     pub fn handle(&self, id: ReplicaId) -> Result<Handle<M>, ClusterError> {
         self.slot_of(id)?.state().handle.clone().ok_or(ClusterError::NotRunning { id })
     }
 
-    /// The [status](Handle::status) of each replica, or its last one before it crashed, in the order of their ids.
+    /// Returns the [status](Handle::status) of each replica, ordered by id. For a crashed replica, it is the
+    /// last status before the crash.
     #[must_use]
     pub fn statuses(&self) -> Vec<Status> {
         let status = |slot: &Slot<M>| {
@@ -197,10 +208,11 @@ impl<M: StateMachine> Cluster<M> {
         self.slots.iter().filter(|slot| !slot.has_left()).filter_map(status).collect()
     }
 
-    /// The primary of the latest view that a quorum is in; waits for one for at most 30 s. Cancel-safe.
+    /// Returns the primary of the latest view that a quorum is in, and waits up to 30 s for one. This method
+    /// is cancel safe.
     ///
     /// # Errors
-    /// There is no primary, and none came up in that time.
+    /// If there is still no primary after 30 s.
     pub async fn primary(&self) -> Result<ReplicaId, ClusterError> {
         let quorum = self.members().voters / 2 + 1;
         let primary = |statuses: &[Status]| {
@@ -217,17 +229,21 @@ impl<M: StateMachine> Cluster<M> {
             .ok_or_else(|| ClusterError::NoPrimary { waited: PATIENCE, replicas: self.describe() })
     }
 
-    /// The primaries of the views that start, from the latest one on: see [`Client::primary_changes`].
+    /// Returns a stream of the group's primaries, starting with the latest one. See
+    /// [`Client::primary_changes`].
     #[must_use]
     pub fn primary_changes(&self) -> PrimaryChanges {
         PrimaryChanges::new(self.endpoints.subscribe(), None)
     }
 
-    /// Waits until all running replicas are in one view, with everything in their logs committed and applied; at most 30 s. Only
-    /// useful while no requests are under way, and with all running replicas connected. Cancel-safe.
+    /// Waits up to 30 s until all running replicas are in the same view and have committed and applied their
+    /// whole logs.
+    ///
+    /// Use this only while no requests are in flight and all running replicas are connected. This method is
+    /// cancel safe.
     ///
     /// # Errors
-    /// It did not come to that.
+    /// If the replicas have not converged after 30 s.
     pub async fn await_convergence(&self) -> Result<(), ClusterError> {
         let converged = |statuses: &[Status]| {
             let mut running =
@@ -247,14 +263,16 @@ impl<M: StateMachine> Cluster<M> {
             .ok_or_else(|| ClusterError::NotConverged { waited: PATIENCE, replicas: self.describe() })
     }
 
-    /// Starts a replica again on what its storage holds: after a crash, or after it stopped by itself. Returns when it takes part in its group
-    /// and has applied what its log holds, or after a heartbeat time-out.
+    /// Restarts a crashed or stopped replica from its storage.
+    ///
+    /// Returns once the replica has rejoined its group and applied its log, or after one heartbeat timeout.
     ///
     /// # Errors
-    /// There is no such replica, it runs, or it cannot start, or it stopped again before it was that far: it is down then, and may be tried again.
+    /// If there is no such replica, or if it is already running. Also if it fails to start, or fails before
+    /// it has caught up. It is then stopped, and you can restart it again.
     pub async fn restart(&self, id: ReplicaId) -> Result<(), ClusterError> {
         self.start_again(id).await?;
-        // Somebody may have crashed it meanwhile, which is no failure.
+        // A concurrent `crash` is not an error.
         let Ok(mut status) = self.handle(id).map(|handle| handle.watch_status()) else { return Ok(()) };
         let mut latest = status.latest();
         let arrived = async {
@@ -274,7 +292,7 @@ impl<M: StateMachine> Cluster<M> {
                 latest = next;
             }
         };
-        // Alone it gets no further, and that is no fault of its own.
+        // A replica without a quorum cannot catch up, so a timeout is not an error.
         timeout(self.config.heartbeat_timeout, arrived).await.unwrap_or(Ok(()))
     }
 
@@ -286,7 +304,7 @@ impl<M: StateMachine> Cluster<M> {
             if state.handle.as_ref().is_some_and(|handle| handle.status().health.is_running()) {
                 return Err(ClusterError::Running { id });
             }
-            // One that stopped by itself is let go.
+            // Drop the handle of a replica that stopped by itself.
             state.handle = None;
             state.starts += 1;
             state.starts
@@ -299,11 +317,11 @@ impl<M: StateMachine> Cluster<M> {
         launched
     }
 
-    /// The handle of a replica that runs; one that does not is [restarted](Self::restart). What a
-    /// [`Supervisor`](crate::Supervisor) needs to keep it alive.
+    /// Returns the handle of a replica, and [restarts](Self::restart) the replica first if it is not running.
+    /// This is a suitable factory for a [`Supervisor`](crate::Supervisor).
     ///
     /// # Errors
-    /// There is no such replica, or it cannot start.
+    /// If there is no such replica, or if it fails to start.
     pub async fn running(&self, id: ReplicaId) -> Result<Handle<M>, ClusterError> {
         match self.start_again(id).await {
             Ok(()) | Err(ClusterError::Running { .. }) => self.handle(id),
@@ -348,10 +366,11 @@ impl<M: StateMachine> Cluster<M> {
         Ok(())
     }
 
-    /// Stops all replicas, without handing over. Requests under way may or may not be executed.
+    /// Stops all replicas, without a handover of the primary. Requests in flight may or may not be executed.
     ///
     /// # Errors
-    /// The first replica that had stopped by itself, and why; one that the group has removed was to stop. All are stopped nevertheless.
+    /// Returns the error of the first replica that had already failed. A replica that stopped because the
+    /// group removed it has not failed. All replicas are stopped in any case.
     pub async fn shutdown(self) -> Result<(), ClusterError> {
         let handles: Vec<_> = self.slots.iter().filter_map(|slot| slot.state().handle.take()).collect();
         let mut result = Ok(());
@@ -391,7 +410,7 @@ impl<M: StateMachine> Slot<M> {
         }
     }
 
-    /// Whether it is of the past: the group has removed it, whoever asked for that.
+    /// Returns whether the group has removed this replica, through the cluster or through a handle.
     fn has_left(&self) -> bool {
         let state = self.state();
         let health = state.handle.as_ref().map(|handle| handle.status().health);
@@ -401,12 +420,12 @@ impl<M: StateMachine> Slot<M> {
     }
 
     fn state(&self) -> MutexGuard<'_, SlotState<M>> {
-        // Only single assignments happen under it.
+        // Only single assignments happen under this lock, so the state stays consistent after a panic.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Settings of an in-process cluster.
+/// Configures and starts a [`Cluster`].
 ///
 /// ```
 /// use vsr_actor::{ClusterBuilder, Config, observe::Record, prelude::*};
@@ -414,11 +433,12 @@ impl<M: StateMachine> Slot<M> {
 /// # use vsr_actor::doc_example::Counter;
 /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let builder: ClusterBuilder<Counter> = Cluster::server_builder(3, Counter::default); // `builder`, for a plain state machine
+/// // For a plain state machine, use `Cluster::builder`.
+/// let builder: ClusterBuilder<Counter> = Cluster::server_builder(3, Counter::default);
 /// let cluster = builder
 ///     .config(Config::default())
 ///     .seed(7)
-///     .transport(|_id, network| network) // what it returns is used in place of the network
+///     .transport(|_id, network| network) // the result replaces the transport
 ///     .observer(|record: &Record<'_>| println!("{}", record.name()))
 ///     .start()
 ///     .await?;
@@ -438,19 +458,20 @@ pub struct ClusterBuilder<M: StateMachine> {
 }
 
 impl<M: StateMachine> ClusterBuilder<M> {
-    /// Everything that has a number. Default: [`Config::default`].
+    /// Sets the configuration of all replicas and clients. Default: [`Config::default`].
     pub fn config(mut self, config: Config) -> Self {
         self.config = config;
         self
     }
 
-    /// The seed of the timers' jitter. Default: a fresh one.
+    /// Sets the seed for timer jitter. Default: a random seed.
     pub fn seed(mut self, seed: u64) -> Self {
         self.config.seed = Some(seed);
         self
     }
 
-    /// Puts something between each replica and the network; called at each start with the replica's id and its way to the others.
+    /// Wraps each replica's transport. `wrap` is called at every start of a replica, with its id and its
+    /// in-process transport.
     pub fn transport(
         mut self,
         wrap: impl Fn(ReplicaId, Box<dyn Transport>) -> Box<dyn Transport> + Send + Sync + 'static,
@@ -459,8 +480,8 @@ impl<M: StateMachine> ClusterBuilder<M> {
         self
     }
 
-    /// Keeps the logs in this directory rather than in memory, each in one of its own: `replica-0` and so on. Then they outlive the
-    /// process; and a cluster that is started on them again is the same group.
+    /// Stores the logs on disk instead of in memory, in subdirectories of `directory` named `replica-0` and
+    /// so on. A cluster that is later started on the same directory continues as the same group.
     ///
     /// ```
     /// # use vsr_actor::prelude::*;
@@ -477,19 +498,20 @@ impl<M: StateMachine> ClusterBuilder<M> {
     /// # }
     /// ```
     ///
-    /// Where the members have changed since, those of the last time start, however many were asked for.
+    /// If the group has been reconfigured, its latest members are started, regardless of `n`.
     pub fn data_dir(mut self, directory: impl Into<PathBuf>) -> Self {
         self.data_dir = Some(directory.into());
         self
     }
 
-    /// Adds a handler of what happens in all replicas. Several are called in the order in which they were added.
+    /// Adds an observer for the events of all replicas. Observers are called in the order in which they were
+    /// added.
     pub fn observer(mut self, observer: impl Observer) -> Self {
         self.listeners.observers.push(Arc::new(observer));
         self
     }
 
-    /// Tells nothing, not even tracing and metrics: to measure what telemetry costs.
+    /// Disables all telemetry, including tracing and metrics, so that benchmarks can measure its cost.
     #[doc(hidden)]
     pub fn without_telemetry(mut self) -> Self {
         self.listeners.off = true;
@@ -499,8 +521,9 @@ impl<M: StateMachine> ClusterBuilder<M> {
     /// Starts all replicas.
     ///
     /// # Errors
-    /// A configuration that breaks a rule, a number of replicas that is not between 1 and 63, a factory that panics. Replicas that
-    /// were started before that end.
+    /// If the configuration is invalid, if the number of replicas is not between 1 and 63, or if a replica
+    /// fails to start, for example because the factory panics. Replicas that have already started are
+    /// stopped.
     pub async fn start(self) -> Result<Cluster<M>, ClusterError> {
         let Self { n, factory, hooks, config, wrap, listeners, data_dir } = self;
         config.validate()?;
@@ -510,7 +533,7 @@ impl<M: StateMachine> ClusterBuilder<M> {
             let first = members[0];
             let known = ReplicaStorage::members_in(directory);
             let known = known.map_err(|error| ClusterError::Replica { id: first, error: error.into() })?;
-            // Since its last start the group may have got others.
+            // The group may have been reconfigured since it was founded.
             members = if known.is_empty() { members } else { known };
         }
         let slots = List::of(Slot::new(data_dir.as_deref(), members[0], false));
@@ -532,7 +555,7 @@ impl<M: StateMachine> ClusterBuilder<M> {
             network: Arc::new(Network::default()),
             runtime: Runtime::current(),
         };
-        // All queues are there before the first replica speaks: nothing it says is lost.
+        // Create all queues before the first replica starts, so that none of its messages is lost.
         let queues: Vec<_> = cluster.founders.iter().map(|id| cluster.connect(*id)).collect();
         for (index, (slot, queue)) in cluster.slots.iter().zip(queues).enumerate() {
             cluster.launch(index, slot, 0, queue).await?;
@@ -540,8 +563,8 @@ impl<M: StateMachine> ClusterBuilder<M> {
         if let Ok(handle) = cluster.handle(cluster.founders[0]) {
             cluster.config.replicated = handle.limits();
         }
-        // Usually a matter of microseconds, after which the first request need not wait for anything. If it takes longer, somebody's
-        // transport is to blame, and requests find out.
+        // Forming usually takes microseconds, and spares the first request a wait. A timeout is not an error:
+        // a custom transport may be slow, and requests report that.
         let formed = |statuses: &[Status]| {
             let forming = |status: &Status| status.protocol.status == StatusName::Bootstrapping;
             (!statuses.iter().any(forming)).then_some(())

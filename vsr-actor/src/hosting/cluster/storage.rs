@@ -1,4 +1,4 @@
-//! Where the replicas of a cluster keep what must survive a crash.
+//! The storage of a cluster's replicas, which survives their crashes.
 
 use crate::{FileLog, MemoryStorage, ReplicaBuilder, StateMachine, StorageError};
 use std::{
@@ -7,7 +7,7 @@ use std::{
 };
 use vsr_core::{Membership, ReplicaId};
 
-/// The place of one replica.
+/// The storage of one replica.
 pub(super) enum ReplicaStorage {
     Memory(MemoryStorage),
     Directory(PathBuf),
@@ -19,7 +19,8 @@ impl ReplicaStorage {
         data_dir.map_or_else(|| Self::Memory(MemoryStorage::default()), own)
     }
 
-    /// Who belongs to the group whose replicas have used this directory: nobody, as long as that has never changed.
+    /// Returns the latest members that are recorded in this directory, or none if the group was never
+    /// reconfigured.
     pub(super) fn members_in(data_dir: &Path) -> Result<Vec<ReplicaId>, StorageError> {
         let Ok(entries) = fs::read_dir(data_dir) else { return Ok(Vec::new()) };
         let mut newest = Membership::default();
@@ -35,7 +36,7 @@ impl ReplicaStorage {
         Ok(ids)
     }
 
-    /// A replica that starts on it.
+    /// Makes `builder` use this storage.
     pub(super) fn give<M: StateMachine>(&self, builder: ReplicaBuilder<M>) -> ReplicaBuilder<M> {
         match self {
             Self::Memory(storage) => builder.storage(storage.clone()),

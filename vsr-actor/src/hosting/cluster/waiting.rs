@@ -1,4 +1,4 @@
-//! Waiting for something that the replicas' statuses tell.
+//! Waits for a condition on the statuses of a cluster's replicas.
 
 use super::{Cluster, PATIENCE};
 use crate::{Handle, StateMachine, Status};
@@ -10,11 +10,11 @@ use std::{
 use tokio::time::timeout;
 
 impl<M: StateMachine> Cluster<M> {
-    /// Waits until `holds` finds what it looks for in the statuses.
+    /// Waits until `holds` returns `Some`. Returns `None` on a timeout.
     pub(super) async fn until<T>(&self, holds: impl Fn(&[Status]) -> Option<T>) -> Option<T> {
         let search = async {
             loop {
-                // Followed before they are looked at: a change in between is not missed.
+                // Subscribe before reading the statuses, so that no change is missed.
                 let changes = self.changes();
                 if let Some(found) = holds(&self.statuses()) {
                     return found;
@@ -25,7 +25,8 @@ impl<M: StateMachine> Cluster<M> {
         timeout(PATIENCE, search).await.ok()
     }
 
-    /// A future for each running replica, ready when its status changes; and one for replicas coming and going.
+    /// Returns one future per running replica that completes when its status changes, and one that completes
+    /// when a replica starts or stops.
     fn changes(&self) -> Vec<Pin<Box<dyn Future<Output = ()> + Send>>> {
         let mut endpoints = self.endpoints.subscribe();
         let endpoint = async move { drop(endpoints.changed().await) };
@@ -35,7 +36,7 @@ impl<M: StateMachine> Cluster<M> {
             let _ = status.latest();
             changes.push(Box::pin(async move {
                 if status.next().await.is_none() {
-                    // It has ended: no news from here.
+                    // The replica has stopped, so its status will not change again.
                     std::future::pending::<()>().await;
                 }
             }));
@@ -44,7 +45,7 @@ impl<M: StateMachine> Cluster<M> {
     }
 }
 
-/// Ready when one of the futures is.
+/// Completes when any of the futures does.
 async fn any(mut futures: Vec<Pin<Box<dyn Future<Output = ()> + Send>>>) {
     poll_fn(|context| {
         let ready = futures.iter_mut().any(|future| future.as_mut().poll(context).is_ready());

@@ -1,9 +1,9 @@
-//! What can go wrong with nodes and registries.
+//! The errors of nodes and registries.
 
 use crate::ReplicaError;
 use vsr_core::{ChangeError, GroupId, ReplicaId};
 
-/// Why a node did not do what it was asked for.
+/// The reason why a method of a [`Node`](crate::Node) failed.
 ///
 /// ```
 /// # use vsr_actor::{ReplicaBuilder, Handle, Node, NodeError, StateMachine, vsr_core::GroupId};
@@ -17,80 +17,80 @@ use vsr_core::{ChangeError, GroupId, ReplicaId};
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum NodeError {
-    /// A replica of that group runs here already.
-    #[error("{node} hosts {group} already: stop it first, or give the new group another id")]
+    /// The node already runs a replica of this group.
+    #[error("{node} already hosts {group}: stop it first, or give the new group another id")]
     AlreadyHosted {
         /// The node.
         node: ReplicaId,
         /// The group.
         group: GroupId,
     },
-    /// No replica of that group runs here.
-    #[error("{node} does not host {group}: it was not started here, or has ended")]
+    /// The node runs no replica of this group.
+    #[error("{node} does not host {group}: it was not started here, or has stopped")]
     NotHosted {
         /// The node.
         node: ReplicaId,
         /// The group.
         group: GroupId,
     },
-    /// The replica has another id than the node: what the others send to it would arrive elsewhere.
-    #[error("{replica} of {group} cannot run on {node}: replicas of a node have the node's id")]
+    /// The replica's id differs from the node's, so its messages would be routed to another node.
+    #[error("{replica} of {group} cannot run on {node}: a replica must have the id of its node")]
     OtherId {
         /// The node.
         node: ReplicaId,
         /// The group.
         group: GroupId,
-        /// What the builder says.
+        /// The id in the builder.
         replica: ReplicaId,
     },
-    /// The node is shut down, or about to be.
-    #[error("{node} is shutting down and takes no more groups")]
+    /// The node is shutting down, or has shut down.
+    #[error("{node} is shutting down and accepts no new groups")]
     ShuttingDown {
         /// The node.
         node: ReplicaId,
     },
-    /// A replica did not start, or had stopped by itself.
-    #[error("the replica of {group} does not run: {error}")]
+    /// A replica failed to start, or failed later.
+    #[error("the replica of {group} failed: {error}")]
     Replica {
-        /// Its group.
+        /// The replica's group.
         group: GroupId,
-        /// Why.
+        /// Why the replica failed.
         error: ReplicaError,
     },
-    /// The members of a group did not change.
-    #[error("the members of {group} stay as they are: {error}")]
+    /// The reconfiguration of a group failed.
+    #[error("the reconfiguration of {group} failed: {error}")]
     Change {
         /// The group.
         group: GroupId,
-        /// Why.
+        /// Why the reconfiguration failed.
         error: ChangeError,
     },
 }
 
-/// Why a registry did not do what it was asked for.
+/// The reason why a method of a [`Registry`](crate::Registry) failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RegistryError {
-    /// A replica that still runs has that name.
-    #[error("the name {name:?} is taken by a replica that runs")]
+    /// A running replica is already registered under this name.
+    #[error("the name {name:?} is taken by a running replica")]
     NameTaken {
         /// The name.
         name: String,
     },
-    /// Nobody has that name, or not any more.
+    /// No running replica is registered under this name.
     #[error("no running replica is registered as {name:?}")]
     NotRegistered {
         /// The name.
         name: String,
     },
-    /// Somebody else than was asked for has that name.
+    /// The replica with this name runs a different type of state machine.
     #[error("{name:?} is a replica of {found}, not of {wanted}")]
     OtherType {
         /// The name.
         name: String,
-        /// The state machine that was asked for.
+        /// The type that was requested.
         wanted: &'static str,
-        /// The state machine that is registered.
+        /// The type that is registered.
         found: &'static str,
     },
 }

@@ -1,4 +1,4 @@
-//! A handle whose state machine does not matter.
+//! A replica's handle with the type of its state machine erased.
 
 use crate::{Handle, ReplicaError, StateMachine};
 use async_trait::async_trait;
@@ -6,10 +6,10 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use vsr_core::{ChangeError, Place, ReplicaId};
 
-/// How long a new replica may take to fetch what the others have.
+/// How long a new replica may take to catch up.
 const PATIENCE: Duration = Duration::from_secs(600);
 
-/// What a node needs of a replica, whatever it replicates.
+/// The methods of a handle that a node needs.
 #[async_trait]
 pub(super) trait Hosted: Send + Sync {
     fn has_ended(&self) -> bool;
@@ -27,7 +27,7 @@ impl<M: StateMachine> Hosted for Handle<M> {
         Handle::shutdown(self).await
     }
 
-    /// Only a primary can change members, so this replica leads for as long as that takes.
+    /// Only the primary can reconfigure a group, so this replica becomes the primary temporarily.
     async fn replace(&self, old: ReplicaId, new: ReplicaId, place: Place) -> Result<(), ChangeError> {
         let former = self.status().protocol.primary;
         if former != self.id() && self.hand_over(Some(self.id())).await.is_err() {
@@ -35,14 +35,14 @@ impl<M: StateMachine> Hosted for Handle<M> {
         }
         let replaced = give_seat(self, old, new, &place).await;
         if ![self.id(), old].contains(&former) {
-            // It was chosen by somebody, or by chance. Without it the group goes on as well.
+            // The previous primary may have been chosen deliberately, so restore it. A failure is harmless.
             let _ = self.hand_over(Some(former)).await;
         }
         replaced
     }
 }
 
-/// Gives a seat to another replica, which may have to get the log first.
+/// Replaces `old` with `new`, which first joins as a learner if it needs to catch up.
 async fn give_seat<M: StateMachine>(
     replica: &Handle<M>,
     old: ReplicaId,
@@ -54,7 +54,7 @@ async fn give_seat<M: StateMachine>(
         let now = replica.members().now;
         let is_given = *place != Place::default();
         let change = now.change().instead_of(old, new);
-        // An earlier call would have begun an epoch, and stored the address.
+        // An earlier, successful call would have started an epoch and stored the address.
         let may_be_done = now.epoch.0 > 0 && (!is_given || now.place(new) == Some(place));
         let error = match replica.change(if is_given { change.at(new, place.clone()) } else { change }).await
         {

@@ -27,14 +27,16 @@ use tokio::{
 };
 use vsr_core::{ChangeError, GroupId, Message, Place, ReplicaId};
 
-/// Hosts replicas of many groups, one of each, over one transport. Clones are the same node.
+/// Hosts one replica each of many groups, over a shared transport. Clones refer to the same node.
 ///
-/// What is sent carries its group, and [`deliver`](Self::deliver) hands what arrives to the replica of that group. All replicas of a node
-/// have the node's id. Groups on the same nodes share nothing else: each has its own task, mailboxes, storage and view, and the failure of
-/// one is not noticed by the others.
+/// Every message carries its group id, which [`deliver`](Self::deliver) uses to route it. All replicas of a
+/// node have the node's id. Each replica has its own task, mailboxes, storage and view, so the failure of one
+/// does not stop the others. A replica on disk also has its own writer thread and log files: see
+/// [`data_dir`](Self::data_dir).
 ///
-/// A node keeps its replicas alive. They end by [`stop`](Self::stop), by [`shutdown`](Self::shutdown), by themselves, or, as in a crash,
-/// when the last clone of the node and the last handle are dropped.
+/// A node keeps its replicas alive until you call [`stop`](Self::stop) or [`shutdown`](Self::shutdown), or
+/// until they stop by themselves. Dropping the last clone of the node and a replica's last handle aborts that
+/// replica, as in a crash.
 ///
 /// ```
 /// use vsr_actor::{ReplicaBuilder, NodeNetwork, ReplicaId, prelude::*, vsr_core::GroupId};
@@ -51,7 +53,7 @@ use vsr_core::{ChangeError, GroupId, Message, Place, ReplicaId};
 ///     node.start(GroupId(2), ReplicaBuilder::new(node.id(), ids, Counter::default())).await?;
 /// }
 /// assert_eq!(accounts[0].client().request(5).await?, 5);
-/// nodes[2].stop(GroupId(2)).await?; // the other two go on
+/// nodes[2].stop(GroupId(2)).await?; // the other two replicas keep serving
 /// for node in &nodes {
 ///     node.shutdown().await?;
 /// }
@@ -67,20 +69,20 @@ struct Inner {
     id: ReplicaId,
     /// Makes a clone of the shared transport.
     transport: Box<dyn Fn() -> Box<dyn Transport> + Send + Sync>,
-    /// Where replicas keep their logs that have no other place for them.
+    /// The parent directory for the replicas that have no explicit storage.
     data_dir: OnceLock<PathBuf>,
     routes: RwLock<HashMap<GroupId, Route>>,
-    /// Tells one start from another of the same group.
+    /// Distinguishes successive starts of the same group.
     starts: AtomicU64,
     unrouted: AtomicU64,
     closed: AtomicBool,
 }
 
-/// Where messages of a group go. Closed when its replica has ended.
+/// The destination for a group's messages. It is closed once the replica has stopped.
 struct Route {
     start: u64,
     queue: mpsc::Sender<Message>,
-    /// Nothing while it starts.
+    /// `None` while the replica is starting.
     replica: Option<Arc<dyn Hosted>>,
 }
 
@@ -90,25 +92,27 @@ impl Route {
     }
 }
 
-/// What became of a message that was handed to a node.
+/// The result of [`Node::deliver`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Routed {
-    /// It is in the mailbox of its group's replica.
+    /// The message is in the mailbox of its group's replica.
     Delivered,
-    /// The mailbox is full: it is lost, and the protocol repairs that.
+    /// The mailbox is full, so the message was dropped. The protocol recovers from the loss.
     Full,
-    /// No replica of its group runs here: it is lost, and [counted](Node::unrouted).
+    /// The node runs no replica of the message's group, so the message was dropped and
+    /// [counted](Node::unrouted).
     NoSuchGroup,
 }
 
-/// How often an idle group of a node speaks, unless its configuration says otherwise.
+/// The `idle_heartbeat_interval` of a node's groups, unless their configuration sets one.
 const IDLE_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Node {
-    /// The node `id`. Its replicas send over clones of `transport`: a clone is to be cheap and to use the same connections.
+    /// Creates a node with the given id. Each replica sends through a clone of `transport`, so clones should
+    /// be cheap and share their connections.
     pub fn new(id: ReplicaId, transport: impl Transport + Clone) -> Self {
         let transport = Mutex::new(transport);
-        // A clone that panics leaves the original as it was.
+        // A panic in `clone` leaves the original unchanged.
         let clone = move || transport.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let inner = Inner {
             id,
@@ -122,8 +126,12 @@ impl Node {
         Self { inner: Arc::new(inner) }
     }
 
-    /// Replicas that are given no storage keep their logs in this directory, each in one of its own: `group-1` and so on. To be said
-    /// before the first group starts; the first word counts.
+    /// Stores each group's log in a subdirectory of `directory`, named `group-1` and so on, unless the
+    /// group's builder has its own storage. Call this before you start the first group. Only the first call
+    /// has an effect.
+    ///
+    /// Each group gets a [`FileLog`](crate::FileLog) with the default settings, which uses one thread and at
+    /// least two segments of 16 MiB.
     ///
     /// ```
     /// use vsr_actor::{ReplicaBuilder, NodeNetwork, ReplicaId, prelude::*, vsr_core::GroupId};
@@ -147,13 +155,13 @@ impl Node {
         self
     }
 
-    /// Which node this is: the id of all its replicas.
+    /// Returns the id of this node, which is also the id of all its replicas.
     #[must_use]
     pub fn id(&self) -> ReplicaId {
         self.inner.id
     }
 
-    /// The groups that have a replica here, in order.
+    /// Returns the groups that have a replica on this node, in ascending order.
     #[must_use]
     pub fn groups(&self) -> Vec<GroupId> {
         let routes = self.inner.routes();
@@ -163,29 +171,33 @@ impl Node {
         groups
     }
 
-    /// Messages that arrived for groups that have no replica here, since the node was made. A few are usual while groups start and stop
-    /// on different nodes.
+    /// Returns the total number of messages that arrived for groups with no replica on this node. A few are
+    /// normal while groups start and stop on different nodes.
     #[must_use]
     pub fn unrouted(&self) -> u64 {
         self.inner.unrouted.load(Ordering::Relaxed)
     }
 
-    /// The former name of [`unrouted`](Self::unrouted).
-    #[deprecated(note = "it is called `unrouted`")]
+    /// The previous name of [`unrouted`](Self::unrouted).
+    #[deprecated(note = "renamed to `unrouted`")]
     #[must_use]
     pub fn strays(&self) -> u64 {
         self.unrouted()
     }
 
-    /// Starts the replica of `group` that `builder` describes. The node decides the group of its configuration and, if the builder was
-    /// given none, its transport; an idle group becomes quiet unless the configuration says
-    /// [how often](crate::Config::idle_heartbeat_interval) it is to speak: every 5 s, within the bounds of that setting.
+    /// Starts a replica of `group` from `builder`.
     ///
-    /// Cancel-safe: dropped before it is ready, nothing runs and the group can be started again.
+    /// The node sets [`Config::group`](crate::Config::group), and sets the transport if the builder has none.
+    /// If [`idle_heartbeat_interval`](crate::Config::idle_heartbeat_interval) is unset, the node sets it to 5
+    /// s, clamped to the valid range of that setting.
+    ///
+    /// This method is cancel safe: if the future is dropped before it completes, no replica runs and the
+    /// group can be started again.
     ///
     /// # Errors
-    /// [`AlreadyHosted`](NodeError::AlreadyHosted), [`OtherId`](NodeError::OtherId), [`ShuttingDown`](NodeError::ShuttingDown), and
-    /// [`Replica`](NodeError::Replica) with the reasons of [`ReplicaBuilder::start`].
+    /// [`AlreadyHosted`](NodeError::AlreadyHosted), [`OtherId`](NodeError::OtherId),
+    /// [`ShuttingDown`](NodeError::ShuttingDown), or [`Replica`](NodeError::Replica) with an error of
+    /// [`ReplicaBuilder::start`].
     pub async fn start<M: StateMachine>(
         &self,
         group: GroupId,
@@ -203,7 +215,7 @@ impl Node {
             builder.on_node(group, IDLE_HEARTBEAT_INTERVAL, &self.inner.transport, queues, data_dir);
         let handle = builder.start().await.map_err(|error| NodeError::Replica { group, error })?;
         reservation.take(Arc::new(handle.clone()));
-        // Whoever shuts the node down did not see this replica if it was not there yet.
+        // A concurrent `shutdown` skips replicas that are still starting, so stop this one here.
         if self.inner.closed.load(Ordering::SeqCst) {
             return match self.stop(group).await {
                 Ok(()) | Err(NodeError::NotHosted { .. }) => Err(NodeError::ShuttingDown { node }),
@@ -225,16 +237,16 @@ impl Node {
         let start = self.inner.starts.fetch_add(1, Ordering::Relaxed);
         let former = routes.insert(group, Route { start, queue, replica: None });
         drop(routes);
-        // It may be the last handle of a replica: nothing of the user's runs under the lock.
+        // This may be the last handle of a replica, and user code must not run under the lock.
         drop(former);
         Ok(Reservation { node: self.inner.clone(), group, start, taken: false })
     }
 
-    /// Hands a message that arrived at this node to the replica of its group. Never waits.
+    /// Routes an incoming message to the replica of its group. This method never waits.
     ///
     /// ```
     /// # use vsr_actor::{Message, Node, Routed};
-    /// /// What the receiving end of a transport does.
+    /// /// The receiving side of a transport.
     /// fn arrived(node: &Node, message: Message) {
     ///     if node.deliver(message) == Routed::NoSuchGroup {
     ///         eprintln!("{:?} has {} unrouted messages, and hosts {:?}", node.id(), node.unrouted(), node.groups());
@@ -245,10 +257,12 @@ impl Node {
         self.inner.deliver(message)
     }
 
-    /// Stops the replica of `group` as [`Handle::shutdown`] does. Cancel-safe: once begun, the shutdown goes on.
+    /// Stops the replica of `group`, like [`Handle::shutdown`]. Once started, the shutdown continues even if
+    /// the future is dropped.
     ///
     /// # Errors
-    /// [`NotHosted`](NodeError::NotHosted), or why the replica had stopped by itself.
+    /// [`NotHosted`](NodeError::NotHosted), or [`Replica`](NodeError::Replica) if the replica had already
+    /// failed.
     pub async fn stop(&self, group: GroupId) -> Result<(), NodeError> {
         let node = self.inner.id;
         let replica = self.inner.routes().get(&group).and_then(|route| route.replica.clone());
@@ -265,12 +279,16 @@ impl Node {
         ended.map_err(|error| NodeError::Replica { group, error })
     }
 
-    /// Gives the seats of machine `old` to `new` in all groups that have a replica on this node, one group after the other, while they serve.
-    /// `new` must run replicas of these groups that [join](ReplicaBuilder::join). With the same id twice, it is a new disk for the old machine.
-    /// `place` is the address of `new`; if it is empty, the address that the group or the transport knows is kept.
+    /// Replaces the member `old` with `new` in every group that has a replica on this node. The groups are
+    /// reconfigured one at a time, and keep serving requests.
     ///
-    /// The call may be repeated until it succeeds. Groups that are done, or that `old` is no member of, are left as they are. With the same id twice,
-    /// a group counts as done if its members have changed before, that replica takes part in it, and no new disk asks for the seat.
+    /// `new` must already run a [joining](ReplicaBuilder::join) replica of each group. To replace a lost
+    /// disk, pass the same id as `old` and `new`. `place` is the address of `new`. If it is empty, the
+    /// address that the group or the transport already knows is kept.
+    ///
+    /// You can repeat the call until it succeeds. It skips groups that are already done, and groups in which
+    /// `old` is not a member. When `old` equals `new`, a group counts as done if it has been reconfigured
+    /// before, that replica is participating, and no replica with a new disk is asking to join under its id.
     ///
     /// ```
     /// use vsr_actor::{ReplicaBuilder, NodeNetwork, ReplicaId, prelude::*, vsr_core::GroupId};
@@ -284,7 +302,7 @@ impl Node {
     /// for node in &nodes {
     ///     node.start(GroupId(1), ReplicaBuilder::new(node.id(), ids, Counter::default())).await?;
     /// }
-    /// nodes[2].shutdown().await?; // its machine is to go
+    /// nodes[2].shutdown().await?; // this machine is being retired
     /// let new = network.node(ReplicaId(3));
     /// let counter = new.start(GroupId(1), ReplicaBuilder::join(new.id(), ids, Counter::default())).await?;
     /// nodes[0].replace(ReplicaId(2), new.id(), "").await?;
@@ -294,8 +312,8 @@ impl Node {
     /// ```
     ///
     /// # Errors
-    /// The first group that is not done, and why; the other groups are changed all the same. Every group that is not done is logged, and
-    /// [`replace_each`](Self::replace_each) returns them all.
+    /// Returns the error of the first group that failed. The other groups are still reconfigured. Every
+    /// failure is logged, and [`replace_each`](Self::replace_each) returns all of them.
     pub async fn replace(
         &self,
         old: ReplicaId,
@@ -305,15 +323,15 @@ impl Node {
         let mut result = Ok(());
         for (group, replaced) in self.replace_each(old, new, place).await {
             if let Err(error) = replaced {
-                tracing::warn!(target: "vsr", node = self.id().0, group = group.0, "{new} has not replaced {old}: {error}");
+                tracing::warn!(target: "vsr", node = self.id().0, group = group.0, "failed to replace {old} with {new}: {error}");
                 result = result.and(Err(NodeError::Change { group, error }));
             }
         }
         result
     }
 
-    /// Does the same as [`replace`](Self::replace), and returns the result of each group, in order. Groups that `old` is no member of are left out,
-    /// unless it is a member of none.
+    /// Like [`replace`](Self::replace), but returns the result for each group, in ascending order. Groups in
+    /// which `old` is not a member are omitted, unless that applies to all groups.
     ///
     /// ```
     /// use vsr_actor::{Node, ReplicaId};
@@ -350,11 +368,15 @@ impl Node {
         results
     }
 
-    /// Ends the node in order: it takes no more groups, all replicas hand their views over and end, at the same time, and returns when the
-    /// last of them is gone. Messages that arrive then are counted as unrouted. Cancel-safe: called again, it goes on.
+    /// Shuts down all replicas concurrently, and returns when they have stopped.
+    ///
+    /// The node accepts no new groups, and each primary hands over to another replica first. Messages that
+    /// arrive afterwards are counted as unrouted. If the future is dropped, call the method again to finish
+    /// the shutdown.
     ///
     /// # Errors
-    /// Why a replica had stopped by itself, the one of the lowest group if there are several. All others have ended all the same.
+    /// Returns the error of a replica that had already failed. If several had, it is the one with the lowest
+    /// group id. All other replicas are still stopped.
     pub async fn shutdown(&self) -> Result<(), NodeError> {
         let hosted: Vec<_> = {
             let routes = self.inner.change();
@@ -372,7 +394,7 @@ impl Node {
         failed.min_by_key(|(group, _)| *group).map_or(Ok(()), |(_, error)| Err(error))
     }
 
-    /// [`deliver`](Self::deliver), as long as the node is there.
+    /// Returns a function that calls [`deliver`](Self::deliver) without keeping the node alive.
     pub(crate) fn way_in(&self) -> impl Fn(Message) + Send + Sync + 'static {
         let node = self.downgrade();
         move |message| {
@@ -399,18 +421,18 @@ impl Inner {
             Some(Err(TrySendError::Full(()))) => Routed::Full,
             Some(Err(TrySendError::Closed(()))) | None => {
                 self.unrouted.fetch_add(1, Ordering::Relaxed);
-                tracing::debug!(target: "vsr", node = self.id.0, group = group.0, "a message for a group that is not here");
+                tracing::debug!(target: "vsr", node = self.id.0, group = group.0, "dropped a message for a group that this node does not host");
                 Routed::NoSuchGroup
             }
         }
     }
 
-    /// Where messages for a group go now.
+    /// Returns the current queue for a group's messages.
     fn queue(&self, group: GroupId) -> Option<mpsc::Sender<Message>> {
         self.routes().get(&group).map(|route| route.queue.clone())
     }
 
-    // Changes of the table are single calls into standard collections: after a panic elsewhere it is whole.
+    // Each change of the table is a single call into the map, so it stays consistent after a panic.
     fn routes(&self) -> RwLockReadGuard<'_, HashMap<GroupId, Route>> {
         self.routes.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -420,7 +442,7 @@ impl Inner {
     }
 }
 
-/// A place in the table that is given back if the replica does not start.
+/// An entry in the routing table that is removed again if the replica does not start.
 struct Reservation {
     node: Arc<Inner>,
     group: GroupId,

@@ -13,15 +13,15 @@ use std::{
 use tokio::sync::mpsc;
 use vsr_core::{GroupId, Message, ReplicaId};
 
-/// Connects nodes of one process: for tests, and for programs that want groups but no network. Messages are handed over as they are,
-/// never encoded. Clones are the same network.
+/// An in-process network between nodes, for tests and for programs that need groups but no real network.
+/// Messages are passed without encoding. Clones refer to the same network.
 ///
-/// It keeps no node alive: what is sent to one that is gone is lost.
+/// The network does not keep its nodes alive. Messages to a dropped node are lost.
 ///
 /// ```
 /// use vsr_actor::{Message, Node, NodeNetwork, NodeTransport, ReplicaId, Transport};
 ///
-/// /// Says what it sends.
+/// /// Reports each message that it sends.
 /// #[derive(Clone)]
 /// struct Telling(NodeTransport);
 ///
@@ -35,7 +35,7 @@ use vsr_core::{GroupId, Message, ReplicaId};
 /// let network = NodeNetwork::default();
 /// let node = Node::new(ReplicaId(7), Telling(network.transport(ReplicaId(7))));
 /// network.connect(&node);
-/// network.disconnect(node.id()); // cut off, until it is connected again
+/// network.disconnect(node.id()); // until it is connected again
 /// ```
 #[derive(Clone, Default)]
 pub struct NodeNetwork(Arc<Table>);
@@ -48,7 +48,7 @@ struct Table {
 }
 
 impl NodeNetwork {
-    /// Makes the node `id` and connects it, in the place of one that had the id before.
+    /// Creates a node and connects it, replacing any previous node with the same id.
     #[must_use]
     pub fn node(&self, id: ReplicaId) -> Node {
         let node = Node::new(id, self.transport(id));
@@ -56,19 +56,20 @@ impl NodeNetwork {
         node
     }
 
-    /// The way of node `id` to the others, for a node that is made otherwise: behind a transport that counts or delays, say.
+    /// Returns the transport for node `id`. Use it to create the node yourself, for example with a wrapper
+    /// that counts or delays messages, and then call [`connect`](Self::connect).
     #[must_use]
     pub fn transport(&self, id: ReplicaId) -> NodeTransport {
         NodeTransport { from: id, network: self.clone(), routes: BTreeMap::new() }
     }
 
-    /// Connects a node: messages for its id go there from now on.
+    /// Connects a node, so that it receives the messages for its id.
     pub fn connect(&self, node: &Node) {
         self.0.nodes.write().unwrap_or_else(PoisonError::into_inner).insert(node.id(), node.downgrade());
         self.0.version.fetch_add(1, Ordering::Release);
     }
 
-    /// Cuts node `id` off: what it sends, and what is sent to it, is lost until it is connected again.
+    /// Disconnects node `id`. Messages from and to it are lost until it is connected again.
     pub fn disconnect(&self, id: ReplicaId) {
         self.0.nodes.write().unwrap_or_else(PoisonError::into_inner).remove(&id);
         self.0.version.fetch_add(1, Ordering::Release);
@@ -87,12 +88,13 @@ impl fmt::Debug for NodeNetwork {
     }
 }
 
-/// A node's end of a [`NodeNetwork`].
+/// The [`Transport`] of a node in a [`NodeNetwork`].
 #[derive(Clone, Debug)]
 pub struct NodeTransport {
     from: ReplicaId,
     network: NodeNetwork,
-    /// Where the last message for each node went. Each group has its own clone, so groups on different workers share no lock.
+    /// The last route that was used for each node. Each group has its own clone, so groups on different
+    /// threads share no lock.
     routes: BTreeMap<ReplicaId, Route>,
 }
 
@@ -102,7 +104,7 @@ impl std::panic::RefUnwindSafe for NodeTransport {}
 
 #[derive(Clone, Debug)]
 struct Route {
-    /// Of the network, when this was looked up.
+    /// The network's version when the route was looked up.
     version: u64,
     group: GroupId,
     node: Weak<Inner>,

@@ -1,4 +1,4 @@
-//! Replicas by name.
+//! A registry of replicas by name.
 
 use super::RegistryError;
 use crate::{Handle, StateMachine, replica::handle::WeakHandle};
@@ -9,10 +9,10 @@ use std::{
     sync::{Arc, PoisonError, RwLock},
 };
 
-/// Finds the replicas of this process by name. Clones are the same registry.
+/// Finds the replicas of this process by name. Clones refer to the same registry.
 ///
-/// It does not keep a replica alive: an entry goes when its replica ends, or when its last handle is dropped, and the name is free
-/// again.
+/// The registry does not keep a replica alive. A name becomes free again when its replica stops, or when the
+/// replica's last handle is dropped.
 ///
 /// ```
 /// use vsr_actor::{Cluster, Handle, Registry, RegistryError, prelude::*};
@@ -44,7 +44,7 @@ struct Entry {
     handle: Box<dyn Named>,
 }
 
-/// A weak handle whose state machine is found out when somebody asks.
+/// A weak handle with its type erased. `get` downcasts it.
 trait Named: Send + Sync {
     fn runs(&self) -> bool;
     fn as_any(&self) -> &dyn Any;
@@ -61,10 +61,10 @@ impl<M: StateMachine> Named for WeakHandle<M> {
 }
 
 impl Registry {
-    /// Gives a running replica a name.
+    /// Registers a running replica under `name`.
     ///
     /// # Errors
-    /// [`NameTaken`](RegistryError::NameTaken) by another replica that runs, of whatever type.
+    /// [`NameTaken`](RegistryError::NameTaken) if a running replica of any type has this name.
     pub fn register<M: StateMachine>(
         &self,
         name: impl Into<String>,
@@ -72,7 +72,7 @@ impl Registry {
     ) -> Result<(), RegistryError> {
         let name = name.into();
         let mut entries = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        // Names of replicas that have ended do not pile up.
+        // Remove the names of stopped replicas, so that they do not accumulate.
         entries.retain(|_, entry| entry.handle.runs());
         if entries.contains_key(&name) {
             return Err(RegistryError::NameTaken { name });
@@ -81,11 +81,11 @@ impl Registry {
         Ok(())
     }
 
-    /// The replica of that name.
+    /// Returns the handle of the replica that is registered under `name`.
     ///
     /// # Errors
-    /// [`NotRegistered`](RegistryError::NotRegistered), also if it has ended, and [`OtherType`](RegistryError::OtherType), if it is one of
-    /// another state machine.
+    /// [`NotRegistered`](RegistryError::NotRegistered) if the name is unknown or its replica has stopped, and
+    /// [`OtherType`](RegistryError::OtherType) if the replica's state machine is not an `M`.
     pub fn get<M: StateMachine>(&self, name: &str) -> Result<Handle<M>, RegistryError> {
         let not_registered = || RegistryError::NotRegistered { name: name.to_owned() };
         let entries = self.0.read().unwrap_or_else(PoisonError::into_inner);
@@ -97,13 +97,13 @@ impl Registry {
         handle.upgrade().ok_or_else(not_registered)
     }
 
-    /// Takes a name away; whether it was in use. The replica runs on.
+    /// Removes a name, and returns `true` if it was in use. The replica keeps running.
     pub fn unregister(&self, name: &str) -> bool {
         let removed = self.0.write().unwrap_or_else(PoisonError::into_inner).remove(name);
         removed.is_some_and(|entry| entry.handle.runs())
     }
 
-    /// The names in use, in order.
+    /// Returns the names that are in use, in ascending order.
     #[must_use]
     pub fn names(&self) -> Vec<String> {
         let entries = self.0.read().unwrap_or_else(PoisonError::into_inner);

@@ -1,4 +1,4 @@
-//! What the owner of a supervised replica holds.
+//! The reference to a supervised replica.
 
 use super::SupervisorError;
 use crate::{Handle, ReplicaError, StateMachine, util::changes::Changes};
@@ -11,9 +11,10 @@ use std::{
 };
 use tokio::sync::watch;
 
-/// A supervised replica, whichever of its lives it is in. Clones are the same child; dropping them changes nothing.
+/// A supervised replica. Clones refer to the same child, and dropping them does not stop it.
 ///
-/// A [`Handle`] is of one life. What should last longer, a transport for instance, asks the child for the handle of now.
+/// A [`Handle`] is valid only until the replica restarts, but a `Child` stays valid. Long-lived code, such as
+/// a transport, should keep the `Child` and ask it for the current handle.
 ///
 /// ```
 /// use vsr_actor::{ReplicaBuilder, MemoryStorage, ReplicaId, Restart, Supervisor, prelude::*};
@@ -21,14 +22,14 @@ use tokio::sync::watch;
 /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let id = ReplicaId(0);
-/// let disk = MemoryStorage::default(); // survives the replica
+/// let disk = MemoryStorage::default(); // outlives the replica
 /// let supervisor = Supervisor::builder().start()?;
 /// let start = move || ReplicaBuilder::new(id, [id], Counter::default()).storage(disk.clone()).start();
 /// let child = supervisor.start("counter", Restart::Permanent, start).await?;
 ///
 /// let replica = child.await_running().await?;
 /// assert_eq!(replica.client().request(5).await?, 5);
-/// replica.shutdown().await?; // a permanent child is started again after that, too
+/// replica.shutdown().await?; // a permanent child is restarted even after a shutdown
 /// while child.restarts() == 0 {
 ///     tokio::task::yield_now().await;
 /// }
@@ -41,7 +42,7 @@ pub struct Child<M: StateMachine> {
     state: watch::Receiver<ChildState<M>>,
 }
 
-/// What is known of a child.
+/// The published state of a child.
 pub(super) struct ChildState<M: StateMachine> {
     handle: Option<Handle<M>>,
     restarts: u64,
@@ -49,26 +50,29 @@ pub(super) struct ChildState<M: StateMachine> {
 }
 
 impl<M: StateMachine> Child<M> {
-    /// A child that does not run yet, and the place where its lives are shown.
+    /// Creates a child that is not running yet, and the publisher of its state.
     pub(super) fn new(name: Arc<str>) -> (Self, ChildPublisher<M>) {
         let (shown, state) = watch::channel(ChildState { handle: None, restarts: 0, error: None });
         (Self { name, state }, ChildPublisher(shown))
     }
 
-    /// As it was called when it was started.
+    /// Returns the name that the child was started with.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// The handle of the replica that runs now; nothing between two lives, and after the last one.
+    /// Returns the handle of the running replica, or `None` while the child is starting, is waiting for a
+    /// restart, or has stopped permanently.
     #[must_use]
     pub fn handle(&self) -> Option<Handle<M>> {
         self.state.borrow().handle.clone()
     }
 
-    /// The handles of all its lives as a [`Stream`], one after the other: first that of now. A life that is over before anybody looks
-    /// is not seen. It ends when the child is not run any more.
+    /// Returns a [`Stream`] that yields the current handle, and then a new one after each restart.
+    ///
+    /// A replica that stops before the stream is polled is skipped. The stream ends when the child has
+    /// stopped permanently.
     #[must_use]
     pub fn handles(&self) -> Handles<M> {
         let mut seen = None;
@@ -79,10 +83,10 @@ impl<M: StateMachine> Child<M> {
         }))
     }
 
-    /// Waits until it runs: not at all, if it does. Cancel-safe.
+    /// Waits until the child is running, and returns its handle. This method is cancel safe.
     ///
     /// # Errors
-    /// [`ChildEnded`](SupervisorError::ChildEnded): it will not be started again.
+    /// [`ChildEnded`](SupervisorError::ChildEnded) if the child has stopped permanently.
     pub async fn await_running(&self) -> Result<Handle<M>, SupervisorError> {
         let mut state = self.state.clone();
         loop {
@@ -96,26 +100,26 @@ impl<M: StateMachine> Child<M> {
         }
     }
 
-    /// Waits until it is not run any more, and will not be started again. Cancel-safe.
+    /// Waits until the child has stopped permanently. This method is cancel safe.
     pub async fn await_end(&self) {
         let mut state = self.state.clone();
         while state.changed().await.is_ok() {}
     }
 
-    /// How often it was started again, or was tried to.
+    /// Returns the number of restarts, including those that failed or are still pending.
     #[must_use]
     pub fn restarts(&self) -> u64 {
         self.state.borrow().restarts
     }
 
-    /// Why it failed the last time, or could not start.
+    /// Returns the most recent error with which the child stopped or failed to start.
     #[must_use]
     pub fn last_error(&self) -> Option<ReplicaError> {
         self.state.borrow().error.clone()
     }
 }
 
-/// The handles of a child's lives: see [`Child::handles`].
+/// A stream of a child's handles, created by [`Child::handles`].
 #[derive(Debug)]
 pub struct Handles<M: StateMachine>(Changes<Handle<M>>);
 
@@ -127,7 +131,7 @@ impl<M: StateMachine> Stream for Handles<M> {
     }
 }
 
-/// The writing end. Dropped, it takes a replica with it that runs.
+/// Publishes the state of a child. Dropping it aborts the running replica.
 pub(super) struct ChildPublisher<M: StateMachine>(watch::Sender<ChildState<M>>);
 
 impl<M: StateMachine> ChildPublisher<M> {
@@ -135,18 +139,18 @@ impl<M: StateMachine> ChildPublisher<M> {
         self.0.send_modify(|life| life.handle = Some(handle));
     }
 
-    /// One life is over.
+    /// Records that the replica has stopped.
     pub(super) fn ended(&self, error: Option<ReplicaError>) {
         let mut old = None;
         self.0.send_modify(|life| {
             old = life.handle.take();
             life.error = error.or(life.error.take());
         });
-        // Outside of the lock: it may be the last one of its replica.
+        // Drop it outside the lock, because it may be the last handle of its replica.
         drop(old);
     }
 
-    /// Another one is tried. How many that makes.
+    /// Counts a restart, and returns the new total.
     pub(super) fn again(&self) -> u64 {
         self.0.send_modify(|life| life.restarts += 1);
         self.0.borrow().restarts
@@ -157,7 +161,7 @@ impl<M: StateMachine> Drop for ChildPublisher<M> {
     fn drop(&mut self) {
         let left = self.0.borrow().handle.clone();
         if let Some(handle) = left {
-            // Whoever holds handles of its own does not keep a replica alive that nobody supervises.
+            // Abort explicitly, because other handles would keep an unsupervised replica alive.
             handle.abort();
             self.ended(Some(ReplicaError::Aborted));
         }

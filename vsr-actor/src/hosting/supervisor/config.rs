@@ -8,20 +8,21 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use vsr_core::checksum;
 
-/// Which ends of a child are to be followed by a restart.
+/// When a supervisor restarts a child.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Restart {
-    /// Every end: a child that must be there as long as its supervisor.
+    /// The child is restarted whenever it stops.
     #[default]
     Permanent,
-    /// Ends by an error: a child that may come to a good end, by [`Handle::shutdown`](crate::Handle::shutdown) or by itself.
+    /// The child is restarted only after a failure, not after [`Handle::shutdown`](crate::Handle::shutdown)
+    /// or a normal stop.
     Transient,
-    /// None: a child that is tried once.
+    /// The child is never restarted.
     Temporary,
 }
 
 impl Restart {
-    /// Whether a child is started again that ended well, or with an error.
+    /// Returns whether a child that has stopped is restarted.
     pub(super) fn follows(self, failed: bool) -> bool {
         match self {
             Self::Permanent => true,
@@ -31,7 +32,7 @@ impl Restart {
     }
 }
 
-/// How patient a supervisor is. The limits hold for each child by itself.
+/// The restart delays and limits of a [`Supervisor`](crate::Supervisor). They apply to each child separately.
 ///
 /// ```
 /// use std::time::Duration;
@@ -46,24 +47,26 @@ impl Restart {
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct SupervisorConfig {
-    /// The wait before the first restart; it doubles with each further one, and begins anew after a `period` without any. Up to a
-    /// quarter of it is taken off by chance. Default: 100 ms.
+    /// The delay before the first restart of a child. It doubles with each further restart, and is reset
+    /// after a `period` without restarts. Jitter shortens each delay by up to a quarter. Default: 100 ms.
     #[serde(with = "humantime_serde")]
     pub backoff_min: Duration,
-    /// Bound of the doubling. Default: 10 s.
+    /// The longest delay before a restart. Default: 10 s.
     #[serde(with = "humantime_serde")]
     pub backoff_max: Duration,
-    /// How many restarts of a child within `period` are followed by another try. Zero: its first end is its last. Default: 5.
+    /// The maximum number of restarts of one child within `period`. If the child needs another one, the
+    /// supervisor stops with an error. Zero allows no restarts. Default: 5.
     pub restarts_max: u32,
-    /// What is longer ago is forgiven. It should be longer than all the waits that `restarts_max` allows, or the limit is never met.
-    /// Default: 60 s.
+    /// The sliding window in which restarts count towards `restarts_max`. It should be longer than the sum of
+    /// the delays of those restarts, or the limit is never reached. Default: 60 s.
     #[serde(with = "humantime_serde")]
     pub period: Duration,
-    /// How long an orderly shutdown of one child may take before it is aborted. Handing a view over takes up to two heartbeat time-outs,
-    /// an actor's `terminate` up to [`Config::terminate_timeout`](crate::Config::terminate_timeout). Default: 10 s.
+    /// How long a child may take to shut down before it is aborted. A primary's handover takes up to two
+    /// heartbeat timeouts, and an actor's `terminate` takes up to
+    /// [`Config::terminate_timeout`](crate::Config::terminate_timeout). Default: 10 s.
     #[serde(with = "humantime_serde")]
     pub shutdown_timeout: Duration,
-    /// Where the chance in the waits comes from. Default: fresh at each start.
+    /// The seed for the jitter of restart delays, or `None` for a random seed. Default: `None`.
     pub seed: Option<u64>,
 }
 
@@ -81,10 +84,10 @@ impl Default for SupervisorConfig {
 }
 
 impl SupervisorConfig {
-    /// Checks every rule.
+    /// Checks that the configuration is valid.
     ///
     /// # Errors
-    /// The first broken rule, by name and with the values that break it.
+    /// Returns the first invalid setting, with its name and value.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let Self { backoff_min, backoff_max, period, shutdown_timeout, .. } = *self;
         if backoff_min.is_zero() || backoff_max < backoff_min {
@@ -97,7 +100,7 @@ impl SupervisorConfig {
         }
     }
 
-    /// Children with one seed do not come at once, either.
+    /// Mixes the child's name into the seed, so that children with the same seed do not restart together.
     pub(super) fn backoff(&self, child: &str) -> Backoff {
         let seed = self.seed.unwrap_or_else(entropy) ^ checksum(child.as_bytes());
         Backoff::new(self.backoff_min, self.backoff_max, seed)

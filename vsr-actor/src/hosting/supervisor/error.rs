@@ -1,47 +1,48 @@
-//! What a supervisor reports.
+//! The errors of a supervisor.
 
 use crate::ReplicaError;
 use std::{sync::Arc, time::Duration};
 
-/// Why a supervisor ended, or could not do something.
+/// The reason why a supervisor stopped, or why one of its methods failed.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SupervisorError {
-    /// A child ended more often than the limits allow. The supervisor has stopped the others and ended.
+    /// A child exceeded the restart limit. The supervisor has shut down its other children and stopped.
     #[error(
-        "{child} was given up: {restarts} restarts within {period:?} did not help; the last time {}", end(.error)
+        "{child} exceeded the limit of {restarts} restarts within {period:?}; its last run {}", end(.error)
     )]
     GivenUp {
-        /// Its name.
+        /// The name of the child.
         child: Arc<str>,
-        /// How many restarts there were in the period.
+        /// The number of restarts within the period.
         restarts: u32,
-        /// The period.
+        /// The value of [`SupervisorConfig::period`](crate::SupervisorConfig::period).
         period: Duration,
-        /// Why it ended the last time, or could not start; nothing, if it was shut down by somebody else.
+        /// The error of the child's last run or start, or `None` if it stopped normally.
         error: Option<ReplicaError>,
     },
-    /// A child was not shut down in time, and was aborted, as by a crash.
+    /// A child did not shut down before the timeout, and was aborted as in a crash.
     #[error("{child} did not shut down within {timeout:?} and was aborted")]
     ShutdownTimedOut {
-        /// Its name.
+        /// The name of the child.
         child: Arc<str>,
-        /// The bound: [`SupervisorConfig::shutdown_timeout`](crate::SupervisorConfig::shutdown_timeout).
+        /// The value of [`SupervisorConfig::shutdown_timeout`](crate::SupervisorConfig::shutdown_timeout).
         timeout: Duration,
     },
-    /// The child runs no more and will not be started again.
-    #[error("{child} is not run any more: at last {}", end(.error))]
+    /// The child has stopped and will not be restarted.
+    #[error("{child} has stopped permanently; its last run {}", end(.error))]
     ChildEnded {
-        /// Its name.
+        /// The name of the child.
         child: Arc<str>,
-        /// Why it ended the last time, or could not start; nothing, if it was shut down.
+        /// The most recent error with which the child stopped or failed to start, or `None` if it never
+        /// failed.
         error: Option<ReplicaError>,
     },
-    /// The supervisor has ended: it starts nothing any more.
-    #[error("the supervisor has ended")]
+    /// The supervisor is shutting down or has stopped, and starts no more children.
+    #[error("the supervisor has stopped")]
     Ended,
 }
 
 fn end(error: &Option<ReplicaError>) -> String {
-    error.as_ref().map_or_else(|| "it came to a good end".to_owned(), |error| format!("it failed: {error}"))
+    error.as_ref().map_or_else(|| "ended normally".to_owned(), |error| format!("failed: {error}"))
 }

@@ -1,5 +1,5 @@
-//! What a supervisor does, as tracing events. They are no rows of the table of a replica's events: they have a child's name, and no place
-//! in a protocol. docs/telemetry.md lists them; a test compares.
+//! The tracing events of a supervisor. They are separate from the table of replica events, because they carry
+//! a child's name instead of protocol state. A test checks that docs/telemetry.md lists them.
 
 use crate::ReplicaError;
 use std::time::Duration;

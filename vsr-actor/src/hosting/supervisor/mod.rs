@@ -1,4 +1,4 @@
-//! Replicas that are started again when they fail: one for one, with growing waits, and not for ever.
+//! Restarts failed replicas one for one, with exponential backoff and a restart limit.
 
 mod child;
 mod config;
@@ -21,21 +21,27 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// Keeps replicas alive, of whatever state machines.
+/// Starts replicas and restarts them when they stop. Its children may run different state machines.
 ///
-/// A child is a name and a factory: what starts the replica, the first time and again. A factory that opens the same storage each time
-/// lets the replica come back to what it had. A child that ends is started again as its [`Restart`] says, after a wait that grows; the
-/// others are left alone. One that ends too often within a period is given up, because a supervisor that tries for ever hides a fault:
-/// then the supervisor shuts the others down and ends with [`SupervisorError::GivenUp`], for whoever supervises it.
+/// A child consists of a name and a factory, which is called for the first start and for every restart. If
+/// the factory opens the same storage each time, the replica recovers its state. A child that stops is
+/// restarted according to its [`Restart`] policy, with exponential backoff. The other children are not
+/// affected.
 ///
-/// An end is a failure when [`Handle::join`] says so, or when the factory fails: returns an error, or panics. A replica that was
-/// poisoned meets the same operation again after its restart, so it comes to the limit quickly, and the error names the operation.
+/// Restarts are limited, because endless restarts would hide a fault. If a child exceeds
+/// [`restarts_max`](SupervisorConfig::restarts_max), the supervisor shuts down its other children and stops
+/// with [`SupervisorError::GivenUp`].
 ///
-/// It ends when it is told to, when its [`CancellationToken`] is cancelled, or when it gives a child up, and always in this order: no
-/// start any more; then one child after the other, the last one that was started first, each handing its view over if it is primary;
-/// a child that takes longer than [`shutdown_timeout`](SupervisorConfig::shutdown_timeout) is aborted.
+/// A child has failed if [`Handle::join`] returns an error, or if its factory returns an error or panics. A
+/// [poisoned](ReplicaError::Poisoned) replica replays the same operation after each restart, so it reaches
+/// the limit quickly, and the error names that operation.
 ///
-/// Dropping it aborts its children and its own task: replicas end as by a crash.
+/// The supervisor stops when you call [`shutdown`](Self::shutdown), when its [`CancellationToken`] is
+/// cancelled, or when a child exceeds the limit. It then accepts no new children, and shuts down the existing
+/// ones one at a time, in the reverse order of their start. A primary hands over to another replica first. A
+/// child that takes longer than [`shutdown_timeout`](SupervisorConfig::shutdown_timeout) is aborted.
+///
+/// Dropping the supervisor aborts its task and its children, as in a crash.
 ///
 /// ```
 /// use std::sync::Arc;
@@ -54,13 +60,13 @@ use tokio_util::sync::CancellationToken;
 ///     };
 ///     supervisor.start(id.to_string(), Restart::Permanent, start).await?;
 /// }
-/// cluster.crash(cluster.primary().await?).await?; // it comes back by itself
+/// cluster.crash(cluster.primary().await?).await?; // the supervisor restarts it
 /// assert_eq!(cluster.client().request(5).await?, 5);
 /// supervisor.shutdown().await?;
 /// # Ok(())
 /// # }
 /// ```
-#[must_use = "dropping it aborts its children"]
+#[must_use = "dropping the supervisor aborts its children"]
 pub struct Supervisor {
     config: SupervisorConfig,
     admissions: mpsc::Sender<Admission>,
@@ -68,7 +74,7 @@ pub struct Supervisor {
     task: Aborting,
 }
 
-/// A task that is aborted with its owner.
+/// A task that is aborted when this value is dropped.
 struct Aborting(JoinHandle<Result<(), SupervisorError>>);
 
 impl Drop for Aborting {
@@ -77,7 +83,7 @@ impl Drop for Aborting {
     }
 }
 
-/// Settings of a supervisor.
+/// Configures and starts a [`Supervisor`].
 #[derive(Debug, Default)]
 #[must_use = "nothing runs before `start`"]
 pub struct SupervisorBuilder {
@@ -86,29 +92,29 @@ pub struct SupervisorBuilder {
 }
 
 impl SupervisorBuilder {
-    /// Everything that has a number. Default: [`SupervisorConfig::default`].
+    /// Sets the restart delays and limits. Default: [`SupervisorConfig::default`].
     pub fn config(mut self, config: SupervisorConfig) -> Self {
         self.config = config;
         self
     }
 
-    /// The token of the program's own shutdown: cancelled, it shuts the supervisor down in order.
+    /// Makes the supervisor shut down gracefully when `token` is cancelled.
     pub fn until(mut self, token: CancellationToken) -> Self {
         self.until = token;
         self
     }
 
-    /// Starts the supervisor's task on the runtime of the caller, without children.
+    /// Starts the supervisor on the current runtime, with no children.
     ///
     /// # Errors
-    /// A configuration that breaks a rule.
+    /// If the configuration is invalid.
     ///
     /// # Panics
-    /// Outside of a tokio runtime.
+    /// If called outside a tokio runtime.
     pub fn start(self) -> Result<Supervisor, ConfigError> {
         let Self { config, until } = self;
         config.validate()?;
-        // A child of the caller's token: shutting this supervisor down is nobody else's end.
+        // A child token, so that shutting down this supervisor does not cancel the caller's token.
         let end = until.child_token();
         let (admissions, waiting) = mpsc::channel(ADMISSIONS_MAX);
         let task = Task::new(config, waiting, end.clone());
@@ -117,21 +123,25 @@ impl SupervisorBuilder {
     }
 }
 
-/// Children that wait to be admitted.
+/// The capacity of the queue of new children.
 const ADMISSIONS_MAX: usize = 16;
 
 impl Supervisor {
-    /// A supervisor with settings.
+    /// Returns a builder with the default settings.
     pub fn builder() -> SupervisorBuilder {
         SupervisorBuilder::default()
     }
 
-    /// Adds a child, and begins to start it: [`Child::await_running`] waits until it runs. The name is for people: errors and events
-    /// carry it. The factory is called for each start, on a task of the supervisor; it is waited for as long as it takes, so bound what
-    /// may hang in it. Cancel-safe: dropped before it is ready, there is no such child.
+    /// Adds a child and starts it in the background. Use [`Child::await_running`] to wait until it runs.
+    ///
+    /// `name` appears in errors and events. `factory` is called on a task of the supervisor for each start.
+    /// The supervisor applies no timeout to it, so add one to any step that may hang.
+    ///
+    /// This method is cancel safe: if the future is dropped before it completes, no child is added.
     ///
     /// # Errors
-    /// [`Ended`](SupervisorError::Ended): the supervisor is shutting down, or has ended. [`join`](Self::join) says why.
+    /// [`Ended`](SupervisorError::Ended) if the supervisor is shutting down or has stopped.
+    /// [`join`](Self::join) returns the reason.
     pub async fn start<M, F, S, E>(
         &self,
         name: impl Into<String>,
@@ -153,12 +163,13 @@ impl Supervisor {
         Ok(child)
     }
 
-    /// Waits until it has ended by itself: its token was cancelled, or it gave a child up. Dropped before it is ready, it aborts all, as
-    /// dropping the supervisor does.
+    /// Waits until the supervisor stops because its token was cancelled or a child exceeded the restart
+    /// limit. Dropping the future aborts all children.
     ///
     /// ```
-    /// use tokio_stream::StreamExt; // or the one of `futures`
-    /// use vsr_actor::{ReplicaBuilder, Child, Handles, ReplicaId, Restart, Supervisor, SupervisorBuilder, SupervisorConfig, SupervisorError};
+    /// use tokio_stream::StreamExt; // or `futures::StreamExt`
+    /// use vsr_actor::{Child, Handles, ReplicaBuilder, ReplicaId, Restart};
+    /// use vsr_actor::{Supervisor, SupervisorBuilder, SupervisorConfig, SupervisorError};
     /// # use vsr_actor::prelude::*;
     /// # use vsr_actor::doc_example::Counter;
     /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
@@ -168,7 +179,7 @@ impl Supervisor {
     /// let builder: SupervisorBuilder = Supervisor::builder().config(config);
     /// let supervisor = builder.start()?;
     ///
-    /// // A replica that is no member of its own group cannot start.
+    /// // A replica that is not a member of its own group cannot start.
     /// let hopeless = || ReplicaBuilder::new(ReplicaId(0), [ReplicaId(1)], Counter::default()).start();
     /// let child: Child<Counter> = supervisor.start("hopeless", Restart::Permanent, hopeless).await?;
     /// child.await_end().await;
@@ -182,29 +193,31 @@ impl Supervisor {
     /// ```
     ///
     /// # Errors
-    /// [`GivenUp`](SupervisorError::GivenUp); [`ShutdownTimedOut`](SupervisorError::ShutdownTimedOut), the first one of them.
+    /// [`GivenUp`](SupervisorError::GivenUp), or [`ShutdownTimedOut`](SupervisorError::ShutdownTimedOut) for
+    /// the first child that had to be aborted.
     pub async fn join(mut self) -> Result<(), SupervisorError> {
         match (&mut self.task.0).await {
             Ok(ended) => ended,
             Err(error) => match error.try_into_panic() {
                 Ok(panic) => resume_unwind(panic),
-                // Its runtime is gone, and everything with it.
+                // The runtime has shut down, and took the children with it.
                 Err(_aborted) => Err(SupervisorError::Ended),
             },
         }
     }
 
-    /// Shuts everything down in order, and waits for it: see [`Supervisor`]. Dropped before it is ready, it aborts what is left.
+    /// Shuts down all children gracefully, as [`Supervisor`] describes, and waits until they have stopped.
+    /// Dropping the future aborts the remaining children.
     ///
     /// # Errors
-    /// As [`join`](Self::join).
+    /// The same as for [`join`](Self::join).
     pub async fn shutdown(self) -> Result<(), SupervisorError> {
         self.end.cancel();
         self.join().await
     }
 
-    /// Hands the supervisor to a set of the caller's tasks: its task there is [`join`](Self::join). Aborting it, or dropping the set,
-    /// aborts all children.
+    /// Spawns [`join`](Self::join) into `tasks`. Aborting that task, or dropping the set, aborts all
+    /// children.
     ///
     /// ```
     /// # use tokio::task::JoinSet;
@@ -214,7 +227,7 @@ impl Supervisor {
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
     /// let (mut tasks, quit) = (JoinSet::new(), CancellationToken::new());
     /// let supervisor = Supervisor::builder().until(quit.clone()).start()?;
-    /// supervisor.spawn_into(&mut tasks); // beside the program's other tasks
+    /// supervisor.spawn_into(&mut tasks); // with the program's other tasks
     /// quit.cancel();
     /// while let Some(ended) = tasks.join_next().await {
     ///     ended??;

@@ -1,4 +1,4 @@
-//! One child: start it, wait for its end, start it again.
+//! Runs one child: starts it, waits until it stops, and restarts it.
 
 use super::{Restart, SupervisorConfig, child::ChildPublisher, events};
 use crate::{
@@ -19,19 +19,19 @@ pub(super) struct Runner<M: StateMachine, F> {
     pub(super) history: History,
 }
 
-/// How a child came to its last end.
+/// Why a child stopped permanently.
 pub(super) enum ChildExit {
-    /// It was not to be started again.
+    /// Its policy does not ask for a restart.
     Over,
-    /// It was told to.
+    /// The supervisor shut it down.
     ShutDown { in_time: bool },
-    /// It ended too often.
+    /// It exceeded the restart limit.
     GivenUp { restarts: u32, error: Option<ReplicaError> },
 }
 
-/// One life.
+/// How one run of a child finished.
 enum RunOutcome {
-    /// The error is for its owner.
+    /// The replica stopped or failed to start, with this error if it failed.
     Ended(Option<ReplicaError>),
     ShutDown {
         in_time: bool,
@@ -86,11 +86,11 @@ where
             ended = handle.join() => return RunOutcome::Ended(ended.err()),
         }
         let bound = self.history.config.shutdown_timeout;
-        // What ended at the same moment by itself has ended.
+        // An error of a replica that failed at the same moment is ignored: it has stopped either way.
         let in_time = timeout(bound, handle.shutdown()).await.is_ok();
         if !in_time {
             handle.abort();
-            // Code that blocks cannot be aborted: nobody waits for that for ever.
+            // Blocking code cannot be aborted, so this wait needs a timeout too.
             let _ = timeout(bound, handle.join()).await;
         }
         self.shown.ended(None);
@@ -98,7 +98,7 @@ where
     }
 }
 
-/// A factory that panics has failed.
+/// Calls the factory, and turns a panic into an error.
 async fn started<M, S, E>(factory: &mut impl FnMut() -> S) -> Result<Handle<M>, ReplicaError>
 where
     M: StateMachine,
@@ -110,7 +110,7 @@ where
     panics::caught_future(start).await.map_err(panicked)?.map_err(Into::into)
 }
 
-/// An actor whose `init` found nothing to do has come to a good end.
+/// An `init` that returns `Stop::Normal` is not a failure.
 fn failure(error: ReplicaError) -> Option<ReplicaError> {
     match error {
         ReplicaError::Init { stop: Stop::Normal } => None,
@@ -130,7 +130,7 @@ impl History {
         Self { config, backoff: config.backoff(child), restarts: VecDeque::new() }
     }
 
-    /// Whether the limits allow one more, which is noted then; the back-off has its wait.
+    /// Returns whether the limit allows another restart. If so, records it and advances the backoff.
     fn allows(&mut self, now: Instant) -> bool {
         let period = self.config.period;
         self.restarts.retain(|then| now.duration_since(*then) < period);

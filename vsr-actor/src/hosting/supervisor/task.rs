@@ -1,4 +1,4 @@
-//! The supervisor's own task: hears of ends, and stops what is left when its time has come.
+//! The supervisor's task. It watches the children, and stops the remaining ones at shutdown.
 
 use super::{SupervisorConfig, SupervisorError, events, runner::ChildExit};
 use std::{future::Future, panic::resume_unwind, pin::Pin, sync::Arc};
@@ -8,14 +8,14 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// A child that is to run.
+/// A new child.
 pub(super) struct Admission {
     pub(super) name: Arc<str>,
     pub(super) stop: CancellationToken,
     pub(super) life: Pin<Box<dyn Future<Output = ChildExit> + Send>>,
 }
 
-/// Dropped, it aborts all children: each one's life is a task of the set.
+/// Each child runs as a task in `lives`, so dropping this aborts all children.
 pub(super) struct Task {
     config: SupervisorConfig,
     admissions: mpsc::Receiver<Admission>,
@@ -48,7 +48,7 @@ impl Task {
         reason.and(self.stop_all().await)
     }
 
-    /// Returns when it is to end: with an error, if a child is the reason.
+    /// Runs until the supervisor must stop. Returns an error if a child exceeded the restart limit.
     async fn watch(&mut self) -> Result<(), SupervisorError> {
         loop {
             tokio::select! {
@@ -62,7 +62,7 @@ impl Task {
                         return Err(SupervisorError::GivenUp { child, restarts, period, error });
                     }
                 }
-                // When nobody can start any more the supervisor is about to be aborted.
+                // The channel closes only when the supervisor is dropped, which aborts this task.
                 Some(admission) = self.admissions.recv() => self.admit(admission),
             }
         }
@@ -91,9 +91,10 @@ impl Task {
         result
     }
 
-    /// One child is no more.
+    /// Removes a child that has stopped permanently.
     fn forget(&mut self, ended: Result<(u64, ChildExit), JoinError>) -> (Arc<str>, ChildExit) {
-        // Code of the user is caught in there, and nobody else aborts it: a panic is this library's own.
+        // The runner catches panics of user code and is never aborted alone, so an error here is a panic of
+        // this library.
         let (number, end) = ended.unwrap_or_else(|error| resume_unwind(error.into_panic()));
         let index = self.children.binary_search_by_key(&number, |child| child.number);
         let child = self.children.remove(index.expect("each task of the set is a child's, and ends once"));
