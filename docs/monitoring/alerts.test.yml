@@ -48,7 +48,7 @@ tests:
         eval_time: 10m
         exp_samples: []
 
-  - name: all replicas of one cluster go down beside a healthy one
+  - name: all replicas of one cluster go down while another cluster is healthy
     interval: 1m
     input_series:
       - { series: 'vsr_up{job="kv", instance="a", group="0", replica="0"}', values: 1x20 }
@@ -118,7 +118,7 @@ tests:
           - { labels: '{alertname="VsrReplicaNotReady", job="kv", instance="a"}', value: 1 }
           - { labels: '{alertname="VsrStorageWaitsForRoom", job="kv", instance="a"}', value: 1 }
 
-  - name: a dead peer is reported until it is removed, and not by a replica that has ended
+  - name: a dead peer is reported until it is removed, and not by a stopped replica
     interval: 1m
     input_series:
       - { series: 'vsr_up{job="kv", instance="a", group="0", replica="0"}', values: 1x20 }

@@ -4,25 +4,26 @@ use super::{Value, value::status_name};
 use std::cell::OnceCell;
 use vsr_core::{GroupId, OpNumber, Replica, ReplicaId, Status, StatusName, ViewNumber};
 
-/// What every event tells of its replica: as it was at the end of the step in which the event happened.
+/// The fields that all events of a replica have. They describe the replica at the end of the protocol step in
+/// which the event occurred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Common {
     /// The replica's group.
     pub group: GroupId,
-    /// The replica.
+    /// The replica's id.
     pub node_id: ReplicaId,
-    /// Its view.
+    /// The replica's view-number.
     pub view_number: ViewNumber,
-    /// What it is doing.
+    /// The replica's status.
     pub status: StatusName,
-    /// Whether it is the primary of a started view.
+    /// Whether the replica is the primary of a started view.
     pub is_primary: bool,
-    /// How many replicas the group has.
+    /// The number of replicas in the group.
     pub cluster_size: usize,
-    /// The end of its log.
+    /// The position of the last operation in the replica's log.
     pub op_number: OpNumber,
-    /// What it knows to be committed.
+    /// The highest op that the replica knows to be committed.
     pub commit_number: OpNumber,
 }
 
@@ -65,12 +66,12 @@ pub(super) struct Lazy<'a> {
     common: OnceCell<Common>,
 }
 
-/// Where they come from.
+/// The source of the common fields.
 #[derive(Clone, Copy)]
 pub(super) enum Source<'a> {
-    /// The replica as it is.
+    /// A running replica.
     Now(&'a Replica),
-    /// The replica is gone; this is what it was.
+    /// The last status of a replica that has stopped.
     Last(&'a Status),
 }
 

@@ -2,28 +2,28 @@
 
 use tracing::Level;
 
-/// One row of the table of events.
+/// The definition of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Definition {
-    /// Its stable name; what follows `vsr.` is its topic.
+    /// The stable name. The segment after `vsr.` is the topic.
     pub name: &'static str,
     /// The target of the tracing event.
     pub target: &'static str,
     /// INFO and above is for operators, DEBUG for troubleshooting, and TRACE for every operation.
     pub level: Level,
-    /// What it says.
+    /// The description of the event.
     pub meaning: &'static str,
-    /// The event of the Elixir library that it stands for.
+    /// The corresponding event of the Elixir library `vsr`, if there is one.
     pub original: Option<&'static str>,
-    /// The fields that only this event has.
+    /// The event's specific fields.
     pub fields: &'static [FieldDefinition],
-    /// The metrics it changes.
+    /// The names of the metrics that the event updates.
     pub metrics: &'static [&'static str],
 }
 
 impl Definition {
-    /// Whether it is at INFO or above: nothing that happens with every operation is.
+    /// Returns whether the level is INFO or above. No such event occurs with every operation.
     ///
     /// ```
     /// let heard = vsr_actor::observe::EVENTS.iter().filter(|definition| definition.is_for_operators());
@@ -40,8 +40,8 @@ impl Definition {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FieldDefinition {
-    /// Its name.
+    /// The field's name.
     pub name: &'static str,
-    /// What it is, and in which unit.
+    /// The kind of value, or its unit.
     pub what: &'static str,
 }

@@ -1,7 +1,7 @@
-//! What the table of events is made into.
+//! The macros that expand a table of events.
 
-/// Makes of one list: the events as a type, the table that documentation is written from, and the only place where an event goes to
-/// tracing and to metrics. So a name, a field or a metric that is in one of them is in all.
+/// Generates three things from one list: the event enum, the definitions for the documentation, and the code
+/// that reports an event to tracing and metrics. Their names, fields and metrics therefore always agree.
 macro_rules! table {
     (
         $(#[doc = $about:literal])+
@@ -32,7 +32,7 @@ macro_rules! table {
                 metrics: &[$(concat!("vsr_", stringify!($meter))),+],
             },)+)+];
 
-            #[doc = concat!("Its row in [`", stringify!($table), "`].")]
+            #[doc = concat!("Returns the definition of this event in [`", stringify!($table), "`].")]
             #[must_use]
             pub fn definition(&self) -> &'static Definition {
                 &$table[self.index()]
@@ -43,7 +43,7 @@ macro_rules! table {
                 match self { $($(Self::$event { .. } => Index::$event as usize,)+)+ }
             }
 
-            /// The fields that only this event has, in the order of the table.
+            /// Returns the event's specific fields, in the order of its definition.
             #[must_use]
             pub fn fields(&self) -> Vec<(&'static str, Value<'_>)> {
                 match self {
@@ -53,7 +53,8 @@ macro_rules! table {
                 }
             }
 
-            /// Counts it, and tells it to tracing. The values of the fields are only computed if a subscriber wants them.
+            /// Updates the event's metrics, and reports it to tracing. Field values are computed only if a
+            /// subscriber wants them.
             pub(super) fn tell(&self, meters: &mut $meters_type, $common: $common_type) {
                 match self {
                     $($(Self::$event { $($field),* } => {
@@ -64,12 +65,12 @@ macro_rules! table {
             }
         }
 
-        /// Every event there is, by topic.
+        /// The definitions of all events, ordered by topic.
         pub static $table: &[Definition] = $enum::DEFINITIONS;
     };
 }
 
-/// Tells tracing of one event: the fields that all have, then its own.
+/// Emits one tracing event, with the common fields first.
 macro_rules! traced {
     ($name:literal $target:literal $level:ident { $($key:ident = $value:expr),+ $(,)? } $($field:ident)*) => {
         tracing::event!(

@@ -1,5 +1,5 @@
-//! Every metric: its table, and the handles of one replica. A handle is fetched once: looking one up costs more than an operation
-//! may.
+//! The table of all metrics of a replica, and their handles. Each handle is looked up once, because a lookup
+//! is too slow to do for every operation.
 
 use metrics::{
     IntoF64, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
@@ -7,34 +7,34 @@ use metrics::{
 use std::{cell::Cell, sync::Arc, time::Duration};
 use vsr_core::{GroupId, OpNumber, ReplicaId};
 
-/// A metric of the table.
+/// The definition of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Metric {
-    /// Its name: prefix `vsr_`, base units, `_total` for what only grows.
+    /// The name. It starts with `vsr_`, uses base units, and ends with `_total` for a counter.
     pub name: &'static str,
-    /// What it is.
+    /// Whether it is a counter, a gauge or a histogram.
     pub kind: MetricKind,
-    /// The label it has besides those that all metrics of its table have.
+    /// The metric's additional label, besides those that all metrics of its table have.
     pub label: Option<&'static str>,
-    /// What it says.
+    /// The description, which is also the metric's help text.
     pub meaning: &'static str,
 }
 
-/// What a metric is.
+/// The type of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum MetricKind {
-    /// Only grows.
+    /// A value that only increases.
     Counter,
-    /// What is the case now.
+    /// A current value.
     Gauge,
-    /// How often which value was seen; of durations, in seconds.
+    /// A distribution of durations, in seconds.
     Histogram,
 }
 
 impl MetricKind {
-    /// Its name.
+    /// Returns the type's name in lower case, such as `counter`.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -45,7 +45,7 @@ impl MetricKind {
     }
 }
 
-/// Those that all metrics of a table have.
+/// The labels that all metrics of a table have.
 pub(super) type Labels = Arc<[(&'static str, String)]>;
 
 /// A kind of handle.
@@ -101,7 +101,7 @@ impl Histogram {
         }
     }
 
-    /// The same `count` times.
+    /// Records `duration` `count` times.
     pub(super) fn take_many(&self, duration: Duration, count: usize) {
         self.0.record_many(duration, count);
     }
@@ -143,7 +143,7 @@ impl<K: Copy + PartialEq + Label, H: Handle> By<K, H> {
 }
 
 impl<K: Copy + PartialEq + Label, H: Handle + Clone> By<K, H> {
-    /// For what happens so often that it is not to be looked up each time.
+    /// Returns the handle for `key`, for callers that update it too often to look it up each time.
     pub(super) fn handle(&mut self, key: K) -> H {
         self.of(key).clone()
     }
@@ -160,7 +160,8 @@ impl<K: Copy + PartialEq + Label> By<K, Gauge> {
         self.of(key).take(value);
     }
 
-    /// Sets these keys to 1 and all others to 0. A key that stays is never 0 in between, so a scrape cannot reset an alert.
+    /// Sets these keys to 1 and all others to 0. A key that stays is never 0 in between, so a scrape cannot
+    /// reset an alert.
     pub(super) fn keep_only(&mut self, keys: &[K]) {
         self.handles.iter().filter(|(key, _)| !keys.contains(key)).for_each(|(_, handle)| handle.take(0.0));
         keys.iter().for_each(|key| self.take(*key, 1.0));
@@ -174,13 +175,13 @@ impl<K: Copy + PartialEq + Label> By<K, Gauge> {
             .for_each(|(_, handle)| handle.take(f64::NAN));
     }
 
-    /// The same for each key that was seen.
+    /// Sets every known key to `value`.
     pub(super) fn take_all(&self, value: f64) {
         self.handles.iter().for_each(|(_, handle)| handle.take(value));
     }
 }
 
-/// The value of a label. All there can be are few: a metric costs the recorder memory for each of them.
+/// The value of a label. There must be few possible values, because each costs memory in the recorder.
 pub(super) trait Label {
     fn label(self) -> String;
 }
@@ -204,12 +205,12 @@ impl Label for (ReplicaId, ReplicaId) {
     }
 }
 
-/// What a gauge is set to: an op-number as a number.
+/// Converts an op-number to the value of a gauge.
 pub(super) fn number(op: OpNumber) -> f64 {
     op.0 as f64
 }
 
-/// A handle turns a value into a number only if a recorder takes it: so it is found out whether there is one.
+/// Detects whether a recorder is installed: a handle converts its value only if there is one.
 struct Asked<'a> {
     value: f64,
     asked: &'a Cell<bool>,
@@ -236,33 +237,33 @@ macro_rules! handle_type {
     ($handle:ident, $key:ty) => { By<$key, $handle> };
 }
 
-/// Makes the table and the handles of one list, so that they cannot differ.
+/// Generates the table and the handles from one list, so that they cannot differ.
 macro_rules! meters {
     (
         $(#[doc = $about:literal])+ $struct:ident in $table:ident;
-        $(#[doc = $meaning:literal] $name:ident: $handle:ident $(by $label:literal: $key:ty)?;)+
+        $($(#[doc = $meaning:literal])+ $name:ident: $handle:ident $(by $label:literal: $key:ty)?;)+
     ) => {
         $(#[doc = $about])+
         pub(super) struct $struct {
-            $(#[doc = $meaning] pub(super) $name: handle_type!($handle $(, $key)?),)+
+            $($(#[doc = $meaning])+ pub(super) $name: handle_type!($handle $(, $key)?),)+
         }
 
         impl $struct {
             pub(super) fn register(labels: &Labels) -> Self {
-                $($handle::describe(concat!("vsr_", stringify!($name)), $meaning.trim_ascii());)+
+                $($handle::describe(concat!("vsr_", stringify!($name)), concat!($($meaning),+).trim_ascii());)+
                 Self {
                     $($name: handle!($handle, concat!("vsr_", stringify!($name)), labels $(, $label, $key)?),)+
                 }
             }
         }
 
-        /// Every metric there is, by kind and topic.
+        /// The definitions of all metrics, ordered by topic.
         pub static $table: &[Metric] = &[
             $(Metric {
                 name: concat!("vsr_", stringify!($name)),
                 kind: <$handle as Handle>::KIND,
                 label: [$(Some($label),)? None][0],
-                meaning: $meaning.trim_ascii(),
+                meaning: concat!($($meaning),+).trim_ascii(),
             },)+
         ];
     };
@@ -271,7 +272,7 @@ macro_rules! meters {
 pub(super) use {handle, handle_type, meters};
 
 impl Meters {
-    /// Metrics go to the recorder that is installed now. Says whether there is one.
+    /// Registers the metrics with the current recorder, and returns whether there is one.
     pub(super) fn new(group: GroupId, replica: ReplicaId) -> (Self, bool) {
         let labels: Labels = Arc::new([("group", group.0.to_string()), ("replica", replica.0.to_string())]);
         let meters = Self::register(&labels);
@@ -280,7 +281,7 @@ impl Meters {
         (meters, asked.get())
     }
 
-    /// What is the case only while the replica runs is so no more. The numbers of its log stay: so far it came.
+    /// Resets the gauges that only apply to a running replica. The log positions keep their last values.
     pub(super) fn end(&self) {
         let Self { up, ready, is_primary, storage_stalled, reads_waiting, requests_waiting, .. } = self;
         for gauge in [up, ready, is_primary, storage_stalled, reads_waiting, requests_waiting] {
@@ -293,7 +294,7 @@ impl Meters {
         self.forget_acknowledgements();
     }
 
-    /// A view is over, and with it what was acknowledged in it. Without a value there is no lag to be alarmed at.
+    /// Clears the acknowledgements at the end of a view, so that stale values do not trigger the lag alert.
     pub(super) fn forget_acknowledgements(&self) {
         self.peer_acknowledged_number.take_all(f64::NAN);
     }
@@ -303,31 +304,34 @@ meters! {
     /// The metrics of one replica.
     Meters in METRICS;
 
-    /// 1 while the replica's task runs, 0 when it has ended.
+    /// 1 while the replica is running, 0 after it has stopped.
     up: Gauge;
-    /// 1 while a linearizable read and a write sent to this replica would be answered soon, else 0: what `Status::is_ready` says.
+    /// 1 while the replica can promptly serve a write and a linearizable read, otherwise 0. The same as
+    /// `Status::is_ready`.
     ready: Gauge;
-    /// How many more voters may fail before the group stops, counting the links between backups. NaN while no primary is known.
+    /// How many more voters can fail before the group becomes unavailable, taking missing links between
+    /// backups into account. NaN while no primary is known.
     tolerated_failures: Gauge;
-    /// 1 while two voters, as in `R1-R2`, both reach the primary but not each other; 0 afterwards.
+    /// 1 while two voters, such as `R1-R2`, both reach the primary but not each other, and 0 afterwards.
     link_missing: Gauge by "link": (ReplicaId, ReplicaId);
-    /// The number of members with a vote.
+    /// The number of voting members.
     voters: Gauge;
-    /// 1 for the status the replica is in, 0 for those it was in.
+    /// 1 for the replica's current status, 0 for its earlier ones.
     status: Gauge by "status": &'static str;
-    /// The view-number, with the epoch in its upper 32 bits. Rounded from epoch 2097152 on: use `vsr_epoch` and `vsr_view_in_epoch`.
+    /// The view-number, with the epoch in its upper 32 bits. It loses precision from epoch 2097152, so prefer
+    /// `vsr_epoch` and `vsr_view_in_epoch`.
     view: Gauge;
     /// The epoch of the view: 4 in `e4v7`.
     epoch: Gauge;
     /// The number of the view within its epoch: 7 in `e4v7`.
     view_in_epoch: Gauge;
-    /// 1 at the primary of a started view until it ends or is given up, 0 elsewhere.
+    /// 1 while the replica is the primary of a started view and has not stepped down, otherwise 0.
     is_primary: Gauge;
-    /// The op-number: the end of the log.
+    /// The op-number, which is the position of the last operation in the log.
     op_number: Gauge;
-    /// The commit-number.
+    /// The commit-number, which is the highest op known to be committed.
     commit_number: Gauge;
-    /// The highest op whose reply is in.
+    /// The highest op that the state machine has applied.
     applied_number: Gauge;
     /// The op of the latest durable snapshot.
     snapshot_number: Gauge;
@@ -335,38 +339,39 @@ meters! {
     log_operations: Gauge;
     /// Open sessions.
     sessions: Gauge;
-    /// Reads beside the log that wait.
+    /// Pending reads that bypass the log.
     reads_waiting: Gauge;
-    /// Requests in the replica's mailbox at the end of the last turn that took some.
+    /// Clients that still had requests queued when the replica last read its mailboxes.
     requests_waiting: Gauge;
-    /// At a primary: up to where each backup has acknowledged the log. Its lag is what this is below `vsr_op_number`. Elsewhere NaN.
+    /// On the primary, the highest op that each backup has acknowledged. Subtract it from `vsr_op_number` to
+    /// get the lag. NaN on other replicas.
     peer_acknowledged_number: Gauge by "peer": ReplicaId;
 
     /// Times this replica became primary.
     leaderships_total: Counter;
-    /// How long this replica was primary, each time.
+    /// The length of each period as primary.
     leadership_duration_seconds: Histogram;
 
-    /// Requests that clients of this replica handed in, retries included.
+    /// Requests received from local clients, including retries.
     requests_total: Counter;
-    /// From a request's arrival at this replica to its reply here.
+    /// Time from the arrival of a request at this replica to its reply.
     request_duration_seconds: Histogram;
-    /// Requests that this replica answered with an error, by reason. Clients try most of them again.
+    /// Requests that this replica answered with an error, by reason. Clients retry most of them.
     request_exceptions_total: Counter by "reason": &'static str;
-    /// Requests the protocol did not take, by reason, those of other replicas' clients included.
+    /// Requests that the protocol refused, by reason, including those forwarded by other replicas.
     requests_refused_total: Counter by "reason": &'static str;
-    /// Requests that were executed already.
+    /// Duplicates of requests that were already executed.
     requests_duplicate_total: Counter;
-    /// Requests that came before an earlier one of their session.
+    /// Requests that arrived before an earlier one of their session.
     requests_held_total: Counter;
-    /// Requests passed to the primary.
+    /// Requests forwarded to the primary.
     requests_forwarded_total: Counter;
-    /// Requests whose number was used for another operation.
+    /// Requests whose number was already used for a different operation.
     requests_conflicting_total: Counter;
 
     /// Entries proposed.
     prepares_sent_total: Counter;
-    /// Proposals received.
+    /// Proposed entries received.
     prepares_received_total: Counter;
     /// Acknowledgements sent.
     prepare_oks_sent_total: Counter;
@@ -376,196 +381,199 @@ meters! {
     commits_sent_total: Counter;
     /// Commit messages received.
     commits_received_total: Counter;
-    /// Times entries were sent again.
+    /// Retransmissions of entries.
     retransmissions_total: Counter;
     /// Messages dropped, by reason.
     messages_ignored_total: Counter by "reason": &'static str;
 
-    /// Changes of status.
+    /// Status changes.
     status_changes_total: Counter;
     /// Changes of the view-number.
     view_number_changes_total: Counter;
-    /// Changes between primary and backup.
+    /// Role changes between primary and backup.
     role_changes_total: Counter;
-    /// Operations that became committed here.
+    /// Operations that this replica learned are committed.
     operations_committed_total: Counter;
 
-    /// Times the members changed, as far as this replica took part.
+    /// Membership changes that this replica took part in.
     epochs_total: Counter;
-    /// Changes of members that were complete: a quorum was in the next epoch.
+    /// Membership changes completed, which means that a quorum entered the new epoch.
     epochs_formed_total: Counter;
-    /// Times that a replica was new among those that ask to be members.
+    /// Times a new replica asked to join the group.
     outsiders_heard_total: Counter;
-    /// Times this primary gave its role to a replica that somebody chose.
+    /// Times this primary handed its role to a chosen replica.
     roles_given_total: Counter;
-    /// Reports that a replica of a rival group runs in this cluster.
+    /// Reports that a replica of a rival group is running in this cluster.
     rivals_heard_total: Counter;
-    /// Reports that a member of the group that this forced group replaces still runs.
+    /// Reports that a member of the group that this forced group replaces is still running.
     predecessors_heard_total: Counter;
 
-    /// Views entered.
+    /// View changes started.
     view_changes_started_total: Counter;
-    /// Views that started here.
+    /// Views that started on this replica.
     view_changes_total: Counter;
-    /// From leaving a view until a later one started here.
+    /// Time from leaving a view until a later one started on this replica.
     view_change_duration_seconds: Histogram;
-    /// Own votes to leave a view.
+    /// Votes for a view change that this replica cast.
     view_change_votes_cast_total: Counter;
-    /// Own votes taken back.
+    /// Votes for a view change that this replica withdrew.
     view_change_votes_cancelled_total: Counter;
-    /// Votes of others received.
+    /// Votes for a view change received from other replicas.
     view_change_votes_received_total: Counter;
-    /// Times this primary voted itself out.
+    /// Times this replica stepped down as primary.
     abdications_total: Counter;
-    /// Times this primary asked the others to take over, for it was told to end.
+    /// Times this primary handed over before shutting down.
     hand_overs_total: Counter;
-    /// Logs sent to the primary of a view to come.
+    /// Logs sent to the primary of a new view.
     do_view_changes_sent_total: Counter;
-    /// How often a log stayed here because of a lease.
+    /// Times that sending the log was delayed by a lease.
     logs_withheld_total: Counter;
-    /// Logs received as the primary of a view to come.
+    /// Logs received as the primary of a new view.
     do_view_changes_received_total: Counter;
     /// Logs chosen for a new view.
     view_change_logs_chosen_total: Counter;
-    /// New views announced, once for each backup.
+    /// Announcements of new views sent, one for each backup.
     start_views_sent_total: Counter;
     /// Announcements of new views received.
     start_views_received_total: Counter;
-    /// Logs of newer views that took the place of the own one.
+    /// Logs adopted from newer views.
     views_installed_total: Counter;
 
-    /// Operations given to the state machine.
+    /// Operations passed to the state machine.
     operations_started_total: Counter;
-    /// Time the state machine took for one operation; the mean of those that were committed together, unless somebody hears of each.
+    /// Time the state machine took per operation. This is the mean of each committed batch, unless an
+    /// observer or subscriber receives TRACE events.
     operation_duration_seconds: Histogram;
-    /// Operations that could not be applied; the replica ends with it.
+    /// Operations that could not be applied. Such a failure stops the replica.
     operation_exceptions_total: Counter;
-    /// How long a turn held the replica's task, of those that took a millisecond or more: no heartbeat is sent and none is heard meanwhile.
+    /// Duration of those iterations of the replica's loop that took at least 1 ms. The replica neither sends
+    /// nor receives heartbeats during an iteration.
     long_turn_duration_seconds: Histogram;
-    /// Callbacks that took longer than they should, by their name.
+    /// Slow callbacks, by name.
     callbacks_slow_total: Counter by "callback": &'static str;
 
-    /// Requests for state sent.
+    /// State transfer requests sent.
     state_requests_sent_total: Counter;
-    /// Requests for state received.
+    /// State transfer requests received.
     state_requests_received_total: Counter;
-    /// Pieces of logs sent.
+    /// Batches of log entries sent in state transfers.
     state_entries_sent_total: Counter;
-    /// Pieces of logs received and used.
+    /// Batches of log entries received and used in state transfers.
     state_entries_received_total: Counter;
-    /// Pieces of snapshots sent.
+    /// Snapshot chunks sent.
     snapshot_pieces_sent_total: Counter;
-    /// Pieces of snapshots received and kept.
+    /// Snapshot chunks received and stored.
     snapshot_pieces_received_total: Counter;
-    /// Snapshots that arrived damaged, by reason.
+    /// Received snapshots that failed verification, by reason.
     snapshots_discarded_total: Counter by "reason": &'static str;
-    /// Pieces of snapshots that could not be read, and were not sent.
+    /// Snapshot chunks that were not sent because they could not be read.
     snapshot_pieces_unreadable_total: Counter;
-    /// Snapshots of which a piece that arrived could not be kept.
+    /// Received snapshots that could not be stored.
     snapshots_not_kept_total: Counter;
-    /// Snapshots that took the place of the own state.
+    /// Snapshots from other replicas installed.
     snapshots_installed_total: Counter;
 
-    /// Snapshots frozen, to be written out.
+    /// Snapshots started.
     snapshots_begun_total: Counter;
     /// Snapshots taken.
     snapshots_taken_total: Counter;
-    /// Bytes of the snapshots taken.
+    /// Total bytes of the snapshots taken.
     snapshot_bytes_total: Counter;
-    /// From freezing a snapshot until it is written out.
+    /// Time from freezing the state until the snapshot is written.
     snapshot_duration_seconds: Histogram;
-    /// Snapshots left out because the one before was not durable, or the next epoch began.
+    /// Snapshots skipped because the previous one was not durable yet, or a new epoch was starting.
     snapshots_skipped_total: Counter;
-    /// Snapshots that could not be written out.
+    /// Snapshots that could not be written.
     snapshots_failed_total: Counter;
-    /// Times the log's beginning was given up.
+    /// Times the log was trimmed.
     log_trims_total: Counter;
 
-    /// Entries added to the log.
+    /// Entries appended to the log.
     entries_appended_total: Counter;
     /// Times uncommitted entries were replaced by those of another view.
     log_conflicts_total: Counter;
-    /// Times enough replicas had the log up to a higher op.
+    /// Times a quorum acknowledged a higher op.
     quorums_reached_total: Counter;
 
-    /// Heartbeats sent: Commit messages that the timer asked for.
+    /// Heartbeats sent, which are `Commit` messages that the timer triggers.
     heartbeats_sent_total: Counter;
-    /// Heartbeats received: Commit messages that are a sign of life.
+    /// Heartbeats received, which are `Commit` messages newer than the primary's previous message.
     heartbeats_received_total: Counter;
-    /// Times nothing was heard of the primary.
+    /// Times the primary timed out.
     primary_timeouts_total: Counter;
-    /// Times the clock of this primary was found to be far ahead of replicated time.
+    /// Times this primary found its clock far ahead of replicated time.
     clocks_ahead_total: Counter;
-    /// Times it was found to be far behind.
+    /// Times this primary found its clock far behind replicated time.
     clocks_behind_total: Counter;
-    /// Times replicated time has jumped over a standstill of the group.
+    /// Times replicated time jumped ahead after a pause of the group.
     time_skips_total: Counter;
 
-    /// Recoveries begun, and rounds of them.
+    /// Recovery rounds started.
     recoveries_started_total: Counter;
-    /// Questions of replicas that lost their logs.
+    /// Recovery requests received from replicas that lost their logs.
     recovery_requests_received_total: Counter;
-    /// Answers to such a question.
+    /// Responses to recovery requests received.
     recovery_responses_received_total: Counter;
-    /// Times it became known which log is needed.
+    /// Times a recovery determined which log it needs.
     recovery_targets_total: Counter;
-    /// Logs that are back.
+    /// Recoveries completed.
     recoveries_total: Counter;
-    /// Times this replica's storage had less than the replica had acknowledged.
+    /// Times this replica found that its storage had lost acknowledged entries.
     rollbacks_total: Counter;
-    /// Times it was proven that too many logs are lost.
+    /// Times this replica found that too many replicas have lost their logs.
     memory_losses_proven_total: Counter;
-    /// Times another replica's state machine came to something else.
+    /// Times the state of another replica differed from this one's.
     digests_differ_total: Counter;
 
     /// Sessions opened.
     sessions_registered_total: Counter;
-    /// Sessions that had to go.
+    /// Sessions evicted.
     sessions_evicted_total: Counter;
-    /// Rounds of reads.
+    /// Confirmation rounds started for reads.
     read_rounds_total: Counter;
-    /// Reads served, or told what to reflect, under a lease.
+    /// Reads served, or given a read index, under a lease.
     leased_reads_total: Counter;
-    /// Answers to a primary's probe.
+    /// Responses to this primary's read probes.
     read_probe_oks_received_total: Counter;
-    /// Answers of a primary to a read index.
+    /// Read indexes received from the primary.
     read_indexes_received_total: Counter;
-    /// Reads not served, by reason.
+    /// Reads refused, by reason.
     reads_refused_total: Counter by "reason": &'static str;
 
-    /// Requests with a trace that clients of this replica handed in.
+    /// Traced requests received from local clients.
     traced_requests_total: Counter;
-    /// Requests with a trace that backups passed to this replica.
+    /// Traced requests that backups forwarded to this replica.
     traced_forwards_total: Counter;
-    /// Operations with a trace that were executed here.
+    /// Traced operations executed.
     traced_commits_total: Counter;
 
-    /// 1 while a peer is heard, by this replica or by its primary, 0 before and after. NaN once the peer is no longer a member.
+    /// 1 while this replica or its primary receives messages from the peer, otherwise 0. NaN once the peer is
+    /// no longer a member.
     peer_up: Gauge by "peer": ReplicaId;
-    /// Times a peer was not heard any more.
+    /// Times a peer became unreachable.
     peers_lost_total: Counter;
 
-    /// Flushes of the log.
+    /// Flushes (fsync) of the log.
     storage_flushes_total: Counter;
-    /// Bytes they made durable.
+    /// Bytes flushed to the log.
     storage_flushed_bytes_total: Counter;
-    /// How long each took.
+    /// Duration of each flush of the log.
     storage_flush_duration_seconds: Histogram;
-    /// 1 while the storage waits for room, memory or descriptors, else 0.
+    /// 1 while the storage waits for disk space, memory or file descriptors, otherwise 0.
     storage_stalled: Gauge;
-    /// Times it began to wait for room.
+    /// Times the storage stalled.
     storage_stalls_total: Counter;
-    /// Times something was not as it was left, and was put in order.
+    /// Times the storage found and handled something unexpected.
     storage_notices_total: Counter;
 
-    /// Starts of the replica's task.
+    /// Times the replica started.
     replica_starts_total: Counter;
-    /// Ends of the replica's task, by `shutdown`, `failure` or `abort`.
+    /// Times the replica stopped, by reason: `shutdown`, `failure` or `abort`.
     replica_ends_total: Counter by "reason": &'static str;
-    /// Times the replica was bound to a membership.
+    /// Times the replica committed itself to an initial membership.
     bound_total: Counter;
-    /// Times the group was formed.
+    /// Times the replica saw its group form.
     formed_total: Counter;
-    /// Messages taken from the mailboxes: of other replicas, of clients, reads.
+    /// Peer messages, client requests and reads taken from the mailboxes.
     mailbox_messages_total: Counter;
 }

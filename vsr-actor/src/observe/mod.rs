@@ -1,7 +1,7 @@
-//! What happens in a replica, told to tracing, to metrics and to observers of the user's own: the only place that knows them.
+//! Telemetry: reports the events of replicas and transports to `tracing`, to `metrics`, and to observers.
 //!
-//! [`EVENTS`] is the table of all events and [`METRICS`] that of all metrics; docs/telemetry.md shows both. An [`Observer`] gets each
-//! event as a typed value, with its fields by name for those that do not care which event it is.
+//! [`EVENTS`] defines all events of a replica, and [`METRICS`] all its metrics; docs/telemetry.md lists both.
+//! An [`Observer`] receives each event as a typed value, and can also read its fields by name.
 //!
 //! ```
 //! use vsr_actor::observe::{EVENTS, Event, FieldDefinition, METRICS, Metric, MetricKind, Role};

@@ -1,4 +1,4 @@
-//! The user's own handlers of events.
+//! Observers: event handlers that the application provides.
 
 use super::{EVENTS, Event, common::Lazy};
 use crate::{
@@ -9,8 +9,10 @@ use crate::{
 use std::sync::Arc;
 use tracing::Level;
 
-/// Hears of everything that happens in the replicas it is attached to: see [`ReplicaBuilder::observer`](crate::ReplicaBuilder::observer) and
-/// [`ClusterBuilder::observer`](crate::ClusterBuilder::observer). A function of a record is one:
+/// Receives the events of the replicas that it is attached to. Attach one with
+/// [`ReplicaBuilder::observer`](crate::ReplicaBuilder::observer) or
+/// [`ClusterBuilder::observer`](crate::ClusterBuilder::observer). Any function that takes a [`Record`] is an
+/// observer:
 ///
 /// ```
 /// use std::sync::atomic::{AtomicU64, Ordering};
@@ -32,19 +34,20 @@ use tracing::Level;
 ///     .await?;
 /// cluster.client().request(5).await?;
 /// cluster.await_convergence().await?;
-/// assert!(committed.load(Ordering::Relaxed) >= 3, "once at each replica, and the opening of the session, too");
+/// assert!(committed.load(Ordering::Relaxed) >= 3, "at least once on each replica");
 /// # Ok(cluster.shutdown().await?)
 /// # }
 /// ```
 ///
-/// It is called on the replica's task, in the order in which things happened: it must not block, or heartbeats wait for it. What it
-/// hears of many replicas comes from many threads at once. A panic in it ends the replica with
-/// [`ReplicaError::Callback`](crate::ReplicaError::Callback) of `observe`; it is not called again by that replica.
+/// An observer is called on the replica's task, in the order of the events. It must not block, because that
+/// delays heartbeats. If it is attached to several replicas, it may be called from several threads at once.
+/// If it panics, the replica does not call it again, and stops with
+/// [`ReplicaError::Callback`](crate::ReplicaError::Callback) for `observe`.
 ///
 /// ```
 /// use vsr_actor::{Observer, Record, observe::{Common, Definition, Value}};
 ///
-/// /// Writes down what an operator should hear of, field by field.
+/// /// Prints the events for operators, field by field.
 /// struct Journal;
 ///
 /// impl Observer for Journal {
@@ -62,11 +65,11 @@ use tracing::Level;
 /// }
 /// ```
 pub trait Observer: Send + Sync + 'static {
-    /// Something happened.
+    /// Handles one event.
     fn observe(&self, record: &Record<'_>);
 
-    /// Whether events of this row are wanted. Asked once for each row when a replica starts; what nobody wants costs nothing.
-    /// Default: all of them.
+    /// Returns whether this observer wants events of this kind. It is called once for each definition when a
+    /// replica starts, and unwanted events are never passed to it. The default accepts all events.
     fn wants(&self, definition: &'static Definition) -> bool {
         let _ = definition;
         true
@@ -79,26 +82,26 @@ impl<F: Fn(&Record<'_>) + Send + Sync + 'static> Observer for F {
     }
 }
 
-/// Whom a replica is to tell what happens.
+/// The receivers of a replica's events.
 #[derive(Clone, Default)]
 pub(crate) struct Listeners {
     pub(crate) observers: Vec<Arc<dyn Observer>>,
-    /// Nobody at all, tracing and metrics included.
+    /// Disables all telemetry, including tracing and metrics.
     pub(crate) off: bool,
 }
 
-/// Those of one replica.
+/// The observers of one replica.
 #[derive(Default)]
 pub(super) struct Observers {
     attached: Vec<Attached>,
-    /// Whether one of them wants to hear of single operations and messages.
+    /// Whether an observer wants events for single operations and messages.
     want_all: bool,
     panicked: Option<String>,
 }
 
 struct Attached {
     observer: Arc<dyn Observer>,
-    /// By the event's place in the table.
+    /// Indexed by the event's position in the table.
     wanted: Vec<bool>,
 }
 
@@ -138,7 +141,7 @@ impl Observers {
         }
     }
 
-    /// Whether all of them are alive.
+    /// Returns an error if an observer has panicked.
     pub(super) fn check(&mut self) -> Result<(), ReplicaError> {
         match self.panicked.take() {
             Some(reason) => Err(ReplicaError::Callback { callback: "observe", reason }),

@@ -1,10 +1,10 @@
-//! The protocol's events as rows of the table.
+//! Converts the events of the protocol core to the events of the table.
 
 use super::Event;
 use vsr_core::Event as Core;
 
 impl<'a> Event<'a> {
-    /// What is told as it is. Nothing for what [`Telemetry`](super::Telemetry) adds to, and tells in its own words.
+    /// Converts an event. Returns `None` for those to which [`Telemetry`](super::Telemetry) adds data.
     pub(super) fn of(event: &'a Core) -> Option<Self> {
         Some(match *event {
             Core::Bound => Self::Bound {},
@@ -97,7 +97,7 @@ impl<'a> Event<'a> {
             Core::PeerUp { peer } => Self::PeerUp { peer },
             Core::PeerDown { peer } => Self::PeerDown { peer },
             Core::Ignored { from, message, reason } => Self::MessageIgnored { from, message, reason },
-            // The compiler cannot see that all are here, for another crate may add some: a test does.
+            // The core's enum is non-exhaustive, so a test checks that no variant is missing.
             _ => return None,
         })
     }

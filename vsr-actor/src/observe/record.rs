@@ -2,30 +2,30 @@
 
 use super::{COMMON_FIELDS, Common, Definition, Event, Value};
 
-/// What an observer is told: what happened, and what all events have in common.
+/// An event together with the common fields, as an observer receives it.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Record<'a> {
-    /// What happened.
+    /// The event.
     pub event: &'a Event<'a>,
-    /// The replica it happened to.
+    /// The state of the replica in which the event occurred.
     pub common: &'a Common,
 }
 
 impl Record<'_> {
-    /// The event's row in the table.
+    /// Returns the event's definition.
     #[must_use]
     pub fn definition(&self) -> &'static Definition {
         self.event.definition()
     }
 
-    /// The event's stable name.
+    /// Returns the event's stable name.
     #[must_use]
     pub fn name(&self) -> &'static str {
         self.definition().name
     }
 
-    /// All fields by name: the common ones, then those of the event.
+    /// Returns the names and values of all fields: first the common ones, then those of the event.
     pub fn fields(&self) -> impl Iterator<Item = (&'static str, Value<'_>)> {
         COMMON_FIELDS.into_iter().zip(self.common.values()).chain(self.event.fields())
     }

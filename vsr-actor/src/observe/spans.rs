@@ -1,4 +1,4 @@
-//! The spans of one request: at its client, and where it is executed.
+//! The tracing spans of a request: one on the client, and one where the operation is executed.
 
 use super::{SpanId, TraceId};
 use crate::util::random::entropy;
@@ -6,16 +6,16 @@ use std::sync::Arc;
 use tracing::{Level, Span};
 use vsr_core::{OpNumber, TraceContext, ViewNumber};
 
-/// A request at its client: from the call to the reply, `vsr.request`.
+/// The client's span `vsr.request`, which lasts from the call to the reply.
 #[derive(Debug)]
 pub(crate) struct RequestSpan {
     span: Span,
-    /// What goes with the request: the caller's context; if there is none, a fresh one.
+    /// The context that is sent with the request: the caller's, or else a new one.
     pub(crate) trace: Option<Arc<TraceContext>>,
 }
 
 impl RequestSpan {
-    /// Nothing, if nobody listens. Behind a pointer: it is part of the future of every request.
+    /// Returns `None` if no subscriber wants the span. It is boxed to keep the future of every request small.
     #[inline]
     pub(crate) fn new(trace: Option<&Arc<TraceContext>>) -> Option<Box<Self>> {
         Self::is_wanted().then(|| Box::new(Self::begin(trace)))
@@ -39,7 +39,7 @@ impl RequestSpan {
         Self { span, trace }
     }
 
-    /// What the caller's code tells meanwhile is in the span.
+    /// Runs `code` inside the span.
     pub(crate) fn in_scope<T>(&self, code: impl FnOnce() -> T) -> T {
         self.span.in_scope(code)
     }
@@ -50,7 +50,7 @@ fn fresh() -> Option<Arc<TraceContext>> {
     TraceContext::new(trace_id, entropy(), TraceContext::SAMPLED).map(Arc::new)
 }
 
-/// The execution of an operation that belongs to a trace: what the state machine tells meanwhile is in it.
+/// Returns the span for executing a traced operation. It contains whatever the state machine logs.
 pub(crate) fn commit_span(trace: TraceContext, op: OpNumber, view: ViewNumber) -> Span {
     tracing::debug_span!(
         target: "vsr::trace",

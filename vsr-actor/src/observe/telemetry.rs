@@ -1,4 +1,4 @@
-//! What one replica tells: of the protocol's events, and of the runtime's own.
+//! Reports the events of one replica, from both the protocol core and the runtime.
 
 use super::{
     Event, Role, SpanId, TraceId,
@@ -15,33 +15,34 @@ use vsr_core::{
     TraceContext, ViewNumber,
 };
 
-/// Tells tracing, metrics and observers what happens in one replica. Also what was under way when it is dropped.
+/// Reports the events of one replica to tracing, metrics and observers. If it is dropped while the replica
+/// runs, it reports an abort.
 pub(crate) struct Telemetry {
     group: GroupId,
     clock: Clock,
     meters: Meters,
-    /// Whether a recorder takes the metrics.
+    /// Whether a metrics recorder is installed.
     metered: bool,
     observers: Observers,
-    /// Tells nothing at all: the other side of a measure of what telemetry costs.
+    /// Disables all reporting. This is the baseline when the cost of telemetry is measured.
     off: bool,
     phase: Phase,
-    /// As it was shown last.
+    /// The last published status.
     status: Status,
-    /// The storage waits for room.
+    /// Whether the storage is stalled.
     stalled: bool,
     leading: Option<Leading>,
-    /// The view-number that was told last.
+    /// The last reported view-number.
     view: ViewNumber,
-    /// When the view was left for which no other has started yet.
+    /// When the current view change started.
     left: Option<Time>,
-    /// The snapshot that is being written out, and since when.
+    /// The snapshot that is being written, and when it was started.
     freezing: Option<(OpNumber, Time)>,
-    /// Requests that came in one turn and are answered in another: when they came, and how many were not counted yet.
+    /// Answered requests that arrived together and are not counted yet: their arrival time and their number.
     answered: Option<(Time, usize)>,
 }
 
-/// A turn that takes so long is counted; others are too many.
+/// Only turns at least this long are recorded, because there are too many shorter ones.
 const LONG_TURN: Duration = Duration::from_millis(1);
 
 #[derive(PartialEq, Eq)]
@@ -59,7 +60,7 @@ struct Leading {
 }
 
 impl Telemetry {
-    /// Metrics go to the recorder that is installed now.
+    /// Registers the metrics with the current recorder.
     pub(crate) fn new(group: GroupId, status: Status, clock: Clock, listeners: Listeners) -> Self {
         let Listeners { observers, off } = listeners;
         let (meters, metered) = Meters::new(group, status.replica);
@@ -81,7 +82,7 @@ impl Telemetry {
         }
     }
 
-    /// The only way to tell anything.
+    /// Reports an event. Every event passes through here.
     fn tell(&mut self, source: Source<'_>, event: &Event<'_>) {
         if self.off {
             return;
@@ -96,7 +97,7 @@ impl Telemetry {
         self.tell(Source::Last(&status), event);
     }
 
-    /// Whether anybody hears of what happens in every step of the protocol.
+    /// Returns whether the events of each protocol step have a receiver.
     #[inline]
     pub(crate) fn is_heard(&self) -> bool {
         let anybody =
@@ -104,8 +105,8 @@ impl Telemetry {
         anybody && !self.off
     }
 
-    /// Whether anybody hears of single operations and requests: asked before anything is done for them. Whoever only
-    /// counts does not: what happens together is counted together.
+    /// Returns whether events for single operations and requests have a receiver. A metrics recorder does not
+    /// count, because metrics are updated once per batch.
     #[inline]
     pub(crate) fn is_watched(&self) -> bool {
         fn is_traced() -> bool {
@@ -121,7 +122,7 @@ impl Telemetry {
         self.metered && !self.off
     }
 
-    /// An observer that panicked is the end of the replica.
+    /// Returns an error if an observer has panicked, which stops the replica.
     pub(crate) fn check(&mut self) -> Result<(), ReplicaError> {
         self.observers.check()
     }
@@ -134,7 +135,7 @@ impl Telemetry {
         Duration::from_nanos(self.now().0.saturating_sub(begun.0))
     }
 
-    /// The task runs. Its peers are those it will hear of; one that never comes is to be seen, too.
+    /// Reports the start. Registers each peer's gauge, so that a peer that never connects is visible too.
     pub(crate) fn started(&mut self, core: &Replica, members: &[ReplicaId]) {
         self.phase = Phase::Running;
         for peer in members.iter().filter(|member| **member != self.status.replica) {
@@ -145,7 +146,7 @@ impl Telemetry {
         self.tell(Source::Now(core), &Event::ReplicaStarted {});
     }
 
-    /// The end of each turn that changed something.
+    /// Updates the gauges at the end of a turn that changed the status.
     #[inline]
     pub(crate) fn status(&mut self, status: &Status) {
         if self.off {
@@ -199,7 +200,7 @@ impl Telemetry {
         }
     }
 
-    /// The replica ended, and why.
+    /// Reports that the replica has stopped.
     pub(crate) fn ended(&mut self, error: Option<&ReplicaError>) {
         self.phase = Phase::Ended;
         self.meters.end();
@@ -211,7 +212,7 @@ impl Telemetry {
         }
     }
 
-    /// Something happened in the protocol.
+    /// Reports an event of the protocol core.
     pub(crate) fn event(&mut self, core: &Replica, event: &vsr_core::Event) {
         if self.off {
             return;
@@ -280,7 +281,7 @@ impl Telemetry {
         });
     }
 
-    /// Nothing, if it does not lead.
+    /// Does nothing if the replica is not the primary.
     fn stop_leading(&mut self, source: Source<'_>) {
         let Some(Leading { view, since, span }) = self.leading.take() else { return };
         self.meters.forget_acknowledgements();
@@ -300,12 +301,12 @@ impl Telemetry {
         }
     }
 
-    /// A client of this replica asked.
+    /// Reports a request of a local client.
     pub(crate) fn request_started(&mut self, core: &Replica, session: SessionId, request: RequestNumber) {
         self.tell(Source::Now(core), &Event::RequestStarted { session, request });
     }
 
-    /// It is answered: with a reply, or with an error.
+    /// Reports the reply to a request, or its error.
     pub(crate) fn request_answered(
         &mut self,
         core: &Replica,
@@ -320,14 +321,15 @@ impl Telemetry {
         self.tell(Source::Now(core), &event);
     }
 
-    /// Clients of this replica asked so many times, and nobody hears of each.
+    /// Counts requests of local clients without an event for each.
     pub(crate) fn requests_started(&self, count: usize) {
         if self.is_metered() {
             self.meters.requests_total.take(count as u64);
         }
     }
 
-    /// Some of them, which came at `since`, are answered with replies: to be counted with their like.
+    /// Records replies to requests that arrived at `since`. Those with the same arrival time are counted
+    /// together.
     pub(crate) fn requests_stopped(&mut self, since: Time, requests: usize) {
         match &mut self.answered {
             Some((came, count)) if *came == since => *count += requests,
@@ -338,7 +340,7 @@ impl Telemetry {
         }
     }
 
-    /// Counts all that were answered.
+    /// Counts the replies that were recorded.
     pub(crate) fn count_answered(&mut self) {
         if let Some((since, count)) = self.answered.take()
             && self.is_metered()
@@ -347,7 +349,7 @@ impl Telemetry {
         }
     }
 
-    /// A client of this replica asked, and its request belongs to a trace.
+    /// Reports a traced request of a local client.
     pub(crate) fn traced_request(
         &mut self,
         core: &Replica,
@@ -359,7 +361,7 @@ impl Telemetry {
         self.tell(Source::Now(core), &Event::TracedRequest { trace_id, span_id, session, request });
     }
 
-    /// A message came: requests of a backup's clients, perhaps, of which some belong to traces.
+    /// Reports the traced requests in a message that a backup forwarded.
     pub(crate) fn message(&mut self, core: &Replica, message: &Message) {
         let Body::Request(run) = &message.body else { return };
         for (_, trace) in run.traces() {
@@ -372,7 +374,7 @@ impl Telemetry {
         self.tell(Source::Now(core), &Event::TracedForward { trace_id, span_id, from });
     }
 
-    /// An operation that belongs to a trace was executed.
+    /// Reports that a traced operation was executed.
     pub(crate) fn traced_commit(
         &mut self,
         core: &Replica,
@@ -384,25 +386,25 @@ impl Telemetry {
         self.tell(Source::Now(core), &Event::TracedCommit { trace_id, span_id, op, proposed_in });
     }
 
-    /// The state machine gets an operation; when that was.
+    /// Reports that an operation is passed to the state machine, and returns the time.
     pub(crate) fn operation_started(&mut self, core: &Replica, op: OpNumber) -> Time {
         self.tell(Source::Now(core), &Event::OperationStarted { op });
         self.now()
     }
 
-    /// It is done with it.
+    /// Reports that the state machine has finished an operation.
     pub(crate) fn operation_stopped(&mut self, core: &Replica, op: OpNumber, begun: Time) {
         let duration = self.since(begun);
         self.tell(Source::Now(core), &Event::OperationStopped { op, duration });
     }
 
-    /// The state machine gets operations of which nobody hears one by one; when that was.
+    /// Returns the start time of a batch of operations that have no individual events.
     #[inline]
     pub(crate) fn operations_started(&self) -> Option<Time> {
         self.is_metered().then(|| self.now())
     }
 
-    /// It got so many, and is done with the first ones: all, or all but the last.
+    /// Records a batch of `got` operations, of which `done` finished. Only the last one can have failed.
     pub(crate) fn operations_stopped(&self, begun: Option<Time>, got: usize, done: usize) {
         let Some(begun) = begun else { return };
         self.meters.operations_started_total.take(got as u64);
@@ -410,12 +412,12 @@ impl Telemetry {
         self.meters.operation_duration_seconds.take_many(each, done);
     }
 
-    /// It could not do it.
+    /// Reports that the state machine failed to apply an operation.
     pub(crate) fn operation_failed(&mut self, core: &Replica, op: OpNumber, error: &ReplicaError) {
         self.tell(Source::Now(core), &Event::OperationFailed { op, reason: &error.to_string() });
     }
 
-    /// What the storage has told since it was asked last.
+    /// Reports the storage's events since the last call.
     pub(crate) fn storage(&mut self, core: &Replica, events: &StorageEvents) {
         self.stalled = events.stalled.is_some();
         for (bytes, duration) in events.flushes.iter().copied() {
@@ -436,7 +438,7 @@ impl Telemetry {
         }
     }
 
-    /// A callback took longer than it should.
+    /// Reports a slow callback.
     pub(crate) fn callback_slow(
         &mut self,
         callback: &'static str,
@@ -446,23 +448,23 @@ impl Telemetry {
         self.tell_last(&Event::CallbackSlow { callback, message, duration });
     }
 
-    /// The state is frozen, and is being written out from now on.
+    /// Reports that the state is frozen for a snapshot.
     pub(crate) fn snapshot_begun(&mut self, core: &Replica, op: OpNumber) {
         self.freezing = Some((op, self.now()));
         self.tell(Source::Now(core), &Event::SnapshotBegun { op });
     }
 
-    /// The primary was told to end, and lets another replica lead first.
+    /// Reports that the primary is handing over before it shuts down.
     pub(crate) fn handing_over(&mut self, core: &Replica, view: ViewNumber) {
         self.tell(Source::Now(core), &Event::HandingOver { view });
     }
 
-    /// A piece of a snapshot that another replica asked for cannot be read.
+    /// Reports that a requested snapshot chunk cannot be read.
     pub(crate) fn piece_unreadable(&mut self, core: &Replica, to: ReplicaId, reason: &BlobError) {
         self.tell(Source::Now(core), &Event::PieceUnreadable { to, reason: reason.as_str() });
     }
 
-    /// A turn that began then is over. The clock is read for who counts alone.
+    /// Records a long turn. The clock is read only if a recorder is installed.
     #[inline]
     pub(crate) fn turn_ended(&mut self, began: Time) {
         if self.is_metered() {
@@ -473,7 +475,7 @@ impl Telemetry {
         }
     }
 
-    /// A turn took messages out of the mailboxes.
+    /// Reports what a turn took from the mailboxes.
     pub(crate) fn mailbox_taken(
         &mut self,
         core: &Replica,
@@ -497,7 +499,7 @@ impl Drop for Telemetry {
             self.stop_leading(Source::Last(&status));
             self.tell_last(&Event::ReplicaAborted {});
         }
-        // Also of one that never ran.
+        // This includes a replica that never started.
         if self.phase != Phase::Ended {
             self.meters.end();
         }

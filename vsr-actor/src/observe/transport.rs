@@ -1,5 +1,5 @@
-//! What happens to the connections of a transport. It belongs to no replica, and may carry messages of many: so its events have a table
-//! and common fields of their own.
+//! The events and metrics of the TCP transport. A transport may serve many replicas, so it has its own tables
+//! and common fields.
 
 use super::{
     definition::{Definition, FieldDefinition},
@@ -17,8 +17,8 @@ use tracing::Level;
 use vsr_core::{ClusterId, Incarnation, ReplicaId};
 
 table! {
-    /// What happened to the connections of a [`Tcp`](crate::Tcp), with everything that is special to it. All have the fields `cluster` and
-    /// `node_id`, of the side that tells it.
+    /// An event of a [`Tcp`](crate::Tcp), with its specific fields. In tracing, every event also has the
+    /// fields `cluster` and `node_id` of the local side.
     ///
     /// ```
     /// use vsr_actor::observe::{TRANSPORT_EVENTS, TRANSPORT_METRICS, TransportEvent};
@@ -35,32 +35,35 @@ table! {
         node_id = side.id.plain(),
     }
     "vsr::transport" {
-        /// There is a connection to a peer, dialled by one side; the incarnation that the peer said it has.
+        /// Connected to a peer. `dialled` is the side that dialled, and `incarnation` is what the peer sent
+        /// in the handshake.
         Connected INFO "vsr.transport.connected"
             { peer: ReplicaId, address: SocketAddr, dialled: Side, incarnation: Option<Incarnation> }
             [transport_connected(*peer, 1.0), transport_connections_total(*peer, 1)];
-        /// The connection to a peer ended, after so long.
+        /// The connection to a peer ended. `duration` is how long it was open.
         Disconnected INFO "vsr.transport.disconnected"
             { peer: ReplicaId, duration: Duration, reason: ConnectionError }
             [transport_connected(*peer, 0.0), transport_disconnects_total(*peer, 1)];
-        /// An attempt to connect to a peer failed, the last of `failed` in a row. What waited for it was dropped.
+        /// Failed to connect to a peer, and dropped the messages queued for it. `failed` counts the
+        /// consecutive failures.
         DialFailed DEBUG "vsr.transport.dial_failed"
             { peer: ReplicaId, failed: u64, reason: ConnectionError } [transport_dials_failed_total(*peer, 1)];
-        /// Two sides do not talk to each other, and which of them says so: a person has to do something. `peer` is who was dialled, or who
-        /// the caller says it is.
+        /// A handshake was refused, which usually needs a configuration change. `by` is the side that
+        /// refused, and `peer` is the replica that was dialled, or the id that the caller claims.
         Refused WARN "vsr.transport.refused"
             { peer: Option<ReplicaId>, address: SocketAddr, by: Side, reason: PeerRefusal }
             [transport_refusals_total(reason.name(), 1)];
-        /// Somebody connected, and did not come through the handshake.
+        /// An incoming connection did not complete the handshake.
         CallerLost DEBUG "vsr.transport.caller_lost"
             { address: SocketAddr, caller: Option<ReplicaId>, reason: HandshakeError } [transport_callers_lost_total(1)];
-        /// The system does not let this side accept connections, for want of descriptors perhaps; it is tried again.
+        /// Failed to accept a connection, and will retry. The process may be out of file descriptors.
         AcceptFailed WARN "vsr.transport.accept_failed"
             { reason: String } [transport_accepts_failed_total(1)];
-        /// The files of this side's certificate have changed: all connections are made again with the new ones.
+        /// Loaded new certificate files. All connections are re-established with them.
         CertificatesRenewed INFO "vsr.transport.certificates_renewed"
             { certificate: String } [transport_certificates_renewed_total(1)];
-        /// The certificate files have changed, but are unreadable or would be rejected by peers. The current certificate stays in use.
+        /// The certificate files have changed, but are unreadable or would be rejected by peers. The current
+        /// certificate stays in use.
         CertificatesUnusable WARN "vsr.transport.certificates_unusable"
             { reason: String } [transport_certificates_unusable_total(1)];
     }
@@ -70,45 +73,47 @@ meters! {
     /// The metrics of one transport.
     TransportMeters in TRANSPORT_METRICS;
 
-    /// Always 1. Its label `cluster` tells alert rules to which cluster a process belongs.
+    /// Always 1. Alert rules use its label `cluster` to find the cluster of a process.
     transport_info: Gauge;
-    /// 1 while there is a connection to a peer, 0 while there is none.
+    /// 1 while the peer is connected, otherwise 0.
     transport_connected: Gauge by "peer": ReplicaId;
-    /// Connections to a peer, whoever dialled.
+    /// Connections established, by either side.
     transport_connections_total: Counter by "peer": ReplicaId;
-    /// Connections to a peer that ended.
+    /// Connections that ended.
     transport_disconnects_total: Counter by "peer": ReplicaId;
-    /// Attempts to connect that failed.
+    /// Failed attempts to connect.
     transport_dials_failed_total: Counter by "peer": ReplicaId;
-    /// Handshakes that ended with a refusal, here or there, by reason.
+    /// Handshakes that either side refused, by reason.
     transport_refusals_total: Counter by "reason": &'static str;
-    /// Connections from elsewhere that did not come through the handshake.
+    /// Incoming connections that did not complete the handshake.
     transport_callers_lost_total: Counter;
-    /// Times the system did not let this side accept a connection.
+    /// Failures to accept a connection.
     transport_accepts_failed_total: Counter;
-    /// Times that others took the place of the certificates.
+    /// Certificate renewals that took effect.
     transport_certificates_renewed_total: Counter;
-    /// Times that the files of certificates had changed, and could not be used.
+    /// Times that changed certificate files could not be used.
     transport_certificates_unusable_total: Counter;
-    /// 1 while the certificate files have changed and are refused, else 0.
+    /// 1 while changed certificate files are being refused, otherwise 0.
     transport_certificate_renewal_failing: Gauge;
-    /// Seconds until the certificate in use (`leaf`) expires, or the first of its CAs (`ca`). Negative afterwards.
+    /// Seconds until the certificate in use (`leaf`), or the first of its CAs (`ca`), expires. Negative after
+    /// expiry.
     transport_certificate_seconds_until_expiry: Gauge by "certificate": &'static str;
-    /// Messages written.
+    /// Messages sent.
     transport_messages_sent_total: Counter by "peer": ReplicaId;
-    /// Bytes of messages written, their frames included.
+    /// Bytes sent, including framing and keep-alives.
     transport_bytes_sent_total: Counter by "peer": ReplicaId;
-    /// Messages that came.
+    /// Messages received.
     transport_messages_received_total: Counter by "peer": ReplicaId;
-    /// Bytes of messages that came, their frames included.
+    /// Bytes received, including framing and keep-alives.
     transport_bytes_received_total: Counter by "peer": ReplicaId;
-    /// Messages that were dropped here: no room, no connection, or too long.
+    /// Outgoing messages dropped because the queue was full, the peer was unreachable, or they were too
+    /// large.
     transport_messages_dropped_total: Counter by "peer": ReplicaId;
-    /// Messages that came and said that they are from somebody else than the peer.
+    /// Incoming messages dropped because they named a sender other than the peer.
     transport_messages_forged_total: Counter by "peer": ReplicaId;
 }
 
-/// Which side tells.
+/// The common fields of transport events.
 pub(super) struct LocalSide {
     cluster: ClusterId,
     id: ReplicaId,
@@ -116,14 +121,14 @@ pub(super) struct LocalSide {
 
 type TransportObserver = Arc<dyn Fn(&TransportEvent) + Send + Sync>;
 
-/// Tells tracing, metrics and observers what happens to the connections of one transport.
+/// Reports the events of one transport to tracing, metrics and observers.
 pub(crate) struct TransportTelemetry {
     this: LocalSide,
     meters: Mutex<TransportMeters>,
     observers: Mutex<Vec<TransportObserver>>,
 }
 
-/// What happens too often for events.
+/// Counters for what happens too often to be an event.
 pub(crate) struct PeerCounters {
     pub(crate) messages_out: Counter,
     pub(crate) bytes_out: Counter,
@@ -134,7 +139,7 @@ pub(crate) struct PeerCounters {
 }
 
 impl TransportTelemetry {
-    /// Metrics go to the recorder that is installed now.
+    /// Registers the metrics with the current recorder.
     pub(crate) fn new(cluster: ClusterId, id: ReplicaId) -> Self {
         let meters = TransportMeters::register(
             &[("cluster", cluster.0.to_string()), ("replica", id.0.to_string())].into(),
@@ -145,7 +150,7 @@ impl TransportTelemetry {
 
     pub(crate) fn counters(&self, peer: ReplicaId) -> PeerCounters {
         let mut meters = self.meters.lock().unwrap_or_else(PoisonError::into_inner);
-        // A peer that never comes is to be seen, too.
+        // Registers the gauge, so that a peer that never connects is visible too.
         meters.transport_connected.take(peer, 0.0);
         PeerCounters {
             messages_out: meters.transport_messages_sent_total.handle(peer),
@@ -171,21 +176,21 @@ impl TransportTelemetry {
         self.observers.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::new(observer));
     }
 
-    /// The only way to tell anything.
+    /// Reports an event. Every event passes through here.
     pub(crate) fn tell(&self, event: &TransportEvent) {
         event.tell(&mut self.meters.lock().unwrap_or_else(PoisonError::into_inner), &self.this);
-        // Observers may use the transport: they are called without the lock.
+        // Observers may use the transport, so they are called without the lock.
         let observers = self.observers.lock().unwrap_or_else(PoisonError::into_inner).clone();
         for observer in observers {
             if let Err(panic) = caught(|| observer(event)) {
-                tracing::error!(target: "vsr::transport", panic, "an observer of the transport is not called again");
+                tracing::error!(target: "vsr::transport", panic, "a transport observer panicked and was removed");
                 let mut observers = self.observers.lock().unwrap_or_else(PoisonError::into_inner);
                 observers.retain(|other| !Arc::ptr_eq(other, &observer));
             }
         }
     }
 
-    /// The same of an error that may be a refusal.
+    /// Reports `error` if it is a refusal.
     pub(crate) fn refused(&self, peer: Option<ReplicaId>, error: &ConnectionError) {
         if let ConnectionError::Handshake { address, error: HandshakeError::Refused { by, refusal } } = error
         {

@@ -1,4 +1,4 @@
-//! Fields as tracing, observers and the page of telemetry see them.
+//! The values of event fields, as tracing, observers and docs/telemetry.md present them.
 
 use crate::{ConnectionError, HandshakeError, PeerRefusal, Side};
 use std::{borrow::Cow, fmt, net::SocketAddr, time::Duration};
@@ -7,19 +7,19 @@ use vsr_core::{
     SessionId, StatusName, ViewNumber,
 };
 
-/// A field's value without its type.
+/// The value of a field, without its specific Rust type.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Value<'a> {
-    /// A number: an op, a view, a replica, bytes, how many of something.
+    /// An integer, such as an op-number, a view-number, a replica id or a count.
     U64(u64),
-    /// A time in seconds.
+    /// A duration in seconds.
     F64(f64),
-    /// Yes or no.
+    /// A boolean.
     Bool(bool),
-    /// A name, a reason, a client.
+    /// Text, such as a name, a reason or a client id.
     Text(Cow<'a, str>),
-    /// The field does not apply this time.
+    /// An optional field that has no value.
     Absent,
 }
 
@@ -73,15 +73,15 @@ impl<'a, T: Into<Value<'a>>> From<Option<T>> for Value<'a> {
 
 /// A type that a field of an event may have.
 pub(super) trait Field {
-    /// What tracing is given.
+    /// The value that is passed to tracing.
     type Plain<'t>: tracing::Value + Into<Value<'t>>
     where
         Self: 't;
 
-    /// What it is, and in which unit, for people.
+    /// The kind of value or its unit, for the documentation.
     const WHAT: &'static str;
 
-    /// Only called if somebody listens.
+    /// Converts the value. Only called if the event has a receiver.
     fn plain(&self) -> Self::Plain<'_>;
 }
 
@@ -101,11 +101,11 @@ macro_rules! field {
 field! {
     OpNumber as u64 = "op-number", |op| op.0;
     ViewNumber as u64 = "view-number", |view| view.0;
-    RequestNumber as u64 = "number in the session", |request| request.0;
+    RequestNumber as u64 = "request number", |request| request.0;
     GroupId as u64 = "group", |group| group.0;
     ReplicaId as u64 = "replica", |replica| u64::from(replica.0);
-    // The op at which it was registered: no other session has the same.
-    SessionId as u64 = "session: the op that opened it", |session| session.number.0;
+    // A session is identified by the op that registered it.
+    SessionId as u64 = "session (the op that opened it)", |session| session.number.0;
     ClientId as String = "client", |client| client.to_string();
     Asked as String = "request `session#number`, or client", |of| asked(of);
     MessageName as String = "message", |message| format!("{message:?}");
@@ -164,7 +164,7 @@ fn asked(of: &Asked) -> String {
     }
 }
 
-/// A status as fields and labels say it.
+/// Returns the name of a status in fields and labels.
 pub(super) fn status_name(status: StatusName) -> &'static str {
     match status {
         StatusName::Bootstrapping => "bootstrapping",
@@ -175,7 +175,7 @@ pub(super) fn status_name(status: StatusName) -> &'static str {
     }
 }
 
-/// A trace that a request belongs to; as text it is as in a `traceparent`.
+/// The id of a trace. It is displayed as in a `traceparent` header.
 ///
 /// ```
 /// use vsr_actor::observe::{SpanId, TraceId};
@@ -192,7 +192,7 @@ impl fmt::Display for TraceId {
     }
 }
 
-/// The caller's span in a trace.
+/// The id of the caller's span in a trace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct SpanId(pub u64);
 
@@ -202,17 +202,17 @@ impl fmt::Display for SpanId {
     }
 }
 
-/// What a replica is in its group.
+/// The role of a replica in its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Role {
-    /// Primary of a started view.
+    /// The primary of a started view.
     Primary,
-    /// Everybody else.
+    /// Any other replica.
     Backup,
 }
 
 impl Role {
-    /// Its name.
+    /// Returns the role's name in lower case.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

@@ -1,4 +1,4 @@
-//! The network between the replicas of one process, and what tests may do to it.
+//! The network between the replicas of one process, with fault injection for tests.
 
 use super::Transport;
 use std::{
@@ -13,22 +13,23 @@ use std::{
 use tokio::{runtime::Handle as Runtime, sync::mpsc, task::JoinSet};
 use vsr_core::{Message, ReplicaId};
 
-/// What becomes of a message.
+/// What a [`Rule`] does with a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It arrives, unless another rule objects.
+    /// Delivers the message, unless another rule decides otherwise.
     Deliver,
-    /// It is lost.
+    /// Drops the message.
     Drop,
-    /// It arrives later; messages sent after it may overtake it.
+    /// Delivers the message after a delay. Later messages may overtake it.
     Delay(Duration),
-    /// It arrives twice.
+    /// Delivers the message twice.
     Duplicate,
 }
 
 type RuleFn = Arc<dyn Fn(ReplicaId, ReplicaId, &Message) -> Verdict + Send + Sync>;
 
-/// The routing table. Transports keep a copy each and look at the table only when its version changed: sending takes no lock.
+/// The routing table. Each transport keeps a copy and refreshes it when the version changes, so sending takes
+/// no lock.
 #[derive(Default)]
 pub(crate) struct Network {
     version: AtomicU64,
@@ -46,17 +47,17 @@ struct Table {
 }
 
 impl Network {
-    /// Messages for `id` go here from now on.
+    /// Routes messages for `id` to `sender`.
     pub(crate) fn connect(&self, id: ReplicaId, sender: mpsc::Sender<Message>) {
         self.change(|table| table.senders.insert(id, sender));
     }
 
-    /// Messages for `id` are lost from now on.
+    /// Drops all further messages for `id`.
     pub(crate) fn disconnect(&self, id: ReplicaId) {
         self.change(|table| table.senders.remove(&id));
     }
 
-    /// Replicas on different sides cannot reach each other; those on no side are together on one more.
+    /// Splits the network into sides that cannot reach each other. Unlisted replicas form one more side.
     pub(crate) fn partition(&self, sides: &[&[ReplicaId]]) {
         let sides = sides
             .iter()
@@ -66,7 +67,7 @@ impl Network {
         self.change(|table| table.sides = sides);
     }
 
-    /// Puts one replica on a side of its own; the others stay where they are.
+    /// Cuts one replica off from all others, and leaves the rest of the partition unchanged.
     pub(crate) fn isolate(&self, id: ReplicaId) {
         // Far above the sides of any partition, and different for each replica.
         self.change(|table| table.sides.insert(id, usize::MAX - id.0 as usize));
@@ -102,7 +103,8 @@ impl Network {
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
-        // Changes are single calls into standard collections: after a panic elsewhere the table is whole.
+        // Each change is a single call to a standard collection, so a panic cannot leave the table
+        // inconsistent.
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -116,7 +118,7 @@ impl Network {
         (routes, table.rules.values().cloned().collect())
     }
 
-    /// Delivers later, over the routes of then.
+    /// Delivers a message after `delay`, over the routes that exist at that time.
     fn delay(self: &Arc<Self>, from: ReplicaId, to: ReplicaId, message: Message, delay: Duration) {
         let network = Arc::downgrade(self);
         let Ok(runtime) = Runtime::try_current() else { return };
@@ -148,7 +150,7 @@ struct Route {
 }
 
 impl Route {
-    /// A full mailbox loses messages, like any network.
+    /// Drops the message if the mailbox is full.
     #[inline]
     fn send(&self, message: Message) {
         if let Ok(place) = self.sender.try_reserve() {
@@ -185,7 +187,7 @@ impl InProcess {
         }
     }
 
-    /// The strictest of all rules' verdicts counts: lost before delayed before doubled.
+    /// Returns the strictest verdict of all rules: drop, then delay, then duplicate.
     fn verdict(&self, to: ReplicaId, message: &Message) -> Verdict {
         let strictness = |verdict: &Verdict| match verdict {
             Verdict::Deliver => (0, Duration::ZERO),
@@ -214,7 +216,7 @@ impl Transport for InProcess {
     }
 }
 
-/// A rule for messages, in force until this is dropped.
+/// A rule that decides what happens to messages. It is active until this value is dropped.
 ///
 /// ```
 /// # use vsr_actor::{ReplicaId, Rule, Verdict, prelude::*};
@@ -231,7 +233,7 @@ impl Transport for InProcess {
 /// # Ok(cluster.shutdown().await?)
 /// # }
 /// ```
-#[must_use = "the rule ends when this is dropped"]
+#[must_use = "the rule is removed when this value is dropped"]
 #[derive(Debug)]
 pub struct Rule {
     network: Arc<Network>,
@@ -253,8 +255,8 @@ impl Drop for Rule {
     }
 }
 
-/// A network for replicas of one process that are started one by one; [`Cluster`](crate::Cluster) has one of its own. Clones are the
-/// same network.
+/// A network for replicas of one process that are started individually. A [`Cluster`](crate::Cluster) creates
+/// its own network. Clones refer to the same network.
 ///
 /// ```
 /// use vsr_actor::{ReplicaBuilder, InProcessNetwork, ReplicaId, prelude::*};
@@ -265,7 +267,7 @@ impl Drop for Rule {
 /// let network = InProcessNetwork::default();
 /// let ids = [0, 1, 2].map(ReplicaId);
 /// let mut replicas = Vec::new();
-/// let mut pumps = tokio::task::JoinSet::new(); // they end with it
+/// let mut pumps = tokio::task::JoinSet::new(); // dropping it aborts the tasks
 /// for id in ids {
 ///     let (transport, mut arrived) = network.connect(id, 1024);
 ///     let replica = ReplicaBuilder::new(id, ids, Counter::default()).transport(transport).start().await?;
@@ -286,19 +288,21 @@ impl Drop for Rule {
 pub struct InProcessNetwork(Arc<Network>);
 
 impl InProcessNetwork {
-    /// Connects replica `id`: its way to the others, and what they say to it, to be given to
-    /// [`Handle::deliver`](crate::Handle::deliver). At most `capacity` messages wait; what comes on top is lost. An id that is
-    /// connected already is connected anew, as after a restart: nothing more arrives at its former end.
+    /// Connects replica `id`, and returns its transport and the receiver of its incoming messages. Pass those
+    /// messages to [`Handle::deliver`](crate::Handle::deliver).
+    ///
+    /// At most `capacity` messages are queued, and further ones are dropped. If `id` is already connected,
+    /// the new connection replaces the old one, as after a restart.
     ///
     /// # Panics
-    /// When `capacity` is zero.
+    /// Panics if `capacity` is zero.
     pub fn connect(&self, id: ReplicaId, capacity: usize) -> (Box<dyn Transport>, mpsc::Receiver<Message>) {
         let (sender, arrived) = mpsc::channel(capacity);
         self.0.connect(id, sender);
         (Box::new(InProcess::new(id, self.0.clone())), arrived)
     }
 
-    /// Disconnects replica `id`: what others send to it is lost.
+    /// Disconnects replica `id`. Messages sent to it are dropped.
     pub fn disconnect(&self, id: ReplicaId) {
         self.0.disconnect(id);
     }

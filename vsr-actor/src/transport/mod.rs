@@ -1,4 +1,4 @@
-//! How replicas reach each other.
+//! The [`Transport`] trait, and the transports that the library provides.
 
 pub(crate) mod in_process;
 #[cfg(feature = "tls")]
@@ -10,15 +10,16 @@ pub(crate) mod tcp;
 
 use vsr_core::{Membership, Message, ReplicaId};
 
-/// Carries messages from this replica to the others.
+/// Sends messages from this replica to the other replicas.
 ///
-/// A transport may lose, double, delay and reorder messages: the protocol repairs that. What arrives is handed to the replica it is
-/// for with [`Handle::deliver`](crate::Handle::deliver). A transport over bytes uses [`Message::encode`] and [`Message::decode`].
+/// A transport may lose, duplicate, delay and reorder messages, because the protocol handles all of these.
+/// The receiving side passes each message to [`Handle::deliver`](crate::Handle::deliver) of the destination
+/// replica. A transport that carries bytes uses [`Message::encode`] and [`Message::decode`].
 ///
 /// ```
 /// use vsr_actor::{Membership, Message, ReplicaId, Transport};
 ///
-/// /// Counts what passes.
+/// /// Counts the messages that are sent.
 /// struct Counting<T> { inner: T, bytes: usize }
 ///
 /// impl<T: Transport> Transport for Counting<T> {
@@ -27,7 +28,7 @@ use vsr_core::{Membership, Message, ReplicaId};
 ///         self.inner.send_vsr(to, message);
 ///     }
 ///
-///     // A wrapper passes these two on: the inner transport may need them to find new members.
+///     // A wrapper forwards these two methods, which the inner transport needs to find new members.
 ///     fn members(&mut self, members: &Membership) {
 ///         self.inner.members(members);
 ///     }
@@ -38,21 +39,24 @@ use vsr_core::{Membership, Message, ReplicaId};
 /// }
 /// ```
 pub trait Transport: Send + 'static {
-    /// Sends `message` to `to`. Called on the replica's task: it must not block. A message that cannot be taken at once is dropped.
-    /// A panic stops the replica.
+    /// Sends `message` to the replica `to`.
+    ///
+    /// This is called on the replica's task, and must not block: drop a message that cannot be queued
+    /// immediately. A panic stops the replica.
     fn send_vsr(&mut self, to: ReplicaId, message: Message);
 
-    /// Tells the transport the newest membership that the replica has heard of, with the [addresses](Membership::places) of the members. A transport
-    /// that finds every replica by its id has nothing to do. Must not block.
+    /// Receives the newest membership that the replica knows of, with the [addresses](Membership::places) of
+    /// the members. A transport that finds every replica by its id can ignore it. Must not block.
     ///
-    /// A membership without members is a hint: it has the address of a replica that the primary is looking for, in order to add it. If the replica
-    /// is not found, the transport receives the group's membership again.
+    /// A membership without members is a hint: it has the address of a replica that the primary wants to add.
+    /// If that replica is not found, the transport receives the group's membership again.
     fn members(&mut self, members: &Membership) {
         let _ = members;
     }
 
-    /// Returns the address at which a connected replica can be reached, if the transport knows it. When a replica is added without an address, the
-    /// primary stores this one in the membership, so that the other members can find it. Must not block.
+    /// Returns the address at which a connected replica can be reached, if the transport knows it. When a
+    /// replica is added without an address, the primary stores this one in the membership, so that the other
+    /// members can find it. Must not block.
     fn address_of(&self, id: ReplicaId) -> Option<String> {
         let _ = id;
         None

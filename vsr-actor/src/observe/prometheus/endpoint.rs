@@ -1,33 +1,38 @@
-//! An endpoint that Prometheus scrapes: the feature `prometheus`.
+//! The HTTP endpoint that Prometheus scrapes. Requires the feature `prometheus`.
 
 use super::{PrometheusError, histograms::buckets};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle, PrometheusRecorder};
 use std::{fmt, net::SocketAddr};
 use tokio::runtime::{Builder, Runtime};
 
-/// Takes the metrics of this process, and shows them at an address. Its work is done on a thread of its own: a scrape holds up no
-/// replica. Dropped, it shows nothing any more, but metrics are still taken: keep it for as long as the process runs.
-#[must_use = "dropped, it shows nothing"]
+/// Serves the metrics of this process over HTTP.
+///
+/// The exporter has a dedicated thread, so a scrape does not delay any replica. Dropping it closes the
+/// endpoint, but metrics are still recorded, so keep it for the lifetime of the process.
+#[must_use = "the endpoint closes when the exporter is dropped"]
 pub struct Exporter {
     handle: PrometheusHandle,
     /// Owns the tasks of the exporter.
     _thread: Thread,
 }
 
-/// A runtime that may be dropped on another one. There until the drop.
+/// A runtime that can be dropped inside another runtime. `None` only during the drop.
 struct Thread(Option<Runtime>);
 
 impl Drop for Thread {
     fn drop(&mut self) {
         if let Some(runtime) = self.0.take() {
-            // Waiting for its end is not allowed on another runtime.
+            // A blocking shutdown would panic inside another runtime.
             runtime.shutdown_background();
         }
     }
 }
 
-/// Takes the metrics of everything that starts from now on in this process, and shows them at `http://<address>/metrics`, in the text
-/// format of Prometheus, durations as histograms. Call it before the first replica starts.
+/// Installs the global metrics recorder, and serves the metrics at `http://<address>/metrics` in the
+/// Prometheus text format. Durations are exported as histograms.
+///
+/// Call this before the first replica or transport starts, because those that started earlier are not
+/// recorded.
 ///
 /// ```
 /// use vsr_actor::{observe::prometheus::{self, Exporter, PrometheusError}, prelude::*};
@@ -35,8 +40,8 @@ impl Drop for Thread {
 /// # use vsr_actor::doc_example::Counter;
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let any = std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?; // in place of a fixed one
-/// let exporter: Result<Exporter, PrometheusError> = prometheus::install(any); // "0.0.0.0:9100".parse()? in earnest
+/// # let any = std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?; // a free port
+/// let exporter: Result<Exporter, PrometheusError> = prometheus::install(any); // or "0.0.0.0:9100".parse()?
 /// let exporter = exporter?;
 /// let cluster = Cluster::in_process(3, Counter::default).await?;
 /// cluster.client().request(5).await?;
@@ -46,14 +51,14 @@ impl Drop for Thread {
 /// ```
 ///
 /// # Errors
-/// The address cannot be listened at, or another recorder of metrics is installed already.
+/// Fails if the address cannot be bound, or if another metrics recorder is already installed.
 pub fn install(address: SocketAddr) -> Result<Exporter, PrometheusError> {
     let (recorder, exporter) = build(address)?;
     metrics::set_global_recorder(recorder).map_err(|_| PrometheusError::AnotherRecorder)?;
     Ok(exporter)
 }
 
-/// The same without taking anything yet.
+/// Like [`install`], but returns the recorder instead of installing it.
 pub(in super::super) fn build(
     address: SocketAddr,
 ) -> Result<(PrometheusRecorder, Exporter), PrometheusError> {
@@ -61,7 +66,7 @@ pub(in super::super) fn build(
     thread.worker_threads(1).thread_name("vsr-prometheus").enable_all();
     let runtime = thread.build().map_err(PrometheusError::Thread)?;
     let (tasks, thread) = (runtime.handle().clone(), Thread(Some(runtime)));
-    // What it spawns belongs to this runtime, and ends with it.
+    // Tasks that the builder spawns must belong to this runtime, so that they stop with it.
     let entered = tasks.enter();
     let (recorder, serving) = buckets(PrometheusBuilder::new().with_http_listener(address))
         .and_then(PrometheusBuilder::build)
@@ -73,7 +78,7 @@ pub(in super::super) fn build(
 }
 
 impl Exporter {
-    /// All metrics as text, for those who show them somewhere else.
+    /// Returns all metrics in the Prometheus text format.
     #[must_use]
     pub fn render(&self) -> String {
         self.handle.render()

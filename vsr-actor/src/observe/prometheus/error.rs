@@ -4,27 +4,27 @@ use crate::ErrorChain;
 use metrics_exporter_prometheus::BuildError;
 use std::{io, net::SocketAddr};
 
-/// Why metrics are not taken, or not shown.
+/// An error from setting up the Prometheus recorder or exporter.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum PrometheusError {
-    /// The address cannot be listened at.
-    #[error("metrics cannot be shown at {address}: {}", ErrorChain(source))]
+    /// The address cannot be bound.
+    #[error("cannot serve metrics on {address}: {}", ErrorChain(source))]
     Listen {
         /// The address.
         address: SocketAddr,
-        /// Why not.
+        /// The cause.
         r#source: BuildError,
     },
-    /// The thread cannot be started.
-    #[error("the exporter of metrics cannot start: {0}")]
+    /// The exporter's thread cannot be started.
+    #[error("cannot start the thread of the metrics exporter: {0}")]
     Thread(io::Error),
-    /// The exporter does not take its settings.
-    #[error("the exporter of metrics cannot be set up: {}", ErrorChain(.0))]
+    /// The exporter rejected its settings.
+    #[error("cannot configure the metrics exporter: {}", ErrorChain(.0))]
     Settings(BuildError),
-    /// There is one recorder of metrics in a process.
+    /// Another metrics recorder is installed. A process can have only one.
     #[error(
-        "another recorder of metrics is installed in this process: install only one, before anything is measured"
+        "another metrics recorder is already installed in this process: install only one, before any replica starts"
     )]
     AnotherRecorder,
 }

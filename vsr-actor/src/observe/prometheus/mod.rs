@@ -1,4 +1,5 @@
-//! Metrics as the text that Prometheus reads: the feature `prometheus-text`; and an endpoint that it scrapes: `prometheus`.
+//! Exports metrics to Prometheus. The feature `prometheus-text` renders them as text, and the feature
+//! `prometheus` adds an HTTP endpoint.
 
 #[cfg(feature = "prometheus")]
 mod endpoint;
@@ -15,11 +16,12 @@ use histograms::buckets;
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use std::fmt;
 
-/// The metrics of this process as text, for programs that show them at a port of their own.
+/// Renders the metrics of this process, for programs that serve them from their own HTTP server.
 #[derive(Clone)]
 pub struct Metrics(PrometheusHandle);
 
-/// Takes the metrics of everything that starts from now on in this process. Call it before the first replica starts.
+/// Installs the global metrics recorder. Call this before the first replica or transport starts, because
+/// those that started earlier are not recorded.
 ///
 /// ```
 /// use vsr_actor::{observe::prometheus::{self, Metrics}, prelude::*};
@@ -37,7 +39,7 @@ pub struct Metrics(PrometheusHandle);
 /// ```
 ///
 /// # Errors
-/// Another recorder of metrics is installed already.
+/// Fails if another metrics recorder is already installed.
 pub fn record() -> Result<Metrics, PrometheusError> {
     let recorder = buckets(PrometheusBuilder::new()).map_err(PrometheusError::Settings)?.build_recorder();
     let metrics = Metrics(recorder.handle());
@@ -46,14 +48,14 @@ pub fn record() -> Result<Metrics, PrometheusError> {
 }
 
 impl Metrics {
-    /// All metrics, in the text format of Prometheus, durations as histograms.
+    /// Returns all metrics in the Prometheus text format, with durations as histograms.
     #[must_use]
     pub fn render(&self) -> String {
         self.0.render()
     }
 
-    /// Counts the durations that were measured since the last time into their histograms. To be called every few seconds: until then each
-    /// of them takes memory.
+    /// Moves the durations recorded since the last call into their histograms. Call this every few seconds,
+    /// because each sample uses memory until then.
     pub fn upkeep(&self) {
         self.0.run_upkeep();
     }

@@ -1,4 +1,4 @@
-//! Listens to everything at once: as an observer, as a subscriber of tracing and as a recorder of metrics.
+//! Captures telemetry as an observer, a tracing subscriber and a metrics recorder at once.
 
 use crate::observe::{Observer, Record, Value};
 use metrics::{
@@ -19,8 +19,8 @@ use tracing::{
     subscriber::Interest,
 };
 
-/// Held by each test that tells anything: tracing loses events where one thread tells something for the first time while another
-/// begins to listen.
+/// Held by each test that tells anything: tracing loses events where one thread tells something for the first
+/// time while another begins to listen.
 pub(crate) async fn alone() -> tokio::sync::MutexGuard<'static, ()> {
     static ALONE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
     static UNDECIDED: Once = Once::new();
@@ -30,8 +30,8 @@ pub(crate) async fn alone() -> tokio::sync::MutexGuard<'static, ()> {
     ALONE.lock().await
 }
 
-/// Wants nothing, but is asked each time. Without it tracing remembers that nobody wants an event that is told first while no test listens,
-/// and may not have forgotten it when the next test does.
+/// Wants nothing, but is asked each time. Without it tracing remembers that nobody wants an event that is
+/// told first while no test listens, and may not have forgotten it when the next test does.
 struct Undecided;
 
 impl Subscriber for Undecided {

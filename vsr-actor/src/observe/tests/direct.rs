@@ -1,4 +1,4 @@
-//! Each event told once, by itself.
+//! Reports each event once, in isolation, and checks the result.
 
 use super::{Capture, agree, alone, metrics_fit};
 use crate::{

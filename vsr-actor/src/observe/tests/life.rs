@@ -1,4 +1,4 @@
-//! Groups that live through everything, and what they tell of it.
+//! Runs groups through failures and recoveries, and checks the events that they report.
 
 use super::{Adder, Capture, POISON, agree, alone, capture::Series, metrics_fit};
 use crate::{

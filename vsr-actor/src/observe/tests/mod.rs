@@ -1,4 +1,4 @@
-//! The tables and what is really told are the same.
+//! Checks that the reported events and metrics match their tables.
 
 mod capture;
 mod direct;

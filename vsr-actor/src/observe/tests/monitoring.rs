@@ -1,4 +1,4 @@
-//! The dashboard and the alarms ask for metrics that there are, as what they are.
+//! Checks that the dashboard and the alert rules query existing metrics, according to their types.
 
 use crate::observe::{METRICS, Metric, MetricKind, TRANSPORT_METRICS};
 use std::{fs, path::Path};

@@ -1,4 +1,4 @@
-//! The page of telemetry: its head is written by hand, its tables by this test.
+//! Generates the tables of docs/telemetry.md. The text above them is written by hand.
 
 use crate::observe::{Definition, EVENTS, METRICS, Metric, TRANSPORT_EVENTS, TRANSPORT_METRICS};
 use std::{fmt::Write as _, fs, path::Path};
@@ -6,7 +6,7 @@ use std::{fmt::Write as _, fs, path::Path};
 const BEGIN: &str = "<!-- the tables: written by UPDATE_EXPECT=1 cargo test -p vsr-actor observe -->\n";
 
 fn tables() -> String {
-    let mut text = String::from("## Events\n");
+    let mut text = String::from("## Events\n\nAll have the [common fields](#fields-of-every-event).\n");
     events(EVENTS, &mut text);
     text += "\n## Metrics\n\nAll have the labels `group` and `replica`.\n";
     metrics(METRICS, &mut text);
@@ -18,15 +18,8 @@ fn tables() -> String {
 }
 
 fn events(table: &[Definition], text: &mut String) {
-    let mut target = "";
+    *text += "\n| event | level | description | fields | metrics |\n|---|---|---|---|---|\n";
     for definition in table {
-        if definition.target != target {
-            target = definition.target;
-            let _ = write!(
-                text,
-                "\n### `{target}`\n\n| event | level | what happened | fields | metrics |\n|---|---|---|---|---|\n"
-            );
-        }
         let fields = definition.fields.iter().map(|field| format!("`{}`: {}", field.name, field.what));
         let metrics = definition.metrics.iter().map(|name| format!("`{name}`"));
         let _ = writeln!(
@@ -42,7 +35,7 @@ fn events(table: &[Definition], text: &mut String) {
 }
 
 fn metrics(table: &[Metric], text: &mut String) {
-    *text += "\n| metric | kind | label | what it says |\n|---|---|---|---|\n";
+    *text += "\n| metric | type | label | description |\n|---|---|---|---|\n";
     for metric in table {
         let label = metric.label.map_or(String::new(), |label| format!("`{label}`"));
         let _ =
@@ -61,5 +54,5 @@ fn the_page_of_telemetry_is_up_to_date() {
         return;
     }
     let differs = text.lines().zip(wanted.lines()).find(|(old, new)| old != new);
-    assert!(text == wanted, "docs/telemetry.md: UPDATE_EXPECT=1 writes it anew; {differs:?}");
+    assert!(text == wanted, "docs/telemetry.md is outdated, regenerate it with UPDATE_EXPECT=1: {differs:?}");
 }

@@ -1,4 +1,4 @@
-//! What Prometheus scrapes.
+//! Tests the output that Prometheus scrapes.
 
 use super::{Adder, METRICS, MetricKind, alone};
 use crate::{

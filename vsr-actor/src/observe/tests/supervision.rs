@@ -1,4 +1,4 @@
-//! What supervisors tell, which is not in the table, and the page's list of it.
+//! Compares the events of supervisors, which are not in the table, with their list in docs/telemetry.md.
 
 use super::{Adder, Capture, alone};
 use crate::{

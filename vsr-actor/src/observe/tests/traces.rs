@@ -1,4 +1,4 @@
-//! One trace from the client to every replica.
+//! Follows one trace from the client to every replica.
 
 use super::{Adder, Capture, alone, capture::SpanHeard};
 use crate::{Client, Cluster, ReplicaId, TraceContext, observe::Value, prelude::*};

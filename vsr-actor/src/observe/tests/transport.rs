@@ -1,4 +1,4 @@
-//! Each event of a transport told once, by itself.
+//! Reports each transport event once, in isolation, and checks the result.
 
 use super::{Capture, alone};
 use crate::{

@@ -61,7 +61,8 @@ pub fn explain_rejection(error: &CertificateError) -> String {
     phrase.into()
 }
 
-/// Returns why the other side has rejected this side's certificate, or `None` if the alert is about something else.
+/// Returns why the other side has rejected this side's certificate, or `None` if the alert is about something
+/// else.
 #[must_use]
 pub fn explain_alert(alert: AlertDescription) -> Option<&'static str> {
     Some(match alert {

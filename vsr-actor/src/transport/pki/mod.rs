@@ -1,4 +1,5 @@
-//! Reads and checks certificate files. The peer transport and the client ports of `vsr-kv` share this module; it is not public API.
+//! Reads and checks certificate files. The peer transport and the client ports of `vsr-kv` share this module;
+//! it is not public API.
 
 mod crypto;
 mod error;
@@ -37,7 +38,8 @@ impl Identity {
     pub fn read(certificate: &Path, key: &Path) -> Result<Self, FileError> {
         let chain_file = pem::File::read(certificate)?;
         let key_file = pem::File::read(key)?;
-        // The key comes first: the headers of an encrypted one would make the other sections of its file look damaged.
+        // The key comes first: the headers of an encrypted one would make the other sections of its file look
+        // damaged.
         let private_key = key_file.private_key()?;
         let chain = chain_file.certificates()?;
         chain_file.refuse_crls()?;
@@ -87,7 +89,8 @@ impl Identity {
         Arc::new(self.key.clone().into())
     }
 
-    /// Returns the seconds until the leaf expires, and until the first CA in its chain or in `trust` does, with their metric labels.
+    /// Returns the seconds until the leaf expires, and until the first CA in its chain or in `trust` does,
+    /// with their metric labels.
     pub fn seconds_left(&self, trust: Option<&Trust>) -> impl Iterator<Item = (&'static str, f64)> + use<> {
         let issuers = self.chain[1..].iter().chain(trust.map_or(&[][..], Trust::authorities));
         let ends =
@@ -109,13 +112,15 @@ pub struct Version(Vec<Option<Stamp>>);
 struct Stamp {
     modified: Option<SystemTime>,
     bytes: u64,
-    /// The inode and its change time. Deployment tools may preserve the modification time, and certificates often have the same length.
+    /// The inode and its change time. Deployment tools may preserve the modification time, and certificates
+    /// often have the same length.
     #[cfg(unix)]
     inode: (u64, i64, i64),
 }
 
 impl Version {
-    /// Returns the current version. Call it before reading the files, so that a concurrent change is noticed the next time.
+    /// Returns the current version. Call it before reading the files, so that a concurrent change is noticed
+    /// the next time.
     pub fn of<'a>(paths: impl IntoIterator<Item = &'a PathBuf>) -> Self {
         #[cfg(unix)]
         use std::os::unix::fs::MetadataExt as _;

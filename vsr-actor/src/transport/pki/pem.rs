@@ -28,8 +28,8 @@ impl<'a> File<'a> {
                 "it contains binary data (DER, PKCS#12 or UTF-16): convert it to PEM, in ASCII or UTF-8";
             return Err(FileError::new(path, reason));
         }
-        // The parser skips a section whose BEGIN is not at the start of a line. That happens after a byte order mark, in indented text,
-        // and when a file is appended to one without a final newline.
+        // The parser skips a section whose BEGIN is not at the start of a line. That happens after a byte
+        // order mark, in indented text, and when a file is appended to one without a final newline.
         let text = String::from_utf8_lossy(bytes).replace(BEGIN, &format!("\n{BEGIN}"));
         let text = text.split(['\r', '\n']).map(str::trim).collect::<Vec<_>>().join("\n");
         let starts = |marker| text.lines().filter(|line| line.starts_with(marker)).count();

@@ -18,8 +18,9 @@ use webpki::{CertRevocationList, OwnedCertRevocationList};
 
 /// CA certificates and CRLs.
 ///
-/// Revocation is checked here and not by rustls, which consults only the first CRL with the issuer's name. That would ignore a newer CRL
-/// appended to the file, and reject every certificate of a second CA with the same name.
+/// Revocation is checked here and not by rustls, which consults only the first CRL with the issuer's name.
+/// That would ignore a newer CRL appended to the file, and reject every certificate of a second CA with the
+/// same name.
 #[derive(Clone, Debug)]
 pub struct Trust {
     authorities: Vec<Certificate>,
@@ -151,7 +152,8 @@ pub struct Verifier {
 }
 
 impl Verifier {
-    /// Accepts a server under any name. A replica checks the name later, when the peer has said which replica it is.
+    /// Accepts a server under any name. A replica checks the name later, when the peer has said which replica
+    /// it is.
     pub(crate) fn with_any_name(self) -> Self {
         Self { checks_name: false, ..self }
     }

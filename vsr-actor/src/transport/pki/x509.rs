@@ -208,7 +208,8 @@ impl Certificate {
         self.issuer == other.issuer && own.zip(others).is_none_or(|(own, others)| own == others)
     }
 
-    /// Returns whether the signature uses an algorithm that rustls accepts, or the same one as that of `other`.
+    /// Returns whether the signature uses an algorithm that rustls accepts, or the same one as that of
+    /// `other`.
     #[must_use]
     pub fn has_known_algorithm(&self, other: &Self) -> bool {
         let [own, others] = [self, other].map(|it| Signed::parse(&it.der).map(|it| it.algorithm));

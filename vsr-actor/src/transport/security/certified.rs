@@ -49,7 +49,8 @@ impl Certified {
         verified.map(|()| new).map_err(rejected)
     }
 
-    /// Returns the current certificate and CAs with the new CRLs of the files, if there are any. A bad certificate must not delay a revocation.
+    /// Returns the current certificate and CAs with the new CRLs of the files, if there are any. A bad
+    /// certificate must not delay a revocation.
     pub(super) fn with_new_crls(&self, files: &CertificateFiles) -> Option<Self> {
         let newer = Trust::read(&files.authorities, files.revoked.as_deref(), self.identity.chain()).ok()?;
         Self::new(self.identity.clone(), self.trust.with_crls_of(&newer)?, files).ok()

@@ -23,15 +23,16 @@ pub(super) struct Keys {
     pub(super) version: Version,
 }
 
-/// What every key of a shared secret begins with: that of Ed25519 as PKCS #8, up to its seed.
+/// The PKCS #8 encoding of an Ed25519 key, up to its seed.
 const ED25519_PKCS8: [u8; 16] = [0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20];
 
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 impl Keys {
-    /// All members have the same key, and none has a certificate: each shows that it has the key.
+    /// All members derive the same key from the secret, and prove that they have it without a certificate.
     pub(super) fn of_secret(secret: &[u8]) -> Self {
-        // The key that is shown comes from the exact bytes, because replicas of earlier releases accept no other.
+        // The key that is shown comes from the exact bytes, because replicas of earlier releases accept no
+        // other.
         let own = Arc::new(derive(secret));
         let others = spellings(secret).into_iter().flat_map(|it| derive(&it).cert);
         let accepted = own.cert.iter().cloned().chain(others).collect();
@@ -93,7 +94,8 @@ fn derive(secret: &[u8]) -> CertifiedKey {
     CertifiedKey::new(vec![CertificateDer::from(public)], key)
 }
 
-/// Returns a secret that is text as editors may have saved it: with and without a byte order mark, with LF and with CRLF.
+/// Returns a secret that is text as editors may have saved it: with and without a byte order mark, with LF
+/// and with CRLF.
 fn spellings(secret: &[u8]) -> Vec<Vec<u8>> {
     let bare = secret.strip_prefix(BYTE_ORDER_MARK).unwrap_or(secret).trim_ascii();
     let Ok(text) = str::from_utf8(bare) else { return Vec::new() };

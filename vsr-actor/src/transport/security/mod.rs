@@ -1,4 +1,4 @@
-//! How replicas prove to each other who they are, and keep to themselves what they say: TLS 1.3 with a key on both sides.
+//! Authenticates replicas to each other and encrypts their traffic, with mutual TLS 1.3.
 
 mod certified;
 mod files;
@@ -28,9 +28,10 @@ use tokio::{
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream, rustls::pki_types::ServerName};
 use vsr_core::{ClusterId, ReplicaId};
 
-/// What a peer must prove before it is listened to. Clones are the same.
+/// The shared secret or certificates with which replicas authenticate each other. Clones share the same keys.
 ///
-/// [`Tcp`](crate::Tcp) does all of it when [`TcpConfig::security`](crate::TcpConfig::security) has one:
+/// [`Tcp`](crate::Tcp) secures all its connections when this is set as
+/// [`TcpConfig::security`](crate::TcpConfig::security):
 ///
 /// ```
 /// use vsr_actor::{PeerSecurity, ReplicaId, StaticAddresses, Tcp, TcpConfig};
@@ -43,7 +44,7 @@ use vsr_core::{ClusterId, ReplicaId};
 /// }
 /// ```
 ///
-/// A transport of your own wraps its streams, and asks what they prove when the peer has said who it is:
+/// A custom transport wraps its streams, and checks the id that a peer claims against the stream's proof:
 ///
 /// ```
 /// use tokio::{io::AsyncReadExt, net::TcpStream};
@@ -64,24 +65,24 @@ pub struct PeerSecurity {
     is_optional: bool,
 }
 
-/// Why there is no [`PeerSecurity`].
+/// An error from creating or renewing a [`PeerSecurity`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SecurityError {
-    /// A secret that can be guessed is none.
+    /// The secret is too short to be safe.
     #[error(
         "the secret has {bytes} bytes, at least {SECRET_BYTES_MIN} are needed: make one with `openssl rand -hex 32`"
     )]
     Short {
-        /// Its length, without white space at its ends.
+        /// The secret's length, without leading and trailing white space.
         bytes: usize,
     },
     /// A file cannot be used.
     #[error("{}: {reason}", path.display())]
     File {
-        /// Which one.
+        /// The file.
         path: PathBuf,
-        /// What is wrong.
+        /// The cause.
         reason: String,
     },
 }
@@ -90,11 +91,12 @@ pub enum SecurityError {
 const SECRET_BYTES_MIN: usize = 32;
 
 impl PeerSecurity {
-    /// Uses one secret for all members. Anyone who has it can act as any member. White space at its ends is ignored. Members
-    /// also accept each other if their copies differ only by a byte order mark or by CRLF line endings.
+    /// Uses one secret for all members. Anyone who has it can act as any member. White space at its ends is
+    /// ignored. Members also accept each other if their copies differ only by a byte order mark or by CRLF
+    /// line endings.
     ///
     /// # Errors
-    /// It is too short.
+    /// Fails if the secret is shorter than 32 bytes.
     pub fn shared_secret(secret: impl AsRef<[u8]>) -> Result<Self, SecurityError> {
         let secret = secret.as_ref().trim_ascii();
         if secret.len() < SECRET_BYTES_MIN {
@@ -103,11 +105,11 @@ impl PeerSecurity {
         Ok(Self::new(Keys::of_secret(secret), None))
     }
 
-    /// A certificate for each member. Among its DNS names is that of the cluster, such as `cluster-81577366`, or, to be good for replica 2
-    /// alone, `r2.cluster-81577366`.
+    /// Uses a certificate for each member. Its DNS names must include the cluster's name, such as
+    /// `cluster-81577366`. To limit a certificate to replica 2, use `r2.cluster-81577366` instead.
     ///
     /// # Errors
-    /// A file cannot be read, or they do not belong together.
+    /// Fails if a file cannot be read or is invalid, or if the key does not belong to the certificate.
     pub fn certificates(files: CertificateFiles) -> Result<Self, SecurityError> {
         let version = files.version();
         let certified = Certified::read(&files).map_err(unusable)?;
@@ -118,8 +120,10 @@ impl PeerSecurity {
         Self { keys: watch::Sender::new(Arc::new(keys)), files, is_optional: false }
     }
 
-    /// Peers that prove nothing are still talked to. So a group that serves is given its security in two rounds of restarts: with this in the
-    /// first, and without it in the second, when all can prove something.
+    /// Also allows connections without TLS.
+    ///
+    /// Use this to secure a running group with two rolling restarts. In the first, start each replica with
+    /// this option. In the second, when all replicas have their secret or certificate, start them without it.
     ///
     /// ```
     /// # use vsr_actor::PeerSecurity;
@@ -132,24 +136,26 @@ impl PeerSecurity {
         Self { is_optional: true, ..self }
     }
 
-    /// Whether it is [`optional`](Self::optional).
+    /// Returns whether connections without TLS are [allowed](Self::optional).
     #[must_use]
     pub fn is_optional(&self) -> bool {
         self.is_optional
     }
 
-    /// Reads the certificate files again if they have changed, and returns whether new connections use other certificates or CRLs from now on.
-    /// [`Tcp`](crate::Tcp) calls this periodically, and closes the earlier connections. It blocks on file I/O.
+    /// Reads the certificate files again if they have changed, and returns whether new connections use other
+    /// certificates or CRLs from now on. [`Tcp`](crate::Tcp) calls this periodically, and closes the earlier
+    /// connections. It blocks on file I/O.
     ///
-    /// A new certificate is first verified as a peer would verify it: its chain, dates and revocation, its use as both client and server, and
-    /// the cluster's name. New CRLs take effect even if the certificate fails; then this returns `true` once, and the error on later calls.
+    /// A new certificate is first verified as a peer would verify it: its chain, dates and revocation, its
+    /// use as both client and server, and the cluster's name. New CRLs take effect even if the certificate
+    /// fails; then this returns `true` once, and the error on later calls.
     ///
     /// ```
     /// use vsr_actor::{PeerSecurity, SecurityError};
     ///
     /// fn look_again(security: &PeerSecurity) -> Result<(), SecurityError> {
     ///     if security.renew()? {
-    ///         println!("connections that were made before are to be closed");
+    ///         println!("close the connections that use the old certificate");
     ///     }
     ///     Ok(())
     /// }
@@ -174,7 +180,8 @@ impl PeerSecurity {
         }
         let (next, version, refused) = match current.renewed(files, replica) {
             Ok(renewed) => (Some(renewed), version, None),
-            // The old version is kept so that the files are tried again: a certificate may only become valid later.
+            // The old version is kept so that the files are tried again: a certificate may only become valid
+            // later.
             Err(error) => (current.with_new_crls(files), keys.version.clone(), Some(unusable(error))),
         };
         let changed = next.is_some();
@@ -184,34 +191,37 @@ impl PeerSecurity {
         Reload { changed, refused }
     }
 
-    /// Returns the seconds until the certificate in use expires, and until the first of its CAs does, with their metric labels.
+    /// Returns the seconds until the certificate in use expires, and until the first of its CAs does, with
+    /// their metric labels.
     pub(crate) fn seconds_left(&self) -> Vec<(&'static str, f64)> {
         self.keys.borrow().certified.iter().flat_map(|it| it.identity.seconds_left(Some(&it.trust))).collect()
     }
 
-    /// The file of the certificate, if there is one to be renewed.
+    /// Returns the path of the certificate, or `None` with a shared secret.
     pub(crate) fn certificate(&self) -> Option<&Path> {
         self.files.as_ref().map(|files| &*files.certificate)
     }
 
-    /// The side that was called.
+    /// Runs the TLS handshake on an incoming connection.
     ///
     /// # Errors
-    /// The other side does not prove that it belongs here, or the connection broke.
+    /// Fails if the peer cannot be authenticated, or if the connection breaks.
     pub async fn accept<S: AsyncRead + AsyncWrite + Unpin>(&self, stream: S) -> io::Result<Secured<S>> {
         let (mut keys, is_named) = (self.keys.subscribe(), self.files.is_some());
         let config = keys.borrow_and_update().accept.clone();
         Ok(Secured { stream: TlsAcceptor::from(config).accept(stream).await?.into(), keys, is_named })
     }
 
-    /// The side that calls. Whether the other side goes with it shows when that answers.
+    /// Runs the TLS handshake on an outgoing connection. If the peer rejects this side, the error may appear
+    /// only at the first read.
     ///
     /// # Errors
-    /// As [`accept`](Self::accept).
+    /// Fails as [`accept`](Self::accept) does.
     pub async fn connect<S: AsyncRead + AsyncWrite + Unpin>(&self, stream: S) -> io::Result<Secured<S>> {
         let (mut keys, is_named) = (self.keys.subscribe(), self.files.is_some());
         let config = keys.borrow_and_update().connect.clone();
-        // Who it is shows with its certificate, whose names are looked at when it has said its own.
+        // The name is a placeholder. The certificate's names are checked later, against the id that the peer
+        // claims.
         let name = ServerName::try_from("vsr").expect("a name");
         Ok(Secured { stream: TlsConnector::from(config).connect(name, stream).await?.into(), keys, is_named })
     }
@@ -248,12 +258,13 @@ impl fmt::Debug for PeerSecurity {
     }
 }
 
-/// A stream whose other side has proved that it belongs to the cluster.
+/// A TLS stream whose peer has a valid secret or certificate. Check the id that it claims with
+/// [`proof`](Self::proof).
 pub struct Secured<S> {
     stream: TlsStream<S>,
-    /// Has seen those with which the handshake began.
+    /// Notifies of changes since the handshake started.
     keys: watch::Receiver<Arc<Keys>>,
-    /// Whether the other side may speak only for the names in its certificate.
+    /// Whether the peer may only claim the names in its certificate.
     is_named: bool,
 }
 
@@ -265,7 +276,7 @@ impl<S> fmt::Debug for Secured<S> {
 }
 
 impl<S> Secured<S> {
-    /// For whom the other side may speak.
+    /// Returns the proof of which replicas the peer may claim to be.
     #[must_use]
     pub fn proof(&self) -> PeerProof {
         if !self.is_named {
@@ -274,12 +285,12 @@ impl<S> Secured<S> {
         PeerProof::of(self.stream.get_ref().1.peer_certificates().and_then(<[_]>::first))
     }
 
-    /// Returns when others have taken the place of the certificates with which this stream began.
+    /// Completes when the certificates with which this stream started are replaced.
     pub(crate) fn renewed(&self) -> impl Future<Output = ()> + Send + use<S> {
         let mut keys = self.keys.clone();
         async move {
             if keys.changed().await.is_err() {
-                // Nobody is left who could renew them.
+                // The sender is gone, so the certificates can no longer change.
                 std::future::pending::<()>().await;
             }
         }

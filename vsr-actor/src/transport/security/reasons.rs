@@ -25,7 +25,7 @@ pub(crate) fn explain(error: &io::Error) -> Option<TlsFailure> {
         Error::PeerIncompatible(
             PeerIncompatible::IncorrectCertificateTypeExtension
             | PeerIncompatible::UnsolicitedCertificateTypeExtension,
-        ) => (Side::Here, "one side has a secret, and the other one certificates".into()),
+        ) => (Side::Here, "one side uses a shared secret, and the other uses certificates".into()),
         _ => return Some(TlsFailure::Protocol(error.to_string())),
     };
     Some(TlsFailure::Untrusted { by, reason })
@@ -43,6 +43,6 @@ fn of_other_side(alert: AlertDescription) -> String {
         (_, Some(why)) => format!("the certificate of this side {why}"),
         (AlertDescription::AccessDenied, _) => "the other side has another secret".into(),
         (AlertDescription::CertificateRequired, _) => "the other side asks for a certificate".into(),
-        _ => format!("the other side ended the TLS handshake with the alert {alert:?}: its log says why"),
+        _ => format!("the other side ended the TLS handshake with the alert {alert:?}: see its log for the cause"),
     }
 }

@@ -35,7 +35,7 @@ macro_rules! signature_methods {
             _: &CertificateDer<'_>,
             _: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
-            Err(Error::General("TLS 1.3 is wanted".into()))
+            Err(Error::General("TLS 1.3 is required".into()))
         }
 
         fn verify_tls13_signature(

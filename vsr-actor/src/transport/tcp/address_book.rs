@@ -1,4 +1,4 @@
-//! Where replicas are found: ids are not addresses.
+//! Address books, which map replica ids to socket addresses.
 
 use async_trait::async_trait;
 use std::{
@@ -11,13 +11,14 @@ use std::{
 use tokio::sync::{Mutex, oneshot};
 use vsr_core::ReplicaId;
 
-/// Knows at which addresses a replica may be found now. Asked before each attempt to connect, so that a replica may move.
+/// Looks up the current addresses of a replica. It is called before each attempt to connect, so replicas can
+/// move.
 ///
 /// ```
 /// use std::{net::SocketAddr, sync::Mutex};
 /// use vsr_actor::{AddressBook, AddressError, ReplicaId};
 ///
-/// /// Somebody else keeps it up to date.
+/// /// A registry that another task keeps up to date.
 /// #[derive(Default)]
 /// struct Registry(Mutex<std::collections::BTreeMap<ReplicaId, SocketAddr>>);
 ///
@@ -31,11 +32,12 @@ use vsr_core::ReplicaId;
 /// ```
 #[async_trait]
 pub trait AddressBook: Send + Sync + 'static {
-    /// The addresses of a replica; they are tried one after the other. May be dropped before it is ready: it is given
-    /// [`dial_timeout`](crate::TcpConfig::dial_timeout).
+    /// Returns the addresses of a replica, which are tried in order. The future is dropped if it takes longer
+    /// than [`dial_timeout`](crate::TcpConfig::dial_timeout).
     ///
     /// # Errors
-    /// Why there are none. It is told, and asked again later.
+    /// Fails if no address is known. The transport reports the error, and calls this again at its next
+    /// attempt.
     async fn address(&self, id: ReplicaId) -> Result<Vec<SocketAddr>, AddressError>;
 }
 
@@ -46,41 +48,41 @@ impl<T: AddressBook + ?Sized> AddressBook for Arc<T> {
     }
 }
 
-/// Why an address book has no address.
+/// An error from looking up a replica's address.
 ///
 /// ```
 /// use vsr_actor::{AddressError, ReplicaId};
 ///
 /// let error = AddressError::failed(ReplicaId(1), "the registry does not answer");
-/// assert_eq!(error.to_string(), "no address of R1: the registry does not answer");
+/// assert_eq!(error.to_string(), "cannot look up the address of R1: the registry does not answer");
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum AddressError {
-    /// It is not in the book.
+    /// The replica is not in the address book.
     #[error("{id} is not in the address book")]
     Unknown {
-        /// Who was asked for.
+        /// The replica that was looked up.
         id: ReplicaId,
     },
     /// The book could not be read, or a name could not be resolved.
-    #[error("no address of {id}: {reason}")]
+    #[error("cannot look up the address of {id}: {reason}")]
     Failed {
-        /// Who was asked for.
+        /// The replica that was looked up.
         id: ReplicaId,
-        /// What went wrong.
+        /// The cause.
         reason: String,
     },
 }
 
 impl AddressError {
-    /// With this reason.
+    /// Creates an [`AddressError::Failed`].
     pub fn failed(id: ReplicaId, reason: impl Into<String>) -> Self {
         Self::Failed { id, reason: reason.into() }
     }
 }
 
-/// Addresses that never change.
+/// An address book with fixed addresses.
 ///
 /// ```
 /// use vsr_actor::{ReplicaId, StaticAddresses};
@@ -95,7 +97,7 @@ impl AddressError {
 pub struct StaticAddresses(BTreeMap<ReplicaId, Vec<SocketAddr>>);
 
 impl StaticAddresses {
-    /// These. An id that is given several times has several addresses.
+    /// Creates an address book from pairs of id and address. Repeat an id to give it several addresses.
     pub fn new(addresses: impl IntoIterator<Item = (ReplicaId, SocketAddr)>) -> Self {
         let mut book: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (id, address) in addresses {
@@ -112,8 +114,10 @@ impl AddressBook for StaticAddresses {
     }
 }
 
-/// Names with ports, resolved anew before each attempt by the resolver of the system: for replicas whose addresses change while their
-/// names stay. A resolver that does not answer holds up nothing but the attempt: neither another peer nor the end of the runtime.
+/// An address book of host names with ports, for replicas whose IP addresses change.
+///
+/// The system resolver resolves a name again before each attempt to connect. It runs on a separate thread, so
+/// a resolver that hangs delays neither other peers nor the shutdown of the runtime.
 ///
 /// ```
 /// use vsr_actor::{AddressBook, DnsAddresses, ReplicaId};
@@ -131,7 +135,7 @@ pub struct DnsAddresses {
     resolve: Resolve,
 }
 
-// No panic leaves a name half changed, and programs may rely on these.
+// A panic cannot leave a name half updated, and programs may rely on these traits.
 impl std::panic::UnwindSafe for DnsAddresses {}
 impl std::panic::RefUnwindSafe for DnsAddresses {}
 
@@ -139,13 +143,13 @@ type Resolve = fn(&str) -> io::Result<Vec<SocketAddr>>;
 
 struct Name {
     text: String,
-    /// The answer to a question that is under way: whoever asks again waits for the same one, so that a silent resolver has one thread
-    /// for each name.
+    /// The lookup in flight. Later callers wait for the same one, so a hanging resolver uses at most one
+    /// thread per name.
     asked: Mutex<Option<oneshot::Receiver<io::Result<Vec<SocketAddr>>>>>,
 }
 
 impl DnsAddresses {
-    /// These, each as `host:port`.
+    /// Creates an address book from pairs of id and `host:port`.
     pub fn new<T: Into<String>>(names: impl IntoIterator<Item = (ReplicaId, T)>) -> Self {
         let name = |text: T| Name { text: text.into(), asked: Mutex::default() };
         Self {
@@ -156,7 +160,7 @@ impl DnsAddresses {
 }
 
 impl Name {
-    /// Cancel-safe: the answer is there for whoever asks next.
+    /// Resolves the name. Cancel-safe: the next caller receives the result.
     async fn resolved(&self, resolve: Resolve) -> io::Result<Vec<SocketAddr>> {
         if let Ok(address) = self.text.parse() {
             return Ok(vec![address]);
@@ -166,7 +170,7 @@ impl Name {
             Some(answer) => answer,
             none => {
                 let ((tell, answer), text) = (oneshot::channel(), self.text.clone());
-                // Not one of the runtime's threads: a runtime ends only when all of them have.
+                // Not `spawn_blocking`, because a runtime waits for its blocking threads when it shuts down.
                 thread::Builder::new()
                     .name("vsr-resolver".to_owned())
                     .spawn(move || drop(tell.send(resolve(&text))))?;
@@ -192,7 +196,7 @@ impl AddressBook for DnsAddresses {
         let told = |error: io::Error| AddressError::failed(id, format!("{:?}: {error}", name.text));
         let found = name.resolved(self.resolve).await.map_err(told)?;
         if found.is_empty() {
-            return Err(AddressError::failed(id, format!("{:?} has none", name.text)));
+            return Err(AddressError::failed(id, format!("{:?} resolves to no address", name.text)));
         }
         Ok(found)
     }
@@ -262,7 +266,7 @@ mod tests {
         let book = DnsAddresses::new([(ReplicaId(1), "no port"), (ReplicaId(2), "127.0.0.1:9")]);
         assert_eq!(book.address(ReplicaId(2)).await, Ok(vec![([127, 0, 0, 1], 9).into()]));
         let told = book.address(ReplicaId(1)).await.expect_err("it has no port").to_string();
-        assert!(told.starts_with("no address of R1: \"no port\": "), "{told}");
+        assert!(told.starts_with("cannot look up the address of R1: \"no port\": "), "{told}");
         assert_eq!(book.address(ReplicaId(7)).await, Err(AddressError::Unknown { id: ReplicaId(7) }));
     }
 }

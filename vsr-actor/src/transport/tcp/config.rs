@@ -1,4 +1,4 @@
-//! What a TCP transport is told before it starts.
+//! The configuration of the TCP transport.
 
 use crate::Config;
 use serde::{Deserialize, Serialize};
@@ -8,7 +8,7 @@ use vsr_core::{ClusterId, GroupId, Limits, ReplicaId};
 /// A connection times out when nothing was received for this many keep-alive intervals.
 pub(super) const SILENT_INTERVALS: u32 = 3;
 
-/// Who a [`Tcp`](crate::Tcp) is, whom it talks to, and its bounds.
+/// The configuration of a [`Tcp`](crate::Tcp): its identity, its peers, and its limits and timeouts.
 ///
 /// ```
 /// use std::time::Duration;
@@ -19,7 +19,7 @@ pub(super) const SILENT_INTERVALS: u32 = 3;
 /// tcp.dial_timeout = Duration::from_secs(1);
 /// tcp.validate().expect("nothing is zero, and the queue holds the largest frame");
 ///
-/// // With the cluster, the group, the limits and the seed that the replica is given:
+/// // With the cluster, group, limits and seed of a replica's configuration:
 /// let same = TcpConfig::of(&Config::default(), ids[0], ids);
 /// // For the connections of a `Node`, which hosts many groups:
 /// let many = TcpConfig::new(ids[0], ids).many_groups();
@@ -28,56 +28,65 @@ pub(super) const SILENT_INTERVALS: u32 = 3;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct TcpConfig {
-    /// This replica, or node.
+    /// The id of this replica or node.
     pub id: ReplicaId,
-    /// The peers that are known at the start; this replica may be among them. Later members are added when the membership changes.
+    /// The peers that are known at startup. The list may include this replica. Later members are added when
+    /// the membership changes.
     pub members: Vec<ReplicaId>,
-    /// The cluster: a peer of another one is refused. Default: 0, as in [`Config`].
+    /// The cluster id, which every peer must share. Default: 0, as in [`Config`].
     pub cluster: ClusterId,
-    /// The group: a peer of another one is refused. Nothing: the connections carry messages of many groups, and so must the peer's; what
-    /// a message is for is for the [`Node`](crate::Node) to know. Default: 0, as in [`Config`].
+    /// The group id, which every peer must share, or `None` for a node that hosts many groups. With `None`,
+    /// the [`Node`](crate::Node) routes each message to its group. Default: 0, as in [`Config`].
     pub group: Option<GroupId>,
-    /// The largest message, in bytes as `Message::encode` writes it. A larger one is neither sent nor taken. Default: that of [`Limits`].
+    /// The maximum size of an encoded message, in bytes. A larger message is neither sent nor accepted.
+    /// Default: that of [`Limits`].
     pub frame_bytes_max: usize,
-    /// How many messages wait for one peer at most; the oldest make room. Default: 4096.
+    /// The maximum number of messages queued for one peer. When the queue is full, the oldest are dropped.
+    /// Default: 4096.
     pub queue_messages_max: usize,
-    /// How many bytes they have together at most, about. Default: twice the largest frame.
+    /// The maximum estimated size of the messages queued for one peer, in bytes. Default: twice
+    /// `frame_bytes_max`.
     pub queue_bytes_max: usize,
-    /// How long an address may take to be found, and then to be connected. Default: 3 s.
+    /// The timeout for looking up a peer's address, and again for connecting to it. Default: 3 s.
     #[serde(with = "humantime_serde")]
     pub dial_timeout: Duration,
-    /// How long the handshake of a connection may take. Default: 3 s.
+    /// The timeout for the handshake of a connection. Default: 3 s.
     #[serde(with = "humantime_serde")]
     pub handshake_timeout: Duration,
-    /// How long a peer may take nothing of what is written to it before its connection is given up. Default: 10 s.
+    /// How long a write may make no progress before the connection is closed. Default: 10 s.
     #[serde(with = "humantime_serde")]
     pub write_timeout: Duration,
-    /// A connection on which nothing was written for this long carries an empty frame; one on which nothing came for three times as long
-    /// is given up. Default: 5 s.
+    /// The idle time after which a connection sends a keep-alive frame. A connection that receives nothing
+    /// for three times as long is closed. Default: 5 s.
     #[serde(with = "humantime_serde")]
     pub keep_alive: Duration,
-    /// How long to wait after the first attempt to connect that failed; doubled from attempt to attempt, a quarter shorter by chance.
-    /// Default: 50 ms.
+    /// The delay after the first failed attempt to connect. It doubles with each further failure, and random
+    /// jitter shortens it by up to a quarter. Default: 50 ms.
     #[serde(with = "humantime_serde")]
     pub retry_min: Duration,
-    /// Bound of that doubling, and the wait after a peer refused. Default: 5 s.
+    /// The maximum delay between attempts to connect, and the delay after a refused handshake. Default: 5 s.
     #[serde(with = "humantime_serde")]
     pub retry_max: Duration,
-    /// How many connections that have not said yet who they are may be open; the oldest makes room for the next. Default: 64.
+    /// The maximum number of incoming connections that are still in the handshake. When another one arrives,
+    /// the oldest is closed. Default: 64.
     pub strangers_max: usize,
-    /// How many replicas of the cluster that are not known as members may be connected at a time: replicas that ask to join, and members that were
-    /// added while this replica was down. With 0, a replica that missed a change refuses the new members until an old one tells it. Default: 16.
+    /// The maximum number of connected replicas that are not known to be members. These are replicas that ask
+    /// to join, and members that were added while this replica was down. With 0, a replica that missed a
+    /// membership change refuses the new members until it learns of them from an old one. Default: 16.
     pub newcomers_max: usize,
-    /// How long [`Tcp::shutdown`](crate::Tcp::shutdown) lets what is queued be written. Default: 1 s.
+    /// How long a shutdown waits for queued messages to be written. See
+    /// [`Tcp::shutdown`](crate::Tcp::shutdown). Default: 1 s.
     #[serde(with = "humantime_serde")]
     pub flush_timeout: Duration,
-    /// Entropy for the waits between attempts. Default: fresh at each start.
+    /// The seed for the jitter between attempts to connect. Default: `None`, which uses a new random seed at
+    /// each start.
     pub seed: Option<u64>,
-    /// What peers must prove, and how what is said is encrypted. Default: nothing, and not at all.
+    /// The shared secret or certificates that authenticate peers and encrypt their traffic. Default: `None`,
+    /// which does neither.
     #[cfg(feature = "tls")]
     #[serde(skip)]
     pub security: Option<crate::PeerSecurity>,
-    /// How often the files of certificates are looked at. Default: 10 s.
+    /// How often the certificate files are checked for changes. Default: 10 s.
     #[cfg(feature = "tls")]
     #[serde(with = "humantime_serde", default = "renewal_interval")]
     pub renewal_interval: Duration,
@@ -89,13 +98,14 @@ fn renewal_interval() -> Duration {
 }
 
 impl TcpConfig {
-    /// The defaults for `id` among `members`.
+    /// Creates the default configuration for the replica `id` with these members.
     #[must_use]
     pub fn new(id: ReplicaId, members: impl IntoIterator<Item = ReplicaId>) -> Self {
         Self::of(&Config::default(), id, members)
     }
 
-    /// The same with what the configuration of a replica says: cluster, group, the largest frame, and the seed.
+    /// Like [`new`](Self::new), but takes the cluster, the group, `frame_bytes_max` and the seed from a
+    /// replica's configuration.
     #[must_use]
     pub fn of(config: &Config, id: ReplicaId, members: impl IntoIterator<Item = ReplicaId>) -> Self {
         let Limits { frame_bytes_max, .. } = config.limits;
@@ -124,16 +134,16 @@ impl TcpConfig {
         }
     }
 
-    /// For the connections between nodes.
+    /// Configures the transport for a [`Node`](crate::Node), whose groups share the connections.
     #[must_use]
     pub fn many_groups(self) -> Self {
         Self { group: None, ..self }
     }
 
-    /// Checks every rule it must keep.
+    /// Checks that the configuration is valid.
     ///
     /// # Errors
-    /// The first broken rule, by name and with the values that break it.
+    /// Returns the first invalid setting.
     pub fn validate(&self) -> Result<(), TcpConfigError> {
         let times = [
             ("dial_timeout", self.dial_timeout),
@@ -169,23 +179,23 @@ impl TcpConfig {
     }
 }
 
-/// Which rule a [`TcpConfig`] breaks.
+/// The reason why a [`TcpConfig`] is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TcpConfigError {
-    /// Something is zero that must not be.
+    /// A setting that must be positive is zero.
     #[error("{name} must be positive")]
     Zero {
-        /// Its name.
+        /// The name of the setting.
         name: &'static str,
     },
-    /// No frame can be that long.
+    /// `frame_bytes_max` does not fit in the 32-bit length of a frame.
     #[error(
-        "frame_bytes_max is {frame_bytes_max}, at most {} can be said in 32 bits",
+        "frame_bytes_max is {frame_bytes_max}, but must be at most {} to fit in 32 bits",
         super::frame::LENGTH_MAX
     )]
     Frame {
-        /// As configured.
+        /// The configured value.
         frame_bytes_max: usize,
     },
     /// The largest message would never fit into the queue.
@@ -193,17 +203,17 @@ pub enum TcpConfigError {
         "queue_bytes_max must be at least frame_bytes_max; they are {queue_bytes_max} and {frame_bytes_max}"
     )]
     SendQueue {
-        /// As configured.
+        /// The configured size of the queue.
         queue_bytes_max: usize,
-        /// As configured.
+        /// The configured maximum size of a message.
         frame_bytes_max: usize,
     },
-    /// The bounds of the waits do not fit together.
+    /// `retry_min` is greater than `retry_max`.
     #[error("retry_min must be at most retry_max; they are {retry_min:?} and {retry_max:?}")]
     Retries {
-        /// As configured.
+        /// The configured first delay.
         retry_min: Duration,
-        /// As configured.
+        /// The configured maximum delay.
         retry_max: Duration,
     },
 }

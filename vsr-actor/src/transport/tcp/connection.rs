@@ -1,4 +1,4 @@
-//! An established connection: messages in both directions, until it ends.
+//! Reads and writes messages on an established connection.
 
 use super::{
     ConnectionError, TcpConfig,
@@ -16,20 +16,21 @@ use tokio::{
     time::{Instant, Interval, MissedTickBehavior, interval_at, timeout},
 };
 
-/// About so much is written at once.
+/// The approximate number of bytes in one write.
 const WRITE_BYTES: usize = 64 << 10;
 
-/// A buffer that a large message made larger than this does not stay so.
+/// The write buffer is shrunk if a large message has grown it beyond this size.
 const BUFFER_BYTES_MAX: usize = 1 << 20;
 
-/// Reads and writes until the connection ends; why it did. Dropped, it ends at once.
+/// Reads and writes until the connection ends, and returns the reason. Dropping the future closes the
+/// connection.
 pub(super) fn run<'a>(
     stream: Stream,
     peer: &'a Peer,
     shared: &'a TransportState,
 ) -> Pin<Box<dyn Future<Output = ConnectionError> + Send + 'a>> {
     match stream {
-        // Its halves need no lock.
+        // The halves of a plain stream need no lock.
         Stream::Plain(mut stream) => Box::pin(async move {
             let (reader, writer) = stream.split();
             both_ways(reader, writer, peer, shared).await
@@ -40,7 +41,7 @@ pub(super) fn run<'a>(
             let (reader, writer) = tokio::io::split(stream);
             select! {
                 ended = both_ways(reader, writer, peer, shared) => ended,
-                // What was proved may be no proof any more.
+                // The peer may not pass verification against the new CAs and CRLs.
                 () = renewed => ConnectionError::Renewed,
             }
         }),
@@ -94,13 +95,13 @@ async fn read(mut stream: impl AsyncRead + Unpin, peer: &Peer, shared: &Transpor
     }
 }
 
-/// Hands in all messages that have arrived whole.
+/// Delivers all complete messages in the read buffer.
 fn deliver(frames: &mut Frames, peer: &Peer, shared: &TransportState) -> Result<(), ConnectionError> {
     let delivery = shared.delivery();
     let mut last_sender = None;
     while let Some(message) = frames.next()? {
         peer.messages_in.add(1);
-        // The core trusts that a message is from whom it says (rule A1).
+        // The core trusts the sender field of a message (rule A1).
         if message.from != peer.id {
             peer.forged.add(1);
             continue;
@@ -155,7 +156,7 @@ async fn write(mut stream: impl AsyncWrite + Unpin, peer: &Peer, config: &TcpCon
     }
 }
 
-/// Writes everything. A peer that takes something, however little, is waited for.
+/// Writes all bytes. The timeout restarts whenever the peer accepts any of them.
 async fn write_out(
     stream: &mut (impl AsyncWrite + Unpin),
     mut bytes: &[u8],
@@ -173,7 +174,7 @@ async fn write_out(
             Err(_) => return Err(ConnectionError::NotTaking(patience)),
         }
     }
-    // TLS may still have some of it.
+    // TLS may still buffer some of the bytes.
     match timeout(patience, stream.flush()).await {
         Ok(flushed) => flushed.map_err(|error| broken(&error)),
         Err(_) => Err(ConnectionError::NotTaking(patience)),

@@ -1,9 +1,9 @@
-//! A number that status and metrics both show.
+//! A counter that appears in both the peer's status and the metrics.
 
 use crate::observe::Counter;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Only grows, here and in the metrics.
+/// A counter with a readable value, which also updates a metric.
 pub(super) struct Count {
     here: AtomicU64,
     metric: Counter,

@@ -1,10 +1,11 @@
-//! Where messages go that arrive.
+//! The receivers of incoming messages.
 
 use crate::{Handle, Node, StateMachine};
 use std::{fmt, sync::Arc};
 use vsr_core::Message;
 
-/// Takes messages that arrived at a [`Tcp`](crate::Tcp): a replica's [`Handle`], a [`Node`], or a function of your own as a [`Delivery`].
+/// A receiver for the incoming messages of a [`Tcp`](crate::Tcp): a replica's [`Handle`], a [`Node`], or a
+/// custom function wrapped in a [`Delivery`].
 ///
 /// ```
 /// use vsr_actor::{Deliver, Delivery, Handle, Node, StateMachine, Tcp};
@@ -17,7 +18,7 @@ use vsr_core::Message;
 ///     tcp.deliver_to(node);
 /// }
 ///
-/// /// Says what passes, whatever is behind.
+/// /// Logs each message before it reaches the wrapped receiver.
 /// fn told(inner: &impl Deliver) -> Delivery {
 ///     let inner = inner.delivery();
 ///     Delivery::new(move |message| {
@@ -27,21 +28,22 @@ use vsr_core::Message;
 /// }
 /// ```
 pub trait Deliver {
-    /// The way in. It does not keep alive what is behind it.
+    /// Returns a function that delivers messages to this receiver. It does not keep the receiver alive.
     fn delivery(&self) -> Delivery;
 }
 
-/// A way in for messages. Clones are the same.
+/// A function that receives incoming messages. Clones share the same function.
 #[derive(Clone)]
 pub struct Delivery(Arc<dyn Fn(Message) + Send + Sync>);
 
 impl Delivery {
-    /// A function of your own: called on the task of a connection, it must not block. A panic in it ends the connection.
+    /// Wraps a custom function. It is called on a connection's task, and must not block. If it panics, the
+    /// connection is closed.
     pub fn new(deliver: impl Fn(Message) + Send + Sync + 'static) -> Self {
         Self(Arc::new(deliver))
     }
 
-    /// Hands a message in.
+    /// Delivers a message.
     pub fn deliver(&self, message: Message) {
         (self.0)(message);
     }
@@ -56,7 +58,7 @@ impl Deliver for Delivery {
 impl<M: StateMachine> Deliver for Handle<M> {
     fn delivery(&self) -> Delivery {
         let mailbox = self.mailbox();
-        // A full mailbox loses messages, like any network.
+        // A message is dropped if the mailbox is full.
         Delivery::new(move |message| drop(mailbox.try_send(message)))
     }
 }

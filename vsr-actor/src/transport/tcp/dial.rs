@@ -1,4 +1,4 @@
-//! From an id to a connection on which both sides have said hello.
+//! Dials a peer: looks up its addresses, connects, and exchanges the hellos.
 
 use super::{
     AddressBook, AddressError, ConnectionError, HandshakeError, PeerRefusal,
@@ -19,20 +19,22 @@ use std::{
 };
 use tokio::{net::TcpStream, select, time::timeout};
 
-/// How long one source of addresses is tried alone before the next one is tried beside it. An outdated address often drops packets, and waiting for
-/// its timeout would delay a failover by seconds.
+/// How long one source of addresses is tried before the next one starts in parallel. An outdated address
+/// often drops packets, and waiting for its timeout would delay a failover by seconds.
 const HEAD_START: Duration = Duration::from_millis(250);
 
-/// A connection that the dialler may go with.
+/// A connection on which the hellos are exchanged, and which the dialler has not confirmed yet.
 pub(super) struct Dialled {
     pub(super) stream: Stream,
     pub(super) address: SocketAddr,
     pub(super) hello: Hello,
 }
 
-/// Dials the peer at every known address until a handshake succeeds. `number` counts the connections to this peer.
+/// Dials the peer at every known address until a handshake succeeds. `number` counts the connections to this
+/// peer.
 ///
-/// The group's addresses come before those of the address book, which still has the former address of a replica that has moved.
+/// The group's addresses come before those of the address book, which still has the former address of a
+/// replica that has moved.
 pub(super) async fn dial(
     peer: &Peer,
     shared: &TransportState,
@@ -81,7 +83,7 @@ impl Attempt<'_> {
         let Self { peer, shared, number, .. } = *self;
         let addresses = look_up(source, peer, shared).await?;
         if addresses.is_empty() {
-            return Err(AddressError::failed(peer.id, "the address book gave none").into());
+            return Err(AddressError::failed(peer.id, "the address book returned an empty list").into());
         }
         let mut reported = AddressError::Unknown { id: peer.id }.into();
         for address in addresses {
@@ -103,7 +105,7 @@ impl Attempt<'_> {
     }
 }
 
-/// Chooses between the errors of two sources. That another replica listens at an outdated address explains nothing.
+/// Chooses which of two errors to report. That another replica listens at an outdated address is not useful.
 fn most_useful(preferred: ConnectionError, other: ConnectionError) -> ConnectionError {
     let is_outdated = matches!(
         other,
@@ -120,7 +122,7 @@ fn most_useful(preferred: ConnectionError, other: ConnectionError) -> Connection
     if has_no_news || !is_outdated && progress(&other) > progress(&preferred) { other } else { preferred }
 }
 
-/// How far an attempt came.
+/// Ranks an error by how far the attempt got.
 fn progress(error: &ConnectionError) -> u8 {
     match error {
         ConnectionError::Address(AddressError::Unknown { .. }) => 0,
@@ -151,7 +153,7 @@ async fn connect(address: SocketAddr, shared: &TransportState) -> io::Result<Tcp
     let patience = shared.config.dial_timeout;
     let slow = |_| io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {patience:?}"));
     let stream = timeout(patience, TcpStream::connect(address)).await.map_err(slow)??;
-    // Batches are made here; what is written is to leave at once.
+    // The transport batches its writes itself, so Nagle's algorithm would only add latency.
     stream.set_nodelay(true)?;
     Ok(stream)
 }

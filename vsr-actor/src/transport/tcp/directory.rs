@@ -1,4 +1,4 @@
-//! All peers of a transport, by id. Members of a group change, and with them whom its replicas talk to.
+//! The peers of a transport, by id. The set changes with the membership of its groups.
 
 use super::{handshake::IncomingHello, status::Peer, stream::Stream};
 use std::{
@@ -12,17 +12,17 @@ use std::{
 use tokio::sync::mpsc;
 use vsr_core::ReplicaId;
 
-/// A peer that dialled, said who it is, and is ready.
+/// An incoming connection that has completed its handshake.
 pub(super) struct Accepted {
     pub(super) stream: Stream,
     pub(super) address: SocketAddr,
     pub(super) heard: IncomingHello,
 }
 
-/// All peers as they were at one moment: all that a replica's end holds on to.
+/// A snapshot of all peers. Each sending half keeps one.
 pub(super) type Peers = BTreeMap<ReplicaId, PeerEntry>;
 
-/// A peer, and where connections go that it has dialled.
+/// A peer, and the channel that passes its incoming connections to its task.
 #[derive(Clone)]
 pub(super) struct PeerEntry {
     pub(super) peer: Arc<Peer>,
@@ -41,7 +41,7 @@ impl Directory {
         self.peers.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Changes with the peers: who sends looks at a copy until then.
+    /// Returns a number that changes with the set of peers, so that senders know when to refresh their copy.
     pub(super) fn version(&self) -> u64 {
         self.version.load(Ordering::Acquire)
     }

@@ -7,7 +7,7 @@ use std::{net::SocketAddr, time::Duration};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConnectionError {
-    /// The address book had no address.
+    /// The peer's address could not be looked up.
     #[error(transparent)]
     Address(#[from] AddressError),
     /// The TCP connection could not be established.
@@ -15,49 +15,49 @@ pub enum ConnectionError {
     Dial {
         /// The address, the last one if there are several.
         address: SocketAddr,
-        /// What the system says, or that it took too long.
+        /// The operating system's error, or the timeout.
         reason: String,
     },
     /// The TCP connection was established, but the handshake failed.
-    #[error("{address} was reached, in vain: {error}")]
+    #[error("the handshake with {address} failed: {error}")]
     Handshake {
         /// The address.
         address: SocketAddr,
-        /// Why.
+        /// The cause.
         error: HandshakeError,
     },
-    /// What came cannot be read.
-    #[error("the connection was closed here: {0}")]
+    /// The peer sent an invalid frame.
+    #[error("closed the connection after an invalid frame: {0}")]
     Frame(FrameError),
     /// The other side closed the connection.
     #[error("the other side closed the connection")]
     Closed,
-    /// The system says that the connection is broken.
+    /// Reading from or writing to the connection failed.
     #[error("the connection broke: {reason}")]
     Broken {
-        /// What it says.
+        /// The operating system's error.
         reason: String,
     },
-    /// Certificates were renewed: who was trusted with the former ones is asked again.
-    #[error("the certificates were renewed, and another connection proves what is so now")]
+    /// The certificates were renewed, so the connection was closed to verify the peer again.
+    #[error("closed the connection to verify the peer against the renewed certificates")]
     Renewed,
-    /// The other side took nothing of what was written.
-    #[error("the other side took nothing for {0:?}")]
+    /// A write made no progress for this long.
+    #[error("write timed out: the peer accepted no data for {0:?}")]
     NotTaking(Duration),
-    /// Nothing came, not even an empty frame.
-    #[error("nothing came for {0:?}")]
+    /// Nothing was received for this long, not even a keep-alive frame.
+    #[error("read timed out: the peer sent no data for {0:?}")]
     Silent(Duration),
-    /// The peer connected anew.
-    #[error("the peer connected anew")]
+    /// The peer opened a new connection, which replaced this one.
+    #[error("the peer opened a new connection")]
     Replaced,
-    /// Where messages are delivered to panicked.
-    #[error("what messages are delivered to panicked: {reason}")]
+    /// The receiver of incoming messages panicked.
+    #[error("the receiver of incoming messages panicked: {reason}")]
     DeliveryPanicked {
-        /// What it said.
+        /// The panic message.
         reason: String,
     },
     /// This side was shut down.
-    #[error("shut down here")]
+    #[error("the transport was shut down")]
     ShutDown,
 }
 

@@ -1,37 +1,37 @@
-//! Messages in a stream of bytes: a length in 32 bits, little-endian, and so many bytes as `Message::encode` writes them. A frame of
-//! length 0 says only that its sender lives.
+//! Frames messages in a byte stream. A frame is a 32-bit little-endian length, followed by the output of
+//! `Message::encode`. A frame of length 0 is a keep-alive.
 
 use bytes::{Buf, Bytes, BytesMut};
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use vsr_core::{DecodeError, Message};
 
-/// Bytes of the length.
+/// The size of the length prefix.
 const LENGTH_BYTES: usize = size_of::<u32>();
 
 /// The largest frame that a length can announce.
 pub(super) const LENGTH_MAX: usize = u32::MAX as usize;
 
-/// What a frame that only says "I live" looks like.
+/// The encoding of a keep-alive frame.
 pub(super) const KEEP_ALIVE: [u8; LENGTH_BYTES] = [0; LENGTH_BYTES];
 
-/// So much is read at once. Frames up to this size are copied out, so that a message that is kept does not keep its neighbours; larger
-/// ones get memory of their own.
+/// The size of one read. Frames up to this size are copied out of the read buffer, so that a message that
+/// stays in the log does not keep the whole buffer alive. Larger frames are not copied.
 pub(super) const READ_BYTES: usize = 64 << 10;
 
-/// Why a stream of frames cannot be read any further.
+/// The reason why an incoming frame is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
-    /// A length above the limit: nothing was allocated for it.
-    #[error("a frame of {bytes} bytes was announced, at most {bytes_max} are taken")]
+    /// The announced length exceeds the limit. No memory was allocated for it.
+    #[error("a frame of {bytes} bytes exceeds frame_bytes_max, which is {bytes_max}: use the same limit on all replicas")]
     TooLong {
-        /// As announced.
+        /// The announced length.
         bytes: usize,
         /// The limit `frame_bytes_max`.
         bytes_max: usize,
     },
-    /// The bytes are no message.
-    #[error("a frame is no message: {0}")]
+    /// The frame cannot be decoded as a message.
+    #[error("a frame cannot be decoded: {0}")]
     Decode(DecodeError),
 }
 
@@ -41,7 +41,7 @@ impl From<DecodeError> for FrameError {
     }
 }
 
-/// Appends a message as a frame; whether it is short enough to be sent. If not the buffer is as before.
+/// Appends a message as a frame. If it exceeds `bytes_max`, returns `false` and leaves the buffer unchanged.
 pub(super) fn put(message: &Message, bytes_max: usize, buffer: &mut Vec<u8>) -> bool {
     let start = buffer.len();
     buffer.extend_from_slice(&[0; LENGTH_BYTES]);
@@ -55,7 +55,7 @@ pub(super) fn put(message: &Message, bytes_max: usize, buffer: &mut Vec<u8>) -> 
     true
 }
 
-/// Cuts a stream into frames. Keeps at most one frame and what is read at once.
+/// Splits a stream into frames. Buffers at most one frame and one read.
 #[derive(Debug)]
 pub(super) struct Frames {
     bytes_max: usize,
@@ -67,9 +67,11 @@ impl Frames {
         Self { bytes_max, read: BytesMut::new() }
     }
 
-    /// Reads what is there, or waits for it; how much that was, 0 at the end of the stream. Cancel-safe.
+    /// Reads from the stream, and returns the number of bytes, which is 0 at the end of the stream.
+    /// Cancel-safe.
     pub(super) async fn fill(&mut self, stream: &mut (impl AsyncRead + Unpin)) -> io::Result<usize> {
-        // Memory follows what has arrived, never what was announced: at most as much again.
+        // The buffer at most doubles with what has arrived, so an announced length cannot force a large
+        // allocation.
         let missing = self.announced().map_or(0, |len| (LENGTH_BYTES + len).saturating_sub(self.read.len()));
         let more = missing.min(self.read.len().max(READ_BYTES)).max(READ_BYTES);
         self.read.reserve(more);
@@ -80,13 +82,13 @@ impl Frames {
         self.read.first_chunk().map(|length| u32::from_le_bytes(*length) as usize)
     }
 
-    /// How many bytes are set aside for what has not arrived whole.
+    /// Returns the capacity of the read buffer.
     #[cfg(test)]
     pub(super) fn memory(&self) -> usize {
         self.read.capacity()
     }
 
-    /// The next message that has arrived whole.
+    /// Returns the next complete message, if there is one.
     pub(super) fn next(&mut self) -> Result<Option<Message>, FrameError> {
         loop {
             let Some(bytes) = self.announced() else { return Ok(None) };

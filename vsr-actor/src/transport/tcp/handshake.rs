@@ -1,8 +1,9 @@
-//! Who is there: said and checked before any message.
+//! The handshake, in which both sides identify themselves before any message is sent.
 //!
-//! Each packet begins with the same eight bytes in all versions, [`MAGIC`], version and length, so that any two versions can tell each
-//! other which one they speak. The dialler says hello, the other side answers with its own, or refuses; then the dialler says that it
-//! goes with this connection, and messages follow in both directions.
+//! In every version, a packet starts with the same eight-byte header: [`MAGIC`], the version and the length.
+//! Any two versions can therefore detect a mismatch. The dialler sends a hello, and the other side answers
+//! with its own hello or a refusal. The dialler then confirms that it uses this connection, and messages
+//! follow in both directions. docs/transports.md lists the fields.
 
 use super::side::Side;
 #[cfg(feature = "tls")]
@@ -13,43 +14,47 @@ use std::{fmt, io, net::SocketAddr};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use vsr_core::{ClusterId, FORMAT_VERSION, GroupId, Incarnation, ReplicaId};
 
-/// What every packet begins with.
+/// The first bytes of every packet.
 const MAGIC: [u8; 4] = *b"VSRt";
 
 /// The version of the handshake and of the frames after it.
 pub(super) const VERSION: u16 = 1;
 
-/// No packet is longer than this after its first eight bytes: all that a stranger can make this side allocate.
+/// The maximum length of a packet after its header. It bounds what an unauthenticated caller can make this
+/// side allocate.
 const PACKET_BYTES_MAX: usize = 256;
 
 /// The longest text in a refusal. It leaves room in a packet for the other fields.
 const TEXT_BYTES_MAX: usize = PACKET_BYTES_MAX - 32;
 
-/// In [`Hello::dial`] of the side that was dialled: it can read [`Packet::ReadyAt`]. Older releases send 0 there, and ignore what they receive.
+/// In [`Hello::dial`] of the side that was dialled: it can read [`Packet::ReadyAt`]. Older releases send 0
+/// there, and ignore what they receive.
 pub(super) const WANTS_ADDRESS: u64 = 1;
 
-/// Who speaks, and to whom.
+/// Identifies the sender and the intended receiver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Hello {
-    /// The version of messages.
+    /// The version of the message format.
     pub(super) format: u8,
     pub(super) cluster: ClusterId,
-    /// Nothing: messages of many groups.
+    /// `None` if the connection carries many groups.
     pub(super) group: Option<GroupId>,
     pub(super) from: ReplicaId,
     pub(super) to: ReplicaId,
-    /// Of the sender's storage, if it has one group and has said anything yet.
+    /// The incarnation of the sender's storage, if it has one group and has sent a message.
     pub(super) incarnation: Option<Incarnation>,
-    /// Drawn at the start of the sender's transport: tells one life from another.
+    /// A random number chosen when the sender's transport starts. It distinguishes the runs of a process.
     pub(super) boot: u64,
-    /// Counts the connections that the sender dialled to this peer in this life. The side that was dialled sends 0 or [`WANTS_ADDRESS`].
+    /// The number of connections that the sender has dialled to this peer since it started. The side that was
+    /// dialled sends 0 or [`WANTS_ADDRESS`].
     pub(super) dial: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Packet {
     Hello(Hello),
-    /// The dialler goes with this connection. It has seen the other side go with `seen` connections that that one dialled.
+    /// The dialler uses this connection. `seen` is the number of the last connection that it accepted from
+    /// the other side.
     Ready {
         seen: u64,
     },
@@ -61,95 +66,96 @@ enum Packet {
     },
 }
 
-/// Why one side does not talk to the other. Each side hears it.
+/// The reason why one side refused the other in the handshake. Both sides report it.
 ///
 /// ```
 /// use vsr_actor::{PeerRefusal, vsr_core::ClusterId};
 ///
 /// let refusal = PeerRefusal::Cluster { wanted: ClusterId(1), offered: ClusterId(2) };
-/// assert_eq!(refusal.to_string(), "it belongs to cluster-2, this is cluster-1");
+/// assert_eq!(refusal.to_string(), "cluster mismatch: expected cluster-1, got cluster-2");
 /// assert_eq!(refusal.name(), "cluster");
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum PeerRefusal {
-    /// Another version of the handshake. Names the refusing side's, so that a later version can speak an earlier one.
-    #[error("it speaks version {offered} of the transport, this is {wanted}")]
+    /// The versions of the transport protocol differ. The refusal names both, so that a later release can
+    /// fall back to an earlier version.
+    #[error("transport version mismatch: expected {wanted}, got {offered}; run the same release on both sides")]
     Version {
-        /// What the refusing side speaks.
+        /// The version of the refusing side.
         wanted: u16,
-        /// What the refused side speaks.
+        /// The version of the refused side.
         offered: u16,
     },
-    /// Another version of messages.
-    #[error("it writes messages of format {offered}, this side format {wanted}: run the same version")]
+    /// The versions of the message format differ.
+    #[error("message format mismatch: expected {wanted}, got {offered}; run the same release on both sides")]
     Format {
-        /// What the refusing side writes.
+        /// The format of the refusing side.
         wanted: u8,
-        /// What the refused side writes.
+        /// The format of the refused side.
         offered: u8,
     },
-    /// Another cluster.
-    #[error("it belongs to {offered}, this is {wanted}")]
+    /// The two sides belong to different clusters.
+    #[error("cluster mismatch: expected {wanted}, got {offered}")]
     Cluster {
-        /// That of the refusing side.
+        /// The cluster of the refusing side.
         wanted: ClusterId,
-        /// That of the refused side.
+        /// The cluster of the refused side.
         offered: ClusterId,
     },
-    /// Another group.
-    #[error("it speaks for {}, this is {}", group(.offered), group(.wanted))]
+    /// The two sides belong to different groups.
+    #[error("group mismatch: expected {}, got {}", group(.wanted), group(.offered))]
     Group {
-        /// That of the refusing side; nothing: many.
+        /// The group of the refusing side, or `None` if it hosts many groups.
         wanted: Option<GroupId>,
-        /// That of the refused side.
+        /// The group of the refused side, or `None` if it hosts many groups.
         offered: Option<GroupId>,
     },
-    /// It wanted somebody else: the address book is wrong.
-    #[error("it looks for {offered} where {wanted} is: an address book is wrong")]
+    /// A different replica listens at the dialled address, so the dialler's address book is wrong.
+    #[error("wrong address: {offered} was dialled, but {wanted} listens there; correct the address of {offered}")]
     Receiver {
-        /// Who the refusing side is.
+        /// The replica that listens at the address.
         wanted: ReplicaId,
-        /// Whom the refused side wanted.
+        /// The replica that was dialled.
         offered: ReplicaId,
     },
-    /// Its id is that of the refusing side.
-    #[error("it says that it is {id}, and so is this: two have one id, or an address book is wrong")]
+    /// Both sides have the same id.
+    #[error("both sides have the id {id}: give each replica a different id, or correct the address that was dialled")]
     OwnId {
         /// The id.
         id: ReplicaId,
     },
-    /// Its id is none of those that the refusing side knows.
-    #[error("it says that it is {id}, who is no member here")]
+    /// The caller is not a known member, and there is no capacity for another non-member.
+    #[error("{id} is not a known member, and the limit for other replicas (newcomers_max) is reached")]
     NotAMember {
-        /// The id.
+        /// The caller's id.
         id: ReplicaId,
     },
-    /// Another process speaks for that id, and did so before this one began.
+    /// Two processes are running with the same replica id.
     #[error(
-        "another process has run as {id} since before this one began: end one of the two; if this one runs on a copy of the directory of the other, remove the copy"
+        "another process is already running as {id}: stop one of the two, and if it runs on a copy of the other's directory, remove the copy"
     )]
     SecondProcess {
         /// The id.
         id: ReplicaId,
     },
-    /// It speaks without TLS to a side that was given a secret or certificates.
+    /// One side connected without TLS, but the other has a secret or certificates.
     #[error(
-        "it proves nothing, and members must: give it the same secret, or a certificate, as this side has"
+        "authentication is required, but the caller connected without TLS: give it the shared secret or a certificate"
     )]
     Plain,
-    /// What one side showed is not what the other wants.
-    #[error("no trust: {reason}")]
+    /// One side did not accept the other's secret or certificate.
+    #[error("authentication failed: {reason}")]
     Untrusted {
-        /// What was wrong with it.
+        /// The cause.
         reason: String,
     },
-    /// Its certificate is good, and for somebody else.
-    #[error("it says that it is {id}, and its certificate is for {names:?}: it must be for {cluster} or r{}.{cluster}", .id.0)]
+    /// The certificate is valid, but not for the replica that the peer claims to be.
+    #[error("the refused side claims to be {id}, but its certificate is for {names:?}: it must be for {cluster} or r{}.{cluster}", .id.0)]
     Certificate {
         /// The cluster of the refusing side.
         cluster: ClusterId,
-        /// Who it says it is.
+        /// The id that the peer claims.
         id: ReplicaId,
         /// The DNS names in its certificate.
         names: String,
@@ -157,7 +163,7 @@ pub enum PeerRefusal {
 }
 
 impl PeerRefusal {
-    /// Its name, for metrics.
+    /// Returns the name of the variant, as used in the metric label `reason`.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
@@ -180,32 +186,32 @@ fn group(group: &Option<GroupId>) -> String {
     group.map_or_else(|| "many groups".to_owned(), |group| group.to_string())
 }
 
-/// Why a handshake came to nothing.
+/// The reason why a handshake failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum HandshakeError {
     /// One side refused the other.
     #[error("{} refused: {refusal}", refused_by(.by))]
     Refused {
-        /// Who refused.
+        /// The side that refused.
         by: Side,
-        /// Why.
+        /// The reason.
         refusal: PeerRefusal,
     },
-    /// Whatever is there does not speak this protocol, or broke it.
-    #[error("no handshake: {reason}")]
+    /// The other side does not use this protocol, or violated it.
+    #[error("invalid handshake: {reason}")]
     Foreign {
-        /// What came instead.
+        /// A description of what was received.
         reason: String,
     },
     /// The connection broke, or was closed.
     #[error("the connection ended during the handshake: {reason}")]
     Ended {
-        /// What the system says.
+        /// The operating system's error.
         reason: String,
     },
-    /// It took too long.
-    #[error("the handshake took longer than {0:?}")]
+    /// The handshake timed out.
+    #[error("the handshake timed out after {0:?}")]
     TimedOut(std::time::Duration),
 }
 
@@ -231,13 +237,13 @@ impl From<io::Error> for HandshakeError {
     }
 }
 
-/// Whether what comes begins like a handshake without TLS.
+/// Returns whether `first` is the first byte of a handshake without TLS.
 #[cfg(feature = "tls")]
 pub(super) fn begins_plainly(first: u8) -> bool {
     first == MAGIC[0]
 }
 
-/// Hears who it is, and refuses.
+/// Reads the caller's hello, and refuses it.
 #[cfg(feature = "tls")]
 pub(super) async fn refuse(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
@@ -255,7 +261,7 @@ impl HandshakeError {
     }
 }
 
-/// What this side says and wants.
+/// This side's identity, which the peer's hello is checked against.
 #[derive(Clone, Debug)]
 pub(super) struct Identity {
     pub(super) cluster: ClusterId,
@@ -266,7 +272,7 @@ pub(super) struct Identity {
 
 impl Identity {
     pub(super) fn hello(&self, to: ReplicaId, incarnation: Option<Incarnation>, dial: u64) -> Hello {
-        // One of many groups would say nothing about the others.
+        // The incarnation of one group is meaningless for a connection that carries many.
         let incarnation = incarnation.filter(|_| self.group.is_some());
         let Self { cluster, group, id, boot, .. } = *self;
         Hello { format: FORMAT_VERSION, cluster, group, from: id, to, incarnation, boot, dial }
@@ -292,7 +298,8 @@ impl Identity {
     }
 }
 
-/// The dialler's first half: both have said hello. [`confirm`] is the second.
+/// Runs the dialler's first half of the handshake, which exchanges the hellos. [`confirm`] is the second
+/// half.
 pub(super) async fn dial<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     identity: &Identity,
@@ -310,12 +317,12 @@ pub(super) async fn dial<S: AsyncRead + AsyncWrite + Unpin>(
         }
         Packet::Refused(refusal) => Err(HandshakeError::Refused { by: Side::There, refusal }),
         Packet::Ready { .. } | Packet::ReadyAt { .. } => {
-            Err(HandshakeError::foreign("it is ready without a hello"))
+            Err(HandshakeError::foreign("the peer sent a ready packet before its hello"))
         }
     }
 }
 
-/// The dialler goes with this connection.
+/// Confirms that the dialler uses this connection.
 pub(super) async fn confirm(
     stream: &mut (impl AsyncWrite + Unpin),
     seen: u64,
@@ -325,18 +332,19 @@ pub(super) async fn confirm(
     write(stream, &packet).await
 }
 
-/// A dialler who was heard, and what it has seen of this side's connections.
+/// The hello of a dialler, and the last of this side's connections that it has accepted.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct IncomingHello {
     pub(super) hello: Hello,
     pub(super) seen: u64,
-    /// The address that its listener is bound to, if it said so.
+    /// The address of the dialler's listener, if it sent one.
     pub(super) listens_at: Option<SocketAddr>,
 }
 
-/// The side that was dialled, from the first byte until the dialler is ready. `answer` makes this side's hello, unless it refuses.
+/// Runs the accepting side of the handshake, until the dialler confirms. `answer` returns this side's hello
+/// or a refusal.
 ///
-/// With an error comes who was there, if that much was said.
+/// `caller` is set as soon as the hello is read, so it identifies the dialler even after an error.
 pub(super) async fn answer<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     identity: &Identity,
@@ -347,7 +355,7 @@ pub(super) async fn answer<S: AsyncRead + AsyncWrite + Unpin>(
         Packet::Hello(hello) => hello,
         Packet::Refused(refusal) => return Err(HandshakeError::Refused { by: Side::There, refusal }),
         Packet::Ready { .. } | Packet::ReadyAt { .. } => {
-            return Err(HandshakeError::foreign("it is ready without a hello"));
+            return Err(HandshakeError::foreign("the peer sent a ready packet before its hello"));
         }
     };
     *caller = Some(hello);
@@ -358,17 +366,17 @@ pub(super) async fn answer<S: AsyncRead + AsyncWrite + Unpin>(
         Packet::Ready { seen } => Ok(IncomingHello { hello, seen, listens_at: None }),
         Packet::ReadyAt { seen, address } => Ok(IncomingHello { hello, seen, listens_at: Some(address) }),
         Packet::Refused(refusal) => Err(HandshakeError::Refused { by: Side::There, refusal }),
-        Packet::Hello(_) => Err(HandshakeError::foreign("it says hello twice")),
+        Packet::Hello(_) => Err(HandshakeError::foreign("the peer sent a second hello")),
     }
 }
 
-/// Tells the other side if it is refused.
+/// Sends the refusal to the other side, if `checked` is one.
 async fn accept(
     stream: &mut (impl AsyncWrite + Unpin),
     checked: Result<(), PeerRefusal>,
 ) -> Result<(), HandshakeError> {
     let Err(refusal) = checked else { return Ok(()) };
-    // Whether it hears of it or not, it is refused.
+    // The refusal stands even if it cannot be delivered.
     let _ = write(stream, &Packet::Refused(shortened(refusal.clone()))).await;
     let _ = stream.shutdown().await;
     Err(HandshakeError::Refused { by: Side::Here, refusal })
@@ -405,37 +413,37 @@ async fn write(stream: &mut (impl AsyncWrite + Unpin), packet: &Packet) -> Resul
     Ok(stream.flush().await?)
 }
 
-/// Reads a packet, and no byte more. One of another version is answered with the own one.
+/// Reads exactly one packet. A packet of another version is answered with a refusal that names this version.
 async fn read<S: AsyncRead + AsyncWrite + Unpin>(stream: &mut S) -> Result<Packet, HandshakeError> {
     let mut head = [0; 8];
     stream.read_exact(&mut head).await?;
     let [magic @ .., version_low, version_high, length_low, length_high] = head;
     if head.starts_with(&[0x16, 3]) {
         return Err(HandshakeError::foreign(
-            "it speaks TLS, and this side was given neither a secret nor certificates",
+            "the peer uses TLS, but this side has neither a secret nor certificates",
         ));
     }
     if magic != MAGIC {
         return Err(HandshakeError::foreign(format_args!(
-            "it began with {:?}",
+            "the first bytes were {:?}",
             String::from_utf8_lossy(&head)
         )));
     }
     let version = u16::from_le_bytes([version_low, version_high]);
     let length = u16::from_le_bytes([length_low, length_high]) as usize;
     if length > PACKET_BYTES_MAX {
-        return Err(HandshakeError::foreign(format_args!("a packet of {length} bytes")));
+        return Err(HandshakeError::foreign(format_args!("a packet of {length} bytes is too long")));
     }
     let mut body = [0; PACKET_BYTES_MAX];
     let body = &mut body[..length];
     stream.read_exact(body).await?;
     if version != VERSION {
-        // Whatever it says is for another version to read; that it speaks one is all that can be known here.
+        // The body of another version cannot be decoded here.
         accept(stream, Err(PeerRefusal::Version { wanted: VERSION, offered: version })).await?;
     }
     match bincode::serde::decode_from_slice(body, format()) {
         Ok((packet, read)) if read == length => Ok(packet),
-        Ok((_, read)) => Err(HandshakeError::foreign(format_args!("{} bytes too many", length - read))),
+        Ok((_, read)) => Err(HandshakeError::foreign(format_args!("{} trailing bytes", length - read))),
         Err(error) => Err(HandshakeError::foreign(error)),
     }
 }

@@ -1,4 +1,4 @@
-//! Who listens at an address: all that a newcomer must be told is where one member of its group is.
+//! Finds out which replica listens at an address, so that a new replica needs only the address of one member.
 
 use super::{
     AddressBook, AddressError, ConnectionError, DnsAddresses, HandshakeError, PeerRefusal, TcpConfig,
@@ -10,16 +10,17 @@ use std::{io, net::SocketAddr, time::Duration};
 use tokio::{net::TcpStream, time::timeout};
 use vsr_core::{ClusterId, GroupId, ReplicaId};
 
-/// For a connection, and for each side's hello.
+/// The timeout for connecting, and again for exchanging the hellos.
 pub(super) const PATIENCE: Duration = Duration::from_secs(2);
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Asks the replica that listens at `address`, a host and a port, who it is: its cluster, and its name. `asks` is the replica that wants to know,
-/// which must be another one.
+/// Returns the cluster and the id of the replica that listens at `address`, a `host:port`. `asks` is the id
+/// of the calling replica, and must differ from that replica's id.
 ///
-/// A member refuses whoever calls it by a wrong name, and says the right one. So it takes two connections, and the member needs to know
-/// nothing of this.
+/// A replica refuses a hello with the wrong cluster or receiver, and its refusal contains the right value.
+/// This function reads those refusals, so it takes up to two connections and needs no special support from
+/// the replica.
 ///
 /// ```
 /// use vsr_actor::{Config, ConnectionError, ReplicaBuilder, ReplicaId, identify};
@@ -34,7 +35,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 /// ```
 ///
 /// # Errors
-/// Nobody is there, or nobody who tells.
+/// Fails if the address cannot be resolved or reached, or if the handshake fails for another reason.
 pub async fn identify(
     address: &str,
     group: GroupId,
@@ -45,7 +46,7 @@ pub async fn identify(
     identify_for(address, &config).await
 }
 
-/// [`identify`] for the replica that a configuration is for: its group asks, and proves what it must.
+/// Like [`identify`], but takes the caller's id, group and security settings from `config`.
 ///
 /// ```
 /// use vsr_actor::{ConnectionError, TcpConfig, identify_for};
@@ -58,7 +59,7 @@ pub async fn identify(
 /// ```
 ///
 /// # Errors
-/// As [`identify`].
+/// Fails as [`identify`] does.
 pub async fn identify_for(
     address: &str,
     config: &TcpConfig,
@@ -86,7 +87,7 @@ pub(super) async fn locate(
     for address in timeout(LOOKUP_TIMEOUT, book.address(asks)).await.map_err(slow)?? {
         match ask(address, config).await {
             Ok((cluster, id)) => return Ok((address, cluster, id)),
-            // A failed handshake says more than an address at which nothing listens.
+            // A failed handshake is more informative than an address at which nothing listens.
             Err(ConnectionError::Dial { .. }) if last.is_some() => {}
             Err(error) => last = Some(error),
         }

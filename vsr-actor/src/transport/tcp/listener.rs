@@ -1,4 +1,4 @@
-//! Who dials this side: strangers, until they have said who they are.
+//! Accepts incoming connections, and runs their handshakes.
 
 use super::{
     ConnectionError, HandshakeError,
@@ -17,10 +17,10 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-/// After an error of the listener itself, as when there are no more descriptors.
+/// The pause after `accept` fails, for example because the process is out of file descriptors.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Lets in who dials, until the transport is shut down.
+/// Accepts connections until the transport shuts down.
 pub(super) async fn listen(listener: TcpListener, shared: Arc<TransportState>) {
     let mut handshakes = PendingHandshakes::new(shared.config.strangers_max);
     loop {
@@ -39,7 +39,7 @@ pub(super) async fn listen(listener: TcpListener, shared: Arc<TransportState>) {
     }
 }
 
-/// A bounded number of handshakes; the oldest makes room, for those that mean well are short.
+/// A bounded set of handshakes. The oldest is aborted first, because legitimate handshakes finish quickly.
 struct PendingHandshakes {
     max: usize,
     tasks: JoinSet<()>,
@@ -63,7 +63,7 @@ impl PendingHandshakes {
     }
 }
 
-/// Hears who it is, and gives the connection to whoever keeps that peer's.
+/// Runs the handshake, and passes the connection to that peer's task.
 async fn meet(stream: TcpStream, address: SocketAddr, shared: Arc<TransportState>) {
     let patience = shared.config.handshake_timeout;
     let mut caller = None;
@@ -89,7 +89,7 @@ async fn meet(stream: TcpStream, address: SocketAddr, shared: Arc<TransportState
 
 fn admit(shared: &TransportState, accepted: Accepted) {
     let IncomingHello { hello, .. } = accepted.heard;
-    // A peer that dials faster than it is looked at loses a connection, and dials again.
+    // If the peer dials faster than its task accepts, this connection is dropped and the peer dials again.
     if let Some(known) = shared.directory.peers().get(&hello.from) {
         let _ = known.callers.try_send(accepted);
     }

@@ -1,4 +1,5 @@
-//! Messages over TCP: one connection for each pair of replicas, or of nodes.
+//! The TCP transport, which keeps one connection between each pair of replicas or nodes. docs/transports.md
+//! specifies its wire format.
 
 mod address_book;
 mod config;
@@ -54,10 +55,11 @@ use tokio::{
 };
 use vsr_core::{Incarnation, Membership, Message, ReplicaId};
 
-/// Carries messages between processes: listens, dials, and keeps one connection to each peer.
+/// A TCP transport. It accepts connections, dials peers, and keeps one connection to each peer.
 ///
-/// Without [`TcpConfig::security`] there is **no authentication and no encryption**: whoever reaches the port can speak as any member, read
-/// what is replicated, and change it. Then bind to loopback, or to a network where nobody else is.
+/// Without [`TcpConfig::security`] there is **no authentication and no encryption**: anyone who can reach the
+/// port can act as any member, and read or change the replicated data. In that case, bind to loopback or to a
+/// trusted private network.
 ///
 /// ```
 /// use tokio::net::TcpListener;
@@ -73,7 +75,7 @@ use vsr_core::{Incarnation, Membership, Message, ReplicaId};
 ///     addresses.push((id, listener.local_addr()?));
 ///     listeners.push(listener);
 /// }
-/// let mut nodes = Vec::new(); // here in one process; in one of its own each says `Tcp::bind` instead
+/// let mut nodes = Vec::new(); // in separate processes, each would call `Tcp::bind` instead
 /// for (id, listener) in ids.into_iter().zip(listeners) {
 ///     let tcp = Tcp::listen(listener, TcpConfig::new(id, ids), StaticAddresses::new(addresses.clone()))?;
 ///     let replica = tcp.start(ReplicaBuilder::new(id, ids, Counter::default())).await?;
@@ -91,12 +93,12 @@ use vsr_core::{Incarnation, Membership, Message, ReplicaId};
 /// # }
 /// ```
 ///
-/// It owns its tasks: dropped, they end at once, and what is sent afterwards is lost.
+/// A `Tcp` owns its tasks. Dropping it aborts them, and messages sent afterwards are lost.
 pub struct Tcp {
     shared: Arc<TransportState>,
 }
 
-/// Why a [`Tcp`] cannot start.
+/// An error from starting a [`Tcp`].
 ///
 /// ```
 /// use vsr_actor::{ReplicaId, StaticAddresses, Tcp, TcpConfig, TcpConfigError, TcpError};
@@ -105,22 +107,22 @@ pub struct Tcp {
 /// # async fn main() {
 /// let mut config = TcpConfig::new(ReplicaId(0), [ReplicaId(0), ReplicaId(1)]);
 /// config.strangers_max = 0;
-/// let error = Tcp::bind("127.0.0.1:0", config, StaticAddresses::new([])).await.expect_err("nobody could come in");
+/// let error = Tcp::bind("127.0.0.1:0", config, StaticAddresses::new([])).await.expect_err("no peer could connect");
 /// assert!(matches!(error, TcpError::Config(TcpConfigError::Zero { name: "strangers_max" })));
 /// # }
 /// ```
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TcpError {
-    /// The configuration breaks a rule.
+    /// The configuration is invalid.
     #[error(transparent)]
     Config(#[from] TcpConfigError),
-    /// The address cannot be listened on.
+    /// The address cannot be resolved or bound.
     #[error("cannot listen{}: {source}", at(.address))]
     Listen {
         /// The address, if it is known; the first one, if a name has several.
         address: Option<SocketAddr>,
-        /// What the system says.
+        /// The operating system's error.
         r#source: io::Error,
     },
 }
@@ -130,11 +132,11 @@ fn at(address: &Option<SocketAddr>) -> String {
 }
 
 impl Tcp {
-    /// Listens at an address, and dials as soon as there is something to be sent. With port 0 the system chooses one:
-    /// [`local_addr`](Self::local_addr) knows it.
+    /// Creates a transport that listens on `address`. It dials a peer as soon as it has a message for it.
+    /// With port 0, the operating system chooses a port, which [`local_addr`](Self::local_addr) returns.
     ///
     /// # Errors
-    /// A configuration that breaks a rule, an address that cannot be had.
+    /// Fails if the configuration is invalid, or if the address cannot be resolved or bound.
     pub async fn bind(
         address: impl ToSocketAddrs,
         config: TcpConfig,
@@ -149,11 +151,11 @@ impl Tcp {
         Self::listen(listener.map_err(|source| TcpError::Listen { address, source })?, config, book)
     }
 
-    /// The same with a listener that is there already: for ports that the system chose, or that were inherited. Must be called on a
-    /// runtime.
+    /// Creates a transport from an existing listener, such as an inherited socket or one whose port the
+    /// operating system chose. Must be called inside a tokio runtime.
     ///
     /// # Errors
-    /// A configuration that breaks a rule, a listener without an address.
+    /// Fails if the configuration is invalid, or if the listener's address cannot be read.
     pub fn listen(
         listener: TcpListener,
         config: TcpConfig,
@@ -171,13 +173,13 @@ impl Tcp {
         Ok(Self { shared })
     }
 
-    /// Where it listens.
+    /// Returns the address that this transport listens on.
     #[must_use]
     pub fn local_addr(&self) -> SocketAddr {
         self.shared.local
     }
 
-    /// The way out, for [`ReplicaBuilder::transport`] or [`Node::new`](crate::Node::new).
+    /// Returns the sending half, for [`ReplicaBuilder::transport`] or [`Node::new`](crate::Node::new).
     #[must_use]
     pub fn transport(&self) -> TcpTransport {
         let directory = self.shared.directory.clone();
@@ -192,16 +194,16 @@ impl Tcp {
         }
     }
 
-    /// Where messages go that arrive: to a replica, to a [`Node`](crate::Node), or elsewhere. Until then, and once that is gone, they are
-    /// lost. Another one takes the place of the former.
+    /// Sets the receiver of incoming messages, such as a replica or a [`Node`](crate::Node), and replaces any
+    /// previous one. Messages are dropped until a receiver is set, and after it has stopped.
     pub fn deliver_to(&self, to: &impl Deliver) {
         self.shared.deliver_to(to.delivery());
     }
 
-    /// Starts a replica behind this transport: both directions.
+    /// Starts a replica that sends and receives through this transport.
     ///
     /// # Errors
-    /// Those of [`ReplicaBuilder::start`].
+    /// Fails as [`ReplicaBuilder::start`] does.
     pub async fn start<M: StateMachine>(
         &self,
         replica: ReplicaBuilder<M>,
@@ -212,14 +214,15 @@ impl Tcp {
         Ok(handle)
     }
 
-    /// How things stand with each peer, by id.
+    /// Returns the status of each peer, ordered by id.
     #[must_use]
     pub fn peers(&self) -> Vec<TcpPeer> {
         self.shared.directory.peers().values().map(|known| known.peer.status()).collect()
     }
 
-    /// Adds a handler of what happens to connections. It is called on the transport's tasks and must not block; one that panics is not
-    /// called again. All of it also goes to tracing and to metrics: docs/telemetry.md has the table.
+    /// Adds a handler for connection events. It is called on the transport's tasks, and must not block. A
+    /// handler that panics is removed. The same events also go to tracing and to metrics; docs/telemetry.md
+    /// lists them.
     ///
     /// ```
     /// use vsr_actor::{Tcp, observe::TransportEvent};
@@ -236,9 +239,11 @@ impl Tcp {
         self.shared.telemetry.attach(observer);
     }
 
-    /// Ends in order: nobody is dialled or let in any more, what waits for peers that are connected is written, within
-    /// [`flush_timeout`](TcpConfig::flush_timeout), and all connections are closed. Cancelled, it ends at once. To be called after the
-    /// replicas were shut down, for they have something to say then.
+    /// Shuts the transport down gracefully. It stops dialling and accepting, writes the queued messages of
+    /// connected peers for up to [`flush_timeout`](TcpConfig::flush_timeout), and closes all connections.
+    /// Dropping the future closes them immediately.
+    ///
+    /// Shut the replicas down first, because a primary sends messages to hand over its role.
     pub async fn shutdown(&self) {
         self.shared.close();
         let mut tasks = std::mem::take(&mut *self.shared.tasks());
@@ -266,12 +271,13 @@ impl fmt::Debug for Tcp {
     }
 }
 
-/// The way out of a [`Tcp`]: puts messages into the queues of peers. Clones use the same connections.
+/// The sending half of a [`Tcp`], which puts messages into the peers' queues. Clones share the same
+/// connections.
 ///
 /// ```
 /// use vsr_actor::{Node, ReplicaId, StaticAddresses, Tcp, TcpConfig, TcpError, TcpTransport};
 ///
-/// /// Replicas of many groups, and one connection to each other node.
+/// /// Creates a node whose groups share one connection to each other node.
 /// async fn node(id: ReplicaId, ids: [ReplicaId; 3], addresses: StaticAddresses) -> Result<(Node, Tcp), TcpError> {
 ///     let tcp = Tcp::bind("127.0.0.1:7400", TcpConfig::new(id, ids).many_groups(), addresses).await?;
 ///     let transport: TcpTransport = tcp.transport();
@@ -284,12 +290,12 @@ impl fmt::Debug for Tcp {
 pub struct TcpTransport {
     shared: Weak<TransportState>,
     directory: Arc<Directory>,
-    /// That of `peers`.
+    /// The directory version that `peers` was copied from.
     version: u64,
     peers: Arc<Peers>,
     /// The address that this replica's group named last for each peer.
     places: BTreeMap<ReplicaId, Arc<Place>>,
-    /// The incarnation that it listed last.
+    /// The incarnation that the group listed last for each peer.
     incarnations: BTreeMap<ReplicaId, Incarnation>,
 }
 
@@ -304,7 +310,8 @@ impl Transport for TcpTransport {
         }
     }
 
-    /// Adds the members as peers. They are dialled at the addresses of the membership first, and then at those of the address book.
+    /// Adds the members as peers. They are dialled at the addresses of the membership first, and then at
+    /// those of the address book.
     fn members(&mut self, members: &Membership) {
         let Some(shared) = self.shared.upgrade() else { return };
         let places = members.places.iter().map(|(id, place)| (*id, &*place.replicas));

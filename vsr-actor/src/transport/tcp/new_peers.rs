@@ -1,6 +1,7 @@
 //! Adds peers to a transport. Each has an entry in the directory and a task that keeps its connection.
 //!
-//! Members are never removed. Other peers are *newcomers*: their number is bounded, and one without a connection is forgotten when room is needed.
+//! Members are never removed. Other peers are *newcomers*: their number is bounded, and a disconnected one is
+//! forgotten when another needs its place.
 
 use super::{
     ConnectionError, PeerRefusal,
@@ -13,7 +14,7 @@ use std::sync::{Arc, MutexGuard, PoisonError, atomic::Ordering};
 use tokio::{sync::mpsc, task::AbortHandle};
 use vsr_core::ReplicaId;
 
-/// How many connections of one peer may wait to be looked at.
+/// How many incoming connections of one peer may wait for its task.
 const CALLERS: usize = 4;
 
 /// A replica that joins does not know the members yet, so it has room for the largest group.
@@ -67,18 +68,18 @@ impl TransportState {
         }
         let (peer, accepted) = self.know(id);
         let mut tasks = self.tasks();
-        // Those of forgotten newcomers.
+        // Reaps the tasks of forgotten newcomers.
         while tasks.try_join_next().is_some() {}
         let task = tasks.spawn_on(PeerTask::new(peer.clone(), self.clone(), accepted).run(), &self.runtime);
         Some((peer, task))
     }
 
-    /// Held while a peer is added: two replicas of a node may hear of the same one.
+    /// Held while a peer is added, because two replicas of a node may learn of the same peer at once.
     fn newcomers(&self) -> MutexGuard<'_, Newcomers> {
         self.newcomers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A peer that nobody keeps a connection to yet.
+    /// Adds a peer to the directory, without starting its task.
     pub(super) fn know(&self, id: ReplicaId) -> (Arc<Peer>, mpsc::Receiver<Accepted>) {
         let (callers, accepted) = mpsc::channel(CALLERS);
         let peer = Arc::new(Peer::new(id, &self.config, self.telemetry.clone()));

@@ -1,9 +1,16 @@
-//! The one connection to a peer: making it, keeping it, replacing it.
+//! The task that establishes, keeps and replaces the connection to one peer.
 //!
-//! Whoever has something to say and no connection dials, so that a pair meets as soon as either side can reach the other. That two
-//! connections never stay is decided by the replica with the lower id alone, its *arbiter*: it goes with a connection that it dialled when
-//! it is ready and has no other; and it goes with one that was dialled to it in the place of any other, unless that other is one it
-//! dialled itself and the peer had not seen yet: then both dialled at once, and the other is on its way. The peer follows.
+//! A side dials when it has a message and no connection, so a pair connects as soon as either side can reach
+//! the other. If both dial, the replica with the lower id, the *arbiter*, decides which connection stays, and
+//! the other replica follows:
+//!
+//! - The arbiter uses a connection that it dialled if it has no other when the handshake completes.
+//! - An incoming connection replaces the arbiter's current one, unless the arbiter dialled the current one
+//!   and the peer had not seen it yet. In that case both dialled at once, and the peer will switch to the
+//!   arbiter's connection.
+//!
+//! A hello carries a random number that is chosen at startup, so the connection of a restarted peer replaces
+//! the old one immediately, even if the old one was never closed.
 
 use super::{
     ConnectionError, HandshakeError, connection,
@@ -26,7 +33,7 @@ use tokio::{
     time::{Instant, sleep_until, timeout},
 };
 
-/// A connection that this side goes with.
+/// A connection that this side has chosen to use.
 struct Link {
     stream: Stream,
     address: SocketAddr,
@@ -40,13 +47,14 @@ struct Link {
 /// The connection that another would replace.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Current {
-    /// The peer's life.
+    /// Identifies the run of the peer's process.
     pub(super) boot: u64,
     /// Its number, if this side dialled it.
     pub(super) dialled: Option<u64>,
 }
 
-/// Whether a side goes with a connection that was dialled to it, by a peer of this life that has seen so many of this side's.
+/// Returns whether to use an incoming connection. `boot` identifies the peer's run, and `seen` is the last of
+/// this side's connections that the peer has accepted.
 pub(super) fn goes_with(arbiter: bool, boot: u64, seen: u64, current: Option<Current>) -> bool {
     let on_its_way = |current: Current| current.boot == boot && current.dialled.is_some_and(|own| own > seen);
     !arbiter || !current.is_some_and(on_its_way)
@@ -57,11 +65,11 @@ pub(super) struct PeerTask {
     shared: Arc<TransportState>,
     accepted: mpsc::Receiver<Accepted>,
     backoff: Backoff,
-    /// No attempt before then.
+    /// The earliest time for the next attempt.
     pub(super) not_before: Instant,
     /// Connections dialled to this peer.
     dials: u64,
-    /// The last connection of the peer's own that this side went with: its boot and its number.
+    /// The boot and the number of the last incoming connection that this side used.
     seen: (u64, u64),
 }
 
@@ -82,7 +90,7 @@ impl PeerTask {
         Self { peer, shared, accepted, backoff, not_before: Instant::now(), dials: 0, seen: (0, 0) }
     }
 
-    /// Until the transport is shut down, and what is queued is written.
+    /// Runs until the transport shuts down and the queue is written.
     pub(super) async fn run(mut self) {
         let stop = self.shared.stop.clone();
         let mut next = None;
@@ -102,7 +110,8 @@ impl PeerTask {
         }
     }
 
-    /// Dials when there is something to say, and takes who dials.
+    /// Returns the next connection. Dials when a message is queued, and accepts incoming connections
+    /// meanwhile.
     async fn connect(&mut self) -> Link {
         loop {
             self.dials += 1;
@@ -131,7 +140,8 @@ impl PeerTask {
         }
     }
 
-    /// Tells the other side that this is the connection. From here on nothing else is looked at: it may have heard.
+    /// Confirms a dialled connection. Incoming connections must wait, because the peer may already have
+    /// received the confirmation.
     async fn go_with(&self, dialled: Result<Dialled, ConnectionError>) -> Result<Link, ConnectionError> {
         let Dialled { mut stream, address, hello } = dialled?;
         let seen = if self.seen.0 == hello.boot { self.seen.1 } else { 0 };
@@ -153,17 +163,17 @@ impl PeerTask {
             }
         );
         if refused {
-            // A person has to do something about it.
+            // A refusal needs an operator, so retrying soon is pointless.
             self.backoff.exhaust();
         }
         self.not_before = Instant::now() + self.backoff.wait();
         self.backoff.grow();
         self.peer.failed(error);
-        // It would be old by the next attempt, and holds memory until then.
+        // The queued messages would be stale by the next attempt, and hold memory until then.
         self.peer.queue.clear();
     }
 
-    /// The connection to go with, if it is this one.
+    /// Returns the incoming connection if this side should use it.
     fn admit(&mut self, accepted: Accepted, current: Option<Current>) -> Option<Link> {
         let Accepted { stream, address, heard: IncomingHello { hello, seen, mut listens_at } } = accepted;
         let arbiter = self.shared.identity.id < self.peer.id;
@@ -180,7 +190,7 @@ impl PeerTask {
         Some(Link { stream, address, hello, listens_at, dialled: None })
     }
 
-    /// Carries messages until the connection ends, or another takes its place.
+    /// Carries messages until the connection ends, and returns the connection that replaced it, if any.
     async fn serve(&mut self, link: Link) -> Option<Link> {
         let Link { stream, address, hello, listens_at, dialled } = link;
         let (peer, shared) = (self.peer.clone(), self.shared.clone());
@@ -203,9 +213,9 @@ impl PeerTask {
         next
     }
 
-    /// A connection has ended that lasted so long.
+    /// Schedules the next attempt after a connection has ended.
     pub(super) fn ended_after(&mut self, lasted: Duration) {
-        // One that breaks at once is no better than none.
+        // A connection that breaks quickly counts as a failed attempt.
         let was_good = lasted >= self.shared.config.retry_max;
         if was_good {
             self.backoff.reset();

@@ -21,8 +21,8 @@ impl Place {
     }
 }
 
-/// The groups of a node change one at a time, so they can disagree about a peer's address. Each group holds a reference to the address that it
-/// named last, and an address is dialled until no group refers to it.
+/// The groups of a node change one at a time, so they can disagree about a peer's address. Each group holds a
+/// reference to the address that it named last, and an address is dialled until no group refers to it.
 #[derive(Debug, Default)]
 pub(super) struct Places {
     /// Newest first.
@@ -32,7 +32,8 @@ pub(super) struct Places {
 }
 
 impl Places {
-    /// Records the address that a group names. The group keeps the result, and drops its previous one before it calls this.
+    /// Records the address that a group names. The group keeps the result, and drops its previous one before
+    /// it calls this.
     pub(super) fn name(&mut self, id: ReplicaId, text: &str) -> Arc<Place> {
         self.named.retain(|place| Arc::strong_count(place) > 1);
         if let Some(known) = self.named.iter().find(|place| place.is(text)) {

@@ -22,14 +22,17 @@ pub struct Probe {
     pub replica: ReplicaId,
     /// The incarnation of its storage, if the replica revealed it.
     pub incarnation: Option<Incarnation>,
-    /// `true` if the replica said that it belongs to no group, as it does on an empty storage. `false` includes "unknown".
+    /// `true` if the replica reported that it belongs to no group, as it does with empty storage. `false` if
+    /// it belongs to one, or if that is unknown.
     pub is_empty: bool,
 }
 
-/// Identifies the replica at `address`. If it is in the cluster of `config`, also listens for up to two seconds to what it sends.
+/// Identifies the replica at `address`. If it is in the cluster of `config`, also listens for up to two
+/// seconds to what it sends.
 ///
-/// Use it before [`FileLog::force`](crate::FileLog::force), to tell a member that still runs from one that was restarted on an empty
-/// disk. It connects as the replica `config.id`, which must be stopped.
+/// Use it before [`FileLog::force`](crate::FileLog::force), to distinguish a member that is still running
+/// from one that was restarted on an empty disk. It connects as the replica `config.id`, which must be
+/// stopped.
 ///
 /// ```
 /// use vsr_actor::{Probe, TcpConfig, probe};
@@ -43,7 +46,7 @@ pub struct Probe {
 /// ```
 ///
 /// # Errors
-/// As [`identify`](super::identify()).
+/// Fails as [`identify`](super::identify()) does.
 pub async fn probe(address: &str, config: &TcpConfig) -> Result<Probe, ConnectionError> {
     let (address, cluster, replica) = locate(address, config).await?;
     let mut found = Probe { cluster, replica, incarnation: None, is_empty: false };
@@ -71,7 +74,8 @@ async fn connect(address: SocketAddr, config: &TcpConfig, number: u64, found: &m
     Some(stream)
 }
 
-/// Reads messages until one shows that the replica is not empty. The first may have been queued before it joined a group.
+/// Reads messages until one shows that the replica is not empty. The first may have been queued before it
+/// joined a group.
 async fn listen(mut stream: Stream, config: &TcpConfig, found: &mut Probe) {
     let mut frames = Frames::new(config.frame_bytes_max);
     while frames.fill(&mut stream).await.is_ok_and(|read| read > 0) {

@@ -1,13 +1,17 @@
 //! Decides which process may use a peer's connection when two run with the same replica id.
 //!
-//! A process that was restarted never connects again. So if a process returns after another one has connected, both are running:
+//! A process that was restarted never connects again. So if a process returns after another one has
+//! connected, both are running:
 //!
-//! - The later one runs on a copy of the directory, or asks for a seat that is still taken. It is refused, because alternating connections would let
-//!   each process miss what the other has acknowledged.
-//! - The later one has replaced the earlier one in the membership. It is never refused. The replaced process may connect a few times, so that it
-//!   learns of its removal.
+//! - The later one runs on a copy of the directory, or on an empty directory while the earlier one is still
+//!   the member. It is refused, because alternating connections would let each process miss what the other
+//!   has acknowledged.
+//! - The later one has replaced the earlier one in the membership. It is never refused. The replaced process
+//!   may connect three more times, so that it learns of its removal.
 //!
-//! A refusal holds only while the process that has the connection is still there.
+//! A refusal ends when the process that holds the connection has been disconnected for `retry_max`. Unless
+//! the two run on copies of one directory, it also ends when that process has sent no message for three times
+//! `keep_alive`.
 
 use super::{TcpConfig, config::SILENT_INTERVALS};
 use std::{
@@ -44,7 +48,7 @@ pub(super) struct PeerProcesses {
     /// The index of the process that connected last.
     current: usize,
     disconnected_at: Option<Instant>,
-    /// The peer's incarnations in the memberships that the transport was told of.
+    /// The peer's incarnations in the memberships that the transport has received.
     members: BTreeSet<Incarnation>,
     /// How long a process that lost its connection may take to dial again.
     redial: Duration,
@@ -118,7 +122,8 @@ impl PeerProcesses {
         })
     }
 
-    /// A transport can outlive its replicas, so a connection alone proves little. It is enough against a copy, which is a danger to the data.
+    /// A transport can outlive its replicas, so a connection alone proves little. It is enough against a
+    /// copy, which is a danger to the data.
     fn is_there(&self, holder: &Process, caller: &Process) -> bool {
         let is_connected = self.disconnected_at.is_none_or(|at| at.elapsed() < self.redial);
         let is_copy =

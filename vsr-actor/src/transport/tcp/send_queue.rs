@@ -1,7 +1,8 @@
-//! What waits for one peer: bounded in messages and in bytes, and never waited for.
+//! The outgoing queue of one peer. It is bounded in messages and in bytes, and pushing never waits.
 //!
-//! The oldest make room for the newest. A message says what its sender is now, and what matters in an old one is said again by a later
-//! one: a heartbeat, a resent entry, a higher view. So the newest are worth more to a peer that was away than the first ones it missed.
+//! A full queue drops its oldest messages. Later messages, such as a heartbeat, a resent entry or a higher
+//! view, repeat what matters in earlier ones, so the newest are the most useful to a peer that was
+//! unreachable.
 
 use super::count::Count;
 use std::{
@@ -15,7 +16,7 @@ pub(super) struct SendQueue {
     messages_max: usize,
     bytes_max: usize,
     waiting: Mutex<Waiting>,
-    /// Told when the queue is not empty any more, or closed. Only one task waits.
+    /// Notified when the queue becomes non-empty or is closed. Only one task waits.
     filled: Notify,
     dropped: Count,
 }
@@ -25,11 +26,11 @@ struct Waiting {
     messages: VecDeque<(Message, usize)>,
     bytes: usize,
     closed: bool,
-    /// Of the last message.
+    /// The incarnation of the last message's sender.
     incarnation: Option<Incarnation>,
 }
 
-/// How much waits, and how much was dropped so far.
+/// The size of the queue, and the number of messages dropped so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Depth {
     pub(super) messages: usize,
@@ -42,7 +43,7 @@ impl SendQueue {
         Self { messages_max, bytes_max, waiting: Mutex::default(), filled: Notify::new(), dropped }
     }
 
-    /// Never waits, but for another thread that moves some messages.
+    /// Queues a message. Blocks only briefly, for the lock.
     pub(super) fn push(&self, message: Message) {
         let bytes = message.size_hint();
         let mut out = Vec::new();
@@ -69,7 +70,8 @@ impl SendQueue {
         }
     }
 
-    /// Takes the oldest, of about so many bytes together but at least one, or nothing once the queue is closed and empty. Cancel-safe.
+    /// Moves the oldest messages into `batch`: about `bytes_max` bytes, and at least one. Returns `false`
+    /// once the queue is closed and empty. Cancel-safe.
     pub(super) async fn pop(&self, bytes_max: usize, batch: &mut Vec<Message>) -> bool {
         loop {
             {
@@ -93,15 +95,15 @@ impl SendQueue {
         }
     }
 
-    /// Waits until there is something to be sent. Never, once the queue is closed. Cancel-safe.
+    /// Waits until a message is queued. Never completes if the queue is closed and empty. Cancel-safe.
     pub(super) async fn filled(&self) {
         while self.waiting().messages.is_empty() {
             self.filled.notified().await;
         }
-        // Whoever pops finds it by itself.
+        // Consuming the notification is harmless, because `pop` checks the queue before it waits.
     }
 
-    /// Drops what waits: it is too old to be of use.
+    /// Drops all queued messages.
     pub(super) fn clear(&self) {
         let mut waiting = self.waiting();
         let old = std::mem::take(&mut waiting.messages);
@@ -111,13 +113,13 @@ impl SendQueue {
         self.dropped.add(old.len());
     }
 
-    /// Takes nothing more; what waits can still be popped.
+    /// Rejects further messages. Queued ones can still be popped.
     pub(super) fn close(&self) {
         self.waiting().closed = true;
         self.filled.notify_one();
     }
 
-    /// One more that could not be sent.
+    /// Counts a message that could not be sent.
     pub(super) fn count_dropped(&self) {
         self.dropped.add(1);
     }
@@ -132,7 +134,7 @@ impl SendQueue {
     }
 
     fn waiting(&self) -> MutexGuard<'_, Waiting> {
-        // Nothing of the user's runs under the lock.
+        // No user code runs under the lock, so poisoning cannot leave the queue inconsistent.
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -6,14 +6,14 @@ use serde::Serialize;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Side {
-    /// This one.
+    /// The local end.
     Here,
-    /// The other one.
+    /// The remote end.
     There,
 }
 
 impl Side {
-    /// Its name.
+    /// Returns `here` or `there`.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

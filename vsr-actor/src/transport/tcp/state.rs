@@ -1,4 +1,4 @@
-//! What all tasks of one transport see.
+//! The state that all tasks of one transport share.
 
 use super::{
     AddressBook, ConnectionError, Delivery, TcpConfig,
@@ -25,18 +25,19 @@ pub(super) struct TransportState {
     pub(super) config: TcpConfig,
     pub(super) identity: Identity,
     pub(super) directory: Arc<Directory>,
-    /// A replica here waits to be a member, and cannot know yet who the others are: whoever is of its cluster may call it.
+    /// Set while a local replica waits to join. It does not know the members yet, so any replica of its
+    /// cluster may connect.
     pub(super) seeks_members: AtomicBool,
     pub(super) newcomers: Mutex<Newcomers>,
     /// The address of the listener.
     pub(super) local: SocketAddr,
-    /// What keeps the connections, and what lets peers in.
+    /// The peer tasks and the listener's task.
     pub(super) tasks: Mutex<JoinSet<()>>,
     pub(super) runtime: Handle,
     pub(super) book: Box<dyn AddressBook>,
     pub(super) telemetry: Arc<TransportTelemetry>,
     delivery: RwLock<Option<Delivery>>,
-    /// Nobody is dialled or let in any more.
+    /// Cancelled to stop dialling and accepting.
     pub(super) stop: CancellationToken,
 }
 
@@ -47,7 +48,7 @@ impl TransportState {
             cluster: config.cluster,
             group: config.group,
             id: config.id,
-            // Never from the seed: two lives must differ.
+            // Not derived from the seed, because two runs must differ.
             boot: entropy(),
         };
         Self {
@@ -90,17 +91,17 @@ impl TransportState {
 
     pub(super) fn deliver_to(&self, delivery: Delivery) {
         let former = self.delivery.write().unwrap_or_else(PoisonError::into_inner).replace(delivery);
-        // The user's own is dropped without the lock.
+        // The user's closure is dropped without the lock.
         drop(former);
     }
 
-    /// Takes no more messages: connections end when they have written what they have.
+    /// Closes the queues. Each connection ends once it has written its queued messages.
     pub(super) fn close(&self) {
         self.stop.cancel();
         self.directory.peers().values().for_each(|known| known.peer.queue.close());
     }
 
-    /// The connections that are left ended without a word.
+    /// Reports the end of the connections whose tasks were aborted.
     pub(super) fn aborted(&self) {
         self.directory.peers().values().for_each(|known| known.peer.lost(ConnectionError::ShutDown));
     }

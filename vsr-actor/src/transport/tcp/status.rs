@@ -1,4 +1,4 @@
-//! How things stand with one peer: kept where its tasks and its owner can see it.
+//! The state of one peer, which its tasks share with the owner of the transport.
 
 use super::{
     ConnectionError, PeerRefusal, TcpConfig, count::Count, handshake::Hello, places::Places,
@@ -14,24 +14,24 @@ use std::{
 use tokio::time::Instant;
 use vsr_core::{GroupId, Incarnation, ReplicaId};
 
-/// How things stand with a peer of a [`Tcp`](crate::Tcp), as [`Tcp::peers`](crate::Tcp::peers) tells. A plain value.
+/// The status of a peer, as [`Tcp::peers`](crate::Tcp::peers) returns it. The value does not update.
 ///
 /// ```
 /// use vsr_actor::{ConnectionError, FrameError, HandshakeError, Side, TcpConnection, TcpPeer};
 ///
-/// /// Whom an operator should call, if anybody.
+/// /// Describes the problem with a peer, if there is one.
 /// fn advice(peer: &TcpPeer) -> String {
 ///     let TcpConnection::Trying { failed } = peer.connection else { return "all is well".into() };
 ///     match &peer.last_error {
 ///         Some(ConnectionError::Handshake { error: HandshakeError::Refused { by, refusal }, .. }) => match by {
-///             Side::Here => format!("{} is configured otherwise: {refusal}", peer.id),
-///             Side::There => format!("{} says of this side: {refusal}", peer.id),
+///             Side::Here => format!("{} is configured differently: {refusal}", peer.id),
+///             Side::There => format!("{} refused this side: {refusal}", peer.id),
 ///         },
 ///         Some(ConnectionError::Frame(FrameError::TooLong { bytes_max, .. })) => {
 ///             format!("{} sends frames of more than {bytes_max} bytes: give both the same limits", peer.id)
 ///         }
 ///         Some(error) => format!("{failed} attempts failed: {error}"),
-///         None => "it is being connected".into(),
+///         None => "connecting".into(),
 ///     }
 /// }
 /// # let _ = advice;
@@ -39,57 +39,59 @@ use vsr_core::{GroupId, Incarnation, ReplicaId};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct TcpPeer {
-    /// Who.
+    /// The peer's id.
     pub id: ReplicaId,
-    /// Whether it is connected.
+    /// The state of the connection.
     pub connection: TcpConnection,
-    /// Where the peer accepts connections, according to the latest connection: the address that was dialled, or the one that the peer announced.
+    /// Where the peer accepts connections, according to the latest connection: the address that was dialled,
+    /// or the one that the peer announced.
     pub listens_at: Option<SocketAddr>,
-    /// Why the last attempt failed, or the last connection ended; as text where this is serialized.
+    /// Why the last attempt failed, or the last connection ended. It is serialized as text.
     #[serde(serialize_with = "as_text")]
     pub last_error: Option<ConnectionError>,
-    /// How often it has been connected.
+    /// The number of connections established so far.
     pub connections: u64,
-    /// Messages that wait.
+    /// The number of queued messages.
     pub queued: usize,
-    /// Their bytes, about.
+    /// The estimated size of the queued messages, in bytes.
     pub queued_bytes: usize,
-    /// Messages for it that were dropped: for want of room, because it could not be reached, or because they are too long.
+    /// The number of outgoing messages dropped because the queue was full, the peer was unreachable, or they
+    /// were too large.
     pub dropped: u64,
-    /// Messages written.
+    /// The number of messages sent.
     pub messages_out: u64,
-    /// Bytes written, those of frames and handshakes included.
+    /// The number of bytes sent, including framing and keep-alives.
     pub bytes_out: u64,
-    /// Messages that came.
+    /// The number of messages received.
     pub messages_in: u64,
-    /// Bytes that came.
+    /// The number of bytes received, including framing and keep-alives.
     pub bytes_in: u64,
-    /// Messages that came and were not its own to send: they said that they are from somebody else, and were dropped.
+    /// The number of incoming messages dropped because they named a sender other than this peer.
     pub forged: u64,
 }
 
-/// The connection to a peer.
+/// The state of the connection to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum TcpConnection {
-    /// There is none, and nothing to be sent.
+    /// Not connected, and there is nothing to send.
     Idle,
-    /// There is none, and one is being made: so many attempts have failed since the last one.
+    /// Not connected, and trying to connect.
     Trying {
-        /// How many.
+        /// The number of failed attempts since the last connection.
         failed: u32,
     },
-    /// There is one.
+    /// Connected.
     Connected {
         /// The address of the other side.
         address: SocketAddr,
         /// Which side dialled.
         dialled: Side,
-        /// For how long.
+        /// How long the connection has been open.
         #[serde(with = "humantime_serde")]
         lasting: Duration,
-        /// The incarnation that the peer said it has, if it had one to say.
+        /// The incarnation that the peer sent in the handshake, if any.
         incarnation: Option<Incarnation>,
     },
 }
@@ -195,7 +197,7 @@ impl Peer {
         self.state().processes.listed(before, now);
     }
 
-    /// Whether the process that says hello may speak for this peer.
+    /// Checks that the process that sent `hello` may act as this peer.
     pub(super) fn check(&self, hello: &Hello) -> Result<(), PeerRefusal> {
         match self.state().processes.is_refused(hello.boot) {
             true => Err(PeerRefusal::SecondProcess { id: self.id }),
@@ -203,7 +205,7 @@ impl Peer {
         }
     }
 
-    /// An attempt failed.
+    /// Records a failed attempt to connect.
     pub(super) fn failed(&self, error: ConnectionError) {
         let failed = {
             let mut state = self.state();
@@ -215,7 +217,7 @@ impl Peer {
         self.telemetry.tell(&TransportEvent::DialFailed { peer: self.id, failed, reason: error });
     }
 
-    /// The connection ended, if there was one.
+    /// Records the end of the connection, if there was one.
     pub(super) fn lost(&self, error: ConnectionError) {
         let duration = {
             let mut state = self.state();
@@ -227,7 +229,7 @@ impl Peer {
         self.telemetry.tell(&TransportEvent::Disconnected { peer: self.id, duration, reason: error });
     }
 
-    /// It dialled, and nothing came of it.
+    /// Records that an incoming connection of this peer failed in the handshake.
     pub(super) fn turned_away(&self, error: ConnectionError) {
         self.state().last_error = Some(error);
     }

@@ -1,4 +1,4 @@
-//! A connection as the rest of the transport sees it: as it came, or behind TLS.
+//! A connection with or without TLS.
 
 #[cfg(feature = "tls")]
 use super::handshake;
@@ -24,7 +24,7 @@ pub(super) enum Stream {
 }
 
 impl Stream {
-    /// As the configuration asks for, on the side that dialled: for the `number`th time.
+    /// Wraps an outgoing connection as the configuration requires. `number` counts the attempts.
     pub(super) async fn dialled(
         stream: TcpStream,
         config: &TcpConfig,
@@ -32,7 +32,8 @@ impl Stream {
     ) -> Result<Self, HandshakeError> {
         #[cfg(feature = "tls")]
         if let Some(security) = &config.security {
-            // Whether the other side has its security already shows when it takes one or the other.
+            // With optional security the peer may not have TLS yet, so attempts alternate between TLS and
+            // plain.
             if !security.is_optional() || !number.is_multiple_of(2) {
                 return Ok(Self::Secured(Box::new(security.connect(stream).await?)));
             }
@@ -41,7 +42,7 @@ impl Stream {
         Ok(Self::Plain(stream))
     }
 
-    /// The same on the side that was dialled.
+    /// Wraps an incoming connection as the configuration requires.
     pub(super) async fn accepted(stream: TcpStream, config: &TcpConfig) -> Result<Self, HandshakeError> {
         #[cfg(feature = "tls")]
         if let Some(security) = &config.security {
@@ -59,7 +60,7 @@ impl Stream {
         Ok(Self::Plain(stream))
     }
 
-    /// What the other side has proved.
+    /// Returns the identity that the peer has proved.
     pub(super) fn proof(&self) -> Proof {
         match self {
             Self::Plain(_) => Proof::default(),
@@ -69,7 +70,7 @@ impl Stream {
     }
 }
 
-/// Whether the next connection may be of the other kind.
+/// Returns whether attempts alternate between TLS and plain connections.
 pub(super) fn may_differ(config: &TcpConfig) -> bool {
     #[cfg(feature = "tls")]
     return config.security.as_ref().is_some_and(crate::PeerSecurity::is_optional);
@@ -80,12 +81,12 @@ pub(super) fn may_differ(config: &TcpConfig) -> bool {
     }
 }
 
-/// What must be proved was, when there is a [`Stream`]: this is for whom.
+/// The identity that the peer of a [`Stream`] has proved. Without TLS, it allows any identity.
 #[derive(Default)]
 pub(super) struct Proof(#[cfg(feature = "tls")] Option<PeerProof>);
 
 impl Proof {
-    /// Whether the other side may say that it is this replica.
+    /// Checks that the peer may claim to be this replica.
     pub(super) fn check(&self, cluster: ClusterId, id: ReplicaId) -> Result<(), PeerRefusal> {
         #[cfg(feature = "tls")]
         if let Some(proof) = &self.0 {

@@ -1,4 +1,5 @@
-//! Established connections over memory, in virtual time: whatever the other side does, they end with a reason or go on.
+//! Tests established connections in memory and in virtual time. Whatever the peer does, a connection
+//! continues or ends with a reason.
 
 use super::{FROM, TO, beat, message, numbered, shared};
 use crate::transport::tcp::{

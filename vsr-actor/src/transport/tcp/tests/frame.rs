@@ -1,4 +1,4 @@
-//! Streams of frames, whole, cut, damaged and hostile.
+//! Tests streams of frames that are complete, truncated, damaged or hostile.
 
 use super::message;
 use crate::transport::tcp::frame::*;

@@ -1,4 +1,4 @@
-//! Handshakes over memory: their bytes, each refusal, and whatever else may come.
+//! Tests handshakes in memory: their exact bytes, each refusal, and invalid input.
 
 use crate::{
     transport::tcp::{
@@ -208,7 +208,8 @@ async fn bytes_of_refusals_are_golden() {
     }
 }
 
-/// A later version may say anything after the first eight bytes: it hears which version is spoken here, and so does its owner.
+/// A later version may say anything after the first eight bytes: it hears which version is spoken here, and
+/// so does its owner.
 #[tokio::test]
 async fn another_version_is_told_which_one_is_spoken_here() {
     let (result, told) = answered(&bytes("56535274 0900 0300 aabbcc")).await;

@@ -1,4 +1,4 @@
-//! The parts of the transport, without sockets: over memory, in virtual time.
+//! Tests the parts of the transport in memory and in virtual time, without sockets.
 
 mod connection;
 mod frame;

@@ -1,4 +1,4 @@
-//! Who decides which connection stays, and how long is waited between attempts: without a connection.
+//! Tests which connection is kept, and the delays between attempts to connect.
 
 use super::{FROM, LOCAL, TO, numbered};
 use crate::{

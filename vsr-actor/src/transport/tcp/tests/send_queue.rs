@@ -1,4 +1,4 @@
-//! Queues keep their bounds, and the newest.
+//! Tests that queues respect their limits, and keep the newest messages.
 
 use super::{beat, numbered};
 use crate::observe::TransportTelemetry;

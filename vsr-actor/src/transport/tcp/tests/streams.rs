@@ -1,5 +1,5 @@
-//! Properties of any bytes that a peer may send. The fuzz target `peers` compiles this file too, so it uses only the modules `frame`,
-//! `handshake` and `side` of this crate.
+//! Properties of any bytes that a peer may send. The fuzz target `peers` compiles this file too, so it uses
+//! only the modules `frame`, `handshake` and `side` of this crate.
 //!
 //! An input is a role, three chunk sizes that are used in turn, and the stream.
 
@@ -29,7 +29,8 @@ const FRAME_BYTES_MAX: usize = 2 * READ_BYTES;
 const DIALLER: ReplicaId = ReplicaId(4);
 const LISTENER: ReplicaId = ReplicaId(5);
 
-/// Returns what each side writes in a handshake that succeeds and in one that is refused, and streams of frames.
+/// Returns what each side writes in a handshake that succeeds and in one that is refused, and streams of
+/// frames.
 pub(crate) fn seeds() -> Vec<Vec<u8>> {
     let mut frames = KEEP_ALIVE.to_vec();
     [0, 20].into_iter().for_each(|bytes| assert!(put(&request(bytes), FRAME_BYTES_MAX, &mut frames)));
@@ -54,7 +55,8 @@ fn refusal_of_certificate(names: &str) -> Vec<u8> {
     connection.into_inner().1
 }
 
-/// Returns whether the stream has no error. The result must not depend on the chunks in which the stream arrives.
+/// Returns whether the stream has no error. The result must not depend on the chunks in which the stream
+/// arrives.
 pub(crate) fn check(input: &[u8]) -> bool {
     let Some(([role, sizes @ ..], stream)) = input.split_first_chunk::<4>() else { return false };
     let sizes = sizes.map(|size| usize::from(size) + 1);
