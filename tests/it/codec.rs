@@ -1,4 +1,5 @@
-//! Messages as bytes: the format does not change by accident, every message survives the way, and no bytes do harm.
+//! Tests the message encoding: the format is stable, every message survives a round trip, and malformed input
+//! is rejected safely.
 
 use bytes::Bytes;
 use std::{
@@ -47,7 +48,8 @@ fn seal(frame: &mut [u8]) {
     }
 }
 
-/// If this fails the format has changed: then both versions in `vsr-core/src/codec.rs` must change too, to numbers above the highest.
+/// If this fails the format has changed: then both versions in `vsr-core/src/codec.rs` must change too, to
+/// numbers above the highest.
 #[test]
 fn bytes_of_messages_are_golden() {
     assert_eq!(FORMAT_VERSION, 4);
@@ -239,7 +241,8 @@ fn what_follows_a_message_is_an_error() {
     assert_eq!(Message::decode(bytes.into()), Err(DecodeError::Long { extra: 1 }));
 }
 
-/// What a storage keeps survives the way, and no bytes do harm: an entry in the middle of others, a record with nothing behind it.
+/// What a storage keeps survives the way, and no bytes do harm: an entry in the middle of others, a record
+/// with nothing behind it.
 #[test]
 fn what_is_kept_survives_the_way_and_any_bytes_are_taken() {
     let mut prng = Prng::new(3);

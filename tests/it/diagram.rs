@@ -1,4 +1,4 @@
-//! Runs as pictures: the data behind the page.
+//! Tests the data behind the HTML diagram of a run.
 
 use serde_json::Value;
 use std::{env, fs, process};

@@ -1,5 +1,5 @@
-//! The text of an error says all that is known. Most programs print no more than `{error}`; those that print its sources, too, would say twice what
-//! the text has from them: so there are none.
+//! Checks that errors include their cause in their text and have no `source`. Most programs print only
+//! `{error}`, and those that also print sources would show the cause twice.
 
 use std::{
     fs,
@@ -18,7 +18,8 @@ fn sources(directory: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// Whether `thiserror` takes a field of the variant for its source. Where all is that of another error, the text is, too.
+/// Whether `thiserror` takes a field of the variant for its source. Where all is that of another error, the
+/// text is, too.
 fn has_a_source(variant: &str) -> bool {
     let Some((_, fields)) = variant.split_once(")]") else { return false };
     let named = fields.lines().any(|line| line.trim_start().starts_with("source:"));

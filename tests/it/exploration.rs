@@ -1,4 +1,4 @@
-//! Every step from every state of a very small group; and rules that are switched off are missed soon.
+//! Searches the states of very small groups exhaustively, and checks that the search detects disabled rules.
 
 use vsr_core::{Mutation, Mutations};
 use vsr_test::explore::{Bounds, End, Report, explore, explore_group};

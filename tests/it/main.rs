@@ -1,4 +1,4 @@
-//! The project's tests of the protocol, in one binary.
+//! The protocol's integration tests, in one binary.
 
 mod codec;
 mod diagram;

@@ -1,4 +1,5 @@
-//! docs/parity.md: each callback and function of the Elixir library is there, and tests use what stands for it here.
+//! Checks that docs/parity.md lists every callback and function of the Elixir library, and that tests use
+//! each equivalent.
 
 use std::{collections::BTreeSet, fs, path::Path};
 

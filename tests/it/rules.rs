@@ -1,4 +1,4 @@
-//! Rules, scenarios, mutants and the page of rules fit together.
+//! Checks that the rules, scenarios, mutants and docs/rules.md are consistent.
 
 use std::{collections::BTreeSet, fs, path::Path};
 use vsr_test::{

@@ -1,4 +1,4 @@
-//! Every scenario passes; every mutant fails its own.
+//! Checks that every scenario passes, and that every mutant makes its scenario fail.
 
 use vsr_core::{Mutation, Mutations, RuleSwitch};
 use vsr_test::{

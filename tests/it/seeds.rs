@@ -1,4 +1,4 @@
-//! Fixed seeds hold all properties, take every path, and are the same every time.
+//! Checks that fixed seeds satisfy all properties, cover the marked code paths and are reproducible.
 
 use vsr_core::{Mutation, Mutations};
 use vsr_test::{
@@ -11,8 +11,8 @@ const SEEDS: u64 = 40;
 /// Among the forty from here on every path is taken.
 const FIRST: u64 = 21;
 
-/// Events that no seed need bring about: they take a liar, a state machine that is not deterministic, more losses than the group bears, or a
-/// standstill of the whole group.
+/// Events that no seed need bring about: they take a liar, a state machine that is not deterministic, more
+/// losses than the group bears, or a standstill of the whole group.
 const SEEDLESS: &[&str] = &["Conflict", "DigestsDiffer", "MemoryLossProven", "TimeSkipped"];
 
 /// A host whose storage writes at once may end one turn only: nothing may be left to say in the next.
@@ -66,8 +66,8 @@ fn fixed_seeds_hold_all_properties() {
     }
 }
 
-/// A voter whose log is damaged where nobody has looked yet belongs to the next epoch, too, and another one loses its disk. That is all
-/// that a group of four can bear.
+/// A voter whose log is damaged where nobody has looked yet belongs to the next epoch, too, and another one
+/// loses its disk. That is all that a group of four can bear.
 #[test]
 fn hidden_damage_counts_in_the_next_epoch() {
     let report = run(700_015_432, Options { changes: Some(true), ..Options::default() });
@@ -104,7 +104,8 @@ fn what_is_given_up_never_comes_back() {
     for seed in 400..415 {
         assert_eq!(run(seed, options).violation, None, "seed {seed}, with too many losses");
     }
-    // Somebody would be given up too early, in one run of some five hundred: the range begins with one of them, and has room for others.
+    // Somebody would be given up too early, in one run of some five hundred: the range begins with one of
+    // them, and has room for others.
     let mutations = Mutations::default().with(Mutation::CountFetching);
     let rash = Options { mutations, replicas: Some(3), ..options };
     let noticed = (759..1259).any(|seed| run(seed, rash).violation.is_some());

@@ -1,4 +1,5 @@
-//! Seeds that fail become scenarios: short, failing for the same reason, passing where the rule is kept, and no shorter if tried again.
+//! Tests shrinking. A shrunk scenario must fail for the same reason as its seed, pass with the rule enabled,
+//! and not shrink any further.
 
 use vsr_core::{Mutation, Mutations};
 use vsr_test::{

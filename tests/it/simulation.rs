@@ -1,4 +1,4 @@
-//! The simulation for users finds what can be wrong with a state machine, and nothing in one that is right.
+//! Checks that `Simulation` detects each kind of bug in a state machine, and accepts a correct one.
 
 use std::{
     cell::Cell,

@@ -1,9 +1,10 @@
-//! What chance may not delay.
+//! Checks that random jitter does not delay a failover.
 
 use vsr_core::{Mutation, Mutations};
 use vsr_test::scenario;
 
-/// Whatever a replica draws, its primary's death costs one time-out: in virtual time, to the step of the scenario's clock.
+/// Whatever a replica draws, its primary's death costs one time-out: in virtual time, to the step of the
+/// scenario's clock.
 #[test]
 fn no_seed_delays_a_failover() {
     for replicas in [3, 5] {

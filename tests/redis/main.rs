@@ -1,4 +1,4 @@
-//! The `redis` crate at three replicas of `vsr-kv`, in both versions of the protocol.
+//! Tests the `redis` crate against three `vsr-kv` replicas, with both RESP2 and RESP3.
 
 use redis::{Commands, Connection, RedisResult, cmd, pipe};
 use std::{collections::BTreeSet, fs};

@@ -50,8 +50,8 @@ pub(crate) struct Arguments {
     /// The number of clients, each with one operation in flight.
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u8).range(1..))]
     clients: u8,
-    /// Runs a careless operator instead of the network and disk faults. After each operation, every replica is stopped in turn and the
-    /// group must still accept writes.
+    /// Runs a careless operator instead of the network and disk faults. After each operation, every replica
+    /// is stopped in turn and the group must still accept writes.
     #[arg(long, conflicts_with_all = ["kill_all", "broken"])]
     operator: bool,
     /// With --operator: how the group is created. Drawn from the seed if absent.

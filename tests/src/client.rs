@@ -1,4 +1,5 @@
-//! A simulated client: one session at a time, a window of requests, all unanswered ones sent again in order (rules P6, P7, P8).
+//! A simulated client. It has one session at a time and a window of requests, and it resends all unanswered
+//! requests in order (rules P6, P7, P8).
 
 use crate::{
     checkers::{Checkers, Violation},
@@ -22,8 +23,8 @@ struct Pending {
     answered: bool,
 }
 
-/// The trace that a request belongs to: every other one has its own, except in the second half of each sixteen. Only those without one can travel
-/// in a batch.
+/// Returns the trace context of a request, if it has one. Odd-numbered requests are traced in the first half
+/// of each block of sixteen, so that runs contain both traced and untraced requests.
 #[must_use]
 pub fn trace_of(session: SessionId, request: RequestNumber, checksum: u64) -> Option<TraceContext> {
     let trace_id = u128::from(checksum) << 64 | u128::from(session.number.0) << 32 | u128::from(request.0);
@@ -31,24 +32,24 @@ pub fn trace_of(session: SessionId, request: RequestNumber, checksum: u64) -> Op
     TraceContext::new(trace_id, request.0, TraceContext::SAMPLED).filter(|_| traced)
 }
 
-/// What an answer meant to the client.
+/// The effect of a response on a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It has a session.
+    /// The client now has a session.
     Registered,
-    /// A request has its reply.
+    /// A request received its reply.
     Replied(RequestNumber, Bytes),
-    /// A request was executed; its reply is lost.
+    /// A request was executed, but its reply is no longer available.
     Executed(RequestNumber),
-    /// Try again later, perhaps elsewhere.
+    /// The request was refused. The client should retry later, possibly at another replica.
     Refused(Refusal),
-    /// The session is gone, and what was sent in it is unknown.
+    /// The session was evicted, so the outcomes of its pending requests are unknown.
     Evicted,
-    /// Nothing new.
+    /// The response contained nothing new.
     Stale,
 }
 
-/// One client.
+/// A simulated client.
 #[derive(Clone, Debug)]
 pub struct Client {
     id: ClientId,
@@ -58,18 +59,18 @@ pub struct Client {
     pending: VecDeque<Pending>,
     replies: BTreeMap<u64, Bytes>,
     keep_replies: bool,
-    /// The highest op that it knows of: what it was answered for, and what it read.
+    /// The highest op-number that the client has seen in a reply or a read.
     pub seen: OpNumber,
     /// What it says instead of its oldest number without an answer, if it is told to.
     acked_below: Option<u64>,
-    /// Requests that have an answer.
+    /// The number of answered requests.
     pub answered: u64,
-    /// Requests of which nobody knows whether they were executed.
+    /// The number of requests whose outcome is unknown.
     pub unknown: u64,
 }
 
 impl Client {
-    /// A client that has no session yet.
+    /// Creates a client without a session.
     #[must_use]
     pub fn new(id: ClientId) -> Self {
         Self {
@@ -86,51 +87,51 @@ impl Client {
         }
     }
 
-    /// A client that remembers all replies, for scenarios.
+    /// Creates a client that keeps all replies, for use in scenarios.
     #[must_use]
     pub fn remembering(id: ClientId) -> Self {
         Self { keep_replies: true, ..Self::new(id) }
     }
 
-    /// Its session, if it has one.
+    /// Returns the client's session, if it has one.
     #[must_use]
     pub fn session(&self) -> Option<SessionId> {
         self.session
     }
 
-    /// From the oldest request without an answer to the newest.
+    /// Returns the number of requests from the oldest unanswered one to the newest.
     #[must_use]
     pub fn outstanding(&self) -> usize {
         self.pending.len()
     }
 
-    /// Whether a request has an answer, or is none of this session's.
+    /// Returns the reply to request `number`, if the client has kept one.
     #[must_use]
     pub fn reply(&self, number: u64) -> Option<&Bytes> {
         self.replies.get(&number)
     }
 
-    /// Asks for a session.
+    /// Returns the request that opens a session.
     #[must_use]
     pub fn registration(&self) -> Request {
         Request::new(Origin::Register { client: self.id }, Bytes::new())
     }
 
-    /// Asks for something new. `floor` is the highest op answered to anybody so far.
+    /// Creates a new request. `floor` is the highest op-number answered to any client so far.
     pub fn invoke(&mut self, operation: Bytes, floor: OpNumber) -> Option<Request> {
         self.session?;
         self.pending.push_back(Pending { operation, floor, answered: false });
         self.request(self.first + self.pending.len() as u64 - 1)
     }
 
-    /// All that is not answered, in order.
+    /// Returns the unanswered requests, in order.
     #[must_use]
     pub fn unanswered(&self) -> Vec<Request> {
         let open = self.pending.iter().enumerate().filter(|(_, pending)| !pending.answered);
         open.filter_map(|(i, _)| self.request(self.first + i as u64)).collect()
     }
 
-    /// A request that was made in this session and is still held.
+    /// Returns request `number` of the current session, if the client still holds it.
     #[must_use]
     pub fn request(&self, number: u64) -> Option<Request> {
         let pending = self.pending.get(number.checked_sub(self.first)? as usize)?;
@@ -142,22 +143,22 @@ impl Client {
         Some(Request { origin, operation: pending.operation.clone(), trace })
     }
 
-    /// It never heard of its session.
+    /// Forgets the session, as if the reply to the registration had been lost.
     ///
     /// # Errors
-    /// When it has none, or used it.
+    /// Fails if the client has no session, or has already used it.
     pub fn unhear(&mut self) -> Result<(), String> {
         let unused = self.first == 1 && self.pending.is_empty();
         let heard = self.session.take_if(|_| unused);
-        heard.map(drop).ok_or_else(|| "it has no session, or used it".into())
+        heard.map(drop).ok_or_else(|| "the client has no session, or has already used it".into())
     }
 
-    /// From now on it says that everything below a number is answered.
+    /// Makes later requests acknowledge all replies below `below`.
     pub fn acknowledge(&mut self, below: u64) {
         self.acked_below = Some(below);
     }
 
-    /// Gives up: a new id, as if the process had been started again. What was open is unknown.
+    /// Restarts the client with a new id. The outcomes of its pending requests become unknown.
     pub fn reincarnate(&mut self, id: ClientId) {
         self.unknown += self.pending.iter().filter(|pending| !pending.answered).count() as u64;
         self.id = id;

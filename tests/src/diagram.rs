@@ -1,4 +1,4 @@
-//! A run as a picture: a page with a lane for each replica, time downwards, and messages as arrows.
+//! Draws a run as an HTML page, with a lane for each replica, time running downwards, and messages as arrows.
 
 use crate::{
     checkers::Violation,
@@ -9,14 +9,14 @@ use crate::{
 use std::collections::HashMap;
 use vsr_core::{Hash, Input, Message, ReplicaId, Status, StatusName};
 
-/// What the page is about.
+/// The header of a diagram.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct About<'a> {
-    /// What was run.
+    /// The name of the run.
     pub title: &'a str,
-    /// Why, if that is known.
+    /// A description of the run, which may be empty.
     pub text: &'a str,
-    /// What was wrong in the end.
+    /// The violation that ended the run, if any.
     pub violation: Option<&'a Violation>,
 }
 
@@ -50,7 +50,8 @@ struct Moment {
     lines: Vec<usize>,
     /// View, what it does, op, commit, applied; empty if that is as before.
     state: Vec<u64>,
-    /// The log's new beginning, the last entry that stays, and each new one as op and text; empty if it is as before.
+    /// The log's new beginning, the last entry that stays, and each new one as op and text; empty if it is as
+    /// before.
     log: Vec<usize>,
 }
 
@@ -120,7 +121,8 @@ impl Diagram {
         self.messages.len() - 1
     }
 
-    /// The message that arrives, as it was sent. One that nobody sent comes from nowhere: it was changed on its way.
+    /// The message that arrives, as it was sent. One that nobody sent comes from nowhere: it was changed on
+    /// its way.
     fn deliver(&mut self, to: usize, message: &Message, hosts: &[Host]) -> usize {
         let flights = self.under_way.entry((to, fingerprint(message))).or_default();
         // A copy of one that has arrived, if all have.

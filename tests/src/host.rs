@@ -1,4 +1,5 @@
-//! One replica and what surrounds it: state machine, storage, clients that wait here. Carries out the core's effects in order.
+//! A simulated host, which runs one replica with its state machine, storage and waiting clients, and carries
+//! out the core's effects in order.
 
 mod commits;
 mod failures;
@@ -24,79 +25,79 @@ use vsr_core::{
 /// Turns of one instant that are still no endless loop.
 const ROUNDS_MAX: usize = 1_000;
 
-/// What a client hears from a replica.
+/// A response that a client receives from a replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Heard {
-    /// The state machine's reply, fresh.
+    /// The reply of an operation that the state machine has just executed.
     Executed(OpNumber, Bytes),
-    /// Anything the core says.
+    /// An answer from the protocol core.
     Told(Answer),
 }
 
-/// What a read brought: the op that the state reflected, and the value that was asked for.
+/// The result of a read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// The op.
+    /// The op-number of the state that was read.
     pub at: OpNumber,
-    /// The value, if the machine has it.
+    /// The value, if it exists.
     pub value: Option<String>,
 }
 
-/// Who waits for a read.
+/// A client that waits for a read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reader {
-    /// The client.
+    /// The index of the client.
     pub client: usize,
-    /// Which of its reads.
+    /// The client's number for this read.
     pub number: u64,
-    /// The value it wants to see.
+    /// The name of the value to read.
     pub name: String,
 }
 
-/// What a turn gave to the outside.
+/// The outputs of a turn.
 #[derive(Debug, Default)]
 pub struct Outbox {
-    /// Messages, in order.
+    /// The messages sent, in order.
     pub sent: Vec<(ReplicaId, Message)>,
-    /// Writes that wait for the storage.
+    /// The writes that are waiting for the storage.
     pub writes: Vec<WriteId>,
-    /// Snapshots that are being written out.
+    /// The snapshots that are being written.
     pub snapshots: Vec<OpNumber>,
-    /// How many parts of states are being staged.
+    /// The number of snapshot chunks that are being staged.
     pub parts: usize,
     /// Answers to waiting clients.
     pub answers: Vec<(usize, Asked, Heard)>,
     /// Reads that were served or refused.
     pub reads: Vec<(Reader, Result<Seen, Refusal>)>,
-    /// What happened, for people.
+    /// The events, for transcripts.
     pub events: Vec<Event>,
-    /// Operations committed, for people.
+    /// The committed operations, for transcripts.
     pub commits: Vec<(Entry, usize, Bytes)>,
 }
 
-/// Who watches a turn.
+/// The observers of a turn.
 #[derive(Debug)]
 pub struct Watch<'a> {
-    /// The properties.
+    /// The property checkers.
     pub checkers: &'a mut Checkers,
     /// The trace.
     pub trace: &'a mut Trace,
-    /// Counts inputs.
+    /// The counter of inputs.
     pub steps: &'a mut u64,
 }
 
-/// How a host's storage answers.
+/// The way in which a host's storage completes writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Storage {
-    /// In the call itself.
+    /// Writes complete during the call that submits them.
     Immediate,
-    /// In the call itself, always: it says so beforehand, and the replica is not told of each write.
+    /// Like `Immediate`, but declared in advance, so that the replica needs no completion for each write.
     AtOnce,
-    /// When it is told to.
+    /// Writes complete when the test completes them.
     Delayed,
 }
 
-/// One replica on its machine.
+/// A simulated machine that runs one replica.
 #[derive(Debug)]
 pub struct Host {
     pub(crate) index: usize,
@@ -131,7 +132,8 @@ pub struct Host {
     pub(crate) disk_changed: bool,
     /// Crash when this many more effects were carried out: the effects of a turn are not atomic.
     pub(crate) crash_after: Option<u64>,
-    /// Its state machine gives other replies than it should: what P14 is for. The checkers do not look at them.
+    /// Its state machine gives other replies than it should: what P14 is for. The checkers do not look at
+    /// them.
     pub(crate) bewitched: bool,
     /// Whether events and commits are collected for people.
     pub(crate) observed: bool,
@@ -184,73 +186,73 @@ impl Host {
         }
     }
 
-    /// Its name.
+    /// Returns the replica's id.
     #[must_use]
     pub fn id(&self) -> ReplicaId {
         self.config.replica
     }
 
-    /// What the replica knows of itself, if it runs.
+    /// Returns the replica's status, or `None` if it is down.
     #[must_use]
     pub fn status(&self) -> Option<Status> {
         self.core.as_ref().map(Replica::status)
     }
 
-    /// Its state machine.
+    /// Returns the state machine.
     #[must_use]
     pub fn machine(&self) -> &dyn Hosted {
         &*self.machine
     }
 
-    /// Its storage.
+    /// Returns the storage.
     #[must_use]
     pub fn disk(&self) -> &Disk {
         &self.disk
     }
 
-    /// Whether it runs.
+    /// Returns whether the replica is running.
     #[must_use]
     pub fn is_up(&self) -> bool {
         self.core.is_some()
     }
 
-    /// Why its storage engine gave up, if it did.
+    /// Returns the storage error that stopped the replica, if any.
     #[must_use]
     pub fn failed(&self) -> Option<Failure> {
         self.failed
     }
 
-    /// Whether its record says that the group has removed it (rule R7): what it holds is of no use any more.
+    /// Returns whether the record shows that the replica was removed from the group (rule R7).
     #[must_use]
     pub fn has_left(&self) -> bool {
         self.disk.record().is_some_and(vsr_core::Record::is_removed)
     }
 
-    /// Whether it is out for good: what it promised is gone.
+    /// Returns whether the replica is permanently out of the group, with all that it had promised.
     #[must_use]
     pub fn is_out(&self) -> bool {
         self.wiped || self.disk.is_unreadable()
     }
 
-    /// Whether it does not have what it promised, or will not have it after its next start.
+    /// Returns whether the replica has lost data that it promised, or will have after its next start.
     #[must_use]
     pub fn is_forgetful(&self) -> bool {
         let about_to_crash = self.crash_after.is_some() || self.disk.full;
         self.is_out() || self.rolled_back || self.disk.is_doomed() || self.disk.forgets() && about_to_crash
     }
 
-    /// When it wants to be woken, by its own clock.
+    /// Returns the replica's next timer deadline, by its own clock.
     #[must_use]
     pub fn deadline(&self) -> Option<Time> {
         self.core.as_ref().map(Replica::deadline)
     }
 
-    /// Remembers who wants to hear the answer.
+    /// Registers a client that waits for the answer to a request.
     pub fn wait(&mut self, of: Asked, client: usize, checksum: u64) {
         self.waiters.insert(of, (client, checksum));
     }
 
-    /// Remembers who reads, and gives the read a name.
+    /// Registers a client that waits for a read, and returns the id of the read.
     pub fn ask(&mut self, reader: Reader) -> ReadId {
         self.reads += 1;
         self.readers.insert(ReadId(self.reads), reader);
@@ -370,7 +372,7 @@ impl Host {
             if is_done && let Some(late) = effects.iter().find(|effect| matches!(effect, Effect::Send { .. }))
             {
                 let what =
-                    format!("{}: nothing happened since its turn ended, and now it says {late:?}", self.id());
+                    format!("{}: received no input since its turn ended, but produced {late:?}", self.id());
                 return Err(Violation::new("J14 progress", what));
             }
             if round == ROUNDS_MAX {
@@ -391,7 +393,8 @@ impl Host {
             }
             self.report_alarm()?;
             let mut follow_ups = mem::take(&mut self.follow_ups);
-            // Then a host need not end another turn: whoever writes at once hears of no write that would make it.
+            // Then a host need not end another turn: whoever writes at once hears of no write that would make
+            // it.
             is_done = self.storage == Storage::AtOnce
                 && follow_ups.is_empty()
                 && self.core.as_ref().is_some_and(|core| core.deadline() > now.monotonic);
@@ -516,7 +519,7 @@ impl Host {
                 if matches!(event, Event::RolledBack { .. }) && !self.tampered {
                     return Err(Violation::new(
                         "F13 rollback",
-                        format!("{id}: {event:?}, but its disk is whole"),
+                        format!("{id}: {event:?}, but its disk is intact"),
                     ));
                 }
                 match event {

@@ -1,12 +1,14 @@
-//! The replicated state machine of the tests: named numbers, and a digest of everything that ever happened to them.
+//! The state machine used by the protocol tests: named integers, and a digest of all operations on them.
 
 use crate::prng::mix;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use vsr_core::{OpNumber, checksum};
 
-/// Named numbers. `put x 1` answers the old value, `add x 1` the new one, `get x` the value; `alarm 5` asks for a tick in
-/// five milliseconds of replicated time.
+/// A map from names to integers.
+///
+/// `put x 1` returns the old value, `add x 1` returns the new value, and `get x` returns the current value.
+/// `alarm 5` requests a tick after five milliseconds of replicated time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Machine {
     values: BTreeMap<Vec<u8>, i64>,
@@ -63,25 +65,25 @@ impl Machine {
         }
     }
 
-    /// When it wants replicated time to have reached.
+    /// Returns the replicated time of the next requested tick.
     #[must_use]
     pub fn next_tick(&self) -> Option<u64> {
         self.alarm
     }
 
-    /// The value of a name.
+    /// Returns the value of `name`.
     #[must_use]
     pub fn value(&self, name: &str) -> Option<i64> {
         self.values.get(name.as_bytes()).copied()
     }
 
-    /// Digest of its whole history.
+    /// Returns a digest of all executed operations.
     #[must_use]
     pub fn digest(&self) -> u64 {
         self.digest
     }
 
-    /// Its state as bytes.
+    /// Returns the encoded state.
     #[must_use]
     pub fn snapshot(&self) -> Bytes {
         let mut bytes = Vec::with_capacity(32 + self.values.len() * 16);
@@ -96,10 +98,10 @@ impl Machine {
         bytes.into()
     }
 
-    /// The state that [`snapshot`](Self::snapshot) wrote.
+    /// Decodes a state that [`snapshot`](Self::snapshot) returned.
     ///
     /// # Panics
-    /// When the bytes are not a snapshot: then the protocol has damaged them.
+    /// Panics if the bytes are not a valid snapshot, which means that the protocol corrupted them.
     #[must_use]
     pub fn restore(mut bytes: &[u8]) -> Self {
         let number = |bytes: &mut &[u8]| {

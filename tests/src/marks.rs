@@ -1,4 +1,4 @@
-//! Which marks are hit by seeds and scenarios, and why the others are not.
+//! Reports which marks (named code paths) the seeds and scenarios hit, and why the others are exempt.
 
 use crate::{
     checkers::{Coverage, Mark},
@@ -7,33 +7,33 @@ use crate::{
 };
 use std::fs;
 
-/// Marks that neither a seed nor a scenario hits, and why.
+/// The marks that no seed or scenario has to hit, each with the reason.
 pub const EXPLAINED: &[(&str, &str)] = &[(
     "ignored OtherMembership",
     "snapshots are accepted only from known incarnations, which share one membership; a unit test forges one: a_snapshot_of_another_membership_is_not_taken",
 )];
 
-/// A mark, and who hits it.
+/// The coverage of one mark.
 #[derive(Clone, Debug)]
 pub struct Row {
     /// The mark.
     pub mark: Mark,
-    /// How often the seeds hit it.
+    /// The number of hits in simulations.
     pub seeds: u64,
-    /// How often the scenarios hit it.
+    /// The number of hits in scenarios.
     pub scenarios: u64,
-    /// Why nobody hits it.
+    /// The reason why the mark is exempt, if it is.
     pub explanation: Option<&'static str>,
 }
 
 impl Row {
-    /// Whether anybody hits it.
+    /// Returns whether any seed or scenario hit the mark.
     #[must_use]
     pub fn is_hit(&self) -> bool {
         self.seeds + self.scenarios > 0
     }
 
-    /// What is wrong with it: either it is hit, or somebody knows why not.
+    /// Returns a problem if the mark is neither hit nor exempt, or is both.
     #[must_use]
     pub fn fault(&self) -> Option<&'static str> {
         match (self.is_hit(), self.explanation) {
@@ -44,7 +44,7 @@ impl Row {
     }
 }
 
-/// All marks, with what seeds saw and what scenarios saw.
+/// Returns a row for each mark.
 pub fn rows(seeds: &Coverage, scenarios: &Coverage) -> Vec<Row> {
     seeds
         .iter()
@@ -57,10 +57,10 @@ pub fn rows(seeds: &Coverage, scenarios: &Coverage) -> Vec<Row> {
         .collect()
 }
 
-/// What all of this project's scenarios see.
+/// Runs all of the project's scenarios and returns their combined coverage.
 ///
 /// # Errors
-/// A scenario that cannot be read, or fails.
+/// Fails if a scenario cannot be read or does not pass.
 pub fn of_scenarios() -> Result<Coverage, String> {
     let directory = scenario::directory();
     let mut coverage = Coverage::default();

@@ -1,5 +1,4 @@
-//! Figures, printed: how long a failover takes, and whether throughput and memory stay as they are while the log grows.
-//! Nothing here asserts a time; the machine decides those.
+//! The measurement commands. They print figures and assert no timings, which depend on the machine.
 
 mod failover;
 mod idle;
@@ -24,7 +23,8 @@ pub(crate) use turns::turns;
 use serde::{Deserialize, Serialize};
 use vsr_actor::{Commit, StateMachine};
 
-/// Counts the bytes that it gets. One for all that need no more: the compiler builds a whole replica for each.
+/// Counts the bytes that it gets. One for all that need no more: the compiler builds a whole replica for
+/// each.
 #[derive(Default, Serialize, Deserialize)]
 struct Bytes(u64);
 

@@ -1,9 +1,10 @@
-//! Which memberships a group depends on, and which of its replicas it can spare.
+//! Determines which memberships a group still depends on, and which replicas it can afford to lose.
 
 use crate::{host::Host, host::Outbox, world::World};
 use vsr_core::{Body, EpochNumber, Member, Membership};
 
-/// The memberships that may still decide something: the newest whose epoch a quorum has entered, and all that were proposed after it.
+/// The memberships that may still decide something: the newest whose epoch a quorum has entered, and all that
+/// were proposed after it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Members {
     /// A quorum has entered it, durably.
@@ -62,7 +63,7 @@ fn is_in(host: &Host, members: &Membership) -> bool {
 }
 
 impl World {
-    /// Whether the members have changed, or are about to, or one of them has a new storage.
+    /// Returns whether a reconfiguration has happened or is pending, or a member has a new storage.
     #[must_use]
     pub fn has_changed_members(&self) -> bool {
         let founders = self.hosts[0].founders.len();
@@ -70,28 +71,30 @@ impl World {
         has_new_life || self.members.formed.is_some() || !self.members.proposed.is_empty()
     }
 
-    /// The newest membership that somebody is in.
+    /// Returns the newest membership that any replica has entered.
     #[must_use]
     pub fn newest_members(&self) -> Option<&Membership> {
         let known = self.hosts.iter().filter_map(|host| host.core.as_ref()?.membership());
         known.max_by_key(|it| it.epoch)
     }
 
-    /// Whether the replica belongs to the newest membership, as it is now.
+    /// Returns whether the replica's current incarnation belongs to the newest membership.
     #[must_use]
     pub fn is_member(&self, host: &Host) -> bool {
         let Some(newest) = self.newest_members() else { return !host.config.joins };
         life(host).is_some_and(|own| newest.lists(own))
     }
 
-    /// Whether all memberships that matter keep a quorum without some replicas. What these would lose is their logs, or all they have.
+    /// Returns whether every membership that is still needed keeps a quorum if the replicas in `gone` lose
+    /// their logs or their disks.
     #[must_use]
     pub fn can_do_without(&self, gone: &[usize]) -> bool {
         let founders = || self.hosts.iter().find_map(|host| host.disk().record()?.membership.clone());
         let Some(formed) = self.members.formed.clone().or_else(founders) else { return false };
         let keeps = |members: &Membership, has_entered: bool| {
             let stays = |host: &&Host| {
-                // Who lacks its log, or will at its next start, needs the others of any epoch that it gets to.
+                // Who lacks its log, or will at its next start, needs the others of any epoch that it gets
+                // to.
                 !gone.contains(&host.index)
                     && votes_in(host, members)
                     && !host.is_forgetful()
@@ -102,7 +105,7 @@ impl World {
         keeps(&formed, true) && self.members.proposed.iter().all(|it| keeps(it, false))
     }
 
-    /// Whether these would be a group that can go on.
+    /// Returns whether a group with these voters could make progress.
     #[must_use]
     pub fn could_go_on_as(&self, voters: &[usize]) -> bool {
         let is_whole =

@@ -1,4 +1,4 @@
-//! Every rule that can be switched off, who must notice, and how.
+//! Mutation tests. A mutant disables one rule, and names the test that must then fail and how it must fail.
 
 mod hunt;
 mod search;
@@ -13,20 +13,20 @@ pub use trial::{Trial, trials};
 use crate::disk::{StorageMutation as Careless, StorageMutations, Switches};
 use vsr_core::{Mutation, Mutations};
 
-/// A rule, what is done without it, and who notices.
+/// A disabled rule, and the test that must detect it.
 #[derive(Clone, Copy, Debug)]
 pub struct Mutant {
-    /// The rule.
+    /// The id of the rule.
     pub rule: &'static str,
-    /// What is switched off.
+    /// The switch that disables the rule.
     pub switch: Switch,
-    /// Who notices.
+    /// The test that must fail.
     pub killer: Killer,
-    /// What exactly must go wrong: a mutant that dies of something else proves nothing about its rule.
+    /// The expected failure. A failure for any other reason proves nothing about the rule.
     pub kill: Kill,
 }
 
-/// What is switched off.
+/// A switch that disables a rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Switch {
     /// A rule of the core.
@@ -35,26 +35,26 @@ pub enum Switch {
     Storage(Careless),
 }
 
-/// The test that fails.
+/// The test that a mutant must fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Killer {
-    /// A file in `tests/scenarios`, without its ending.
+    /// A file in `tests/scenarios`, without its extension.
     Scenario(&'static str),
 }
 
-/// How a mutant must die.
+/// The way in which a mutant's test must fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kill {
-    /// A checker finds its property broken: its name as in `Violation::property`.
+    /// A checker reports the property with this name, as in `Violation::property`.
     Property(&'static str),
-    /// A claim of the scenario is untrue: the text behind `expect`.
+    /// The scenario's claim with this text, the part after `expect`, is false.
     Claim(&'static str),
-    /// An invariant of the core does not hold: what its assertion says.
+    /// The core's invariant with this assertion message fails.
     Invariant(&'static str),
 }
 
 impl Switch {
-    /// Its name in reports.
+    /// Returns the name used in reports.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -63,7 +63,7 @@ impl Switch {
         }
     }
 
-    /// Everything else left as it should be.
+    /// Returns the settings in which only this rule is disabled.
     #[must_use]
     pub fn off(self) -> Switches {
         match self {
@@ -74,7 +74,7 @@ impl Switch {
 }
 
 impl Killer {
-    /// Its name in reports.
+    /// Returns the name used in reports.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {

@@ -1,24 +1,24 @@
-//! What an operator tells a primary about the members of its group.
+//! The membership commands that a simulated operator sends to a primary.
 
 use std::{fmt, str::FromStr};
 use vsr_core::{Effect, Now, Replica, ReplicaId};
 
-/// One order.
+/// An operator's command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// A replica that waits outside becomes a learner.
+    /// Adds a replica that is waiting to join, as a learner.
     Add(ReplicaId),
-    /// It gets a vote.
+    /// Makes a learner a voter.
     Promote(ReplicaId),
-    /// It goes.
+    /// Removes a member.
     Remove(ReplicaId),
-    /// All others go.
+    /// Removes all members except this one.
     Keep(ReplicaId),
-    /// The second takes the seat of the first.
+    /// Replaces the first replica with the second.
     Replace(ReplicaId, ReplicaId),
-    /// This version of the state machine.
+    /// Activates this version of the state machine.
     Version(u32),
-    /// It is to lead; or whoever has most.
+    /// Hands the primary role to this replica or, with `None`, to the most up-to-date one.
     Lead(Option<ReplicaId>),
 }
 
@@ -81,7 +81,7 @@ impl FromStr for Order {
             ["remove", it] => Ok(Self::Remove(id(it)?)),
             ["keep", it] => Ok(Self::Keep(id(it)?)),
             ["replace", old, new] => Ok(Self::Replace(id(old)?, id(new)?)),
-            ["version", it] => it.parse().map(Self::Version).map_err(|_| format!("{it} is no version")),
+            ["version", it] => it.parse().map(Self::Version).map_err(|_| format!("{it} is not a version")),
             ["lead", it] => Ok(Self::Lead(Some(id(it)?))),
             ["lead"] => Ok(Self::Lead(None)),
             _ => Err(format!("{text} is no order")),

@@ -1,6 +1,6 @@
-//! How much memory this process has, and how much time of a processor it took.
+//! Reads the memory use and CPU time of this process.
 
-/// Resident memory of this process, where the system tells.
+/// Returns the resident memory of this process in KiB, or `None` if the system does not report it.
 #[must_use]
 pub fn resident_kib() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
@@ -8,7 +8,7 @@ pub fn resident_kib() -> Option<u64> {
     line.split_whitespace().nth(1)?.parse().ok()
 }
 
-/// Seconds that this thread spent on a processor, where the system tells.
+/// Returns the CPU time of this thread in seconds, or `None` if the system does not report it.
 #[must_use]
 pub fn cpu_seconds() -> Option<f64> {
     let statistics = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
@@ -16,8 +16,8 @@ pub fn cpu_seconds() -> Option<f64> {
     Some(nanoseconds as f64 / 1e9)
 }
 
-/// Seconds that the threads of this process, as far as they have not ended, spent on processors, where the system tells. What others do
-/// on a busy machine is not in it.
+/// Returns the total CPU time of this process's running threads in seconds, or `None` if the system does not
+/// report it.
 #[must_use]
 pub fn cpu_seconds_of_all() -> Option<f64> {
     let mut nanoseconds = 0;

@@ -1,4 +1,4 @@
-//! What was done to a world, step by step: enough to do it again.
+//! Records the steps applied to a world, so that they can be replayed.
 
 use crate::{
     disk::{Fate, Rot},
@@ -7,86 +7,86 @@ use crate::{
 };
 use vsr_core::{Answer, Asked, ClientId, Input, Message, Now, ReplicaId, SessionId, WriteId};
 
-/// One thing that was done to a replica.
+/// One recorded action on a replica.
 #[derive(Clone, Debug)]
 pub struct Step {
-    /// Which replica.
+    /// The index of the replica.
     pub replica: usize,
-    /// What was done.
+    /// The action.
     pub deed: Deed,
-    /// What it sent then.
+    /// The messages that the replica sent as a result.
     pub sent: Vec<(ReplicaId, Message)>,
-    /// Whom it told then of which session, heard or not.
+    /// The sessions that the replica announced to clients, whether or not the announcement arrived.
     pub sessions: Vec<(SessionId, ClientId)>,
 }
 
-/// What can be done to a replica.
+/// An action on a replica.
 #[derive(Clone, Debug)]
 pub enum Deed {
-    /// It is started.
+    /// The replica starts.
     Start {
-        /// By its clocks.
+        /// The time by the replica's clocks.
         now: Now,
     },
-    /// It takes a turn.
+    /// The replica takes a turn.
     Turn {
-        /// By its clocks.
+        /// The time by the replica's clocks.
         now: Now,
-        /// What it takes in, in order.
+        /// The inputs, in order.
         inputs: Vec<Input>,
-        /// Effects after which it crashed in the middle of the turn, if it did.
+        /// The number of effects after which the replica crashed, if it crashed during the turn.
         crash_after: Option<u64>,
     },
-    /// Writes become durable, this one and those before it.
+    /// All writes up to a given one become durable.
     Persist {
-        /// The last of them.
+        /// The last write that became durable.
         id: WriteId,
-        /// How many.
+        /// The number of writes that became durable.
         writes: usize,
     },
-    /// It crashes, or is found to have crashed in its last turn.
+    /// The replica crashes, or is found to have crashed during its last turn.
     Crash {
-        /// What becomes of what was not flushed.
+        /// What happens to unflushed writes.
         fate: Fate,
     },
-    /// Bits of its disk turn.
+    /// The replica's disk is corrupted.
     Rot {
-        /// Which.
+        /// The part that is corrupted.
         rot: Rot,
     },
-    /// A flush of its storage fails.
+    /// A flush fails.
     FailFlush,
-    /// Its disk has no room, or has it again.
+    /// The disk becomes full, or has free space again.
     Fill {
-        /// Which of both.
+        /// Whether the disk is now full.
         full: bool,
     },
-    /// From its next start on it joins a group instead of founding one.
+    /// From its next start, the replica joins a group instead of founding one.
     Join,
-    /// From its next start on it has another program.
+    /// From its next start, the replica runs another binary.
     Program {
-        /// The version of the state machine that it knows.
+        /// The highest state machine version that the binary supports.
         version: u32,
     },
-    /// An operator tells it something about the members.
+    /// The replica receives an operator's command.
     Order {
-        /// By its clocks.
+        /// The time by the replica's clocks.
         now: Now,
-        /// What.
+        /// The command.
         order: Order,
     },
-    /// It loses its whole disk.
+    /// The replica loses its whole disk.
     Wipe,
-    /// Somebody copies its disk.
+    /// A copy of the disk is made.
     Copy,
-    /// The copy takes the place of its disk.
+    /// The disk is replaced by the copy.
     RollBack,
 }
 
-/// All that was done to a world.
+/// A record of all actions on a world.
 #[derive(Clone, Debug, Default)]
 pub struct Recording {
-    /// In order.
+    /// The actions, in order.
     pub steps: Vec<Step>,
 }
 

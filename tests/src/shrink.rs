@@ -1,5 +1,5 @@
-//! A seed that fails, made short: what was done to the world is written down as the commands of a scenario, which are then deleted
-//! one after the other while the same property still breaks.
+//! Reduces a failing seed to a short scenario. The run is recorded as scenario commands, which are then
+//! deleted for as long as the same property still fails.
 
 mod edits;
 mod reduce;
@@ -14,33 +14,33 @@ use crate::{
 use reduce::Search;
 use std::fmt::Write as _;
 
-/// What came of shrinking a seed.
+/// A failing seed that was reduced to a scenario.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
-    /// What the seed broke.
+    /// The violation that the seed produced.
     pub violation: Violation,
-    /// Inputs to replicas until then.
+    /// The number of inputs that replicas processed before the violation.
     pub steps: u64,
-    /// Commands of the recording.
+    /// The number of commands in the recording.
     pub recorded: usize,
-    /// Commands that are left.
+    /// The commands that remain after shrinking.
     pub lines: Vec<String>,
-    /// How often the search tried something.
+    /// The number of replays that the search ran.
     pub replays: u64,
-    /// The scenario: a comment, the commands, what they bring about without the mutation.
+    /// The scenario's text: a comment, the commands, and their transcript without the mutation.
     pub text: String,
 }
 
-/// Why a seed cannot be made a scenario.
+/// The reason why a seed cannot be reduced to a scenario.
 #[derive(Clone, Debug)]
 pub enum Unshrunk {
-    /// It does not fail.
+    /// The seed does not fail.
     Passes,
-    /// It breaks a property that no single step breaks.
+    /// The seed violates a liveness property, which no single step causes.
     Liveness(Violation),
-    /// Scenarios cannot say what happened.
+    /// The scenario language cannot express the run.
     Inexpressible(Violation, String),
-    /// The recorded commands do something else.
+    /// Replaying the recorded commands gives a different result.
     Differs(Violation, Option<Violation>),
 }
 
@@ -60,11 +60,11 @@ impl std::fmt::Display for Unshrunk {
     }
 }
 
-/// Runs a seed, and makes the shortest scenario of it that still breaks the same property. `mutation` is the name of what is switched
-/// off in `options`, for the comment.
+/// Runs a seed and reduces it to a short scenario that violates the same property. `mutation` is the name of
+/// the switch set in `options`, and is used only in the scenario's comment.
 ///
 /// # Errors
-/// Why there is none.
+/// Returns the reason why no scenario could be made.
 pub fn shrink(seed: u64, options: Options, mutation: Option<&str>) -> Result<Shrunk, Unshrunk> {
     let (report, lines) = record(seed, options, script::lines);
     let Report { violation, totals, .. } = report;
@@ -86,7 +86,7 @@ pub fn shrink(seed: u64, options: Options, mutation: Option<&str>) -> Result<Shr
     Ok(Shrunk { violation, steps: totals.steps, recorded, lines, replays, text })
 }
 
-/// Makes lines that break `property` as few as possible, in the same way as [`shrink`].
+/// Reduces commands that violate `property`, in the same way as [`shrink`].
 #[must_use]
 pub fn reduce(lines: Vec<String>, property: &'static str, switches: impl Into<Switches>) -> Vec<String> {
     let mut search = Search::new(lines, property, switches.into());
@@ -123,8 +123,8 @@ mod tests {
     use super::*;
     use crate::{scenario::replay_world, world::World};
 
-    /// A seed can be shrunk only if its recording does the same, whatever it is going to break. What a recording gets wrong shows as a message, a
-    /// request or a write that is not there when its line comes.
+    /// A seed can be shrunk only if its recording does the same, whatever it is going to break. What a
+    /// recording gets wrong shows as a message, a request or a write that is not there when its line comes.
     #[test]
     fn a_recording_does_what_its_seed_did() {
         let positions = |world: &World| -> Vec<_> {

@@ -1,4 +1,4 @@
-//! The states of snapshots that are under way at a host: its own that are written out, and one that arrives and is staged.
+//! The snapshot states in flight at a host: those that it is writing, and one that it is receiving.
 
 use crate::checkers::Violation;
 use bytes::Bytes;
@@ -15,7 +15,8 @@ pub(crate) struct States {
     frozen: BTreeMap<OpNumber, Bytes>,
     /// What was staged so far.
     staged: Vec<u8>,
-    /// Parts under way there; the last one may be wanted, the others were given up, and their answers come late.
+    /// Parts under way there; the last one may be wanted, the others were given up, and their answers come
+    /// late.
     parts: VecDeque<StagePart>,
     /// Whether the last one is wanted.
     wanted: bool,
@@ -45,7 +46,7 @@ impl States {
         let held = self.staged.len() as u64;
         if self.wanted || part.offset != held {
             let what = format!("a part at {} where {held} bytes are staged", part.offset);
-            let busy = if self.wanted { ", and another is under way" } else { "" };
+            let busy = if self.wanted { ", and another is in flight" } else { "" };
             return Err(Violation::new("staging", what + busy));
         }
         self.parts.push_back(part);

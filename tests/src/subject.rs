@@ -1,113 +1,115 @@
-//! What is simulated: the protocol does not know what its operations mean, and neither does the world around it.
+//! The interface between the simulator and the state machine under test. The simulator treats operations as
+//! opaque bytes.
 
 use crate::{checkers::Violation, machine::Machine, prng::Prng};
 use bytes::Bytes;
 use std::fmt;
 use vsr_core::{Entry, OpNumber, Origin};
 
-/// A state machine as a host drives it. What the machine's code does wrong is a [`Violation`].
+/// A state machine as a host sees it. Errors and panics in its code are returned as a [`Violation`].
 pub trait Hosted: fmt::Debug {
-    /// Executes the operation at `index` of `entry`, and gives its reply.
+    /// Executes the operation at `index` of `entry`, and returns the reply.
     ///
     /// # Errors
-    /// What the machine did wrong.
+    /// Fails if the state machine panics or fails a check.
     fn apply(&mut self, entry: &Entry, index: usize) -> Result<Bytes, Violation>;
 
-    /// When it wants replicated time to have reached.
+    /// Returns the replicated time of the next requested tick.
     ///
     /// # Errors
-    /// What the machine did wrong.
+    /// Fails if the state machine panics.
     fn next_tick(&self) -> Result<Option<u64>, Violation>;
 
-    /// Its state as bytes.
+    /// Returns the encoded state.
     ///
     /// # Errors
-    /// What the machine did wrong.
+    /// Fails if the state cannot be encoded.
     fn snapshot(&self) -> Result<Bytes, Violation>;
 
-    /// Takes over the state that [`snapshot`](Self::snapshot) wrote, whatever state it had before.
+    /// Replaces the current state with one that [`snapshot`](Self::snapshot) returned.
     ///
     /// # Errors
-    /// What the machine did wrong.
+    /// Fails if the state cannot be restored, or violates an invariant.
     fn restore(&mut self, state: &[u8]) -> Result<(), Violation>;
 
-    /// A digest of its state, if it has one: equal states give equal digests.
+    /// Returns a digest of the state, if the state machine has one. Equal states have equal digests.
     ///
     /// # Errors
-    /// What the machine did wrong.
+    /// Fails if the state machine panics.
     fn digest(&self) -> Result<Option<u128>, Violation>;
 
-    /// This version of it is in force for what comes next (rule R14).
+    /// Sets the active version for the following operations (rule R14).
     fn enter_version(&mut self, version: u32) {
         let _ = version;
     }
 
-    /// Whether its state once came out of a snapshot, if it knows.
+    /// Returns whether the state is known to have been restored from a snapshot.
     fn is_restored(&self) -> bool {
         false
     }
 
-    /// A named value of its state, for the claims of scenarios.
+    /// Returns a named value of the state, for the claims of scenarios.
     fn value(&self, name: &str) -> Option<String> {
         let _ = name;
         None
     }
 
-    /// An operation as a person reads it.
+    /// Formats an operation for a report.
     fn describe_operation(&self, operation: &Bytes) -> String {
         String::from_utf8_lossy(operation).into_owned()
     }
 
-    /// A reply as a person reads it.
+    /// Formats a reply for a report.
     fn describe_reply(&self, reply: &Bytes) -> String {
         String::from_utf8_lossy(reply).into_owned()
     }
 }
 
-/// Machines for the replicas of a group, and work for them.
+/// The state machine under test and its workload.
 pub trait Subject: fmt::Debug {
-    /// The machine of a replica that starts.
+    /// Creates the state machine for a starting replica.
     fn machine(&self) -> Box<dyn Hosted>;
 
-    /// The machine of a replica whose program knows versions up to this one.
+    /// Creates the state machine for a replica whose binary supports versions up to `version`.
     fn machine_of(&self, version: u32) -> Box<dyn Hosted> {
         let _ = version;
         self.machine()
     }
 
-    /// The versions that the programs know with which the group begins, and which take their place one after the other. `None`: there is one
-    /// program.
+    /// Returns the versions of the old and the new binary in a rolling upgrade, or `None` if there is only
+    /// one binary.
     fn versions(&self) -> Option<(u32, u32)> {
         None
     }
 
-    /// The machine with which the replicas are compared. It executes each operation once, when the first replica has done so.
+    /// Creates the reference instance with which the replicas are compared. It executes each operation once,
+    /// after the first replica has.
     fn model(&self) -> Box<dyn Hosted> {
         self.machine()
     }
 
-    /// This version is in force, as far as clients know.
+    /// Notifies the workload of the active version, as far as clients know it.
     fn is_in_version(&self, version: u32) {
         let _ = version;
     }
 
-    /// What a client asks for next.
+    /// Generates a client's next operation.
     fn operation(&self, prng: &mut Prng, client: usize) -> Bytes;
 
-    /// Whether that depends on what the client was answered.
+    /// Returns whether the workload depends on earlier replies.
     fn heeds_replies(&self) -> bool {
         false
     }
 
-    /// What a client asks for next that was answered so: operations and their replies, in the order in which it heard of them. Empty, unless the
-    /// subject [heeds](Self::heeds_replies) replies.
+    /// Generates a client's next operation from its earlier operations and replies, given in order of
+    /// arrival. `answered` is empty unless [`heeds_replies`](Self::heeds_replies) returns `true`.
     fn next_operation(&self, prng: &mut Prng, client: usize, answered: &[(Bytes, Bytes)]) -> Bytes {
         let _ = answered;
         self.operation(prng, client)
     }
 }
 
-/// The subject of the protocol's own tests: named numbers.
+/// The subject of the protocol's own tests, a map from names to integers.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Numbers;
 

@@ -1,4 +1,4 @@
-//! What happened, as one hash always, and as text when somebody wants to read it.
+//! The trace of a run, which is always hashed and optionally kept as text.
 
 use crate::{prng::mix, subject::Hosted};
 use std::{collections::VecDeque, fmt::Write as _, mem};
@@ -7,31 +7,32 @@ use vsr_core::{Body, Entry, Message, Nonce, Origin, Part, Piece, Standing, Suffi
 /// How many lines of a trace are kept.
 const LINES_MAX: usize = 120;
 
-/// The trace of a run. Without a reader no text is made.
+/// The trace of a run. Lines are formatted only if the trace keeps them.
 #[derive(Clone, Debug, Default)]
 pub struct Trace {
     hash: u64,
     lines: Option<VecDeque<String>>,
     /// Whether each message and each write is a line.
     details: bool,
-    /// All lines since somebody took them, and whether each is part of the story, if somebody draws what happens.
+    /// All lines since somebody took them, and whether each is part of the story, if somebody draws what
+    /// happens.
     scene: Option<Vec<(bool, String)>>,
 }
 
 impl Trace {
-    /// A trace that keeps its last lines.
+    /// Creates a trace that keeps its last lines, including details.
     #[must_use]
     pub fn verbose() -> Self {
         Self { details: true, ..Self::story() }
     }
 
-    /// A trace that keeps the last lines of what matters to somebody who does not know the protocol.
+    /// Creates a trace that keeps its last lines, without details.
     #[must_use]
     pub fn story() -> Self {
         Self { lines: Some(VecDeque::new()), ..Self::default() }
     }
 
-    /// Mixes a number into the hash: equal hashes mean equal runs (J13).
+    /// Mixes a number into the hash, which identifies the run (J13).
     pub fn fold(&mut self, value: u64) {
         self.hash = mix(self.hash.rotate_left(5) ^ value);
     }
@@ -45,7 +46,7 @@ impl Trace {
         self.scene.as_mut().map(mem::take).unwrap_or_default()
     }
 
-    /// Adds a detail, if anybody reads it.
+    /// Adds a line, if the trace keeps details.
     pub fn note(&mut self, line: impl FnOnce() -> String) {
         match &mut self.scene {
             Some(scene) => scene.push((false, line())),
@@ -54,7 +55,7 @@ impl Trace {
         }
     }
 
-    /// Adds a line, if anybody reads it.
+    /// Adds a line, if the trace keeps any lines.
     pub fn tell(&mut self, line: impl FnOnce() -> String) {
         if let Some(scene) = &mut self.scene {
             scene.push((true, line()));
@@ -66,25 +67,25 @@ impl Trace {
         }
     }
 
-    /// Whether lines are kept.
+    /// Returns whether the trace keeps lines.
     #[must_use]
     pub fn is_verbose(&self) -> bool {
         self.lines.is_some()
     }
 
-    /// The hash of the run.
+    /// Returns the hash of the run.
     #[must_use]
     pub fn hash(&self) -> u64 {
         self.hash
     }
 
-    /// The last lines.
+    /// Returns the last lines.
     pub fn lines(&self) -> impl Iterator<Item = &str> {
         self.lines.iter().flatten().map(String::as_str)
     }
 }
 
-/// A message as a number, for the hash of the trace.
+/// Returns a hash of a message, for use in the trace hash.
 #[must_use]
 pub fn fingerprint(message: &Message) -> u64 {
     let body = match &message.body {
@@ -128,10 +129,11 @@ pub fn fingerprint(message: &Message) -> u64 {
     mix(body ^ mix(message.view.0 ^ (u64::from(message.from.0) << 32) ^ ((message.body.name() as u64) << 48)))
 }
 
-/// By these a backup tells its primary that it writes the log of the view, or fetches it from another (rule C17). There is no answer.
+/// By these a backup tells its primary that it writes the log of the view, or fetches it from another (rule
+/// C17). There is no answer.
 const SIGNS_OF_LIFE: [Nonce; 2] = [Nonce(u64::MAX), Nonce(u64::MAX - 2)];
 
-/// A message as a person wants to read it: only what the protocol says, no nonces.
+/// Formats a message for a trace, without nonces.
 #[must_use]
 pub fn describe(message: &Message) -> String {
     let mut text = format!("{:?} {}", message.body.name(), message.view);
@@ -220,7 +222,7 @@ fn describe_suffix(suffix: &Suffix) -> String {
     text
 }
 
-/// An entry: where it is, and what it asks for.
+/// Formats an entry's position and operations.
 #[must_use]
 pub fn describe_entry(entry: &Entry) -> String {
     let mut text = format!("{}", entry.first());
@@ -230,7 +232,7 @@ pub fn describe_entry(entry: &Entry) -> String {
     text
 }
 
-/// One operation of an entry.
+/// Formats one operation of an entry.
 #[must_use]
 pub fn describe_operation(entry: &Entry, index: usize) -> String {
     match entry.origin(index) {
@@ -241,8 +243,8 @@ pub fn describe_operation(entry: &Entry, index: usize) -> String {
     }
 }
 
-/// Changes the last byte of the piece of a snapshot in a message, as a source with a bad memory would: no checksum of a message can
-/// find it. False: there is none in it.
+/// Changes the last byte of the snapshot chunk in a message, as faulty memory at the sender would. A message
+/// checksum cannot detect this. Returns `false` if the message has no chunk.
 pub fn damage_piece(message: &mut Message) -> bool {
     let Body::NewState(body) = &mut message.body else { return false };
     let Part::Snapshot(piece) = &mut body.part else { return false };

@@ -1,5 +1,5 @@
-//! The replicas of one group, each on a machine of its own, and those who watch them. A world does nothing by itself: a
-//! scenario or a simulation tells it what happens next.
+//! The simulated hosts of one group, and the checkers that observe them. A world is passive: a scenario or a
+//! simulation drives every step.
 
 use crate::{
     checkers::{Checkers, Violation},
@@ -16,18 +16,18 @@ use crate::{
 use std::{collections::BTreeMap, mem, rc::Rc};
 use vsr_core::{Config, Input, Message, Now, Restored, WriteId};
 
-/// Replicas, checkers and trace.
+/// The simulated replicas of a group, with their checkers and trace.
 #[derive(Debug)]
 pub struct World {
-    /// The replicas, by position.
+    /// The hosts, by replica index.
     pub hosts: Vec<Host>,
-    /// What must hold.
+    /// The property checkers.
     pub checkers: Checkers,
-    /// What happened.
+    /// The trace of the run.
     pub trace: Trace,
-    /// Inputs given to replicas so far.
+    /// The number of inputs given to replicas so far.
     pub steps: u64,
-    /// All that was done, if somebody writes it down.
+    /// The actions so far, if recording is enabled.
     pub recording: Option<Recording>,
     /// The steps of the recording in which a replica crashed during its start, and after how many effects.
     pub(crate) cut_starts: BTreeMap<usize, u64>,
@@ -38,7 +38,7 @@ pub struct World {
 }
 
 impl World {
-    /// A world of replicas that are all down, on empty disks.
+    /// Creates a world in which all replicas are down and have empty disks.
     #[must_use]
     pub fn new(
         configs: Vec<Config>,
@@ -64,27 +64,27 @@ impl World {
         }
     }
 
-    /// Gives every replica an empty disk of a kind, before they start.
+    /// Gives every replica an empty disk with the given settings. Call this before the replicas start.
     pub fn equip(&mut self, mode: StorageMode, mutations: StorageMutations) {
         self.hosts.iter_mut().for_each(|host| host.disk = Disk::new(mode, mutations));
     }
 
-    /// The position of a replica.
+    /// Returns the index of a replica.
     #[must_use]
     pub fn position(&self, id: vsr_core::ReplicaId) -> usize {
         self.hosts.iter().position(|host| host.id() == id).expect("replicas send only to members")
     }
 
-    /// What all chance inside of its replicas comes from.
+    /// Returns the seed of the replicas' random number generators.
     #[must_use]
     pub fn seed(&self) -> u64 {
         self.seed
     }
 
-    /// Starts a replica on what its disk holds.
+    /// Starts a replica from the contents of its disk.
     ///
     /// # Errors
-    /// A property that does not hold.
+    /// Fails if a property is violated.
     pub fn start(&mut self, replica: usize, now: Now, out: &mut Outbox) -> Result<(), Violation> {
         self.record(replica, || Deed::Start { now });
         // What other replicas do changes nothing about this one's luck.
@@ -103,20 +103,20 @@ impl World {
         self.settle_turn(replica)
     }
 
-    /// From its next start on a replica has a program that knows this version of the state machine.
+    /// Gives a replica a binary that supports `version` of the state machine, from its next start.
     pub fn replace_program(&mut self, replica: usize, version: u32) {
         self.record(replica, || Deed::Program { version });
-        self.trace.tell(|| format!("R{replica} gets a program that knows version {version}"));
+        self.trace.tell(|| format!("R{replica} gets a binary that supports version {version}"));
         self.hosts[replica].config.version = version;
     }
 
-    /// The version of the state machine that is in force.
+    /// Returns the active version of the state machine.
     #[must_use]
     pub fn version(&self) -> u32 {
         self.newest_members().map_or(0, |members| members.version)
     }
 
-    /// From its next start on a replica joins a group instead of founding one.
+    /// Makes a replica join a group instead of founding one, from its next start.
     pub fn join(&mut self, replica: usize) {
         self.record(replica, || Deed::Join);
         // It is given the names of present members: nobody else might be left.
@@ -128,10 +128,10 @@ impl World {
         self.checkers.on_new_life(replica);
     }
 
-    /// An operator tells a replica something about the members. What it says.
+    /// Sends an operator's command to a replica, and returns the response.
     ///
     /// # Errors
-    /// A property that does not hold.
+    /// Fails if a property is violated.
     pub fn order(
         &mut self,
         replica: usize,
@@ -150,10 +150,10 @@ impl World {
         Ok(answer)
     }
 
-    /// One turn of a replica; it may crash in the middle.
+    /// Runs one turn of a replica, which may crash during the turn.
     ///
     /// # Errors
-    /// A property that does not hold.
+    /// Fails if a property is violated.
     pub fn turn(
         &mut self,
         replica: usize,
@@ -175,10 +175,10 @@ impl World {
         self.settle_turn(replica)
     }
 
-    /// A replica's storage has done a write and all before it.
+    /// Makes a replica's writes durable, up to and including `id`.
     ///
     /// # Errors
-    /// A property that does not hold.
+    /// Fails if a property is violated.
     pub fn persist(&mut self, replica: usize, id: WriteId) -> Result<(), Violation> {
         if let Some(diagram) = &mut self.diagram {
             // The step before ends with the disk as it was.
@@ -192,21 +192,21 @@ impl World {
         self.settle_turn(replica)
     }
 
-    /// A replica is gone, and with it what was not durable.
+    /// Crashes a replica, which loses its unflushed writes.
     pub fn crash(&mut self, replica: usize) {
         self.crash_with(replica, Fate::Lost);
     }
 
-    /// A replica is gone, and what was not durable has its fate.
+    /// Crashes a replica. `fate` decides which unflushed writes survive.
     pub fn crash_with(&mut self, replica: usize, fate: Fate) {
         self.record(replica, || Deed::Crash { fate });
         self.trace.tell(|| format!("R{replica} crashes"));
-        self.trace.note(|| format!("  of what was not flushed: {fate:?}"));
+        self.trace.note(|| format!("  unflushed writes: {fate:?}"));
         self.hosts[replica].crash(fate);
         self.note_loss(replica);
     }
 
-    /// A replica is gone, and with it its log; the record stays (rule F5).
+    /// Crashes a replica and destroys its log, but keeps its record (rule F5).
     pub fn lose(&mut self, replica: usize) {
         self.crash(replica);
         self.rot(replica, Rot::Frame { index: 0, zeroed: false });
@@ -220,7 +220,7 @@ impl World {
         }
     }
 
-    /// A replica loses its disk as well.
+    /// Crashes a replica and erases its whole disk.
     pub fn wipe(&mut self, replica: usize) {
         self.crash(replica);
         self.record(replica, || Deed::Wipe);
@@ -232,7 +232,8 @@ impl World {
         self.checkers.on_wipe(replica);
     }
 
-    /// Starts a new group of one on the disk of a replica (rule R10). The checkers assume one history, so they are switched off.
+    /// Starts a new group of one on the disk of a replica (rule R10). The checkers assume one history, so
+    /// they are switched off.
     ///
     /// # Errors
     /// The source has no data to start from.
@@ -250,13 +251,13 @@ impl World {
         self.hosts[replica].found(now, founding, source, seed)
     }
 
-    /// Somebody copies a replica's disk as it is, while the replica runs.
+    /// Copies the disk of a running replica.
     pub fn copy_disk(&mut self, replica: usize) {
         self.record(replica, || Deed::Copy);
         self.hosts[replica].copy = Some(self.hosts[replica].disk.clone());
     }
 
-    /// A replica is gone, and starts next on the copy of its disk (rule F13). False if there is none.
+    /// Crashes a replica and replaces its disk with the copy (rule F13). Returns `false` if there is no copy.
     pub fn roll_back(&mut self, replica: usize) -> bool {
         let Some(copy) = self.hosts[replica].copy.take() else { return false };
         self.crash(replica);
@@ -271,7 +272,7 @@ impl World {
         true
     }
 
-    /// Turns bits of what a replica has flushed; false if there is nothing.
+    /// Corrupts a replica's flushed data. Returns `false` if the target does not exist.
     pub fn rot(&mut self, replica: usize, rot: Rot) -> bool {
         self.record(replica, || Deed::Rot { rot });
         self.trace.tell(|| format!("R{replica} rots: {rot:?}"));
@@ -283,14 +284,14 @@ impl World {
         found
     }
 
-    /// A flush of a replica's storage fails.
+    /// Makes a flush of a replica's storage fail.
     pub fn fail_flush(&mut self, replica: usize) {
         self.record(replica, || Deed::FailFlush);
         let (host, mut watch) = self.watch(replica);
         host.fail_flush(&mut watch);
     }
 
-    /// A replica's disk has no room, or has it again.
+    /// Fills a replica's disk, or frees it again.
     pub fn fill(&mut self, replica: usize, full: bool) {
         self.record(replica, || Deed::Fill { full });
         self.trace.tell(|| format!("R{replica}: disk full: {full}"));
@@ -302,13 +303,15 @@ impl World {
         &self.hosts[..self.hosts[0].founders.len()]
     }
 
-    /// Replicas that do not have what they promised, or will not have it after their next start. The group bears as many as may fail.
+    /// Returns the number of replicas that have lost promised data, or will have after their next start. The
+    /// group tolerates as many of these as it tolerates failures.
     #[must_use]
     pub fn without_memory(&self) -> usize {
         self.founders().iter().filter(|host| host.is_forgetful()).count()
     }
 
-    /// Whether the group can bear it that a replica loses its log. Before it is formed there is nothing to remember.
+    /// Returns whether the group tolerates the loss of this replica's log. Before the group is formed there
+    /// is nothing to lose.
     #[must_use]
     pub fn may_lose_memory(&self, replica: usize) -> bool {
         if self.has_changed_members() {
@@ -318,8 +321,8 @@ impl World {
         formed && !self.hosts[replica].is_out() && self.can_bear_a_loss(replica)
     }
 
-    /// Whether so few others are without their logs that one more does not matter. Of an even group that is half, as long as all of them
-    /// come back: the logs of the others start a view (rule C6).
+    /// Returns whether enough other replicas have their logs to tolerate one more loss. An even group can
+    /// lose half of its logs if all replicas return, because the other half can start a view (rule C6).
     #[must_use]
     pub fn can_bear_a_loss(&self, replica: usize) -> bool {
         if self.has_changed_members() {
@@ -332,7 +335,7 @@ impl World {
         others().filter(|host| host.is_forgetful()).count() < bearable
     }
 
-    /// Whether the group can bear it that a replica never comes back.
+    /// Returns whether the group tolerates the permanent loss of this replica.
     #[must_use]
     pub fn can_bear_an_end(&self, replica: usize) -> bool {
         if self.has_changed_members() {
@@ -343,13 +346,13 @@ impl World {
         self.may_lose_memory(replica) && others < (self.founders().len() - 1) / 2
     }
 
-    /// From now on a replica's state machine gives other replies than it should (P14).
+    /// Makes a replica's state machine return wrong replies from now on (rule P14).
     pub fn bewitch(&mut self, replica: usize) {
         self.hosts[replica].bewitched = true;
         self.checkers.stops_allowed = true;
     }
 
-    /// From now on a picture is made of all that happens.
+    /// Starts recording a diagram.
     pub fn draw(&mut self) {
         self.trace.draw();
         self.diagram = Some(Diagram::default());
@@ -370,7 +373,7 @@ impl World {
         }
     }
 
-    /// The picture as a page, if one was made.
+    /// Returns the diagram as an HTML page, or `None` if none was recorded.
     pub fn picture(&mut self, about: &About<'_>) -> Option<String> {
         let diagram = self.diagram.as_mut()?;
         diagram.finish(&self.hosts, &mut self.trace);

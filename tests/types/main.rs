@@ -1,7 +1,8 @@
-//! Types behind a `Uuid`, a `DateTime`, a `Url` or a `Decimal` are compared, and stored data of every format opens.
+//! Tests that the check for changed types works with `Uuid`, `DateTime`, `Url` and `Decimal` fields, and that
+//! stored data of every format can be opened.
 //!
-//! Each directory in `fixtures` holds [`bookings`], partly in a snapshot and partly in the log. Release `ba03735` wrote those with its name;
-//! `types-2` and `backup-5` have the formats of those numbers.
+//! Each directory in `fixtures` holds [`bookings`], partly in a snapshot and partly in the log. Release
+//! `ba03735` wrote the fixtures named after it. `types-2` and `backup-5` use the formats with those numbers.
 
 mod ledger;
 

@@ -1,4 +1,5 @@
-//! The committed bounds, and whether they hold. A bound far above what is measured guards nothing, so that is a failure as well.
+//! Checks measurements against the committed bounds. A bound far above the measurement also fails, because it
+//! would not catch a regression.
 
 use crate::{measure::Cost, scenarios::Scenario};
 use serde::Deserialize;
@@ -16,8 +17,8 @@ const TIGHT: f64 = 0.85;
 /// Of allocations: where there are next to none, a part of one is nothing.
 const ALLOCATIONS_SLACK: f64 = 0.05;
 
-/// Room of a new bound above what is measured: seeds of hash functions and of tokio differ from run to run, and the copying of the C
-/// library from machine to machine.
+/// Room of a new bound above what is measured: seeds of hash functions and of tokio differ from run to run,
+/// and the copying of the C library from machine to machine.
 const ROOM: f64 = 1.04;
 
 #[derive(Debug, Deserialize)]
@@ -49,7 +50,7 @@ impl Bounds {
         let bounds: Self = toml::from_str(&text).map_err(|error| format!("{FILE}: {error}"))?;
         let known = |name: &str| Scenario::ALL.iter().any(|scenario| scenario.to_string() == name);
         if let Some(name) = bounds.scenario.keys().find(|name| !known(name)) {
-            return Err(format!("{FILE}: there is no scenario {name}: take its bound out"));
+            return Err(format!("{FILE}: there is no scenario {name}: remove its bound"));
         }
         for scenario in Scenario::ALL {
             bounds.bound(scenario)?;
@@ -98,11 +99,11 @@ impl Bounds {
                 );
                 if let Some(verdict) = verdict {
                     let _ =
-                        writeln!(advice, "{scenario}: {what} an operation: {is:.2}, {verdict} {bound:.2}.");
+                        writeln!(advice, "{scenario}: {what} per operation: {is:.2}, {verdict} {bound:.2}.");
                 }
             }
             if advice.contains(&format!("{}:", cost.scenario)) {
-                let _ = writeln!(advice, "  what it consists of: {}", bound.reason);
+                let _ = writeln!(advice, "  reason for the bound: {}", bound.reason);
             }
         }
         if advice.is_empty() {
@@ -137,7 +138,7 @@ impl fmt::Display for Bounds {
             f,
             "# What an operation may cost: `cargo run --profile dist -p vsr-cost` measures it, with --update it writes this file."
         )?;
-        writeln!(f, "# The reasons are written by people.")?;
+        writeln!(f, "# --update keeps the reasons.")?;
         writeln!(f, "rustc = {:?}", self.rustc)?;
         for (name, Bound { allocations, instructions, reason }) in &self.scenario {
             write!(

@@ -1,8 +1,10 @@
-//! What an operation costs, in allocations and instructions, held to bounds that are committed: `cargo run --profile dist -p vsr-cost`.
+//! Measures the allocations and instructions per operation, and checks them against committed bounds:
+//! `cargo run --profile dist -p vsr-cost`.
 //!
-//! Neither depends on how fast or how busy a machine is. Each scenario runs once with N operations and once with 2N: what the
-//! second costs more is what N operations cost, and starting, forming the group and ending cancel out. Instructions are counted by
-//! valgrind, which runs this program again; where it is not installed they are not looked at, and that is said.
+//! Neither figure depends on the speed or load of the machine. Each scenario runs once with N operations and
+//! once with 2N. The difference is the cost of N operations, because startup, bootstrap and shutdown cancel
+//! out. Instructions are counted by running this binary under valgrind. If valgrind is not installed, they
+//! are skipped with a notice.
 
 mod bounds;
 mod measure;
@@ -19,16 +21,17 @@ static COUNTED: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
 #[derive(Debug, Parser)]
 #[command(
-    about = "What an operation costs in allocations and instructions, and whether that is within the committed bounds"
+    about = "Measures allocations and instructions per operation, and checks them against the committed bounds"
 )]
 struct Arguments {
-    /// Prints what is measured as the table of bounds, with some room, instead of judging it. The reasons are kept.
+    /// Prints the measurements, plus a margin, as a new table of bounds instead of checking them. The reasons
+    /// are kept.
     #[arg(long)]
     print: bool,
-    /// Writes that table: for a change that is known to cost more, or less.
+    /// Writes the new table to bounds.toml. Use this after a change that is expected to alter the cost.
     #[arg(long, conflicts_with = "print")]
     update: bool,
-    /// Runs one scenario and says nothing: what valgrind is given.
+    /// Runs one scenario without output. This is the mode that runs under valgrind.
     #[arg(long, hide = true, requires = "operations")]
     scenario: Option<Scenario>,
     #[arg(long, hide = true)]
@@ -46,14 +49,14 @@ fn main() -> ExitCode {
     }
 }
 
-/// Whether everything is within its bounds.
+/// Returns whether all measurements are within their bounds.
 fn run(arguments: &Arguments) -> Result<bool, String> {
     if let (Some(scenario), Some(operations)) = (arguments.scenario, arguments.operations) {
         return scenario.run(operations).map(|()| true);
     }
     if cfg!(debug_assertions) {
         return Err(
-            "instructions of a debug build mean nothing: cargo run --profile dist -p vsr-cost".to_owned()
+            "instruction counts need an optimised build: run cargo run --profile dist -p vsr-cost".to_owned()
         );
     }
     let bounds = Bounds::committed()?;

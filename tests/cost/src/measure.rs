@@ -1,9 +1,10 @@
-//! Counts what N operations cost: the difference between a run of N and one of 2N.
+//! Measures the cost of N operations as the difference between a run of 2N and a run of N.
 
 use crate::{COUNTED, scenarios::Scenario};
 use std::process::Command;
 
-/// Enough for all that is done once in so many operations, too few for a snapshot, which other threads write out.
+/// Enough for all that is done once in so many operations, too few for a snapshot, which other threads write
+/// out.
 const OPERATIONS: u64 = 8192;
 
 /// What an operation of a scenario costs.
@@ -48,7 +49,7 @@ fn allocations(scenario: Scenario, operations: u64) -> Result<u64, String> {
 
 /// All of a process, under callgrind. It writes its profile nowhere: the sum is enough.
 fn instructions(scenario: Scenario, operations: u64) -> Result<u64, String> {
-    let program = std::env::current_exe().map_err(|error| format!("where is this program? {error}"))?;
+    let program = std::env::current_exe().map_err(|error| format!("cannot find the path of this binary: {error}"))?;
     let mut command = Command::new("valgrind");
     command.args(["--tool=callgrind", "--callgrind-out-file=/dev/null"]).arg(program);
     command.args(["--scenario", &scenario.to_string(), "--operations", &operations.to_string()]);

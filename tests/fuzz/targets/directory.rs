@@ -1,3 +1,5 @@
+//! Fuzzes the parser for data directories.
+
 #![no_main]
 
 mod corpus;

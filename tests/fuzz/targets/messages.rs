@@ -1,3 +1,5 @@
+//! Fuzzes the parser for protocol messages.
+
 #![no_main]
 
 mod corpus;

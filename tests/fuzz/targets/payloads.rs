@@ -1,3 +1,5 @@
+//! Fuzzes the parser for operation and state payloads.
+
 #![no_main]
 
 mod corpus;

@@ -1,3 +1,5 @@
+//! Fuzzes the handshake and framing of the TCP transport.
+
 #![no_main]
 
 mod corpus;

@@ -1,8 +1,11 @@
+//! Fuzzes the parser for the Redis protocol.
+
 #![no_main]
 
 mod corpus;
 
-// Compiled from the sources, because the server's entry point is private, and an optimised build of all of `vsr-kv` takes minutes.
+// Compiled from the sources, because the server's entry point is private, and an optimised build of all of
+// `vsr-kv` takes minutes.
 #[path = "../../../vsr-kv/src/resp"]
 #[expect(dead_code, reason = "the rest of the server is left out")]
 mod resp {

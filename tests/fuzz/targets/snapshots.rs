@@ -1,3 +1,5 @@
+//! Fuzzes the parser for snapshot and backup files.
+
 #![no_main]
 
 mod corpus;

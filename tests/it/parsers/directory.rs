@@ -1,7 +1,7 @@
 //! A data directory: log segments, the record, snapshots and the marker of unflushed writes.
 //!
-//! The first byte of an input says whether the directory is opened. Each part after it is a tag, followed by the contents of a header, a frame or a
-//! file.
+//! The first byte of an input says whether the directory is opened. Each part after it is a tag, followed by
+//! the contents of a header, a frame or a file.
 
 use super::{
     files::{
@@ -14,7 +14,8 @@ use std::{collections::BTreeMap, fs, iter, ops::Range, path::Path};
 use vsr_actor::{FileLog, LogStorage, Persisted};
 use vsr_core::{Entries, LogState, Remains, Restored, Write, WriteId, checksum};
 
-/// Only inspects the directory. That parses every file too, and is much faster than opening, which starts threads.
+/// Only inspects the directory. That parses every file too, and is much faster than opening, which starts
+/// threads.
 const INSPECT: u8 = b'i';
 const OPEN: u8 = b'o';
 
@@ -26,7 +27,8 @@ const SEGMENT: u8 = b's';
 const FRAME: u8 = b'f';
 const SNAPSHOT: u8 = b'n';
 const MARKER: u8 = b'u';
-/// Overwrites the file of the previous part at an offset of two bytes. Without further bytes, it zeroes a sector as a torn write does.
+/// Overwrites the file of the previous part at an offset of two bytes. Without further bytes, it zeroes a
+/// sector as a torn write does.
 const DAMAGE: u8 = b'd';
 
 /// An inspection reads the record twice, and the directory is opened twice.
@@ -157,7 +159,8 @@ fn overwrite(file: Option<&mut Vec<u8>>, offset: usize, bytes: &[u8]) {
 
 /// Returns whether the directory has an intact log.
 ///
-/// An inspection must not change the directory. A directory that opens must accept a write, and open again with that write and the same log.
+/// An inspection must not change the directory. A directory that opens must accept a write, and open again
+/// with that write and the same log.
 pub fn check(input: &[u8]) -> bool {
     let Some((&mode, input)) = input.split_first() else { return false };
     let Scratch(path) = &Scratch::new();

@@ -1,7 +1,8 @@
 //! Writes the files of a data directory with valid checksums, as docs/storage.md describes them.
 //!
-//! Lengths and checksums are XORed into the input's fields. These are zero in a seed, so a mutation elsewhere keeps them valid, and a mutation of
-//! the field itself gives a wrong value in a header that still passes its own checksum.
+//! Lengths and checksums are XORed into the input's fields. These are zero in a seed, so a mutation elsewhere
+//! keeps them valid, and a mutation of the field itself gives a wrong value in a header that still passes its
+//! own checksum.
 
 use std::{
     env, fs,
@@ -24,7 +25,8 @@ const DIGEST: Range<usize> = 88..104;
 const STATE_DIGEST: Range<usize> = 104..120;
 const PROTOCOL_SUM: Range<usize> = 120..128;
 
-/// Returns the directories of every format that the tests of `vsr-actor` keep, as names and contents in the order of the names.
+/// Returns the directories of every format that the tests of `vsr-actor` keep, as names and contents in the
+/// order of the names.
 pub(crate) fn fixtures() -> [Vec<(String, Vec<u8>)>; 3] {
     let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../vsr-actor/tests/fixtures");
     ["file_log_v2", "file_log_v3", "file_log_v4"].map(|name| read_directory(&fixtures.join(name)))
@@ -85,8 +87,8 @@ pub(crate) fn header(magic: &[u8; MAGIC_BYTES], fields: &[u8], size: usize) -> V
     block
 }
 
-/// Returns the name and the contents of a snapshot file. The input is the header's fields, the state's length as one byte, the state, and the
-/// protocol's part.
+/// Returns the name and the contents of a snapshot file. The input is the header's fields, the state's length
+/// as one byte, the state, and the protocol's part.
 pub(crate) fn snapshot_file(input: &[u8]) -> (String, Vec<u8>) {
     let (mut fields, contents) = split_padded(input, PROTOCOL_SUM.end + 1);
     let state_bytes = fields.pop().map_or(0, usize::from).min(contents.len());

@@ -1,4 +1,4 @@
-//! The form of an input, and the bound on the memory that parsing it may take.
+//! The format of a test input, and the limit on the memory used to parse it.
 
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 use std::alloc::System;
@@ -6,7 +6,8 @@ use std::alloc::System;
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
-/// Separates the parts of an input. A check computes lengths and checksums from the parts, so a mutation can insert bytes and still reach the parser.
+/// Separates the parts of an input. A check computes lengths and checksums from the parts, so a mutation can
+/// insert bytes and still reach the parser.
 const SEPARATOR: &[u8] = b"\n--\n";
 
 /// Serde reserves up to 1 MiB for a sequence before it reads an element, and sequences are nested.
@@ -28,8 +29,8 @@ pub(crate) fn take_part<'a>(input: &mut &'a [u8]) -> &'a [u8] {
     part
 }
 
-/// Runs `check`, and panics if the process allocates more meanwhile than the size of `input` justifies. `passes` is the number of
-/// times that the check parses the input.
+/// Runs `check`, and panics if the process allocates more meanwhile than the size of `input` justifies.
+/// `passes` is the number of times that the check parses the input.
 pub fn with_bounded_memory(check: fn(&[u8]) -> bool, input: &[u8], passes: usize) -> bool {
     let region = Region::new(ALLOCATOR);
     let accepted = check(input);

@@ -1,6 +1,8 @@
-//! One check for each parser that has a public API. This is both a test binary and the library of the fuzz package in `tests/fuzz`.
+//! One check for each parser that has a public API. This is both a test binary and the library of the fuzz
+//! package in `tests/fuzz`.
 //!
-//! Each module has `seeds`, which returns valid inputs, and `check`, which panics if an input breaks a property.
+//! Each module has `seeds`, which returns valid inputs, and `check`, which panics if an input breaks a
+//! property.
 
 pub mod directory;
 mod files;

@@ -1,4 +1,5 @@
-//! Snapshot and backup files with their session tables and descriptions of types, and the snapshots, operations and replies of `vsr-kv-store`.
+//! Snapshot and backup files with their session tables and descriptions of types, and the snapshots,
+//! operations and replies of `vsr-kv-store`.
 //!
 //! The first byte of an input selects the parser.
 
@@ -90,7 +91,8 @@ impl StateMachine for AnyState {
     }
 }
 
-/// A file that is accepted must give the state that is in it. Its session table must answer a lookup of any request.
+/// A file that is accepted must give the state that is in it. Its session table must answer a lookup of any
+/// request.
 fn check_file(input: &[u8]) -> bool {
     let Scratch(directory) = &Scratch::new();
     let (path, (_, file)) = (directory.join("backup"), snapshot_file(input));

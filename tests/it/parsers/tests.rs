@@ -17,7 +17,8 @@ use vsr_core::{
 use vsr_kv_store::Store;
 use vsr_test::prng::Prng;
 
-/// The count of allocations and the temporary directory belong to the whole process, so one test runs at a time.
+/// The count of allocations and the temporary directory belong to the whole process, so one test runs at a
+/// time.
 fn alone() -> MutexGuard<'static, ()> {
     static TURN: Mutex<()> = Mutex::new(());
     TURN.lock().unwrap_or_else(PoisonError::into_inner)

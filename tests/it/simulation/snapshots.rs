@@ -1,4 +1,4 @@
-//! What can be wrong with snapshots of a state machine.
+//! Checks that `Simulation` detects bugs in a state machine's snapshots.
 
 use super::{Order, Receipt, order, wrong};
 use std::{

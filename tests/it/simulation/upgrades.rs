@@ -1,4 +1,4 @@
-//! Two programs in one group: what the second one does wrong is found, and nothing in one that is right.
+//! Checks that `Simulation` detects incompatible upgrades, and accepts a compatible one.
 
 use super::FEW;
 use std::collections::BTreeMap;

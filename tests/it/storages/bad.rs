@@ -1,4 +1,4 @@
-//! Storages with one fault each: the check that is there for it finds it, and says so.
+//! Storages with one bug each, which the corresponding conformance check must detect and describe.
 
 use std::{
     io,

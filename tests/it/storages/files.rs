@@ -1,4 +1,5 @@
-//! The storage in files: with each durability, and with segments so small that all of them are used many times.
+//! Runs the conformance suite on the file log, in each durability mode, and with segments small enough to be
+//! reused many times.
 
 use std::{
     io::ErrorKind,

@@ -1,4 +1,4 @@
-//! The storage of one process.
+//! Runs the conformance suite on the in-memory storage.
 
 use vsr_actor::MemoryStorage;
 use vsr_test::storage_conformance::Place;

@@ -1,4 +1,4 @@
-//! Storages pass the conformance suite, and those with a fault fail the check that is there for it.
+//! Checks that the built-in storages pass the conformance suite, and that faulty storages fail it.
 
 mod bad;
 mod files;

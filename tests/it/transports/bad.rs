@@ -1,4 +1,4 @@
-//! Transports with one fault each: the check that is there for it finds it, and says so.
+//! Transports with one bug each, which the corresponding conformance check must detect and describe.
 
 use bytes::Bytes;
 use std::{

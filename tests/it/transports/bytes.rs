@@ -1,4 +1,5 @@
-//! Bytes over channels, one for each pair of replicas: what a transport over sockets does, without the sockets.
+//! A transport that sends encoded messages over one channel per pair of replicas, as a socket transport
+//! would.
 
 use bytes::Bytes;
 use std::{

@@ -1,4 +1,4 @@
-//! The network of one process.
+//! Runs the conformance suite on the in-process transport.
 
 use std::collections::BTreeMap;
 use tokio::task::JoinHandle;

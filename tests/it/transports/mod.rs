@@ -1,4 +1,4 @@
-//! Transports pass the conformance suite, and those with a fault fail the check that is there for it.
+//! Checks that the built-in transports pass the conformance suite, and that faulty transports fail it.
 
 mod bad;
 mod bytes;

@@ -1,4 +1,4 @@
-//! Stands between two ends of a TCP connection, and does to it what networks do.
+//! A TCP proxy that injects network faults.
 
 use std::{
     net::SocketAddr,

@@ -1,4 +1,4 @@
-//! The way of the answers: a good one, and one for each fault.
+//! Runs the reply conformance suite on a correct reply path and on several faulty ones.
 
 use tokio::{sync::mpsc, task::JoinSet};
 use vsr_actor::{ReplicaId, Replies, ReplyTo, RequestError};

@@ -1,4 +1,4 @@
-//! TCP over real sockets, with a proxy of the test's own in between that can hang.
+//! Runs the conformance suite on the TCP transport, through a proxy that can stall connections.
 
 use super::proxy::{Cuts, Proxy};
 use std::{

@@ -1,4 +1,4 @@
-//! What is done to the files of a replica, and a disk that can be filled.
+//! Damages a replica's files, and provides a small file system that can be filled.
 
 use super::plan::Damage;
 use std::{
@@ -14,7 +14,8 @@ const SMALL_DISK_MIB: usize = 128;
 /// How many bits are flipped at once at most.
 const FLIPS_MAX: u64 = 8;
 
-/// Damages one file of a directory, where something is written; says what was done. Nothing, if there is nothing to damage.
+/// Damages one file of a directory, where something is written; says what was done. Nothing, if there is
+/// nothing to damage.
 pub(super) fn damage(directory: &Path, damage: Damage, chance: u64) -> io::Result<Option<String>> {
     let mut random = Prng::new(chance);
     let mut files = Vec::new();

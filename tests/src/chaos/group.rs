@@ -1,4 +1,4 @@
-//! A group of processes: their directories, ports and peers.
+//! A group of replica processes, with their directories, ports and peers.
 
 use super::{
     disk::SmallDisk,
@@ -40,7 +40,8 @@ pub(super) struct Setting<'a> {
 }
 
 impl Group {
-    /// Makes directories, proxies and small disks. Nothing runs yet. The second value is why there are no small disks.
+    /// Makes directories, proxies and small disks. Nothing runs yet. The second value is why there are no
+    /// small disks.
     pub(super) async fn new(setting: Setting<'_>) -> io::Result<(Self, Option<String>)> {
         let Setting { program, root, replicas, seed, snapshot_interval, small_disks } = setting;
         fs::create_dir_all(root)?;

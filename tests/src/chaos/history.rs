@@ -1,4 +1,4 @@
-//! What clients saw, and whether it can be.
+//! Records the clients' history and checks that it is linearizable.
 
 use super::model::{Act, Key, Kind, Observed, OneKey, Operation};
 use std::{
@@ -115,7 +115,8 @@ pub(super) fn problems(events: &[Event]) -> Vec<String> {
     problems
 }
 
-/// Acknowledged writes that must have left a trace in what was read at the end: each increment and each token, one by one.
+/// Acknowledged writes that must have left a trace in what was read at the end: each increment and each
+/// token, one by one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Account {
     /// Acknowledged increments and appended tokens.
@@ -126,8 +127,8 @@ pub(super) struct Account {
     pub(super) surplus: u64,
 }
 
-/// Counts acknowledged increments against the numbers, and tokens against the texts, read at the end. Registers keep only their last
-/// value: of them the check of the history tells.
+/// Counts acknowledged increments against the numbers, and tokens against the texts, read at the end.
+/// Registers keep only their last value: of them the check of the history tells.
 pub(super) fn account(
     events: &[Event],
     numbers: &BTreeMap<Key, u64>,

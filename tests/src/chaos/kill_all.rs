@@ -1,4 +1,4 @@
-//! All processes killed at once, again and again: they come back by themselves, and nothing is lost.
+//! Repeatedly kills all processes at once, and checks that the group recovers unaided and loses nothing.
 
 use super::{
     Arguments,

@@ -1,4 +1,4 @@
-//! Disks are lost for good, and replicas leave and come back, while clients work and the network is bad.
+//! Destroys disks, and removes and re-adds replicas, under load and network faults.
 
 use super::{
     nemesis::{Nemesis, text},
@@ -31,8 +31,8 @@ impl Nemesis<'_> {
         self.order(id, &format!("VSR.REMOVE {id}")).await?;
         match self.replica(id).ended(ORDERLY_END_WITHIN).await.map_err(text)? {
             Some(status) if status.success() => {}
-            Some(status) => return Err(format!("replica {id} was removed, and ended with {status}")),
-            None => return Err(format!("replica {id} was removed, and does not end")),
+            Some(status) => return Err(format!("replica {id} was removed, and exited with {status}")),
+            None => return Err(format!("replica {id} was removed, but does not exit")),
         }
         sleep(lasting).await;
         self.join(id)?;

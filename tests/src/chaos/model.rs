@@ -1,4 +1,4 @@
-//! What clients do, what they are told, and the machine that would say the same, one operation at a time.
+//! The clients' operations and replies, and their sequential model.
 
 use crate::resp_client::Reply;
 use vsr_actor::linearizability::Model;

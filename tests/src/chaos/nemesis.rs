@@ -1,4 +1,4 @@
-//! Carries a plan out: one task for processes and disks, one for the network.
+//! Executes a fault plan, with one task for processes and disks and another for the network.
 
 use super::{
     disk,
@@ -16,7 +16,8 @@ pub(super) struct FaultLog {
     pub(super) counts: Counts,
     /// Each damage, in words.
     pub(super) damages: Vec<String>,
-    /// Damaged directories that the replica refused, with a reason, and that were put back from a copy made before.
+    /// Damaged directories that the replica refused, with a reason, and that were put back from a copy made
+    /// before.
     pub(super) refused: u64,
     pub(super) problems: Vec<String>,
 }
@@ -96,7 +97,8 @@ impl Nemesis<'_> {
         }
     }
 
-    /// Damages the directory of a replica that is down, and starts it. It comes back, or says why not and gets its directory back.
+    /// Damages the directory of a replica that is down, and starts it. It comes back, or says why not and
+    /// gets its directory back.
     async fn damaged(&mut self, id: usize, damage: super::plan::Damage, chance: u64) -> Result<(), String> {
         let copy = self.group.root.join(format!("copy-{id}"));
         let data = self.replica(id).data.clone();
@@ -128,7 +130,7 @@ impl Nemesis<'_> {
         for (id, replica) in self.group.replicas.iter_mut().enumerate() {
             if let Some(status) = replica.has_ended().map_err(text)? {
                 return Err(format!(
-                    "replica {id} ended by itself with {status}:\n{}",
+                    "replica {id} exited unexpectedly with {status}:\n{}",
                     tail(&replica.log, 12)
                 ));
             }
@@ -158,7 +160,8 @@ pub(super) fn text(error: impl ToString) -> String {
 /// How long a replica that is cut off may take to notice it, on a busy machine.
 const ISOLATION_NOTICED_WITHIN: Duration = Duration::from_secs(20);
 
-/// Applies the network faults until `end`, and then heals the network. Fails if a replica stays ready although it is cut off.
+/// Applies the network faults until `end`, and then heals the network. Fails if a replica stays ready
+/// although it is cut off.
 pub(super) async fn weather(
     network: &Network,
     admins: &[SocketAddr],

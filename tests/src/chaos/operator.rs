@@ -1,9 +1,11 @@
 //! `vsr-test chaos --operator`: a careless operator changes the group while clients work.
 //!
-//! The operator repeats and interrupts commands, leaves stale flags in place and forgets old processes, but never destroys more than the
-//! group is documented to survive. So after every operation the group must again survive the failure of any one replica.
+//! The operator repeats and interrupts commands, leaves stale flags in place and forgets old processes, but
+//! never destroys more than the group is documented to survive. So after every operation the group must again
+//! survive the failure of any one replica.
 //!
-//! Replicas connect directly, without the proxies of the other faults, because the addresses themselves are under test.
+//! Replicas connect directly, without the proxies of the other faults, because the addresses themselves are
+//! under test.
 
 mod checks;
 mod command;
@@ -142,7 +144,8 @@ impl Operator {
             self.fleet.upgrade(process, program).await?;
             let id = self.fleet[process].id;
             println!("replica {id} is upgraded");
-            // A founded group is left unchanged, because the previous binary may not support membership changes.
+            // A founded group is left unchanged, because the previous binary may not support membership
+            // changes.
             if origin != Origin::Founded {
                 for leader in self.fleet.voters() {
                     self.insist(&Command::Lead(self.fleet[leader].id)).await?;

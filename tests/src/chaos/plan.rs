@@ -1,5 +1,5 @@
-//! What is done to the group: drawn from a seed before anything starts, so that it can be done again. When exactly each thing happens is up
-//! to the machine; which replica is the primary then, too.
+//! The fault plan, which is generated from a seed before the run starts so that it can be repeated. The exact
+//! timing, and which replica is primary at each fault, still vary between runs.
 
 use super::proxy::Link;
 use std::{collections::BTreeMap, fmt, time::Duration};
@@ -22,8 +22,8 @@ pub(super) enum Damage {
     Flip,
 }
 
-/// What is done to processes and disks, one thing at a time: each is over, and the replica back, before the next begins. So at most one
-/// replica has a damaged disk.
+/// What is done to processes and disks, one thing at a time: each is over, and the replica back, before the
+/// next begins. So at most one replica has a damaged disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
     Kill(Victim),
@@ -72,7 +72,8 @@ pub(super) struct Plan {
 const PAUSE_MIN: Duration = Duration::from_millis(300);
 
 impl Plan {
-    /// The plan of a seed for so many replicas and so much time. Only replicas in `small_disks` run out of room.
+    /// The plan of a seed for so many replicas and so much time. Only replicas in `small_disks` run out of
+    /// room.
     pub(super) fn new(seed: u64, replicas: usize, time: Duration, small_disks: &[usize]) -> Self {
         let most = usize::try_from(time.as_millis() / PAUSE_MIN.as_millis()).unwrap_or(usize::MAX);
         let mut random = Prng::new(seed);

@@ -1,4 +1,5 @@
-//! Loopback ports for replicas. A port is unbound while its replica is down, so concurrent runs must not choose the same ones.
+//! Loopback ports for replicas. A port is unbound while its replica is down, so concurrent runs must not
+//! choose the same ones.
 
 use std::{
     io,

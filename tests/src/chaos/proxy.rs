@@ -1,7 +1,9 @@
-//! The network between replicas: a proxy in front of each replica cuts, stalls and delays connections, without needing privileges.
+//! The network between replicas: a proxy in front of each replica cuts, stalls and delays connections,
+//! without needing privileges.
 //!
-//! Replicas pass addresses on to each other and try all that they know, so a proxy for each pair would be bypassed. Instead each replica has
-//! one public address, and its proxy reads from the handshake which replica is dialling.
+//! Replicas pass addresses on to each other and try all that they know, so a proxy for each pair would be
+//! bypassed. Instead each replica has one public address, and its proxy reads from the handshake which
+//! replica is dialling.
 
 use std::{
     io,

@@ -1,4 +1,4 @@
-//! A replica as a process: started, killed, stopped, and asked how it is.
+//! Starts, kills, pauses and queries a replica process.
 
 use std::{
     ffi::OsString,
@@ -100,7 +100,7 @@ impl Replica {
         while began.elapsed() < within {
             match self.has_ended() {
                 Ok(None) => {}
-                Ok(Some(status)) => return Err(format!("ended by itself with {status}")),
+                Ok(Some(status)) => return Err(format!("exited unexpectedly with {status}")),
                 Err(error) => return Err(error.to_string()),
             }
             match readiness(self.admin).await {

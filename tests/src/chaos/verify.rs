@@ -1,4 +1,4 @@
-//! The end of a run: everything is healed, and all keys are read at every replica.
+//! The final check of a run, which heals all faults and reads every key at every replica.
 
 use super::{
     group::Group,
@@ -82,8 +82,8 @@ pub(super) async fn final_reads(replicas: &[&Replica], shared: &Workload) -> Res
     Ok(FinalReads { numbers, texts, differing, keys: all.len() })
 }
 
-/// Waits until all replicas have executed the same operations. That their states are the same then, they compare themselves
-/// (P14): one that differs stops.
+/// Waits until all replicas have executed the same operations. That their states are the same then, they
+/// compare themselves (P14): one that differs stops.
 pub(super) async fn same_place(replicas: &[&Replica]) -> Result<(), String> {
     let began = Instant::now();
     loop {
@@ -101,7 +101,7 @@ pub(super) async fn same_place(replicas: &[&Replica]) -> Result<(), String> {
             return Ok(());
         }
         if began.elapsed() > CONVERGED_WITHIN {
-            return Err(format!("replicas did not come to the same place: {places:?}"));
+            return Err(format!("replicas did not converge: {places:?}"));
         }
         sleep(POLL_INTERVAL).await;
     }
@@ -142,12 +142,12 @@ impl Verdict {
                 let account = account(&events, &numbers, &texts);
                 if account.missing + account.surplus > 0 {
                     found.push(format!(
-                        "{} acknowledged writes are missing at the end, {} are there that nobody asked for",
+                        "{} acknowledged writes are missing at the end, and {} unexpected writes are present",
                         account.missing, account.surplus
                     ));
                 }
                 found.extend(
-                    differing.iter().map(|id| format!("replica {id} shows other values than replica 0")),
+                    differing.iter().map(|id| format!("replica {id} returns different values from replica 0")),
                 );
                 verdict.account = Some(account);
                 verdict.keys = keys;
@@ -168,7 +168,7 @@ impl fmt::Display for Verdict {
         if let Some(Account { acknowledged, missing, surplus }) = account {
             writeln!(
                 f,
-                "of {acknowledged} acknowledged increments and appends {missing} are missing at the end, {surplus} are too many"
+                "{acknowledged} acknowledged increments and appends: {missing} missing at the end, {surplus} unexpected"
             )?;
         }
         write!(

@@ -1,4 +1,5 @@
-//! Clients: each with a connection to some replica, one operation under way, and another replica when that one does not answer.
+//! The clients. Each has one connection and one operation in flight, and switches replicas if it gets no
+//! reply.
 
 use super::{
     history::History,
@@ -22,7 +23,8 @@ use vsr_test::Prng;
 
 /// Keys of each kind that are in use at the same time.
 const KEYS: u64 = 8;
-/// After so many operations, other keys are used: the history of a key stays short enough to be checked, also with unknown outcomes.
+/// After so many operations, other keys are used: the history of a key stays short enough to be checked, also
+/// with unknown outcomes.
 const GENERATION_OPS: u64 = 4000;
 /// How long a client waits for a reply, or for a connection.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -131,7 +133,8 @@ impl Client {
         let commands = operation.commands();
         let commands: Vec<_> = commands.iter().map(Vec::as_slice).collect();
         let ticket = self.shared.history.invoke(operation);
-        // Without an answer the connection is given up: a late answer is not taken for that of another request.
+        // Without an answer the connection is given up: a late answer is not taken for that of another
+        // request.
         let Ok(Ok(replies)) = timeout(PATIENCE, connection.ask(&commands)).await else { return };
         let Some(reply) = replies.last() else { return };
         match reply {

@@ -1,4 +1,4 @@
-//! J1: what one replica commits at an op, every replica commits there. The hash of an entry covers all before it.
+//! J1: all replicas commit the same entry at each op-number. An entry's hash covers all earlier entries.
 
 use super::Violation;
 use vsr_core::{Hash, OpNumber, Replica, Status};
@@ -61,7 +61,7 @@ impl Agreement {
                 *agreed = held;
             }
             if *agreed != held {
-                let what = format!("replica {replica} commits {held:?} at op {op}, agreed is {agreed:?}");
+                let what = format!("replica {replica} commits {held:?} at op {op}, but {agreed:?} was already committed");
                 return Err(Violation::new("J1 agreement", what));
             }
         }

@@ -1,4 +1,4 @@
-//! J15: nothing grows without bound.
+//! J15: every data structure of a replica is bounded.
 
 use super::Violation;
 use std::collections::BTreeMap;
@@ -26,7 +26,8 @@ impl Bounds {
         }
     }
 
-    /// Nothing may make a full log longer but a view's log, which is installed whole: then it may hold twice as much.
+    /// Nothing may make a full log longer but a view's log, which is installed whole: then it may hold twice
+    /// as much.
     pub(super) fn after_step(
         &mut self,
         replica: usize,

@@ -1,4 +1,4 @@
-//! J7: logs of one log view are prefixes of each other.
+//! J7: of any two logs with the same log view, one is a prefix of the other.
 
 use super::Violation;
 use crate::host::Host;
@@ -8,7 +8,8 @@ type Key = (ViewNumber, OpNumber);
 
 #[derive(Debug)]
 pub(super) struct Comparable {
-    /// (log view, op) of each replica's log in memory, as of the last check: nothing to do while it stands still.
+    /// (log view, op) of each replica's log in memory, as of the last check: nothing to do while it stands
+    /// still.
     seen: Vec<Key>,
 }
 

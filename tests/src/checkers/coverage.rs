@@ -1,4 +1,4 @@
-//! What must happen sometimes: a path no seed takes is a path no seed tests.
+//! Counts the code paths that runs take, to reveal paths that no seed tests.
 
 use crate::disk::{Failure, Finding};
 use std::fmt;
@@ -36,12 +36,12 @@ const STOP: usize = start(4);
 const STORAGES: usize = start(5);
 const MARKS: usize = start(6);
 
-/// Something that must happen sometimes.
+/// A named code path that the tests should cover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mark {
-    /// What it is: an event, the reason of an ignored message, the reason of a refusal, ...
+    /// The category, such as an event, the reason for ignoring a message, or the reason for a refusal.
     pub kind: &'static str,
-    /// Its name among its kind.
+    /// The name within the category.
     pub name: &'static str,
 }
 
@@ -51,7 +51,7 @@ impl fmt::Display for Mark {
     }
 }
 
-/// How often each path was taken.
+/// The number of times each mark was hit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Coverage([u64; MARKS]);
 
@@ -105,20 +105,20 @@ impl Coverage {
         self.0[STORAGES + DISK_WIPED] += 1;
     }
 
-    /// Adds what another run saw.
+    /// Adds the counts of another run.
     pub fn merge(&mut self, other: &Self) {
         for (mine, theirs) in self.0.iter_mut().zip(other.0) {
             *mine += theirs;
         }
     }
 
-    /// Each mark, and how often it was hit.
+    /// Returns each mark with its count.
     pub fn iter(&self) -> impl Iterator<Item = (Mark, u64)> {
         let marks = KINDS.iter().flat_map(|(kind, names)| names.iter().map(move |name| Mark { kind, name }));
         marks.zip(self.0)
     }
 
-    /// How often the event of this name happened.
+    /// Returns the count of the event with this name.
     #[must_use]
     pub fn of(&self, name: &str) -> u64 {
         self.iter().find(|(mark, _)| mark.kind == "event" && mark.name == name).map_or(0, |(_, count)| count)

@@ -1,5 +1,5 @@
-//! J3: whatever quorum starts the next view, the log it chooses holds everything that was committed. Fires long before a
-//! loss can be seen.
+//! J3: whichever quorum starts the next view, the log that it chooses contains every committed operation.
+//! This check fails long before a client could observe a loss.
 
 use super::{Violation, agreement::Agreement};
 use crate::host::Host;
@@ -29,7 +29,8 @@ impl Durability {
             return Ok(());
         };
         check_epoch(newest, hosts, agreement, committed)?;
-        // Who has not heard of the newest epoch may still choose a log: it must hold what its own epoch ended with (rule R2).
+        // Who has not heard of the newest epoch may still choose a log: it must hold what its own epoch ended
+        // with (rule R2).
         let before = hosts.iter().filter_map(membership).find(|it| it.epoch.0 + 1 == newest.epoch.0);
         before.map_or(Ok(()), |before| check_epoch(before, hosts, agreement, newest.since))
     }

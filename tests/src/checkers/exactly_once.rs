@@ -1,5 +1,6 @@
-//! J9 and J10: a request is executed at one op and no other, requests of a session in order; its reply is that op's; and the
-//! order of the log respects real time: what was asked after an answer comes after it in the log.
+//! J9 and J10: each request is executed at exactly one op-number and receives that operation's reply, and the
+//! requests of a session are executed in order. The log also respects real time: a request sent after a reply
+//! arrived comes later in the log.
 
 use super::{Violation, history::Histories};
 use bytes::Bytes;
@@ -39,7 +40,7 @@ impl ExactlyOnce {
                 Err(Violation::new("J9 exactly once", what))
             }
             None => {
-                let what = format!("{session} {request} is executed at {op}, before those in front of it");
+                let what = format!("{session} {request} is executed at {op}, before earlier requests of its session");
                 Err(Violation::new("J9 exactly once", what))
             }
         }
@@ -55,7 +56,7 @@ impl ExactlyOnce {
     ) -> Result<OpNumber, Violation> {
         let op = self.ops.get(&session).and_then(|ops| ops.get(request.0 as usize - 1)).copied();
         let Some(op) = op else {
-            let what = format!("{session} {request} is answered, and was never executed");
+            let what = format!("{session} {request} was answered but never executed");
             return Err(Violation::new("J9 exactly once", what));
         };
         if reply.is_some() && reply != history.reply(op) {
@@ -65,7 +66,7 @@ impl ExactlyOnce {
         }
         if op <= floor {
             let what = format!(
-                "{session} {request} took effect at {op}, but {floor} was answered before it was asked"
+                "{session} {request} took effect at {op}, but {floor} was answered before this request was sent"
             );
             return Err(Violation::new("J10 linearizable", what));
         }

@@ -1,5 +1,5 @@
-//! J2: at each op every replica executes the same operation, at the same replicated time, with the same reply, on the same
-//! state. One model of the machine executes every operation once, when the first replica does.
+//! J2: at each op-number, every replica executes the same operation at the same replicated time, on the same
+//! state and with the same reply. A reference instance executes each operation when the first replica does.
 
 use super::Violation;
 use crate::{subject::Hosted, trace::describe_executed};
@@ -74,7 +74,7 @@ impl Histories {
         }
         let who = if machine.is_restored() { ", restored from a snapshot since it started," } else { "" };
         let what = format!(
-            "{op} {}: R{replica}{who} comes to {}{}, another that executed the same operations to {}{}",
+            "{op} {}: R{replica}{who} produced {}{}, but another instance that executed the same operations produced {}{}",
             describe_executed(machine, entry, index),
             machine.describe_reply(reply),
             Digest(digest),
@@ -108,7 +108,7 @@ impl Histories {
         if self.digest_at(op) == machine.digest()? {
             return Ok(());
         }
-        let what = format!("replica {replica} lets a client read at {op} what is not the state at {op}");
+        let what = format!("replica {replica} serves a read at {op} that does not match the state at {op}");
         Err(Violation::new("J10 linearizable", what))
     }
 

@@ -1,4 +1,4 @@
-//! J5: one replica starts a view, once, and it is the one whose turn it is.
+//! J5: each view is started at most once, and only by its designated primary.
 
 use super::Violation;
 use std::collections::{HashMap, HashSet};
@@ -29,7 +29,7 @@ impl Leadership {
         let Event::LeadershipStarted { view } = *event else { return Ok(()) };
         // Of later epochs the core knows whose turn it is, and its invariants say so.
         if view.epoch().0 == 0 && view.0 as usize % self.replicas != replica {
-            let what = format!("replica {replica} leads {view}, which is not its own");
+            let what = format!("replica {replica} leads {view}, but is not its primary");
             return Err(Violation::new("J5 one primary", what));
         }
         match self.started.insert(view, (replica, boot)) {
@@ -37,7 +37,7 @@ impl Leadership {
             Some(before) if before == (replica, boot) && self.given_up.remove(&view) => Ok(()),
             Some((_, before)) => {
                 let what =
-                    format!("replica {replica} starts {view} in boot {boot}, and did in boot {before}");
+                    format!("replica {replica} starts {view} in boot {boot}, but already started it in boot {before}");
                 Err(Violation::new("J5 one primary", what))
             }
         }

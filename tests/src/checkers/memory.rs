@@ -1,5 +1,5 @@
-//! J12: a replica whose log is lost votes for nothing and vouches for nothing until another log is durable in its place; and it
-//! gives up only when too many are in the same state for good (rule F11).
+//! J12: a replica that lost its log does not vote or acknowledge until a replacement log is durable. It gives
+//! up only if too many replicas have permanently lost their logs (rule F11).
 
 use super::Violation;
 use crate::{disk::Disk, host::Host};
@@ -53,7 +53,7 @@ impl Memory {
         if !(recovered && self.given_up.contains(&ReplicaId(replica as u32))) {
             return Ok(());
         }
-        Err(Violation::new("F11 stop", format!("replica {replica} was given up, and recovers")))
+        Err(Violation::new("F11 stop", format!("replica {replica} was declared lost, but recovers")))
     }
 
     pub(super) fn on_stop(&mut self, reason: &StopReason) -> Result<(), Violation> {

@@ -1,4 +1,4 @@
-//! What must hold after every step, one file for each property (section J of the rule book).
+//! The properties that are checked after every step, one per file. Their ids start with J.
 
 mod agreement;
 mod bounds;
@@ -30,17 +30,17 @@ use vsr_core::{
     SessionId, Snapshot, Status, StopReason, Write,
 };
 
-/// A property that does not hold.
+/// A violated property.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Which one.
+    /// The name of the property.
     pub property: &'static str,
-    /// How it is broken.
+    /// A description of the violation.
     pub what: String,
 }
 
 impl Violation {
-    /// A broken property.
+    /// Creates a violation.
     #[must_use]
     pub fn new(property: &'static str, what: String) -> Self {
         Self { property, what }
@@ -53,7 +53,7 @@ impl fmt::Display for Violation {
     }
 }
 
-/// All properties of one run. Replicas are named by their position.
+/// The checkers of one run. They identify replicas by index.
 #[derive(Debug)]
 pub struct Checkers {
     agreement: agreement::Agreement,
@@ -73,7 +73,7 @@ pub struct Checkers {
     pub(crate) unchecked: bool,
     /// A replica may refuse to go on where a scenario wiped it.
     pub(crate) stops_allowed: bool,
-    /// Somebody has changed a message: a replica may find that it contradicts what is committed.
+    /// Whether a message was forged, in which case a replica may find that it contradicts committed entries.
     pub lies_allowed: bool,
     /// A client may hear of a conflict where a scenario makes it use a number twice.
     pub(crate) conflicts_allowed: bool,
@@ -84,7 +84,7 @@ pub struct Checkers {
 }
 
 impl Checkers {
-    /// Checkers for a group, with the machine that theirs are compared with.
+    /// Creates the checkers for a group. The replicas' state machines are compared with `model`.
     #[must_use]
     pub fn new(replicas: usize, limits: &Limits, model: Box<dyn Hosted>) -> Self {
         Self {
@@ -115,25 +115,25 @@ impl Checkers {
         self.leadership.begin_with(founders);
     }
 
-    /// The highest op that any replica knows to be committed.
+    /// Returns the highest op-number that any replica knows to be committed.
     #[must_use]
     pub fn committed(&self) -> OpNumber {
         self.agreement.committed()
     }
 
-    /// Operations the state machine executed somewhere; each is counted once.
+    /// Returns the number of distinct operations that any replica has executed.
     #[must_use]
     pub fn executed(&self) -> u64 {
         self.history.executed()
     }
 
-    /// Which paths were taken how often.
+    /// Returns the number of times each mark was hit.
     #[must_use]
     pub fn coverage(&self) -> &Coverage {
         &self.coverage
     }
 
-    /// The highest op a client was answered for.
+    /// Returns the highest op-number for which a client has received a reply.
     #[must_use]
     pub fn answered(&self) -> OpNumber {
         self.exactly_once.answered()
@@ -156,7 +156,8 @@ impl Checkers {
         self.wiped.remove(&replica);
     }
 
-    /// A disk is as it was some time ago. What the replica promised since is forgotten, but not by those who heard it.
+    /// A disk is as it was some time ago. What the replica promised since is forgotten, but not by those who
+    /// heard it.
     pub(crate) fn on_rollback(&mut self, replica: usize, disk: &Disk) {
         self.monotone.on_rollback(replica, disk);
         self.rolled_back.insert(replica);
@@ -296,7 +297,8 @@ impl Checkers {
         self.history.on_read(replica, at, machine)
     }
 
-    /// A client takes the answer to a read that had to reflect `floor`. Nothing that is asked from here on may know less.
+    /// A client takes the answer to a read that had to reflect `floor`. Nothing that is asked from here on
+    /// may know less.
     pub(crate) fn on_read_answered(&mut self, floor: OpNumber, at: OpNumber) -> Result<(), Violation> {
         if at < floor {
             let what = format!("a read that had to reflect {floor} was served at {at}");
@@ -306,7 +308,8 @@ impl Checkers {
         Ok(())
     }
 
-    /// A client takes an answer to a request that it invoked when ops up to `floor` had been answered. The op it was executed at.
+    /// A client takes an answer to a request that it invoked when ops up to `floor` had been answered. The op
+    /// it was executed at.
     pub(crate) fn on_reply(
         &mut self,
         session: SessionId,

@@ -1,5 +1,5 @@
-//! J6: what a replica promised never shrinks: not in a step, not over a crash. The exception is a log that is lost with all it
-//! held; the views of its record stay.
+//! J6: a replica never goes back on what it has promised, in a step or across a crash. The exception is a
+//! lost log, and even then the views in the record are kept.
 
 use super::Violation;
 use crate::{disk::Disk, host::Host};
@@ -75,7 +75,8 @@ impl Monotone {
             }
             let now = Seen::of_disk(&host.disk);
             now.not_before(&self.durable[replica], replica)?;
-            // A crash may leave more than was promised. It is promised when an engine has found it, and kept it safe.
+            // A crash may leave more than was promised. It is promised when an engine has found it, and kept
+            // it safe.
             if host.disk.is_open() {
                 self.durable[replica] = now;
             }

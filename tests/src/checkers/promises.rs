@@ -1,4 +1,4 @@
-//! J8: no message says what a crash could make untrue (rule F1).
+//! J8: no message makes a claim that a crash could invalidate (rule F1).
 
 use super::Violation;
 use crate::disk::Disk;

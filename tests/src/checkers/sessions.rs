@@ -1,4 +1,4 @@
-//! J11: session tables are equal at the same op, and a client is told of an eviction only if there was one (P7).
+//! J11: session tables are equal at the same op-number, and only real evictions are reported (rule P7).
 
 use super::Violation;
 use crate::host::Host;
@@ -56,7 +56,7 @@ impl SessionTables {
             (_, Answer::Conflict) => false,
             _ => true,
         };
-        if fine { Ok(()) } else { Err(Violation::new("J11 sessions", format!("{of:?} is told {answer:?}"))) }
+        if fine { Ok(()) } else { Err(Violation::new("J11 sessions", format!("{of:?} wrongly receives {answer:?}"))) }
     }
 
     pub(super) fn at_rest<'a>(&self, members: impl Iterator<Item = &'a Host>) -> Result<(), Violation> {
@@ -65,6 +65,6 @@ impl SessionTables {
         if tables.all(|table| table == first) {
             return Ok(());
         }
-        Err(Violation::new("J11 sessions", "the replicas rest at one op with different tables".into()))
+        Err(Violation::new("J11 sessions", "replicas at the same op have different session tables".into()))
     }
 }

@@ -1,5 +1,5 @@
-//! While a primary leads, replicated time gains what its steady clock does, give or take a hundredth (rule B8): whatever becomes of the
-//! time of day. Only the first operation of a view may jump, behind a standstill of the group.
+//! Rule B8: under one primary, replicated time advances with that primary's monotonic clock to within 1%,
+//! whatever the wall clock does. Only the first operation of a view may jump, after the group was stopped.
 
 use super::Violation;
 use vsr_core::{Body, Entry, Message, Now, OpNumber, Time, ViewNumber};

@@ -1,4 +1,4 @@
-//! H9: an operation is committed under the trace of the request that asked for it.
+//! Rule H9: an operation is committed with the trace context of its request.
 
 use super::Violation;
 use crate::client::trace_of;
@@ -11,6 +11,6 @@ pub(super) fn check(replica: usize, entry: &Entry, index: usize) -> Result<(), V
         return Ok(());
     }
     let what =
-        format!("replica {replica} commits {session}{request} under {found:?}, asked under {wanted:?}");
+        format!("replica {replica} commits {session}{request} with trace {found:?}, but it was sent with {wanted:?}");
     Err(Violation::new("H9 trace", what))
 }

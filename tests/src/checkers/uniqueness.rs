@@ -1,4 +1,4 @@
-//! J4: a view proposes one entry at an op, for ever.
+//! J4: a view never proposes two different entries at the same op-number.
 
 use super::Violation;
 use std::collections::HashMap;

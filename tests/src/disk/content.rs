@@ -1,4 +1,4 @@
-//! What a storage holds when it is read: the sum of its writes.
+//! The contents of a storage, computed by applying its writes in order.
 
 use super::journal::Frame;
 use std::{collections::VecDeque, sync::Arc};

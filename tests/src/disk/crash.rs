@@ -1,28 +1,28 @@
-//! What a crash leaves of writes that were not flushed.
+//! The effects of a crash on writes that were not flushed.
 
 use super::{Disk, Pending, StorageMode, StorageMutation, journal::FrameState, slots::Slot};
 use crate::prng::Prng;
 use std::mem;
 
-/// What becomes of each write that was not flushed when the machine goes down.
+/// What a crash does to the writes that were not flushed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// All are lost.
+    /// All writes are lost.
     Lost,
-    /// All are there.
+    /// All writes survive.
     Kept,
-    /// The first is cut somewhere, without the mark at its end; the others are lost.
+    /// The first write is truncated and has no end mark. The others are lost.
     Torn,
-    /// The first is damaged, but has its mark; the others are lost.
+    /// The first write is corrupted but has its end mark. The others are lost.
     Mangled,
-    /// The first is lost, the others are there.
+    /// The first write is lost, and the others survive.
     Reordered,
-    /// Each has a fate of its own.
+    /// The fate of each write is chosen at random.
     Drawn {
-        /// Who draws.
+        /// The seed for the random choices.
         seed: u64,
-        /// Whether it may cost what was promised: a frame may be left that cannot be told from one that was flushed, and the last
-        /// good copy of the record may be torn.
+        /// Whether the crash may cost durable data, by leaving a damaged frame that looks flushed, or by
+        /// tearing the last good copy of the record.
         may_mangle: bool,
     },
 }
@@ -75,13 +75,12 @@ impl Luck {
 }
 
 impl Disk {
-    /// A crash that takes all that was not durable.
+    /// Simulates a crash that loses all unflushed writes.
     pub fn crash(&mut self) {
         self.crash_with(Fate::Lost);
     }
 
-    /// A crash. What was not flushed may be there all the same, or in part; the engine did one thing after the other, and how
-    /// far it came is a matter of luck.
+    /// Simulates a crash in which `fate` decides which unflushed writes survive, in whole or in part.
     pub fn crash_with(&mut self, fate: Fate) {
         for frame in self.journal.frames.iter_mut().filter(|frame| frame.forgotten) {
             (frame.state, frame.forgotten) = (FrameState::Missing, false);
@@ -149,7 +148,8 @@ impl Disk {
         })
     }
 
-    /// A crash in the middle of a copy. That costs the record only if the other one had rotted, and nobody had noticed: two faults.
+    /// A crash in the middle of a copy. That costs the record only if the other one had rotted, and nobody
+    /// had noticed: two faults.
     fn tear_slot(&mut self, copy: usize, luck: &Luck) {
         let last = matches!(self.slots.0[1 - copy], Slot::Rotten);
         if last && !luck.may_tear_the_last() {

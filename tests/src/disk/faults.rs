@@ -1,4 +1,4 @@
-//! What happens to a disk: bits that turn, flushes that fail, no room left.
+//! Disk faults: flipped bits, failed flushes and a full disk.
 
 use super::{
     Disk, StorageMode, StorageMutation,
@@ -8,24 +8,24 @@ use super::{
 use std::{fmt, mem};
 use vsr_core::{Entry, Write};
 
-/// Why an engine gave up. The process of its replica ends.
+/// A fatal storage error, which ends the replica's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Failure {
-    /// A flush failed: what became of the data nobody knows, and a second flush would not tell (rule F6).
+    /// A flush failed. The state of the data is unknown, and a second flush would not reveal it (rule F6).
     FlushFailed,
-    /// There is no room for a write. Nothing is lost; with room it can start again.
+    /// The disk is full. Nothing is lost, and the replica can restart once there is space.
     DiskFull,
-    /// Both copies of the record are damaged: nobody knows what this replica has promised (rule F7).
+    /// Both copies of the record are damaged, so the replica's promises are unknown (rule F7).
     Unreadable,
 }
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::FlushFailed => "a flush of the storage failed: start the replica again, it will find out what is there",
-            Self::DiskFull => "the disk is full: make room, then start the replica again; nothing is lost",
+            Self::FlushFailed => "a flush of the storage failed: restart the replica, which will then check its storage",
+            Self::DiskFull => "the disk is full: free some space and restart the replica; no data is lost",
             Self::Unreadable => {
-                "both copies of the record are damaged, so nobody knows what this replica has promised: restore its storage, or give a new replica an id of its own"
+                "both copies of the record are damaged, so this replica's promises are unknown: restore its storage, or replace it with a replica that has a new id"
             }
         })
     }
@@ -33,25 +33,26 @@ impl fmt::Display for Failure {
 
 impl std::error::Error for Failure {}
 
-/// Where bits turn.
+/// The part of a storage that is corrupted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rot {
-    /// The frame at a position of the journal. One that a later frame has witnessed may read as zeros; the mark at the end of
-    /// any other stays what it is: a disk that forgets its last write whole is beyond this engine.
+    /// A frame of the journal. Only a frame that a later frame confirms may be zeroed. Any other frame keeps
+    /// its end mark, because the engine cannot detect a disk that loses its whole last write.
     Frame {
-        /// Which one.
+        /// The position of the frame in the journal.
         index: usize,
-        /// Whether it reads as zeros.
+        /// Whether the frame reads as zeros.
         zeroed: bool,
     },
-    /// A copy of the record: 0 or 1.
+    /// Copy 0 or copy 1 of the record.
     Slot(usize),
     /// The current snapshot.
     Snapshot,
 }
 
 impl Disk {
-    /// Turns bits of what was flushed; false if there is nothing. Nobody notices before the storage is opened again.
+    /// Corrupts flushed data, which is detected when the storage is next opened. Returns `false` if the
+    /// target does not exist.
     pub fn rot(&mut self, rot: Rot) -> bool {
         match rot {
             Rot::Frame { index, zeroed } => {
@@ -82,27 +83,27 @@ impl Disk {
         true
     }
 
-    /// Frames of the journal.
+    /// Returns the number of frames in the journal.
     #[must_use]
     pub fn frames(&self) -> usize {
         self.journal.frames.len()
     }
 
-    /// Whether a copy of the record can be read.
+    /// Returns whether the given copy of the record is readable.
     #[must_use]
     pub fn has_copy(&self, copy: usize) -> bool {
         matches!(self.slots.0[copy], Slot::Valid { .. })
     }
 
-    /// The position of the frame that holds an operation.
+    /// Returns the position of the frame that contains `operation`.
     #[must_use]
     pub fn frame_of(&self, operation: &str) -> Option<usize> {
         let holds = |entry: &Entry| (0..entry.len()).any(|index| entry.operation(index) == operation);
         self.journal.frames.iter().position(|frame| frame.write.entries.iter().any(holds))
     }
 
-    /// Whether the log is lost, or will be found lost at the next start; or even the record. In VIEW-DURABLE every crash costs
-    /// the log, which is not counted here.
+    /// Returns whether the log or the record is lost, or will be found lost at the next start. The routine
+    /// loss of the log in VIEW-DURABLE mode does not count.
     #[must_use]
     pub fn is_doomed(&self) -> bool {
         let log = self.mode == StorageMode::Durable && self.journal_is_bad();
@@ -114,10 +115,12 @@ impl Disk {
         self.mutations.contains(StorageMutation::RetryFailedFlush)
     }
 
-    /// A flush failed, and the process ends. The kernel shows what it could not write, and will not try again.
+    /// A flush failed, and the process ends. The kernel shows what it could not write, and will not try
+    /// again.
     pub(crate) fn fail_flush(&mut self) {
         for pending in mem::take(&mut self.pending) {
-            // A new journal takes the place of the old one when its first frame is flushed; without one there are only records.
+            // A new journal takes the place of the old one when its first frame is flushed; without one there
+            // are only records.
             if pending.write.reset || self.lost || self.mode == StorageMode::ViewDurable {
                 return;
             }
@@ -126,7 +129,8 @@ impl Disk {
         }
     }
 
-    /// The flush failed and was repeated: the kernel has forgotten what it could not write, and says that all is well (rule F6).
+    /// The flush failed and was repeated: the kernel has forgotten what it could not write, and says that all
+    /// is well (rule F6).
     pub(crate) fn forget_pending(&mut self) {
         for pending in mem::take(&mut self.pending) {
             self.flush(pending, FrameState::Missing);

@@ -1,6 +1,8 @@
-//! The journal: one frame for each write, one behind the other, each with its number, a checksum, and a mark at its end that
-//! is zero until the frame was written to its end. The journal is zeroed before it is used, and frames begin at sectors, so that
-//! a scan finds the next one behind a damaged one.
+//! The journal, a sequence of frames with one frame per write.
+//!
+//! Each frame has a sequence number, a checksum, and an end mark that is zero until the frame is completely
+//! written. The journal is zeroed before use and frames are aligned to sectors, so a scan can find the frame
+//! that follows a damaged one.
 
 use super::{content::Content, mutation::StorageMutation, mutation::StorageMutations};
 use std::collections::VecDeque;
@@ -49,8 +51,9 @@ pub(super) struct Journal {
 }
 
 impl Journal {
-    /// Rule F5, in two values. A frame that was never finished was never acknowledged, and may be cut: it has no mark at its end,
-    /// and no later frame can know that it was flushed. Any other damage may have been a promise.
+    /// Rule F5, in two values. A frame that was never finished was never acknowledged, and may be cut: it has
+    /// no mark at its end, and no later frame can know that it was flushed. Any other damage may have been a
+    /// promise.
     pub(super) fn scan(&self, mutations: StorageMutations) -> Scan {
         let Some(first_bad) = self.frames.iter().position(|frame| frame.state != FrameState::Whole) else {
             return Scan::Clean { frames: self.frames.len(), cut: false };
@@ -62,7 +65,8 @@ impl Journal {
         if unfinished && !witnessed { Scan::Clean { frames: first_bad, cut: true } } else { Scan::Suspect }
     }
 
-    /// Whether a later frame knows that this one was flushed, or may know: it has its mark, and cannot be read.
+    /// Whether a later frame knows that this one was flushed, or may know: it has its mark, and cannot be
+    /// read.
     pub(super) fn is_witnessed(&self, index: usize) -> bool {
         let sequence = self.frames[index].sequence;
         let knows = |later: &Frame| match later.state {

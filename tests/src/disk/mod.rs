@@ -1,10 +1,11 @@
-//! Simulated storage: what a careful engine keeps on a real disk, and what is left of it after a crash.
+//! A simulated storage engine and disk, including what survives a crash.
 //!
-//! A write is a frame of the journal; a snapshot is a file that is flushed before the frame that names it is written; a record is
-//! in its frame, and when that is flushed in two slots, one after the other. Nothing is durable before a flush. What the engine
-//! promises the core is in the documentation of `vsr-core`: a write is durable whole or not at all, after all before it. What
-//! the disk does to it is here and in [`Fate`]; that the engine keeps its word all the same is checked by
-//! [`Disk::check_word`].
+//! Each write is one frame of the journal. A snapshot is a file, which is flushed before the frame that
+//! refers to it is written. A record is first written in its frame and, once that is flushed, to two slots in
+//! turn. Data is durable only after a flush.
+//!
+//! `vsr-core` documents the contract: writes become durable atomically and in order. This module and [`Fate`]
+//! define the disk faults, and [`Disk::check_word`] checks that the engine meets the contract despite them.
 
 mod content;
 mod crash;
@@ -29,13 +30,13 @@ use std::collections::VecDeque;
 use vsr_core::{Entry, Hash, OpNumber, Record, ViewNumber, Write, WriteId};
 use word::Word;
 
-/// What is kept on the disk.
+/// The data that a storage keeps on disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum StorageMode {
-    /// Everything.
+    /// The record, the log and snapshots are on disk.
     #[default]
     Durable,
-    /// The record; the log is in memory.
+    /// Only the record is on disk, and the log is in memory.
     ViewDurable,
 }
 
@@ -72,7 +73,7 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// An empty storage.
+    /// Creates an empty storage.
     #[must_use]
     pub fn new(mode: StorageMode, mutations: StorageMutations) -> Self {
         Self { mode, mutations, ..Self::default() }
@@ -88,7 +89,7 @@ impl Disk {
         self.open
     }
 
-    /// Accepts a write; it is not durable yet.
+    /// Accepts a write, without making it durable.
     pub fn submit(&mut self, write: Write) {
         self.pending.push_back(Pending { write, flushed: self.sequence });
         if self.says_too_early() {
@@ -101,19 +102,19 @@ impl Disk {
         self.mutations.contains(StorageMutation::IgnoreFlush)
     }
 
-    /// The writes that are not durable yet, oldest first.
+    /// Returns the number of writes that are not durable yet.
     #[must_use]
     pub fn pending(&self) -> usize {
         self.pending.len()
     }
 
-    /// The oldest write that is not durable yet.
+    /// Returns the oldest write that is not durable yet.
     #[must_use]
     pub fn first_pending(&self) -> Option<WriteId> {
         self.pending.front().map(|pending| pending.write.id)
     }
 
-    /// The newest write that is not durable yet.
+    /// Returns the newest write that is not durable yet.
     #[must_use]
     pub fn last_pending(&self) -> Option<WriteId> {
         self.pending.back().map(|pending| pending.write.id)
@@ -132,7 +133,8 @@ impl Disk {
         Some(id)
     }
 
-    /// Makes durable what was submitted up to `id`; true if anything was. A write of an earlier boot is long gone.
+    /// Makes all writes up to `id` durable, and returns whether there were any. An id from an earlier boot
+    /// has no effect.
     pub fn complete(&mut self, id: WriteId) -> bool {
         let any = self.is_pending(id);
         while self.is_pending(id) {
@@ -146,7 +148,8 @@ impl Disk {
         let record = pending.write.record.as_deref().cloned();
         self.snapshot_files.0.iter_mut().for_each(|file| file.flushed = true);
         if self.lost && !pending.write.reset {
-            // There is no journal to write to, and nothing to write to it: a replica without a log has only promises.
+            // There is no journal to write to, and nothing to write to it: a replica without a log has only
+            // promises.
             self.sequence += 1;
             self.content.record.clone_from(&record);
         } else {
@@ -181,74 +184,74 @@ impl Disk {
         self.journal.frames.push_back(frame);
     }
 
-    /// The durable record.
+    /// Returns the durable record.
     #[must_use]
     pub fn record(&self) -> Option<&Record> {
         self.content.record.as_ref()
     }
 
-    /// Whether the log is lost: this replica has no vote until it has the group's again. Either the engine says so, or the record, whose
-    /// view began where no log reaches (rule F13).
+    /// Returns whether the log is lost, according to the engine or to the record (rule F13). The replica
+    /// cannot vote until it has recovered the group's log.
     #[must_use]
     pub fn is_lost(&self) -> bool {
         self.lost || self.record().is_some_and(|record| record.formed && record.start_op > self.op())
     }
 
-    /// Whether every crash costs the log.
+    /// Returns whether every crash loses the log.
     #[must_use]
     pub fn forgets(&self) -> bool {
         self.mode == StorageMode::ViewDurable
     }
 
-    /// Whether nothing can be read, not even the record.
+    /// Returns whether even the record is unreadable.
     #[must_use]
     pub fn is_unreadable(&self) -> bool {
         self.unreadable
     }
 
-    /// Whether the durable record is that of a formed group.
+    /// Returns whether the durable record belongs to a formed group.
     #[must_use]
     pub fn is_formed(&self) -> bool {
         self.record().is_some_and(|record| record.formed)
     }
 
-    /// The durable view; views begin at 0.
+    /// Returns the durable view, which is 0 initially.
     #[must_use]
     pub fn view(&self) -> ViewNumber {
         self.record().map_or(ViewNumber(0), |record| record.view)
     }
 
-    /// The durable log view; 0 where the log is lost.
+    /// Returns the durable log view, or 0 if the log is lost.
     #[must_use]
     pub fn log_view(&self) -> ViewNumber {
         self.record().filter(|_| !self.is_lost()).map_or(ViewNumber(0), |record| record.log_view)
     }
 
-    /// The durable commit-number.
+    /// Returns the durable commit-number.
     #[must_use]
     pub fn commit(&self) -> OpNumber {
         self.content.commit
     }
 
-    /// The op of the durable snapshot.
+    /// Returns the op-number of the durable snapshot.
     #[must_use]
     pub fn snapshot_op(&self) -> OpNumber {
         self.content.snapshot_op
     }
 
-    /// The last durable op.
+    /// Returns the last durable op-number.
     #[must_use]
     pub fn op(&self) -> OpNumber {
         self.content.op()
     }
 
-    /// The durable hash at `op`, if an entry or the snapshot ends there.
+    /// Returns the durable hash at `op`, if an entry or the snapshot ends there.
     #[must_use]
     pub fn hash_at(&self, op: OpNumber) -> Option<Hash> {
         self.content.hash_at(op)
     }
 
-    /// The durable entries.
+    /// Returns the durable entries.
     pub fn entries(&self) -> impl ExactSizeIterator<Item = &Entry> {
         self.content.entries.iter()
     }

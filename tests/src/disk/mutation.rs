@@ -1,18 +1,18 @@
-//! What a careless engine would do: rules of the storage that tests can switch off, as they can the protocol's.
+//! Switches that disable rules of the storage engine, for mutation tests.
 
 use vsr_core::Mutations;
 
 macro_rules! mutations {
     ($($(#[$doc:meta])* $name:ident = $text:literal,)*) => {
-        /// A rule of the storage that can be switched off, named by what is done without it.
+        /// A switch that disables a rule of the storage. Each is named after the resulting faulty behaviour.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum StorageMutation { $($(#[$doc])* $name,)* }
 
         impl StorageMutation {
-            /// All of them.
+            /// All storage mutations.
             pub const ALL: &[Self] = &[$(Self::$name,)*];
 
-            /// Its name in reports.
+            /// Returns the name used in reports.
             #[must_use]
             pub fn name(self) -> &'static str {
                 match self { $(Self::$name => $text,)* }
@@ -42,12 +42,12 @@ mutations! {
     SlotNotRepaired = "slot-not-repaired",
 }
 
-/// Which rules of the storage are switched off.
+/// A set of disabled storage rules.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StorageMutations(u16);
 
 impl StorageMutations {
-    /// Switches one rule off.
+    /// Adds `mutation` to the set.
     #[must_use]
     pub fn with(self, mutation: StorageMutation) -> Self {
         Self(self.0 | 1 << mutation as u16)
@@ -58,12 +58,12 @@ impl StorageMutations {
     }
 }
 
-/// All rules that are switched off: the protocol's and the storage's.
+/// The disabled rules of both the protocol and the storage.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Switches {
-    /// Of the protocol.
+    /// The disabled rules of the protocol.
     pub core: Mutations,
-    /// Of the storage.
+    /// The disabled rules of the storage.
     pub storage: StorageMutations,
 }
 

@@ -1,4 +1,4 @@
-//! Opening a storage: what can be read, what must be repaired, and whether the engine has kept its word.
+//! Opens a simulated storage: reads it, repairs it, and checks that no durable write was lost.
 
 use super::{
     Disk, Failure, StorageMode, StorageMutation,
@@ -8,14 +8,14 @@ use super::{
 };
 use vsr_core::{LogState, Restored};
 
-/// What was noticed when a storage was opened.
+/// A problem that was found when a storage was opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Finding {
-    /// Writes that were never finished were cut.
+    /// Incomplete writes were removed from the end of the log.
     TailCut,
-    /// The log may have lost what was promised.
+    /// The log may have lost acknowledged entries.
     Suspect,
-    /// One of two copies of the record was written again from the other.
+    /// One copy of the record was rewritten from the other.
     SlotRepaired,
 }
 
@@ -30,10 +30,11 @@ struct Reading {
 }
 
 impl Disk {
-    /// Reads everything and repairs what can be: then the replica may start on what is returned.
+    /// Opens and repairs the storage. Returns the state from which the replica starts, and the problems
+    /// found.
     ///
     /// # Errors
-    /// When not even the record can be read.
+    /// Fails if the record is unreadable.
     pub fn open(&mut self) -> Result<(Restored, Vec<Finding>), Failure> {
         let reading = self.read().map_err(|slots::Unreadable| Failure::Unreadable)?;
         self.open = true;
@@ -42,8 +43,8 @@ impl Disk {
             // Written again, and flushed.
             self.journal.frames.iter_mut().for_each(|frame| frame.forgotten = false);
         }
-        // The next write goes where the cut begins. A log that cannot be trusted stays as it is until another takes its place:
-        // a crash before that must find it again.
+        // The next write goes where the cut begins. A log that cannot be trusted stays as it is until another
+        // takes its place: a crash before that must find it again.
         if !self.lost {
             self.journal.frames.truncate(reading.frames);
             self.snapshot_files.keep(self.content.snapshot_op);
@@ -59,7 +60,7 @@ impl Disk {
         Ok((self.restored(), reading.findings))
     }
 
-    /// What a replica finds when it starts.
+    /// Returns the state from which a replica would start.
     #[must_use]
     pub fn restored(&self) -> Restored {
         Restored {
@@ -150,10 +151,11 @@ impl Disk {
         self.journal.frames.back().map_or(0, |frame| frame.sequence).max(slot)
     }
 
-    /// Whether what can be read holds all that the engine ever said was durable; asked while nobody uses the storage.
+    /// Checks that the storage contains every write that was reported as durable. The storage must not be in
+    /// use.
     ///
     /// # Errors
-    /// What is missing.
+    /// Returns a description of the missing data.
     pub fn check_word(&self) -> Result<(), String> {
         self.word.check(self)
     }

@@ -1,5 +1,5 @@
-//! Two copies of the record, each with a checksum and the number of the write it is from. The second is written when the first
-//! is flushed: a crash damages one at most, and the other says what was promised (rule F4).
+//! The two copies of the record, each with a checksum and the number of its write. The second copy is written
+//! only after the first is flushed, so a crash damages at most one (rule F4).
 
 use vsr_core::Record;
 

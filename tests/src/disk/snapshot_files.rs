@@ -1,4 +1,5 @@
-//! Snapshot files. A frame names the current one; the one before is kept until that frame is flushed.
+//! Snapshot files. A frame refers to the current file, and the previous file is kept until that frame is
+//! flushed.
 
 use std::sync::Arc;
 use vsr_core::{OpNumber, Snapshot};

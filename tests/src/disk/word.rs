@@ -1,4 +1,4 @@
-//! Whether an engine keeps its word: what it said is durable must be there when the storage is opened again.
+//! Checks that every write reported as durable is present when the storage is reopened.
 
 use super::{Disk, StorageMode, content::Content, journal::FrameState};
 use vsr_core::{Hash, OpNumber, Record, ViewNumber};
@@ -36,7 +36,8 @@ impl Word {
             return if self.record_excused { Ok(()) } else { Err("the record cannot be read".into()) };
         }
         let log_view = disk.record().map_or(ViewNumber(0), |record| record.log_view);
-        // A record may say that the group does without this replica, for good (rule R7): nobody relies on the rest any more.
+        // A record may say that the group does without this replica, for good (rule R7): nobody relies on the
+        // rest any more.
         if disk.record().is_some_and(Record::is_removed) && disk.view() >= self.view {
             return Ok(());
         }
@@ -56,13 +57,13 @@ impl Word {
         let whole = disk.journal.frames.iter().take_while(|frame| frame.state == FrameState::Whole);
         let found = whole.last().map_or(0, |frame| frame.sequence);
         if found < self.sequence {
-            return Err(format!("write {} was said to be durable, {found} is the last one", self.sequence));
+            return Err(format!("write {} was reported as durable, but the last write found is {found}", self.sequence));
         }
         let content = &disk.content;
         let same =
             (content.op(), content.hash_at(self.op), content.commit) == (self.op, self.hash, self.commit);
         if found == self.sequence && !same {
-            return Err(format!("the log up to {} was said to be durable, another one is found", self.op));
+            return Err(format!("the log up to {} was reported as durable, but a different log was found", self.op));
         }
         Ok(())
     }

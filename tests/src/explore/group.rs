@@ -1,4 +1,4 @@
-//! What can happen in a state of the group, what comes of it, and what must hold across replicas.
+//! The possible steps from a state of the group, their results, and the invariants that span replicas.
 
 use super::{
     Bounds,
@@ -451,7 +451,8 @@ impl<const N: usize> Group<N> {
     /// J3: whichever logs start the next view, the log it chooses holds everything that was committed.
     fn durable(&self, all: [&Summary; N], committed: u32) -> Result<(), Violation> {
         let key = |of: &Summary| (of.durable_log_view, self.logs.op(of.durable));
-        // Once the members have changed, those who are in the new epoch decide: the last replica has no vote there.
+        // Once the members have changed, those who are in the new epoch decide: the last replica has no vote
+        // there.
         let epoch = all.iter().map(|one| one.durable_log_view.epoch()).max();
         let members = if epoch > Some(EpochNumber(0)) { N - 1 } else { N };
         let is_in = |one: &&&Summary| Some(one.durable_log_view.epoch()) == epoch || members == N;

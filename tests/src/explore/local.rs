@@ -1,4 +1,5 @@
-//! One replica of an explored group, its storage, and what only it can do wrong. Everything is carried out at once, but for writes.
+//! One replica of an explored group, with its storage and its local invariants. All effects except writes are
+//! carried out immediately.
 
 use super::{pool::Ears, store::Store};
 use crate::{checkers::Violation, trace::describe};
@@ -23,7 +24,8 @@ pub(super) enum Happening<'a> {
     /// The oldest write is done.
     Persisted,
     Timer(Timer),
-    /// A crash after so many of the pending writes were done, and a start from what is durable; perhaps the log is not.
+    /// A crash after so many of the pending writes were done, and a start from what is durable; perhaps the
+    /// log is not.
     Crash {
         done: usize,
         loses_log: bool,

@@ -1,13 +1,14 @@
-//! Everything that can happen to a small group, one thing after the other: breadth first, so that the first counterexample is a
-//! shortest one.
+//! Exhaustive search of the states of a small group. The search is breadth-first, so the first counterexample
+//! is a shortest one.
 //!
-//! A state is a few replicas, the real ones, each with its storage, and the messages under way to each. A step is one message
-//! delivered, one write done, one time-out, one repetition, one request at a primary, or one crash and restart. The network forgets
-//! nothing that may still matter: whatever was sent may arrive at any time, twice, or never. So of two states that differ in nothing
-//! but what is under way, the one with more can do all that the other can: what is covered in this way is not taken up again.
+//! A state consists of a few real replicas, their storages, and the messages in flight. A step is one message
+//! delivery, write completion, timeout, retransmission, request at a primary, or crash and restart. The
+//! network keeps every message that may still matter, so a message may arrive at any time, twice or never. If
+//! one state differs from another only by having additional messages in flight, it can do everything that the
+//! other can, and the other is not expanded.
 //!
-//! Replicas come into the same state over and over, whatever the others do. So each of their states is kept once, and what a step
-//! makes of it is found out once, by the core itself; from then on the search only looks it up.
+//! The same replica state occurs in many group states. Each replica state is therefore stored once, and the
+//! result of each step on it is computed once by the real core and then cached.
 
 #[cfg(feature = "program")]
 mod command;
@@ -30,29 +31,31 @@ use vsr_core::{Mutations, ViewNumber};
 pub use command::Arguments;
 pub use report::{Counterexample, Report};
 
-/// How far a search goes.
+/// The limits of a search.
 #[derive(Clone, Copy, Debug)]
 pub struct Bounds {
-    /// Operations that clients ask for, at any primary, any number of times.
+    /// The number of client operations. Each may be sent to any primary, any number of times.
     pub operations: u32,
-    /// Views, with the first.
+    /// The number of views per epoch, including the first.
     pub views: u64,
-    /// Crashes, each with a restart.
+    /// The number of crashes, each followed by a restart.
     pub crashes: u32,
-    /// A primary may leave the last replica out, once. Each epoch has as many views as there may be.
+    /// Whether a primary may remove the last replica, once.
     pub change: bool,
-    /// Writes are done when they are asked for; else each is a step, and a crash takes away what is not done.
+    /// Whether writes complete immediately. Otherwise each write is a separate step, and a crash loses
+    /// pending writes.
     pub writes_at_once: bool,
-    /// Backups repeat what got no answer, and ask others what the first they asked did not tell; else only primaries do, by their
-    /// heartbeats. Nothing is ever lost, so most of it would say nothing new.
+    /// Whether backups retransmit unanswered messages and try other peers. Otherwise only primaries
+    /// retransmit, with their heartbeats. The network keeps every message, so retransmissions rarely lead to
+    /// new states.
     pub repeats: bool,
-    /// Steps from the first state; no bound if absent.
+    /// The maximum number of steps from the initial state, or `None` for no limit.
     pub depth: Option<usize>,
-    /// States that are kept.
+    /// The maximum number of states to store.
     pub states: usize,
-    /// Memory of the process.
+    /// The memory limit of the process, in MiB.
     pub memory_mib: u64,
-    /// Rules that are switched off.
+    /// The rules to disable.
     pub mutations: Mutations,
 }
 
@@ -79,18 +82,18 @@ impl Bounds {
     }
 }
 
-/// Why a search ended.
+/// The reason why a search ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
     /// Every state within the bounds was visited.
     Exhausted,
-    /// The states beyond are too many steps away.
+    /// The depth limit was reached.
     Depth,
-    /// As many states as there may be.
+    /// The state limit was reached.
     States,
-    /// As much memory as there may be.
+    /// The memory limit was reached.
     Memory,
-    /// A property does not hold.
+    /// A property was violated.
     Violation,
 }
 
@@ -106,14 +109,14 @@ impl fmt::Display for End {
     }
 }
 
-/// Searches three replicas, breadth first.
+/// Searches the states of a group of three replicas, breadth-first.
 #[must_use]
 pub fn explore(bounds: Bounds) -> Report {
     search::<3>(bounds, 0)
 }
 
-/// Searches a group of two, three or four, in which so many of the crashes may take the log and leave the record. Nothing, if the group has
-/// another size.
+/// Searches the states of a group in which up to `losses` crashes lose the log and keep the record. Returns
+/// `None` unless `replicas` is 2, 3 or 4.
 #[must_use]
 pub fn explore_group(replicas: usize, losses: u32, bounds: Bounds) -> Option<Report> {
     match replicas {

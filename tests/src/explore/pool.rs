@@ -1,12 +1,13 @@
-//! Things that come again and again in a search, each kept once and known by a small number.
+//! Interns the values that recur in a search, and identifies each by a small number.
 
 use crate::checkers::Violation;
 use std::collections::HashMap;
 use vsr_core::{Body, Entry, Hash, Message, Nonce, OpNumber, ViewNumber};
 use xxhash_rust::xxh3::xxh3_128;
 
-/// Messages that concern one replica, and sets of them: the network forgets nothing that may still matter, so what is under way is
-/// a set. A message belongs to its receiver, but a question to who asks it: it is over when the asker has its answer.
+/// Messages that concern one replica, and sets of them: the network forgets nothing that may still matter, so
+/// what is under way is a set. A message belongs to its receiver, but a question to who asks it: it is over
+/// when the asker has its answer.
 #[derive(Debug)]
 pub(super) struct Messages {
     all: Vec<Known>,

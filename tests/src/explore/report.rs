@@ -1,4 +1,4 @@
-//! What a search found, for people.
+//! The human-readable result of a search.
 
 use super::{
     End, Found, Search,
@@ -9,32 +9,32 @@ use crate::{checkers::Violation, trace::describe};
 use std::fmt;
 use vsr_core::{StatusName, Timer};
 
-/// How a search ended.
+/// The result of a search.
 #[derive(Debug)]
 pub struct Report {
-    /// Different states of the group.
+    /// The number of distinct group states.
     pub states: usize,
-    /// Steps between them, those that lead to a known state included.
+    /// The number of steps taken, including those that led to a known state.
     pub transitions: u64,
-    /// Steps to the states that are furthest away.
+    /// The distance of the furthest state from the initial state, in steps.
     pub depth: usize,
-    /// Why it ended.
+    /// The reason why the search ended.
     pub end: End,
-    /// The way to a violation.
+    /// The steps that lead to a violation, if one was found.
     pub counterexample: Option<Counterexample>,
-    /// Steps that would have led to a view beyond the bound.
+    /// The number of steps that were skipped because they would exceed the view limit.
     pub beyond: u64,
-    /// States in which a quorum of the next members is in the next epoch.
+    /// The number of states in which a quorum of the new members has entered the next epoch.
     pub changed: usize,
-    /// Steps the core took; all others were looked up.
+    /// The number of steps that the core executed. All other steps came from the cache.
     pub core_steps: u64,
-    /// Different states of single replicas.
+    /// The number of distinct states of single replicas.
     pub replica_states: usize,
-    /// Different messages.
+    /// The number of distinct messages.
     pub messages: usize,
-    /// How long it took.
+    /// The duration of the search, in seconds.
     pub seconds: f64,
-    /// Memory of the process at the end.
+    /// The memory use of the process at the end, in MiB.
     pub memory_mib: u64,
 }
 
@@ -59,12 +59,12 @@ impl fmt::Display for Report {
     }
 }
 
-/// The shortest way to a violation.
+/// A shortest sequence of steps that leads to a violation.
 #[derive(Debug)]
 pub struct Counterexample {
-    /// What happens, in order.
+    /// A description of each step, in order.
     pub steps: Vec<String>,
-    /// And then.
+    /// The violation after the last step.
     pub violation: Violation,
 }
 

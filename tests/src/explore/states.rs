@@ -1,4 +1,5 @@
-//! The states that were visited: each packed into six bytes a replica and two more, found by hash, with the state it was first reached from.
+//! The set of visited states. Each is packed into six bytes per replica plus two, indexed by hash, and stored
+//! with the state from which it was first reached.
 
 /// A state of the whole group, by numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,8 +117,9 @@ impl<const N: usize> States<N> {
         path
     }
 
-    /// Adds a state, unless one that is there covers it: equal replicas, and all its messages are under way there, too. What happens
-    /// in the one can happen in the other, for messages need not be delivered. `includes` compares two sets of messages.
+    /// Adds a state, unless one that is there covers it: equal replicas, and all its messages are under way
+    /// there, too. What happens in the one can happen in the other, for messages need not be delivered.
+    /// `includes` compares two sets of messages.
     pub(super) fn add(
         &mut self,
         state: &GroupState<N>,

@@ -1,4 +1,4 @@
-//! The storage of an explored replica: what is durable, and the writes that a crash may take away.
+//! The storage of an explored replica: its durable contents, and the pending writes that a crash may lose.
 
 use std::{
     collections::VecDeque,

@@ -1,9 +1,11 @@
+//! Unit tests of the exhaustive search.
+
 use super::*;
 use crate::prng::Prng;
 use local::Local;
 
-/// What was looked up is what the core does: replicas that take the same steps one after the other, and never come out of a table,
-/// are in the states that the search says.
+/// What was looked up is what the core does: replicas that take the same steps one after the other, and never
+/// come out of a table, are in the states that the search says.
 #[test]
 fn a_path_of_the_search_is_a_run_of_the_replicas() {
     let bounds = Bounds { crashes: 2, repeats: true, ..Bounds::default() };
@@ -29,7 +31,8 @@ fn a_path_of_the_search_is_a_run_of_the_replicas() {
             for (replica, real) in replicas.iter().enumerate() {
                 let found = group.local(replica, state.locals[replica]);
                 assert_eq!(real.fingerprint(), found.fingerprint(), "seed {seed}, R{replica}");
-                // Clocks, and which replicas are heard, change nothing that the search looks for: states that differ in them only are one.
+                // Clocks, and which replicas are heard, change nothing that the search looks for: states that
+                // differ in them only are one.
                 let mut status = found.status();
                 let real = real.status();
                 (status.peers, status.unready, status.time) = (real.peers, real.unready, real.time);

@@ -1,4 +1,4 @@
-//! From a committed operation to the client that waits for it here.
+//! Executes committed operations and replies to the clients that wait at this host.
 
 use super::{Heard, Host, Outbox, Watch};
 use crate::{checkers::Violation, trace::describe_executed};
@@ -35,7 +35,7 @@ impl Host {
                 Origin::Register { .. } | Origin::Change => {
                     return Err(Violation::new(
                         "J2 prefix",
-                        format!("{id}: what is for the protocol was given to the machine"),
+                        format!("{id}: a protocol operation was passed to the state machine"),
                     ));
                 }
             };

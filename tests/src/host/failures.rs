@@ -1,4 +1,4 @@
-//! How a replica's process ends before its time.
+//! The ways in which a replica's process can fail.
 
 use super::{Host, Watch};
 use crate::{

@@ -11,7 +11,8 @@ pub(crate) enum Founding {
     Force,
     /// From the data of another machine, in a new cluster.
     Copy(usize),
-    /// From the data of another machine, in the same cluster: a second restore at one address gets the cluster id of the first.
+    /// From the data of another machine, in the same cluster: a second restore at one address gets the
+    /// cluster id of the first.
     Restore(usize),
     /// From an initial state, in the same cluster.
     Seed,
@@ -20,7 +21,8 @@ pub(crate) enum Founding {
 }
 
 impl Host {
-    /// Replaces the disk with that of a new group of one. `source` is what the disk that `founding` names holds.
+    /// Replaces the disk with that of a new group of one. `source` is what the disk that `founding` names
+    /// holds.
     pub(crate) fn found(
         &mut self,
         now: Now,

@@ -30,14 +30,15 @@ pub(super) struct Settings {
 
 /// How long a client waits for an answer.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// How long nodes may take to say that they are initialised, then to serve for the first time, and to serve again at the end.
+/// How long nodes may take to say that they are initialised, then to serve for the first time, and to serve
+/// again at the end.
 const STAGE_MAX: Duration = Duration::from_secs(10);
 /// Mean time between an answer and the client's next request.
 const THINKING: Duration = Duration::from_millis(10);
 /// How long a partition, and the time without one, lasts, in milliseconds.
 const PARTITION_MS: (u64, u64) = (300, 500);
-/// Keys in use at a time, and how many requests they get together before others take their place: long histories of one key with many
-/// unknown outcomes take long to check.
+/// Keys in use at a time, and how many requests they get together before others take their place: long
+/// histories of one key with many unknown outcomes take long to check.
 const KEYS: u64 = 3;
 const REQUESTS_PER_ROUND: u64 = 900;
 /// Values are below this: few, so that a compare-and-set often finds what it wants.
@@ -175,7 +176,7 @@ impl Harness {
     pub(super) fn receive(&mut self, now: Duration, node: usize, line: &str) {
         self.now = self.now.max(now);
         if let Err(why) = self.take(node, line) {
-            self.problem(format!("n{node} said {line:?}: {why}"));
+            self.problem(format!("n{node} sent {line:?}: {why}"));
         }
     }
 
@@ -229,7 +230,7 @@ impl Harness {
                 let silent: Vec<_> = (0..self.settings.nodes).filter(|node| !self.served[*node]).collect();
                 let nodes =
                     if stage == Stage::Starting { "some nodes".into() } else { format!("nodes {silent:?}") };
-                self.problem(format!("{stage:?}: {nodes} did not serve anybody for {STAGE_MAX:?}"));
+                self.problem(format!("{stage:?}: {nodes} served no client for {STAGE_MAX:?}"));
                 self.enter(Stage::Over);
             }
             Event::GiveUp(_) => {}
@@ -304,7 +305,7 @@ impl Harness {
     fn take(&mut self, node: usize, line: &str) -> Result<(), String> {
         let message = validate::message(line)?;
         if self.number(&message.src, 'n') != Some(node) {
-            return Err("it is from somebody else".into());
+            return Err("\"src\" is not the sending node".into());
         }
         if let Some(dest) = self.number(&message.dest, 'n') {
             self.messages += 1;
@@ -313,12 +314,12 @@ impl Harness {
             self.at(latency, Event::Arrive { src: node, dest, line });
             return Ok(());
         }
-        let client = self.number(&message.dest, 'c').ok_or("nobody has that name")?;
+        let client = self.number(&message.dest, 'c').ok_or("the destination is unknown")?;
         let msg_id = message.body.get("in_reply_to").and_then(Value::as_u64).ok_or("it answers nothing")?;
         let asked = self.asked.get_mut(&(client, msg_id)).filter(|asked| asked.node == node);
-        let asked = asked.ok_or("nobody asked this node for that")?;
+        let asked = asked.ok_or("this node received no such request")?;
         if std::mem::replace(&mut asked.answered, true) {
-            return Err("that is answered already".into());
+            return Err("the request was already answered".into());
         }
         let answer = validate::reply(asked.kind, &message.body)?;
         if asked.kind == Kind::Init {

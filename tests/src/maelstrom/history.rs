@@ -23,7 +23,7 @@ pub(super) fn meaning(op: Op, answer: &Answer) -> Result<End, String> {
     match (op, answer) {
         (Op::Read, Answer::Value(value)) => match value.as_u64() {
             Some(value) => Ok(End::Replied(Reply::Value(value))),
-            None => Err(format!("nobody ever wrote {value}")),
+            None => Err(format!("no client wrote {value}")),
         },
         (Op::Write(_) | Op::Cas { .. }, Answer::Done) => Ok(End::Replied(Reply::Done)),
         (Op::Read | Op::Cas { .. }, Answer::Error(20)) => Ok(End::Replied(Reply::Missing)),

@@ -24,8 +24,8 @@ impl Network {
         !self.deaf.iter().flatten().any(|deaf| *deaf)
     }
 
-    /// A partition of two nodes or more: one alone; two parts; or, from three on, a ring in which each hears a majority, and no two hear
-    /// the same.
+    /// A partition of two nodes or more: one alone; two parts; or, from three on, a ring in which each hears
+    /// a majority, and no two hear the same.
     pub(super) fn partition(nodes: usize, random: &mut Prng) -> Self {
         match random.below(if nodes > 2 { 3 } else { 2 }) {
             0 => {
@@ -53,7 +53,8 @@ impl Network {
     }
 }
 
-/// Mostly short, sometimes very long: a constant latency would keep messages in order and hide what disorder does.
+/// Mostly short, sometimes very long: a constant latency would keep messages in order and hide what disorder
+/// does.
 pub(super) fn exponential(random: &mut Prng, mean: Duration) -> Duration {
     let share = (random.bits() >> 11) as f64 / (1_u64 << 53) as f64;
     mean.mul_f64(-(1.0 - share).ln())

@@ -1,4 +1,4 @@
-//! Nodes as processes of their own.
+//! Runs each node as a separate process.
 
 use super::harness::Harness;
 use std::{

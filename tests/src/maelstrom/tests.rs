@@ -1,4 +1,4 @@
-//! The runner itself, in virtual time: it accepts nodes that are right, and finds those that are not.
+//! Tests the runner in virtual time. It must accept correct nodes and detect broken ones.
 
 mod real;
 
@@ -82,12 +82,12 @@ fn what_no_node_may_say_is_a_problem() {
     type Lie = fn(String) -> Option<String>;
     let lies: [(&str, Lie); 7] = [
         ("no JSON", |line| Some(line.replace("read_ok", "read\u{1}_ok"))),
-        ("does not belong into", |line| Some(line.replace("\"read_ok\",", "\"read_ok\",\"key\":1,"))),
-        ("somebody else", |line| Some(line.replace("\"src\":\"n1\"", "\"src\":\"n0\""))),
-        ("nobody ever wrote", |line| Some(line.replace("\"value\":", "\"value\":null,\"msg_id\":"))),
+        ("is not allowed in", |line| Some(line.replace("\"read_ok\",", "\"read_ok\",\"key\":1,"))),
+        ("is not the sending node", |line| Some(line.replace("\"src\":\"n1\"", "\"src\":\"n0\""))),
+        ("no client wrote", |line| Some(line.replace("\"value\":", "\"value\":null,\"msg_id\":"))),
         ("is answered by", |line| Some(line.replace("\"code\":20", "\"code\":10"))),
-        ("did not serve anybody", |line| line.contains("init_ok").then_some(line)),
-        ("did not serve anybody", |_| None),
+        ("served no client", |line| line.contains("init_ok").then_some(line)),
+        ("served no client", |_| None),
     ];
     for (about, lie) in lies {
         let problems = with_liar(lie).problems;

@@ -1,4 +1,5 @@
-//! What nodes may say, to the letter: Maelstrom refuses what it does not expect, and a node of which no line is understood looks quiet.
+//! Validates node output strictly. Maelstrom rejects unexpected messages, so a node with malformed output
+//! would appear to be silent.
 
 use serde_json::{Map, Value};
 
@@ -16,14 +17,14 @@ pub(super) fn message(line: &str) -> Result<Message, String> {
     let Value::Object(mut message) = value else { return Err("no object".into()) };
     let (src, dest, body) = (message.remove("src"), message.remove("dest"), message.remove("body"));
     if let Some(key) = message.keys().next() {
-        return Err(format!("{key:?} does not belong into a message"));
+        return Err(format!("{key:?} is not allowed in a message"));
     }
     let (Some(Value::String(src)), Some(Value::String(dest)), Some(Value::Object(body))) = (src, dest, body)
     else {
-        return Err("it needs two texts \"src\" and \"dest\" and an object \"body\"".into());
+        return Err("a message needs the strings \"src\" and \"dest\" and an object \"body\"".into());
     };
     if !body.get("type").is_some_and(Value::is_string) {
-        return Err("the body needs a text \"type\"".into());
+        return Err("the body needs a string \"type\"".into());
     }
     Ok(Message { src, dest, body })
 }
@@ -71,7 +72,7 @@ pub(super) fn reply(kind: Kind, body: &Map<String, Value>) -> Result<Answer, Str
     let known = ["type", "in_reply_to", "msg_id"];
     if let Some(key) = body.keys().find(|key| !known.contains(&key.as_str()) && !keys.contains(&key.as_str()))
     {
-        return Err(format!("{key:?} does not belong into {reply_type:?}"));
+        return Err(format!("{key:?} is not allowed in {reply_type:?}"));
     }
     if let Some(key) = keys.iter().find(|key| !body.contains_key(**key)) {
         return Err(format!("{reply_type:?} lacks {key:?}"));
@@ -79,15 +80,16 @@ pub(super) fn reply(kind: Kind, body: &Map<String, Value>) -> Result<Answer, Str
     Ok(body.get("value").map_or(Answer::Done, |value| Answer::Value(value.clone())))
 }
 
-/// The number of an error: one of those that the protocol knows, or one that the node made up, of a thousand or more.
+/// The number of an error: one of those that the protocol knows, or one that the node made up, of a thousand
+/// or more.
 fn error(body: &Map<String, Value>) -> Result<u64, String> {
     let code = body.get("code").and_then(Value::as_u64).ok_or("an error needs an integer \"code\"")?;
     if body.get("text").is_some_and(|text| !text.is_string()) {
-        return Err("the \"text\" of an error is a text".into());
+        return Err("the \"text\" of an error must be a string".into());
     }
     match code {
         0 | 1 | 10..=14 | 20..=22 | 30 | 1000.. => Ok(code),
-        _ => Err(format!("there is no error {code}")),
+        _ => Err(format!("unknown error code {code}")),
     }
 }
 

@@ -1,4 +1,4 @@
-//! From the crash of the primary to the next acknowledged write.
+//! Measures the time from a crash of the primary to the next acknowledged write.
 
 use super::Bytes;
 use std::{
@@ -7,7 +7,8 @@ use std::{
 };
 use vsr_actor::{Config, prelude::*};
 
-/// Crashes the primary of a busy group `runs` times, with default timers and with fast ones, and prints median and worst pause.
+/// Crashes the primary of a busy group `runs` times, with default timers and with fast ones, and prints
+/// median and worst pause.
 ///
 /// # Errors
 /// A request failed, or the group did not come back.
@@ -15,7 +16,7 @@ pub(crate) async fn failover(runs: u32) -> Result<(), Box<dyn Error>> {
     println!(
         "{runs} crashes of the primary each; 16 writers; pause until the first write that is acknowledged after the crash"
     );
-    println!("{:>12} {:>12} {:>12} {:>12}", "heartbeat", "time-out", "median", "worst");
+    println!("{:>12} {:>12} {:>12} {:>12}", "heartbeat", "timeout", "median", "worst");
     for (interval, timeout) in [(100, 500), (20, 100)] {
         let mut config = Config::default();
         config.heartbeat_interval = Duration::from_millis(interval);

@@ -1,4 +1,4 @@
-//! A thousand groups that have nothing to do: what they cost, and what they cost somebody who is busy.
+//! Measures the resource use of many idle groups, and their effect on a busy group.
 
 use super::Bytes;
 use std::{
@@ -52,8 +52,8 @@ struct Reading {
     switches: u64,
 }
 
-/// Starts `groups` idle groups of three and prints what they cost at the usual pace and when they are quiet; then what a busy group gets
-/// done alone and beside them.
+/// Starts `groups` idle groups of three and prints what they cost at the usual pace and when they are quiet;
+/// then what a busy group gets done alone and beside them.
 ///
 /// # Errors
 /// A replica does not start, or a request fails.
@@ -74,7 +74,7 @@ pub(crate) async fn idle(groups: u64) -> Result<(), Box<dyn Error>> {
         let seconds = (last.at - first.at).as_secs_f64();
         println!(
             "{:>24} {:>8.3} {:>12.0} {:>12.0} {:>14}",
-            idle.map_or("as ever (100 ms)".to_owned(), |idle| format!("{idle:?}")),
+            idle.map_or("default (100 ms)".to_owned(), |idle| format!("{idle:?}")),
             (last.cpu - first.cpu) / seconds,
             (last.sent - first.sent) as f64 / seconds,
             (last.switches - first.switches) as f64 / seconds,
@@ -90,7 +90,8 @@ pub(crate) async fn idle(groups: u64) -> Result<(), Box<dyn Error>> {
     compare(groups).await
 }
 
-/// Alone and beside idle groups in turns, each time anew: the machine may be busy with something else now and then.
+/// Alone and beside idle groups in turns, each time anew: the machine may be busy with something else now and
+/// then.
 async fn compare(groups: u64) -> Result<(), Box<dyn Error>> {
     let quiet = Some(Duration::from_secs(5));
     let mut pairs = Vec::new();

@@ -1,4 +1,4 @@
-//! How long it takes to check a long history of concurrent clients.
+//! Measures how long it takes to check a long history of concurrent clients.
 
 use std::time::Instant;
 use vsr_test::{
@@ -45,8 +45,8 @@ const CLIENTS: u64 = 16;
 /// Of a thousand calls so many are never told.
 const UNKNOWN_PER_MILLE: u64 = 10;
 
-/// Checks histories of 10 000 operations over 10 keys by 16 clients, with 1 % unknown outcomes, and prints how long that took: some
-/// true, some with one false reply.
+/// Checks histories of 10 000 operations over 10 keys by 16 clients, with 1 % unknown outcomes, and prints
+/// how long that took: some true, some with one false reply.
 ///
 /// # Errors
 /// A true history is not accepted, or a false one is.
@@ -73,8 +73,8 @@ pub(crate) fn linearizability(histories: u64) -> Result<(), Box<dyn std::error::
     Ok(())
 }
 
-/// What clients see of a machine that does one operation at a time; those who are never told ask for the next thing at once, as a client
-/// that gave up. How many those are comes with it.
+/// What clients see of a machine that does one operation at a time; those who are never told ask for the next
+/// thing at once, as a client that gave up. How many those are comes with it.
 fn history(seed: u64) -> (Calls, u64) {
     let mut prng = Prng::new(seed);
     let recorder = Recorder::new();

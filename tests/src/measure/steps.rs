@@ -1,4 +1,4 @@
-//! Steps of the core a second, on one core: with everything that is checked, and without.
+//! Measures the core's steps per second on one thread, with and without checks.
 
 use std::time::Instant;
 use vsr_test::{
@@ -6,7 +6,8 @@ use vsr_test::{
     simulation::{Options, run},
 };
 
-/// Runs seeds from 1 on in this thread, once with all checkers and invariants and once without any, and prints how fast.
+/// Runs seeds from 1 on in this thread, once with all checkers and invariants and once without any, and
+/// prints how fast.
 ///
 /// # Errors
 /// A property does not hold, or a seed ran otherwise when nobody looked.
@@ -39,5 +40,5 @@ pub(crate) fn steps(seeds: u64) -> Result<(), Box<dyn std::error::Error>> {
         );
         hashes.push(ran);
     }
-    if hashes[0] == hashes[1] { Ok(()) } else { Err("a seed runs otherwise when nobody looks".into()) }
+    if hashes[0] == hashes[1] { Ok(()) } else { Err("disabling the checks changed the run of a seed".into()) }
 }

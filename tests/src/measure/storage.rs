@@ -1,5 +1,6 @@
-//! What a log in files costs on a disk: what a flush of the disk takes by itself, how much a group of one gets done on it, how many
-//! operations share a flush, and how long a start takes. All in one run: the disk of another minute is another disk.
+//! Measures the file log: the disk's raw fsync latency, the throughput of a single-replica group, the
+//! operations per fsync, and the startup time. All are measured in one run, because disk performance varies
+//! over time.
 
 use super::Bytes;
 use std::{
@@ -37,7 +38,7 @@ pub(crate) async fn storage(directory: PathBuf, operations: u64) -> Result<(), B
 async fn measure(directory: &Path, operations: u64) -> Result<(), Box<dyn Error>> {
     raw(&directory.join("raw"))?;
     println!(
-        "a group of one, operations of {OPERATION} bytes, {operations} for each line but that of 1 client, which has a hundredth:"
+        "a group of one, operations of {OPERATION} bytes, {operations} per row (a hundredth of that with 1 client):"
     );
     for durability in [Durability::Sync, Durability::Interval(Duration::from_millis(100)), Durability::None] {
         for clients in [1, 64, 256] {
@@ -75,7 +76,7 @@ fn raw(path: &Path) -> Result<(), Box<dyn Error>> {
     }
     took.sort();
     let (median, worst) = (took[RAW_FLUSHES / 2], took[RAW_FLUSHES * 99 / 100]);
-    println!("the disk alone: {RAW_FLUSHES} flushes of 4 KiB, median {median:?}, 99 % within {worst:?}");
+    println!("the disk alone: {RAW_FLUSHES} flushes of 4 KiB, p50 {median:?}, p99 {worst:?}");
     Ok(())
 }
 
@@ -124,7 +125,7 @@ async fn throughput(
     let (took, flushes) = (began.elapsed(), flushes.load(Ordering::Relaxed) - before);
     let done = operations / clients * clients;
     println!(
-        "  {durability:?}, {clients} clients: {:.0} operations/s, {:.4} flushes an operation",
+        "  {durability:?}, {clients} clients: {:.0} operations/s, {:.4} flushes per operation",
         done as f64 / took.as_secs_f64(),
         flushes as f64 / done as f64
     );

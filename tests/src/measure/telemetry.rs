@@ -1,5 +1,5 @@
-//! What telemetry costs. Two groups live in one process, one with telemetry and one without; short slices of load go to the one and the
-//! other in turns: what the machine does meanwhile is the same for both.
+//! Measures the overhead of telemetry. Short bursts of load alternate between two groups in one process, one
+//! with telemetry and one without, so that background noise affects both equally.
 
 use super::throughput::{Load, Table, drive};
 use metrics::{
@@ -20,7 +20,7 @@ use vsr_test::process::cpu_seconds_of_all;
 /// Who listens on the side that is compared with no telemetry at all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Listener {
-    /// Telemetry is off here, too: what comes out is the error of the measure.
+    /// Telemetry is off here, too: what comes out is the measurement error.
     Off,
     /// As it is shipped.
     Nobody,
@@ -33,8 +33,8 @@ enum Listener {
 }
 
 const LISTENERS: [(Listener, &str); 5] = [
-    (Listener::Off, "telemetry off on both sides: the error of the measure"),
-    (Listener::Nobody, "nobody listens"),
+    (Listener::Off, "telemetry off on both sides: the measurement error"),
+    (Listener::Nobody, "no listener"),
     (Listener::Operator, "an observer of INFO and above"),
     (Listener::Metrics, "a recorder of metrics"),
     (Listener::Everything, "an observer of every event"),
@@ -58,7 +58,7 @@ pub(crate) async fn telemetry(pairs: u32, operations: u64, disabled: bool) -> Re
     println!(
         "{pairs} pairs of {operations} operations each, 256 clients, three replicas in one process, in memory"
     );
-    println!("with over without: median (95 % interval of the median)");
+    println!("ratio with/without: median (95 % interval of the median)");
     for (listener, what) in LISTENERS.into_iter().take(if disabled { 2 } else { LISTENERS.len() }) {
         let counted = Arc::new(AtomicU64::new(0));
         let without = group(Listener::Off, &counted).await?;

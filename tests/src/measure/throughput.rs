@@ -1,4 +1,4 @@
-//! A million operations in process: does it stay as fast, and as small, as it was?
+//! Measures whether the throughput and memory use of an in-process group stay constant as its log grows.
 
 use serde::{Deserialize, Serialize};
 use std::{

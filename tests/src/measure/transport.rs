@@ -1,4 +1,5 @@
-//! What sockets cost: three replicas in this process, in memory, that talk over TCP on loopback or hand their messages over, in turns.
+//! Measures the overhead of sockets. Load alternates between two in-memory groups in this process, one on
+//! loopback TCP and one on the in-process transport.
 
 use super::throughput::{Put, Table};
 use std::{
@@ -34,19 +35,20 @@ struct Slice {
     latencies: Vec<Duration>,
 }
 
-/// Runs `rounds` rounds of `operations` with 1, 64 and 256 clients at the primary, in turns on both groups, and prints what each got done.
+/// Runs `rounds` rounds of `operations` with 1, 64 and 256 clients at the primary, in turns on both groups,
+/// and prints what each got done.
 ///
 /// # Errors
 /// A replica does not start, or a request fails.
 pub(crate) async fn transport(operations: u64, rounds: u32) -> Result<(), Box<dyn Error>> {
     println!(
-        "three replicas in one process, in memory; {operations} operations (16-byte keys, 64-byte values) a slice, {rounds} slices each, in turns"
+        "three replicas in one process, in memory; {operations} operations (16-byte keys, 64-byte values) per slice, {rounds} slices each, alternating"
     );
     println!(
         "{:>8} {:>12} {:>24} {:>10} {:>10} {:>12} {:>10} {:>10}",
         "clients",
         "transport",
-        "ops/s (least to most)",
+        "ops/s (min to max)",
         "p50 µs",
         "p99 µs",
         "CPU µs/op",

@@ -1,4 +1,4 @@
-//! The longest turn: for how long one turn of a replica's task keeps it from its heartbeats, where something large is at stake.
+//! Measures the longest turn of a replica's task under large workloads. A long turn delays heartbeats.
 
 use metrics::{
     Counter, Gauge, GaugeFn, Histogram, HistogramFn, Key, KeyName, Metadata, Recorder, SharedString, Unit,
@@ -130,8 +130,8 @@ impl Watched {
     }
 }
 
-/// Prints the longest turn of three replicas in one process, in memory: with small operations, with a snapshot while the sessions keep much,
-/// and while a million values are given up.
+/// Prints the longest turn of three replicas in one process, in memory: with small operations, with a
+/// snapshot while the sessions keep much, and while a million values are given up.
 ///
 /// # Errors
 /// A request failed.
@@ -145,7 +145,7 @@ pub(crate) async fn turns() -> Result<(), Box<dyn Error>> {
     config.limits.snapshot_interval_ops = 20_000;
     let group = Watched::start(&longest, config).await?;
     group.ask(40_000).await?;
-    group.tell("40 000 small operations, and a snapshot or two of next to nothing").await?;
+    group.tell("40 000 small operations, and one or two tiny snapshots").await?;
     let mut clients = Vec::new();
     for _ in 1..SESSIONS {
         let client = group.cluster.client();
@@ -162,9 +162,9 @@ pub(crate) async fn turns() -> Result<(), Box<dyn Error>> {
     for _ in 0..VALUES / 1000 {
         group.client.request(Order::Keep(1000)).await?;
     }
-    group.tell("a million values come, a thousand with each operation").await?;
+    group.tell("a million values are inserted, a thousand per operation").await?;
     group.client.request(Order::GiveUp).await?;
     group.ask(1000).await?;
-    group.tell("a million values are given up in one operation").await?;
+    group.tell("a million values are dropped in one operation").await?;
     Ok(group.cluster.shutdown().await?)
 }

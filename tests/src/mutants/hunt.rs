@@ -1,35 +1,35 @@
-//! Switches a rule off and looks at what becomes of its test.
+//! Runs a mutant's test with the rule disabled, and classifies the result.
 
 use super::{Kill, Mutant, Trial};
 use crate::scenario::{self, Failure};
 use std::{fs, io};
 
-/// What became of a mutant.
+/// The result of testing a mutant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Its test failed, and for the reason it should.
+    /// The test failed for the expected reason.
     Killed {
-        /// How many commands of the scenario that took.
+        /// The number of scenario commands that ran until the failure.
         steps: usize,
     },
-    /// Its test failed for another reason.
+    /// The test failed for another reason.
     KilledWrongly(Failure),
-    /// Its test passed.
+    /// The test passed.
     Survived,
 }
 
 impl Outcome {
-    /// Whether the mutant is dead, and died of what it should.
+    /// Returns whether the test failed for the expected reason.
     #[must_use]
     pub fn is_killed(&self) -> bool {
         matches!(self, Self::Killed { .. })
     }
 }
 
-/// Runs the test of a mutant without its rule.
+/// Runs a mutant's test with its rule disabled.
 ///
 /// # Errors
-/// When the scenario cannot be read.
+/// Fails if the scenario cannot be read.
 pub fn hunt(mutant: &Mutant) -> io::Result<Outcome> {
     Trial::from(mutant).hunt()
 }
@@ -38,7 +38,7 @@ impl Trial {
     /// Runs the scenario without the rule.
     ///
     /// # Errors
-    /// The scenario cannot be read.
+    /// Fails if the scenario cannot be read.
     pub fn hunt(&self) -> io::Result<Outcome> {
         let text = fs::read_to_string(scenario::directory().join(self.scenario).with_extension("txt"))?;
         Ok(match scenario::run(&text, self.off) {
@@ -48,10 +48,11 @@ impl Trial {
         })
     }
 
-    /// Runs the scenario without the rule. Returns the row for the table, and whether the scenario failed as expected.
+    /// Runs the scenario without the rule. Returns the row for the table, and whether the scenario failed as
+    /// expected.
     ///
     /// # Errors
-    /// The scenario cannot be read.
+    /// Fails if the scenario cannot be read.
     pub fn row(&self) -> io::Result<(String, bool)> {
         let outcome = self.hunt()?;
         let (steps, text) = match &outcome {
@@ -88,17 +89,17 @@ impl Kill {
     }
 }
 
-/// The head of the table.
+/// The header of the table of results.
 pub const HEAD: &str = "| rule | switch | killed by | how | steps | outcome |\n|---|---|---|---|---|---|";
 
-/// The head of the table with a column for what chance finds.
+/// The header of the table of results, with a column for the random search.
 pub const HEAD_WITH_SEEDS: &str =
     "| rule | switch | killed by | how | steps | outcome | seeds |\n|---|---|---|---|---|---|---|";
 
-/// The row of a mutant in the table, and whether it is dead and died of what it should.
+/// Tests a mutant. Returns its row in the table, and whether its test failed for the expected reason.
 ///
 /// # Errors
-/// When a scenario cannot be read.
+/// Fails if the scenario cannot be read.
 pub fn row(mutant: &Mutant) -> io::Result<(String, bool)> {
     Trial::from(mutant).row()
 }

@@ -1,4 +1,4 @@
-//! Whether chance finds a mutant, too: seeds of the simulation without its rule.
+//! Checks whether random simulations also detect a mutant.
 
 use super::{Mutant, Trial};
 use crate::{
@@ -13,14 +13,14 @@ use std::{
     thread,
 };
 
-/// Runs up to `seeds` seeds without the rule of each mutant. How many it took until a property was broken; nothing if that many do not
-/// notice. Mutants with the same switch have the same figure.
+/// Runs up to `seeds` simulations for each mutant. Returns how many each took to violate a property, or
+/// `None` if none did. Mutants with the same switch get the same result.
 #[must_use]
 pub fn search(mutants: &[&Mutant], seeds: u64) -> Vec<Option<u64>> {
     search_trials(&mutants.iter().map(|it| Trial::from(*it)).collect::<Vec<_>>(), seeds)
 }
 
-/// [`search`] for any [`trials`](super::trials).
+/// Like [`search`], but for [`trials`](super::trials).
 #[must_use]
 pub fn search_trials(trials: &[Trial], seeds: u64) -> Vec<Option<u64>> {
     let mut switches: Vec<&Trial> = trials.iter().collect();

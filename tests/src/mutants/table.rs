@@ -1,4 +1,4 @@
-//! The table: every rule that can be switched off, and what dies of it.
+//! The table of mutants, each with its rule, its scenario and the expected failure.
 
 use super::{Kill, Killer, Mutant, Switch};
 use crate::disk::StorageMutation as Careless;
@@ -27,7 +27,7 @@ const fn invariant(text: &'static str) -> Kill {
     Kill::Invariant(text)
 }
 
-/// All of them.
+/// The mutants. [`trials`](super::trials) returns these and the remaining switches.
 pub const MUTANTS: &[Mutant] = &[
     mutant("B3", AcceptHigherPrepare, "prepare_of_a_higher_view_is_not_appended", property("J7 comparable")),
     mutant("C6", ChooseByOp, "log_is_chosen_by_log_view_before_op", property("J3 durability")),

@@ -1,4 +1,5 @@
-//! One list of all switches with their scenarios: the [`MUTANTS`], and the [`RuleSwitch`]es that a [`Mutant`] cannot name.
+//! One list of all switches with their scenarios: the [`MUTANTS`], and the [`RuleSwitch`]es that a [`Mutant`]
+//! cannot name.
 
 use super::{Kill, MUTANTS, Mutant};
 use crate::disk::Switches;

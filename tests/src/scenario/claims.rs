@@ -1,16 +1,22 @@
-//! What a scenario claims. `expect not` claims the contrary.
+//! The claims that `expect` can assert. `expect not` asserts the opposite.
 //!
-//! - `R0 view 1`, `R0 log_view 1`, `R0 op 2`, `R0 commit 2`, `R0 applied 2`, `R0 sessions 1`, `R0 snapshot 5`, `R0 log_ops 3`, `R0 version 2`
-//! - `R0 hears R1 R2`: these, and no others, are taken to be there.
-//! - `R0 survives 1`, `R0 misses link R1 R2`: the fault tolerance that it reports, with the option `probes_links=yes`.
-//! - `R0 is its copy`: its disk has the incarnation of the copy that was made of it.
-//! - `R0 ready`, `R0 unready PrimarySilent`: whether it would serve, and why not.
-//! - `R0 time at least 10s`, `R0 time at most 10s`: that of its last durable operation, since the beginning.
-//! - `R0 status Normal` (or Bootstrapping, ViewChange, Recovering, Stopped, Down), `R0 primary`, `R0 failed DiskFull` (or FlushFailed, Unreadable)
-//! - `R0 value x 1`, `R0 executed 1 put x 1` (so many times since it started), `R0 logged put x 1` (durably)
-//! - `agreement`: all replicas normal in one view, all committed and applied, states equal
-//! - `sent R0->R1 Prepare`: such a message is under way. `messages at most 50`, `snapshots discarded 0`, `votes cast 0`: since the
-//!   beginning.
+//! - `R0 view 1`, `R0 log_view 1`, `R0 op 2`, `R0 commit 2`, `R0 applied 2`, `R0 sessions 1`,
+//!   `R0 snapshot 5`, `R0 log_ops 3`, `R0 version 2`
+//! - `R0 hears R1 R2`: R0 considers exactly these replicas reachable.
+//! - `R0 survives 1`, `R0 misses link R1 R2`: the fault tolerance that R0 reports. Requires
+//!   `probes_links=yes`.
+//! - `R0 is its copy`: R0's disk has the same incarnation as the copy made of it.
+//! - `R0 ready`, `R0 unready PrimarySilent`: whether R0 would serve requests, and if not, why.
+//! - `R0 time at least 10s`, `R0 time at most 10s`: the time of R0's last durable operation, measured from
+//!   the start of the scenario.
+//! - `R0 status Normal` (or Bootstrapping, ViewChange, Recovering, Stopped, Down), `R0 primary`,
+//!   `R0 failed DiskFull` (or FlushFailed, Unreadable)
+//! - `R0 value x 1`, `R0 executed 1 put x 1` (the number of executions since R0 started), `R0 logged put x 1`
+//!   (the entry is durable)
+//! - `agreement`: all replicas are normal in the same view, have committed and applied everything, and have
+//!   equal states.
+//! - `sent R0->R1 Prepare`: such a message is in flight.
+//! - `messages at most 50`, `snapshots discarded 0`, `votes cast 0`: totals since the start of the scenario.
 //! - `c1 2 = 7`, `c1 2 answered`, `c1 2 refused` (at least once), `c1 evicted`, `c1 conflict`
 //! - `c2 read 1 = 7`, `c2 read 1 at 3`, `c2 read 1 answered`, `c2 read 1 refused NoPrimary`
 

@@ -1,4 +1,4 @@
-//! What can be told to happen, one command a line.
+//! Parses and executes the commands of a scenario, one per line.
 
 use super::config::{self, duration};
 use super::{
@@ -51,7 +51,7 @@ pub(super) fn execute(stage: &mut Stage, line: &str) -> Result<(), String> {
         ["read", at, name, value] => stage.read(replica(at)?, name, value, ReadKind::Linearizable),
         ["read", at, name, value, "leased"] => stage.read(replica(at)?, name, value, ReadKind::Leased),
         ["read", at, name, value, "after", op] => {
-            let op = op.parse().map_err(|_| format!("{op} is no op"))?;
+            let op = op.parse().map_err(|_| format!("{op} is not an op-number"))?;
             stage.read(replica(at)?, name, value, ReadKind::After(OpNumber(op)))
         }
         ["stale", at, name, value] => stage.read_stale(replica(at)?, name, value),
@@ -73,7 +73,7 @@ pub(super) fn execute(stage: &mut Stage, line: &str) -> Result<(), String> {
             stage.deliver(copy)
         }
         ["forge", ref rest @ ..] => {
-            let split = rest.iter().position(|word| *word == "with").ok_or("forge … with view=7")?;
+            let split = rest.iter().position(|word| *word == "with").ok_or("expected `forge … with view=7`")?;
             let (which, changes) = (Selector::parse(&rest[..split])?, &rest[split + 1..]);
             let found = stage.flights.iter().filter(|flight| flight.is_meant(&which)).nth(which.skip);
             let mut copy = found.ok_or("no such message")?.clone();
@@ -116,7 +116,7 @@ pub(super) fn execute(stage: &mut Stage, line: &str) -> Result<(), String> {
         ["persist", at] => stage.persist(replica(at)?),
         ["late", at] => {
             let at = replica(at)?;
-            let id = stage.lost_writes.get(&at).ok_or("it has lost no write")?;
+            let id = stage.lost_writes.get(&at).ok_or("the replica has lost no write")?;
             stage.act(at, Some(Input::Persisted(*id))).map(drop)
         }
         ["configure", at, ref options @ ..] => {
@@ -242,7 +242,7 @@ fn cluster(stage: &mut Stage, count: &str, options: &[&str]) -> Result<(), Strin
         if modes.contains(&"view-durable") { StorageMode::ViewDurable } else { StorageMode::Durable },
     );
     if let Some(unknown) = modes.iter().find(|mode| !MODES.contains(mode)) {
-        return Err(format!("{unknown} is not like limit=5"));
+        return Err(format!("{unknown} is not an option of the form limit=5"));
     }
     if !modes.contains(&"unformed") {
         form(stage)?;
@@ -301,7 +301,7 @@ fn form(stage: &mut Stage) -> Result<(), String> {
 }
 
 fn set_option(config: &mut Config, option: &str) -> Result<(), String> {
-    let (name, value) = option.split_once('=').ok_or_else(|| format!("{option} is not like limit=5"))?;
+    let (name, value) = option.split_once('=').ok_or_else(|| format!("{option} is not an option of the form limit=5"))?;
     config::set(config, name, value)
 }
 
@@ -326,12 +326,12 @@ fn request(stage: &mut Stage, at: usize, name: &str, operation: &str) -> Result<
     let client = stage.client(name);
     let floor = stage.world.checkers.answered();
     let request = stage.people[client].invoke(Bytes::from(operation.to_string()), floor);
-    stage.call(at, client, request.ok_or("it has no session")?)
+    stage.call(at, client, request.ok_or("the client has no session")?)
 }
 
 /// Changes one field of a message: what a stranger, a liar or a broken network could send.
 fn forge(stage: &Stage, message: &mut Message, change: &str) -> Result<(), String> {
-    let (field, value) = change.split_once('=').ok_or_else(|| format!("{change} is not like view=7"))?;
+    let (field, value) = change.split_once('=').ok_or_else(|| format!("{change} is not of the form view=7"))?;
     if field == "from" {
         let from = replica(value)?;
         message.from = ReplicaId(from as u32);
@@ -358,7 +358,7 @@ fn forge(stage: &Stage, message: &mut Message, change: &str) -> Result<(), Strin
 /// The operation of an earlier life under a number of this one.
 fn collide(stage: &mut Stage, at: usize, name: &str, number: u64, operation: &str) -> Result<(), String> {
     let client = stage.client(name);
-    let session = stage.session_of(name).ok_or("it has no session")?;
+    let session = stage.session_of(name).ok_or("the client has no session")?;
     let operation = Bytes::from(operation.to_string());
     let (request, checksum) = (RequestNumber(number), checksum(&operation));
     let origin = Origin::Request { session, request, acked_below: RequestNumber(1), checksum };
@@ -405,10 +405,11 @@ fn damage(stage: &mut Stage, which: &[&str]) -> Result<(), String> {
     let selector = Selector::parse(which)?;
     let matching = |f: &&mut Flight| selector.matches(f.from, f.to, &f.message);
     let flight = stage.flights.iter_mut().filter(matching).nth(selector.skip).ok_or("no such message")?;
-    if damage_piece(&mut flight.message) { Ok(()) } else { Err("it has no piece of a snapshot".into()) }
+    if damage_piece(&mut flight.message) { Ok(()) } else { Err("the message contains no snapshot chunk".into()) }
 }
 
-/// Lets timers go off until something happens; a mutant may never get there, which the claims that follow will notice.
+/// Lets timers go off until something happens; a mutant may never get there, which the claims that follow
+/// will notice.
 fn fire_until(stage: &mut Stage, replica: usize, done: impl Fn(&Event) -> bool) -> Result<(), String> {
     for _ in 0..FIRINGS_MAX {
         if stage.fire(replica)?.iter().any(&done) {

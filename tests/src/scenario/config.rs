@@ -1,4 +1,4 @@
-//! The limits and timers of a scenario's `cluster` line, by name.
+//! Parses the limits and timers in a scenario's `cluster` line.
 
 use std::time::Duration;
 use vsr_core::Config;
@@ -56,7 +56,7 @@ pub(super) fn set(config: &mut Config, name: &str, value: &str) -> Result<(), St
         "holds_version" => config.holds_version = value == "yes",
         _ => {
             let limit = LIMITS.iter().find(|(known, ..)| *known == name);
-            let (_, _, set) = limit.ok_or_else(|| format!("{name} is no limit of scenarios"))?;
+            let (_, _, set) = limit.ok_or_else(|| format!("unknown limit {name}"))?;
             set(config, value.parse().map_err(|_| format!("{value} is not a number"))?);
         }
     }

@@ -1,8 +1,9 @@
-//! A crash before every effect: the same story again and again, each time one replica goes down a little later.
+//! Runs one scenario repeatedly, crashing a replica one effect later each time.
 //!
-//! The effects of a turn are not atomic. A story is told once without a crash, once with a crash before the first effect of a
-//! replica, once before the second, and so on to its end. The replica starts again after the command in which it crashed, and then
-//! everything must hold and come to rest as if nothing had happened.
+//! The effects of a turn are not atomic. The scenario runs once without a crash, then with a crash before a
+//! replica's first effect, then before its second, and so on. The replica restarts after the command during
+//! which it crashed. All properties must still hold, and the group must converge as it does without the
+//! crash.
 
 use super::{Failure, commands, select, stage::Stage};
 use crate::{
@@ -10,7 +11,8 @@ use crate::{
     host::Host,
 };
 
-/// A partition that lasts until the log is trimmed, a failover, a lost log: with view change, snapshot, state transfer and recovery.
+/// A scenario with a long partition, a failover and a lost log. It covers view changes, snapshots, state
+/// transfer and recovery.
 pub const STORY: &str = "\
 cluster 3 snapshot_interval_ops=3 log_keep_ops=0
 clients c1
@@ -46,10 +48,11 @@ expect c1 5 answered
 expect agreement
 ";
 
-/// Tells the story with a crash before each effect of a replica; how many effects that were.
+/// Runs the scenario `story` once for each effect of `replica`, with a crash before that effect. Returns the
+/// number of effects.
 ///
 /// # Errors
-/// The first crash after which something does not hold.
+/// Returns the failure of the first run that fails.
 pub fn everywhere(story: &str, replica: usize) -> Result<u64, Failure> {
     let mut before = 0;
     while told(story, replica, before).map_err(|failure| named(failure, replica, before))? {

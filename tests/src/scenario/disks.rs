@@ -1,4 +1,5 @@
-//! Commands for disks: what a crash leaves of what was not flushed, bits that turn, flushes that fail, no room.
+//! Scenario commands for disk faults: unflushed writes at a crash, flipped bits, failed flushes and full
+//! disks.
 
 use super::{select::replica, stage::Stage};
 use crate::disk::{Fate, Rot};
@@ -12,7 +13,7 @@ pub(super) fn execute(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
         }
         ["rot", at, "snapshot"] => rot(stage, replica(at)?, Rot::Snapshot),
         [how @ ("rot" | "zero"), at, "frame-at", index] => {
-            let index = index.parse().map_err(|_| format!("{index} is no position"))?;
+            let index = index.parse().map_err(|_| format!("{index} is not a position"))?;
             rot(stage, replica(at)?, Rot::Frame { index, zeroed: how == "zero" })
         }
         [how @ ("rot" | "zero"), at, "frame", ref operation @ ..] => {
@@ -27,7 +28,7 @@ pub(super) fn execute(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
         ["roll-back", at] => {
             let at = replica(at)?;
             stage.fall(at);
-            if stage.world.roll_back(at) { Ok(()) } else { Err("nobody has copied its disk".into()) }
+            if stage.world.roll_back(at) { Ok(()) } else { Err("no copy of this disk was made".into()) }
         }
         ["full", at] => {
             stage.world.fill(replica(at)?, true);
@@ -52,12 +53,12 @@ pub(super) fn execute(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
 }
 
 fn rot(stage: &mut Stage, at: usize, rot: Rot) -> Result<(), String> {
-    if stage.world.rot(at, rot) { Ok(()) } else { Err("there is nothing that could rot".into()) }
+    if stage.world.rot(at, rot) { Ok(()) } else { Err("there is no such data to corrupt".into()) }
 }
 
 fn fate_named(words: &[&str]) -> Result<Fate, String> {
     let drawn = |seed: &str, may_mangle| {
-        let seed = seed.parse().map_err(|_| format!("{seed} is no seed"))?;
+        let seed = seed.parse().map_err(|_| format!("{seed} is not a seed"))?;
         Ok(Fate::Drawn { seed, may_mangle })
     };
     match *words {
@@ -67,6 +68,6 @@ fn fate_named(words: &[&str]) -> Result<Fate, String> {
         ["reordered"] => Ok(Fate::Reordered),
         ["drawn", seed] => drawn(seed, false),
         ["mangling", seed] => drawn(seed, true),
-        _ => Err("kept, torn, mangled or reordered?".into()),
+        _ => Err("expected kept, torn, mangled or reordered".into()),
     }
 }

@@ -1,40 +1,64 @@
-//! Stories: a text of commands, each with what it brought about indented beneath. Only what the text says happens.
+//! Scenarios: scripted tests in which only the listed events happen.
 //!
-//! A line that begins with `#` says why; a line in column 0 is a [command](self#commands); indented lines are the transcript,
-//! which `UPDATE_EXPECT=1` writes anew. `expect` commands are claims that no rewriting touches.
+//! A line that starts with `#` is a comment, and any other unindented line is a [command](self#commands).
+//! Indented lines are the transcript of the preceding command, which `UPDATE_EXPECT=1` regenerates. `expect`
+//! commands are assertions, and are never regenerated.
 //!
 //! # Commands
-//! - `cluster 3 [unformed] [view-durable] [limit=value]…`: replicas R0, R1, …, formed and idle by default.
-//!   View-durable replicas lose their log in every crash. `clients c1 c2` registers clients.
-//! - `request R0 c1 put x 1`, `retry R1 c1` (all that is unanswered), `resend R1 c1 2` (that one, answered or not).
-//! - `read R1 c1 x`, `read R1 c1 x after 3`, `stale R1 c1 x`: reads beside the log, numbered for each client.
-//! - `deliver R0->R1 Prepare op2`: the oldest such message; `*` is anybody or anything, and `all` in front takes all of them.
-//!   `duplicate` delivers a copy, `forge … with view=7` one in which something is changed (cluster, group, epoch, incarnation, view, from, hash, pace), `drop` loses it, `misroute … to R2` brings it to the wrong one; `hold` keeps such messages, those to come too, until `release`.
-//! - `collide R0 c1 1 put x 9`: a confused client uses a number again for something else.
-//! - `storage R1 manual`, `persist R1`, `storage R1 automatic`; `storage R1 at-once`: it says beforehand that it always is; `late R1`: what its storage would have said of the last write before the
-//!   crash. `configure R1 window=7` and `program R1 2` (it knows version 2 of the state machine) for its next start. `clock R1 -10s` shifts the time of day it shows.
-//! - `snapshots R1 manual`: a frozen state is not written out until `snapshots R1 automatic`. `stages R1 manual`: what arrives of a state is
-//!   not kept until `stages R1 automatic`, but for the oldest part by `staged R1`, or not even that by `staged R1 failed`. `damage R0->R1 NewState`: the piece of a
-//!   snapshot in it has another byte.
-//! - `timeout R1 R2`: the clock of each runs until it gives up on the primary, or on its backups. `heartbeat R0`, `tick R0 300ms`.
-//! - `crash R0`, `lose R0` (a crash that takes the log), `restart R0`, `wipe R0`, `leave R0`; `bewitch R0` (its state machine answers otherwise than it should); `partition R0 | R1 R2`, `cut R0->R1`, `heal`.
-//! - `force R0`: what R0 has left becomes a group of one, when it is started again; `force R2 from R0`: on the disk of R2, in another cluster.
-//!   `restore R2 from R0` and `seed R2` start a history in the same cluster; `alone R0` wipes R0 and makes it its own only peer. From there on only
-//!   claims are checked.
-//! - `crash R1 torn`: of what was not flushed the first is cut, the rest lost; or it is `mangled` (and has its mark), `reordered` (lost, the rest is
-//!   there), or all is `kept`. `rot R1 frame put x 1`, `zero R1 frame put x 1`, `rot R1 copy 0` (of the record), `rot R1 snapshot`: noticed at
-//!   the next start. `flush-error R1`, `full R1`, `room R1`.
-//! - `settle`: all that is not held is delivered, until nothing is left. `run 2s`: time passes for all, too.
-//! - `expect [not] …`: see [`claims`].
+//! - `cluster 3 [unformed] [view-durable] [limit=value]…` creates the replicas R0, R1, …, by default as a
+//!   formed and idle group. View-durable replicas lose their log in every crash. `clients c1 c2` registers
+//!   clients.
+//! - `request R0 c1 put x 1` sends a request. `retry R1 c1` resends all unanswered requests, and
+//!   `resend R1 c1 2` resends request 2 even if it was answered.
+//! - `read R1 c1 x`, `read R1 c1 x after 3` and `stale R1 c1 x` are reads that bypass the log. Reads are
+//!   numbered per client.
+//! - `deliver R0->R1 Prepare op2` delivers the oldest matching message. `*` is a wildcard, and a leading
+//!   `all` selects every match. With the same selector, `duplicate` delivers a copy, `drop` loses the
+//!   message, and `misroute … to R2` delivers it to the wrong replica. `forge … with view=7` delivers a copy
+//!   with a changed field (cluster, group, epoch, incarnation, view, from, hash or pace). `hold` withholds
+//!   current and future matches until `release`.
+//! - `collide R0 c1 1 put x 9` makes a client reuse a request number for a different operation.
+//! - `storage R1 manual` makes writes wait for `persist R1`, until `storage R1 automatic`.
+//!   `storage R1 at-once` declares in advance that writes complete immediately. `late R1` delivers the
+//!   completion of the last write from before a crash.
+//! - `configure R1 window=7` and `program R1 2` (a binary that supports version 2 of the state machine) take
+//!   effect at the next start. `clock R1 -10s` shifts the wall clock.
+//! - `snapshots R1 manual` delays writing snapshots until `snapshots R1 automatic`. `stages R1 manual` delays
+//!   storing received snapshot chunks until `stages R1 automatic`. Meanwhile, `staged R1` stores the oldest
+//!   chunk, and `staged R1 failed` fails to store it. `damage R0->R1 NewState` changes a byte of the snapshot
+//!   chunk in that message.
+//! - `timeout R1 R2` advances each replica's clock until it times out on its primary or its backups.
+//!   `heartbeat R0` triggers a heartbeat, and `tick R0 300ms` advances one clock.
+//! - `crash R0`, `lose R0` (a crash that loses the log), `restart R0`, `wipe R0` and `leave R0` act on one
+//!   replica. `bewitch R0` makes its state machine return wrong replies. `partition R0 | R1 R2`, `cut R0->R1`
+//!   and `heal` act on links.
+//! - `force R0` turns R0's data into a single-replica group at its next start. `force R2 from R0` does so on
+//!   R2's disk, in another cluster. `restore R2 from R0` and `seed R2` start a new history in the same
+//!   cluster. `alone R0` wipes R0 and makes it its own only peer. After these commands, only `expect` claims
+//!   are checked.
+//! - `crash R1 torn` truncates the first unflushed write and loses the rest. Instead of `torn`, `mangled`
+//!   corrupts the first write but keeps its end mark, `reordered` loses only the first write, and `kept`
+//!   keeps all.
+//! - `rot R1 frame put x 1`, `zero R1 frame put x 1`, `rot R1 copy 0` (a copy of the record) and
+//!   `rot R1 snapshot` cause damage that is detected at the next start. `flush-error R1` fails a flush,
+//!   `full R1` fills the disk, and `room R1` frees it.
+//! - `settle` delivers messages until only held ones remain. `run 2s` also advances all clocks.
+//! - `expect [not] …` asserts one of the [`claims`].
 //!
-//! Recorded runs (see [`shrink`](crate::shrink)) need more precise ones:
-//! - `cluster 3 seed=7 manual-turns manual-storage manual-snapshots manual-stages lenient` (or `at-once-storage`): replicas draw from another seed; what is for a replica waits for
-//!   `turn R0`; all storages are manual, snapshots wait for `snapshot R0 5` (all up to op 5; `snapshot R0 5 failed`: there is no room), and parts of states for `staged R0`; a command that finds nothing to act on does nothing.
-//! - `deliver R0->R1 Commit #3`: the third of such messages. `timer R0`: the replica is told that its timer went off, `fire R0`: its clock moves
-//!   there first. `pass R0 12ms`: its clock moves, and no timer goes off.
-//! - `write R0`: the oldest write becomes durable, `told R0`: the replica hears of one. `crash R0 after 3 effects` of its next turns, or of its next start.
-//!   `crash R0 drawn 7`: chance decides what is left of what was not flushed. `rot R0 frame-at 3`: the frame at that position.
-//! - `invoke c1 put x 1`: asked, and lost on the way. `unheard c1`: the answer to its registration got lost. `acked c1 4`: from now on c1 says that all below #4 are answered.
+//! Recorded runs (see [`shrink`](crate::shrink)) use finer-grained commands:
+//! - `cluster 3 seed=7 manual-turns manual-storage manual-snapshots manual-stages
+//!   lenient` (or `at-once-storage`) sets the replicas' random seed and disables automatic progress. Inputs
+//!   wait for `turn R0`, all storages are manual, and received chunks wait for `staged R0`. Snapshots wait
+//!   for `snapshot R0 5`, which writes those up to op 5, or `snapshot R0 5 failed`, which simulates a full
+//!   disk. With `lenient`, a command that has nothing to act on is ignored.
+//! - `deliver R0->R1 Commit #3` delivers the third matching message. `timer R0` fires the replica's timer,
+//!   and `fire R0` first advances its clock to the deadline. `pass R0 12ms` advances the clock without firing
+//!   a timer.
+//! - `write R0` makes the oldest write durable, and `told R0` reports a completed write to the replica.
+//!   `crash R0 after 3 effects` crashes it during its next turns or its next start. `crash R0 drawn 7` lets a
+//!   seed decide which unflushed writes survive. `rot R0 frame-at 3` damages the frame at that position.
+//! - `invoke c1 put x 1` issues a request that is lost in transit. `unheard c1` loses the reply to the
+//!   client's registration. `acked c1 4` makes c1 acknowledge all replies below #4 from now on.
 
 pub mod claims;
 mod commands;
@@ -63,16 +87,16 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// What is wrong with a scenario, and where.
+/// A failed command of a scenario.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// Line of the command, from 1.
+    /// The line number of the command, starting at 1.
     pub line: usize,
-    /// How many commands it took, this one included.
+    /// The number of commands that ran, including this one.
     pub steps: usize,
     /// The command.
     pub command: String,
-    /// What is wrong.
+    /// The cause of the failure.
     pub what: String,
 }
 
@@ -82,16 +106,16 @@ impl std::fmt::Display for Failure {
     }
 }
 
-/// The directory of this project's own scenarios.
+/// Returns the directory of the project's scenarios.
 #[must_use]
 pub fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios")
 }
 
-/// Names of all scenarios in a directory, in order.
+/// Returns the sorted names of the scenarios in `directory`.
 ///
 /// # Errors
-/// When the directory cannot be read.
+/// Fails if the directory cannot be read.
 pub fn names(directory: &Path) -> std::io::Result<Vec<String>> {
     let mut names = Vec::new();
     for file in fs::read_dir(directory)? {
@@ -104,15 +128,15 @@ pub fn names(directory: &Path) -> std::io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// Runs a text and returns it with its transcript as it came out this time.
+/// Runs a scenario, and returns its text with a regenerated transcript.
 ///
 /// # Errors
-/// The first command that fails: a claim that is untrue, a property that is broken, a panic.
+/// Returns the first command that fails because of a false claim, a violated property or a panic.
 pub fn run(text: &str, switches: impl Into<Switches>) -> Result<String, Failure> {
     play(text, switches.into()).map(|(output, _)| output)
 }
 
-/// Runs a text: which paths it takes.
+/// Runs a scenario, and returns the marks that it hits.
 ///
 /// # Errors
 /// As for [`run`].
@@ -120,10 +144,10 @@ pub fn coverage(text: &str, switches: impl Into<Switches>) -> Result<Coverage, F
     play(text, switches.into()).map(|(_, stage)| stage.world.checkers.coverage().clone())
 }
 
-/// Runs a text, and makes a page of what happened until its end or until a command failed.
+/// Runs a scenario, and returns an HTML diagram of the run up to its end or its first failure.
 ///
 /// # Errors
-/// There is nothing to be seen: no group was there.
+/// Fails if the scenario does not create a group.
 pub fn picture(title: &str, text: &str, switches: impl Into<Switches>) -> Result<String, Failure> {
     let mut stage = Stage::new(switches.into());
     stage.is_drawn = true;
@@ -186,10 +210,11 @@ fn guarded(stage: &mut Stage, act: impl FnOnce(&mut Stage) -> Result<(), String>
     })
 }
 
-/// Runs a file, and compares its transcript, or writes it if `UPDATE_EXPECT` is set.
+/// Runs a scenario file and checks its transcript. If `UPDATE_EXPECT` is set, rewrites the transcript
+/// instead.
 ///
 /// # Errors
-/// What failed, or where the transcript differs.
+/// Returns the failure, or the first line at which the transcript differs.
 pub fn check(path: &Path) -> Result<(), String> {
     let text = fs::read_to_string(path).map_err(|error| format!("{}: {error}", path.display()))?;
     let output =

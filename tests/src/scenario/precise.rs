@@ -1,5 +1,5 @@
-//! Commands for those who must be exact: single writes, single turns, clocks by the nanosecond. Recorded runs are written in them
-//! (see [`shrink`](crate::shrink)).
+//! Fine-grained commands for single writes, single turns and exact clock changes. Recorded runs use them (see
+//! [`shrink`](crate::shrink)).
 
 use super::{config::duration, disks, select::replica, stage::Stage};
 use bytes::Bytes;
@@ -23,7 +23,7 @@ pub(super) fn execute(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
             Ok(())
         }
         ["snapshot", at, op, ref outcome @ ..] => {
-            let op = op.parse().map_err(|_| format!("{op} is no op"))?;
+            let op = op.parse().map_err(|_| format!("{op} is not an op-number"))?;
             stage.write_snapshots(replica(at)?, OpNumber(op), has_room(outcome)?)
         }
         ["staged", at, ref outcome @ ..] => stage.finish_part(replica(at)?, has_room(outcome)?),
@@ -31,14 +31,14 @@ pub(super) fn execute(stage: &mut Stage, words: &[&str]) -> Result<(), String> {
             let floor = stage.world.checkers.answered();
             let client = stage.client(name);
             let request = stage.people[client].invoke(Bytes::from(operation.join(" ")), floor);
-            request.map(drop).ok_or_else(|| "it has no session".into())
+            request.map(drop).ok_or_else(|| "the client has no session".into())
         }
         ["joins", at] => {
             stage.world.join(replica(at)?);
             Ok(())
         }
         ["program", at, version] => {
-            let version = version.parse().map_err(|_| format!("{version} is no version"))?;
+            let version = version.parse().map_err(|_| format!("{version} is not a version"))?;
             stage.world.replace_program(replica(at)?, version);
             Ok(())
         }
@@ -61,6 +61,6 @@ fn has_room(outcome: &[&str]) -> Result<bool, String> {
     match outcome {
         [] => Ok(true),
         ["failed"] => Ok(false),
-        _ => Err("it may have failed, or not".into()),
+        _ => Err("expected `failed` or nothing".into()),
     }
 }

@@ -1,4 +1,4 @@
-//! Reads beside the log in a scenario.
+//! Scenario commands for reads that bypass the log.
 
 use super::stage::Stage;
 use crate::host::{Reader, Seen};
@@ -36,7 +36,7 @@ impl Stage {
         let reader = self.begin_read(name, value, OpNumber(0));
         let seen = self.world.hosts[replica].read_stale(value, &self.world.checkers);
         let seen = self.hold_to(seen)?;
-        self.read_ends(&reader, Ok(seen.ok_or("it has no state")?))
+        self.read_ends(&reader, Ok(seen.ok_or("the replica has no state")?))
     }
 
     fn begin_read(&mut self, name: &str, value: &str, floor: OpNumber) -> Reader {

@@ -1,20 +1,21 @@
-//! Lines for search, not for reading: what fails is left out, and the first broken property ends it.
+//! Replays commands for the shrinker. Commands that fail are skipped, and the first violation ends the
+//! replay.
 
 use super::{commands, guarded, stage::Stage};
 use crate::checkers::Violation;
 use crate::disk::Switches;
 use crate::world::World;
 
-/// What came of some lines.
+/// The result of a replay.
 #[derive(Clone, Debug)]
 pub struct Replay {
-    /// Positions of the lines that did something, up to the one that broke a property.
+    /// The indices of the lines that had an effect, up to the first violation.
     pub done: Vec<usize>,
-    /// The property that broke.
+    /// The first violation, if any.
     pub violation: Option<Violation>,
 }
 
-/// Runs lines without a transcript; those that find nothing to act on are left out.
+/// Runs commands without a transcript, and skips those that have nothing to act on.
 pub fn replay<L: AsRef<str>>(lines: &[L], switches: impl Into<Switches>) -> Replay {
     replay_world(lines, switches).0
 }

@@ -1,4 +1,4 @@
-//! Where a scenario plays: a world, messages that lie still until they are delivered, clocks that stand still until they are moved.
+//! The environment of a scenario: a world in which messages are delivered and clocks advance only on command.
 
 pub(super) use crate::simulation::UNIX_START;
 
@@ -209,7 +209,8 @@ impl Stage {
 
     pub(super) fn crash(&mut self, replica: usize, fate: Fate) -> Result<(), String> {
         let host = &self.world.hosts[replica];
-        // In a recording a machine may crash whose replica did not get through its start, and that changes its disk.
+        // In a recording a machine may crash whose replica did not get through its start, and that changes
+        // its disk.
         if !host.is_up() && host.stopped.is_none() && !self.fallen[replica] && !self.manual_turns {
             return Err("it is down".into());
         }
@@ -220,7 +221,8 @@ impl Stage {
         Ok(())
     }
 
-    /// It is down, in the middle of a turn or with its storage; the crash that is told says what is left of what was not flushed.
+    /// It is down, in the middle of a turn or with its storage; the crash that is told says what is left of
+    /// what was not flushed.
     pub(super) fn fall(&mut self, replica: usize) {
         self.forget(replica);
         self.fallen[replica] = true;
@@ -286,7 +288,7 @@ impl Stage {
             }
             events.extend(self.turn(replica, Vec::new())?);
         }
-        Err(format!("R{replica} has always work left"))
+        Err(format!("R{replica} never becomes idle"))
     }
 
     fn turn(&mut self, replica: usize, mut inputs: Vec<Input>) -> Result<Vec<Event>, String> {
@@ -525,7 +527,7 @@ impl Stage {
 
     /// Tells a replica of the oldest write that is durable and that it does not know of.
     pub(super) fn tell(&mut self, replica: usize) -> Result<(), String> {
-        let id = self.untold[replica].pop_front().ok_or("there is nothing to tell")?;
+        let id = self.untold[replica].pop_front().ok_or("there is no completed write to report")?;
         self.put(replica, Input::Persisted(id))
     }
 
@@ -557,7 +559,7 @@ impl Stage {
             }
             self.fire(replica)?;
         }
-        Err(format!("the timers of R{replica} never rest"))
+        Err(format!("the timers of R{replica} never stop firing"))
     }
 
     /// Lets time pass for all, and everything happen that is not held.

@@ -1,4 +1,4 @@
-//! Ways of saying the same more simply. Each is a guess: it is taken only if the property still breaks.
+//! Rewrites that simplify a scenario. A rewrite is kept only if the property still fails.
 
 type Rewrite = fn(&[String]) -> Vec<String>;
 
@@ -20,7 +20,8 @@ pub(super) const GLOBAL: &[Rewrite] = &[
     formed_at_once,
 ];
 
-/// Simpler texts that differ in one line; each must be shorter or closer to the usual commands, so that the search ends.
+/// Simpler texts that differ in one line; each must be shorter or closer to the usual commands, so that the
+/// search ends.
 pub(super) fn simpler(lines: &[String], position: usize) -> Vec<Vec<String>> {
     let line = &lines[position];
     let words: Vec<&str> = line.split(' ').collect();

@@ -1,4 +1,4 @@
-//! The search: delete, rewrite, and keep what still breaks the property.
+//! The shrinking loop, which keeps each deletion or rewrite after which the property still fails.
 
 use super::edits;
 use crate::disk::Switches;
@@ -41,7 +41,8 @@ impl Search {
         }
     }
 
-    /// Takes the candidate if it breaks the property; what did nothing in it, and what came after, is left out.
+    /// Takes the candidate if it breaks the property; what did nothing in it, and what came after, is left
+    /// out.
     fn accept(&mut self, candidate: Vec<String>) -> bool {
         if self.replayed > REPLAYED_MAX {
             return false;

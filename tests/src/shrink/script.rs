@@ -1,4 +1,4 @@
-//! From a recording to the lines of a scenario that do the same.
+//! Converts a recorded run into equivalent scenario commands.
 
 use crate::{
     disk::{Fate, Rot},
@@ -20,10 +20,11 @@ use std::{
 };
 use vsr_core::{ClientId, Config, Input, Message, Now, Origin, ReadKind, Request, SessionId, WriteId};
 
-/// The lines that do again what was done to `world`, whose replicas began with `configs`: programs and members change on the way.
+/// The lines that do again what was done to `world`, whose replicas began with `configs`: programs and
+/// members change on the way.
 ///
 /// # Errors
-/// What of it scenarios have no words for.
+/// What of it the scenario language cannot express.
 pub(super) fn lines(configs: &[Config], world: &World, recording: &Recording) -> Result<Vec<String>, String> {
     let config = &configs[0];
     let (replicas, spares) = (config.members.len(), world.hosts.len() - config.members.len());
@@ -96,7 +97,8 @@ struct Script<'a> {
     sites: Vec<Site>,
     people: HashMap<ClientId, Person>,
     clients: HashMap<SessionId, ClientId>,
-    /// The session that each client uses, of those it was told of; until it is told of that one. Then it hears of no other anyway.
+    /// The session that each client uses, of those it was told of; until it is told of that one. Then it
+    /// hears of no other anyway.
     used: HashMap<ClientId, SessionId>,
     operations: HashMap<(SessionId, u64), Bytes>,
 }
@@ -238,7 +240,7 @@ impl<'a> Script<'a> {
             Input::Read { kind: ReadKind::After(op), .. } => {
                 self.lines.push(format!("read R{replica} reader x0 after {}", op.0));
             }
-            other => return Err(format!("scenarios have no words for {other:?}")),
+            other => return Err(format!("the scenario language cannot express {other:?}")),
         }
         Ok(())
     }
@@ -262,14 +264,15 @@ impl<'a> Script<'a> {
         Ok(())
     }
 
-    /// Finds what a message was before its piece of a snapshot was damaged on the way, and damages it there, too.
+    /// Finds what a message was before its piece of a snapshot was damaged on the way, and damages it there,
+    /// too.
     fn damaged(&mut self, from: usize, to: usize, message: &Message) -> Result<usize, String> {
         let was = |flight: &Flight| {
             let mut now = flight.message.clone();
             (flight.from, flight.to) == (from, to) && damage_piece(&mut now) && now == *message
         };
         let position = self.flights.iter().position(was);
-        let position = position.ok_or_else(|| format!("nobody sent {}", describe(message)))?;
+        let position = position.ok_or_else(|| format!("no replica sent {}", describe(message)))?;
         self.lines.push(format!("damage R{from}->R{to} {}", self.selector(position)));
         self.flights[position].message = message.clone();
         Ok(position)
@@ -310,7 +313,7 @@ impl<'a> Script<'a> {
             Origin::Request { session, request, acked_below, .. } => (session, request.0, acked_below.0),
             Origin::Tick | Origin::Change => return Err("clients do not tick".into()),
         };
-        let client = *self.clients.get(&session).ok_or_else(|| format!("nobody was told of {session}"))?;
+        let client = *self.clients.get(&session).ok_or_else(|| format!("no client received {session}"))?;
         let lost: Vec<_> = (1..number).map(|n| self.operations.get(&(session, n)).cloned()).collect();
         let person = self.person(client);
         let mut lines = Vec::new();

@@ -1,4 +1,4 @@
-//! Clients: some quick, some slow, with windows, retries, moves and deaths.
+//! Simulated clients, which vary in speed and window size, retry, switch replicas and crash.
 
 use super::{Course, Event, reads::Reading, swarm::Swarm};
 use crate::{
@@ -119,7 +119,8 @@ impl Course {
         }
         if impatient {
             if !requests.is_empty() && !self.faults {
-                // One after the other: some may stay dead, and others may serve nobody, for they were told to leave.
+                // One after the other: some may stay dead, and others may serve nobody, for they were told to
+                // leave.
                 person.home = (person.home + 1) % replicas;
             } else if !requests.is_empty() && self.prng.chance(600) {
                 person.home = self.prng.index(replicas);
@@ -150,7 +151,7 @@ impl Course {
         let person = &mut self.workload.people[client];
         let now = self.now;
         self.world.trace.fold(now ^ client as u64);
-        self.world.trace.note(|| format!("{now}: client {client} hears of {of:?}: {heard:?}"));
+        self.world.trace.note(|| format!("{now}: client {client} receives the answer to {of:?}: {heard:?}"));
         let asked = match of {
             Asked::Request(_, number) if self.subject.heeds_replies() => person.client.request(number.0),
             _ => None,

@@ -1,4 +1,5 @@
-//! The clocks of one machine: they drift, jump and stop. Safety must not care what they show, but for leases: they need the monotonic one.
+//! The clocks of one machine, which drift, jump and stop. Safety must not depend on them, except that leases
+//! rely on the monotonic clock.
 
 use super::Course;
 use crate::prng::Prng;
@@ -13,7 +14,8 @@ const SECOND: i64 = 1_000_000_000;
 /// How far off the time of day of a machine may be: a time zone, a date, a clock that nobody has ever set.
 const FAR_OFF: [i64; 3] = [3600 * SECOND, 24 * 3600 * SECOND, 3650 * 24 * 3600 * SECOND];
 
-/// `value * by / of`, rounded down. The product alone may not fit; in two parts it does, and no wide division is needed.
+/// `value * by / of`, rounded down. The product alone may not fit; in two parts it does, and no wide division
+/// is needed.
 fn scaled(value: u64, by: u64, of: u64) -> u64 {
     value / of * by + value % of * by / of
 }
@@ -86,8 +88,8 @@ impl Clock {
 }
 
 impl Course {
-    /// Something happens to the clocks of a machine: both stop for a while, the monotonic one jumps ahead, or somebody sets the
-    /// time of day, forward or back.
+    /// Something happens to the clocks of a machine: both stop for a while, the monotonic one jumps ahead, or
+    /// somebody sets the time of day, forward or back.
     pub(super) fn disturb_clock(&mut self, replica: usize) {
         let (now, timeout) = (self.now, self.swarm.heartbeat_timeout);
         let clock = &mut self.sites[replica].clock;

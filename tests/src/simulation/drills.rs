@@ -1,7 +1,7 @@
-//! Drills: what operators do on a bad day, run after the random faults are over and the group is at rest.
+//! Drills: operator procedures that run after the random faults have ended and the group has converged.
 //!
-//! During the random faults almost any outcome is allowed, so a guard that decides wrongly or a timer that fires late goes unnoticed. A drill
-//! starts from a quiet group, so it can say exactly what must happen.
+//! During the random faults almost any outcome is allowed, so a guard that decides wrongly or a timer that
+//! fires late goes unnoticed. A drill starts from a quiet group, so it can say exactly what must happen.
 
 use super::{Course, Event, network::STRAGGLER_TIMEOUTS};
 use crate::{
@@ -15,13 +15,15 @@ use bytes::Bytes;
 use std::{mem, rc::Rc};
 use vsr_core::{Member, Membership, ReplicaId};
 
-/// After this many timeouts of silence a replica must count as dead. An idle group takes longer, by its slower heartbeats.
+/// After this many timeouts of silence a replica must count as dead. An idle group takes longer, by its
+/// slower heartbeats.
 const DEAD_AFTER_TIMEOUTS: u64 = 3;
 
 /// How long a group is left alone so that its heartbeats reach their slowest pace.
 const IDLE_TIMEOUTS: u64 = 30;
 
-/// A due tick must trigger a failover within this many timeouts: one to detect the failure, and the rest for clock drift and slow disks.
+/// A due tick must trigger a failover within this many timeouts: one to detect the failure, and the rest for
+/// clock drift and slow disks.
 const TICK_LATE_TIMEOUTS: u64 = 4;
 
 /// A workload that only sets an alarm, in milliseconds.
@@ -60,9 +62,11 @@ impl Course {
         Ok(())
     }
 
-    /// Issues changes back to back while a voter is long dead. The primary must refuse each one that would leave no live quorum.
+    /// Issues changes back to back while a voter is long dead. The primary must refuse each one that would
+    /// leave no live quorum.
     fn change_members_beside_a_dead_voter(&mut self) -> Result<(), Violation> {
-        // A message that was delayed during the faults would arrive after its sender's death, and no primary can tell it from a fresh one.
+        // A message that was delayed during the faults would arrive after its sender's death, and no primary
+        // can tell it from a fresh one.
         self.run_for(self.swarm.heartbeat_timeout * STRAGGLER_TIMEOUTS)?;
         let Some(dead) = self.draw_voter().filter(|it| self.world.can_bear_an_end(*it)) else {
             return Ok(());
@@ -90,7 +94,8 @@ impl Course {
         Ok(())
     }
 
-    /// Restores a voter, most often the primary, from a copy that is older than a membership change. Sometimes all replicas restart with it.
+    /// Restores a voter, most often the primary, from a copy that is older than a membership change.
+    /// Sometimes all replicas restart with it.
     fn roll_back_across_a_change(&mut self) -> Result<(), Violation> {
         let victim = if self.drills.chance(700) { self.primary() } else { self.draw_voter() };
         let is_alone = self.world.newest_members().is_none_or(|it| it.members.len() == 1);
@@ -106,7 +111,8 @@ impl Course {
         self.work()?;
         self.come_to_rest()?;
         self.run_for(self.swarm.heartbeat_timeout)?;
-        // The protocol makes no promise for an operation that was committed with the victim's help and is missing on another disk.
+        // The protocol makes no promise for an operation that was committed with the victim's help and is
+        // missing on another disk.
         let op = self.world.hosts[victim].status().map(|it| it.op);
         let is_covered = self.members().all(|host| Some(host.disk().op()) >= op);
         if !is_covered
@@ -177,7 +183,8 @@ impl Course {
         let slowest = self.swarm.idle_heartbeat_interval.map_or(1, |it| it / self.swarm.heartbeat_interval);
         // It takes two rounds of pings to miss a link, and the pace slows down in powers of two.
         self.run_for(self.swarm.heartbeat_timeout * slowest.next_power_of_two() * 4)?;
-        // A slow disk may have caused a view change, and then the broken links were not between backups all the time.
+        // A slow disk may have caused a view change, and then the broken links were not between backups all
+        // the time.
         let is_steady =
             self.primary() == Some(primary) && self.world.hosts[primary].status().map(|it| it.view) == view;
         let truth = failures_survived(&up, voters.len() / 2 + 1, &cut);
@@ -207,7 +214,8 @@ impl Course {
         Some((primary, host.machine().next_tick().ok()??.saturating_sub(now)))
     }
 
-    /// Gives the primary a random change, without checking who is running. Returns it with the next voters if it was proposed.
+    /// Gives the primary a random change, without checking who is running. Returns it with the next voters if
+    /// it was proposed.
     fn try_any_change(&mut self) -> Result<Option<(Order, Vec<usize>)>, Violation> {
         // Without spare machines the world does not follow memberships.
         let Some(primary) = self.primary().filter(|_| self.swarm.order_mean > 0) else { return Ok(None) };

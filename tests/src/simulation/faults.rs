@@ -1,4 +1,4 @@
-//! What breaks: machines, links, clocks of patience.
+//! Injects faults into machines, links and clocks.
 
 use super::{Course, Event};
 use crate::{checkers::Violation, faults::Faults};
@@ -86,8 +86,9 @@ impl Course {
         }
     }
 
-    /// Where a crash takes the log, it may not take one too many: the others must be able to go on, and to give the lost ones back
-    /// (rule F11). That begins before the group is formed: the record that says so may be on its way to the disk.
+    /// Where a crash takes the log, it may not take one too many: the others must be able to go on, and to
+    /// give the lost ones back (rule F11). That begins before the group is formed: the record that says so
+    /// may be on its way to the disk.
     pub(super) fn can_spare(&self, replica: usize) -> bool {
         let forgets = self.world.hosts[replica].disk().forgets();
         !self.swarm.spares || !forgets || self.world.can_bear_a_loss(replica)
@@ -150,7 +151,7 @@ impl Course {
         }
         let now = self.now;
         let network = &self.network;
-        self.world.trace.tell(|| format!("{now}: no way from{network}"));
+        self.world.trace.tell(|| format!("{now}: cut links:{network}"));
         let outage = self.prng.delay(self.swarm.outage_mean * 2) + 1;
         self.queue.at(self.now + outage, Event::Heal { generation: self.network.generation });
     }

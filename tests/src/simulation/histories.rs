@@ -1,14 +1,15 @@
-//! The last drill: an operator starts other histories in the group's cluster, by force, restore or seed, once or twice, after a disaster or
-//! beside the living group (rules R10 and R15).
+//! The last drill: an operator starts other histories in the group's cluster, by force, restore or seed, once
+//! or twice, after a disaster or beside the living group (rules R10 and R15).
 //!
-//! The checkers assume one history, so they are off from here on. The drill tracks which history each machine belongs to, and checks the outcome
-//! against that.
+//! The checkers assume one history, so they are off from here on. The drill tracks which history each machine
+//! belongs to, and checks the outcome against that.
 
 use super::Course;
 use crate::{checkers::Violation, host::Founding};
 use vsr_core::StopReason;
 
-/// How long the replicas get to find each other and to decide. It covers the slowest heartbeats of an idle group.
+/// How long the replicas get to find each other and to decide. It covers the slowest heartbeats of an idle
+/// group.
 const SETTLE_TIMEOUTS: u64 = 40;
 
 impl Course {
@@ -53,7 +54,8 @@ impl Course {
         self.require(self.serves(forced), || format!("R{forced} was forced and does not serve"))
     }
 
-    /// Two successors of one group: neither may win by itself, and the one that the operator keeps must serve.
+    /// Two successors of one group: neither may win by itself, and the one that the operator keeps must
+    /// serve.
     fn force_twice(&mut self, one: usize, other: usize, voters: &[usize]) -> Result<(), Violation> {
         voters.iter().for_each(|it| self.switch_off(*it));
         self.found(one, Founding::Force)?;
@@ -75,7 +77,8 @@ impl Course {
         self.require(self.serves(kept), || format!("R{kept} does not serve although its rival is gone"))
     }
 
-    /// One machine loses its disk and starts a group of its own, perhaps twice. The living group must not notice more than a failure.
+    /// One machine loses its disk and starts a group of its own, perhaps twice. The living group must not
+    /// notice more than a failure.
     fn found_beside_the_group(&mut self, founder: usize, rest: &[usize]) -> Result<(), Violation> {
         for _ in 0..self.drills.range(1, 2) {
             let founding = self.drills.pick(&[Founding::Seed, Founding::Restore(rest[0]), Founding::Alone]);

@@ -1,4 +1,4 @@
-//! Rule G3, for all replicas at once: no later view starts while a primary holds a lease, by the clock of that primary.
+//! Checks rule G3 across all replicas: no later view starts while a primary holds a lease by its own clock.
 
 use super::Course;
 use crate::checkers::Violation;
@@ -12,8 +12,8 @@ impl Course {
         for (other, site) in hosts.iter().zip(&self.sites) {
             let Some(primary) = &other.core else { continue };
             let holds = primary.leased_until().is_some_and(|until| site.clock.now(now).monotonic < until);
-            // Another replica may have committed the end of the epoch that this view began with. Whoever has a lease there cannot use it: by
-            // committing the same it would be in the next epoch.
+            // Another replica may have committed the end of the epoch that this view began with. Whoever has
+            // a lease there cannot use it: by committing the same it would be in the next epoch.
             let view = primary.status().view;
             let ends = view.epoch() < later.epoch() && !primary.has_committed_the_start();
             if holds && !ends && view < later {

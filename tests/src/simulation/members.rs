@@ -1,4 +1,5 @@
-//! An operator: adds, promotes, replaces and removes members, moves the primary's role, and gives new lives to machines that are gone.
+//! A simulated operator, which adds, promotes, replaces and removes members, hands over the primary role, and
+//! brings removed machines back with new incarnations.
 
 use super::{Course, Event};
 use crate::{checkers::Violation, host::Host, orders::Order};
@@ -53,12 +54,13 @@ impl Course {
         self.out = out;
         let answer = result?;
         let now = self.now;
-        self.world.trace.tell(|| format!("{now}: R{at} is told to {order}: {answer:?}"));
+        self.world.trace.tell(|| format!("{now}: R{at} receives the command {order}: {answer:?}"));
         self.after_turn(at)?;
         Ok(answer)
     }
 
-    /// A machine that starts may have a newer program. It must have, where the group has changed over meanwhile (rule R14).
+    /// A machine that starts may have a newer program. It must have, where the group has changed over
+    /// meanwhile (rule R14).
     pub(super) fn replace_program(&mut self, replica: usize) {
         let Some((_, new)) = self.swarm.versions.filter(|_| self.world.checkers.executed() > 0) else {
             return;
@@ -83,7 +85,8 @@ impl Course {
         if let Some((_, new)) = self.swarm.versions {
             self.world.replace_program(replica, new);
         }
-        // What was sent to the former storage does not find the new one: an operator takes longer than any message.
+        // What was sent to the former storage does not find the new one: an operator takes longer than any
+        // message.
         self.queue.drop_messages_to(replica);
         let pause = self.operator.delay(self.swarm.outage_mean) + 1;
         self.queue.at(self.now + pause, Event::Restart { replica });

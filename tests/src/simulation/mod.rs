@@ -1,5 +1,7 @@
-//! One seed decides everything: speeds, faults, clients. First anything may break, and nothing may be wrong; then most
-//! is healed, and clients must be served; then everything, and all replicas must become equal (J14).
+//! Random simulation of the protocol. One seed determines all latencies, faults and clients.
+//!
+//! A run has three phases. First, any fault may occur and only safety is checked. Then most faults are
+//! healed, and clients must be served. Finally all faults are healed, and the replicas must converge (J14).
 
 mod clients;
 mod clock;
@@ -40,46 +42,47 @@ use vsr_core::{Asked, Input, Message, Mutations, Request};
 /// No run needs as many for each operation that it must execute.
 const EVENTS_PER_OPERATION_MAX: u64 = 30_000;
 
-/// What is the same for all seeds of a run.
+/// The settings that all seeds of a simulation share.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// How many replicas; the seed decides if nobody else does.
+    /// The number of replicas. If `None`, each seed chooses.
     pub replicas: Option<usize>,
-    /// Every crash takes the log (VIEW-DURABLE), in every seed; else a seed decides for itself.
+    /// Whether every crash loses the log (VIEW-DURABLE mode). If `false`, each seed chooses.
     pub view_durable: bool,
-    /// Any number of replicas may lose their logs at once. Then no progress is owed, and a run ends when its faults do.
+    /// Whether any number of replicas may lose their logs at once. Progress is then not required, and a run
+    /// ends when its faults end.
     pub too_many_losses: bool,
-    /// How many clients; the seed decides if nobody else does.
+    /// The number of clients. If `None`, each seed chooses.
     pub clients: Option<usize>,
-    /// How many operations a run executes at least.
+    /// The minimum number of operations per run.
     pub operations: u64,
-    /// Bytes of an operation, at most.
+    /// The maximum size of an operation, in bytes.
     pub operation_bytes_max: usize,
-    /// Whether members change; the seed decides if nobody else does.
+    /// Whether the group is reconfigured. If `None`, each seed chooses.
     pub changes: Option<bool>,
-    /// After how many operations a snapshot is taken; the seed decides if nobody else does.
+    /// The number of operations between snapshots. If `None`, each seed chooses.
     pub snapshot_interval_ops: Option<u64>,
-    /// What may break.
+    /// The faults to inject.
     pub faults: Faults,
-    /// Rules that are switched off.
+    /// The protocol rules to disable.
     pub mutations: Mutations,
-    /// Rules of the storage that are switched off.
+    /// The storage rules to disable.
     pub storage: StorageMutations,
-    /// Nobody looks: no property is checked. How fast the simulation itself is.
+    /// Whether to skip all checks, in order to measure the speed of the simulation itself.
     pub unchecked: bool,
-    /// What is kept of the trace.
+    /// How much of the trace to keep.
     pub telling: Telling,
 }
 
-/// How much of a trace is kept to be read.
+/// How much of a trace is kept as text.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Telling {
-    /// Only its hash.
+    /// No text is kept, only the hash.
     #[default]
     Nothing,
-    /// What matters to somebody who does not know the protocol.
+    /// The main events, which can be understood without knowing the protocol.
     Story,
-    /// Everything.
+    /// All events.
     Details,
 }
 
@@ -103,35 +106,35 @@ impl Default for Options {
     }
 }
 
-/// What a run, or many, did.
+/// Statistics of one or more runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
-    /// Runs.
+    /// The number of runs.
     pub seeds: u64,
-    /// Inputs to replicas.
+    /// The number of inputs that replicas processed.
     pub steps: u64,
-    /// Operations executed by the group.
+    /// The number of operations that the group executed.
     pub requests: u64,
-    /// Reads beside the log that were served.
+    /// The number of reads served without going through the log.
     pub reads: u64,
-    /// Crashes.
+    /// The number of crashes.
     pub crashes: u64,
-    /// Partitions, of one direction or both.
+    /// The number of partitions, one-way or two-way.
     pub partitions: u64,
-    /// Times that a quorum entered an epoch after the first.
+    /// The number of times a quorum entered an epoch after the first.
     pub epochs: u64,
-    /// Views that started after the first.
+    /// The number of views that started after the first.
     pub view_changes: u64,
-    /// Changes over to a later version of the state machine.
+    /// The number of times a later version of the state machine was activated.
     pub change_overs: u64,
-    /// Requests whose outcome no client ever learned.
+    /// The number of requests whose outcome the client never learned.
     pub unknown: u64,
-    /// Paths taken.
+    /// The number of times each mark was hit.
     pub coverage: Coverage,
 }
 
 impl Totals {
-    /// Adds another run.
+    /// Adds the statistics of another run.
     pub fn merge(&mut self, other: &Self) {
         self.seeds += other.seeds;
         self.steps += other.steps;
@@ -164,7 +167,7 @@ struct Site {
     clock: Clock,
 }
 
-/// One run.
+/// The state of one simulation run.
 #[derive(Debug)]
 pub struct Course {
     subject: Rc<dyn Subject>,
@@ -195,7 +198,7 @@ pub struct Course {
 }
 
 impl Course {
-    /// The run of a seed, about to begin.
+    /// Creates the run for a seed, without starting it.
     #[must_use]
     pub fn new(seed: u64, options: Options, subject: Rc<dyn Subject>) -> Self {
         let mut prng = Prng::new(seed);
@@ -243,7 +246,7 @@ impl Course {
         }
     }
 
-    /// What it did so far.
+    /// Returns the statistics so far.
     #[must_use]
     pub fn totals(&self) -> Totals {
         let coverage = self.world.checkers.coverage().clone();
@@ -259,13 +262,13 @@ impl Course {
         }
     }
 
-    /// The trace so far.
+    /// Returns the trace so far.
     #[must_use]
     pub fn trace(&self) -> &Trace {
         &self.world.trace
     }
 
-    /// The world as it is now.
+    /// Returns the current state of the world.
     #[must_use]
     pub fn world(&self) -> &World {
         &self.world
@@ -277,7 +280,7 @@ impl Course {
         self.now = self.now.max(at);
         self.events += 1;
         if self.events > self.swarm.operations.saturating_mul(EVENTS_PER_OPERATION_MAX) {
-            return Err(Violation::new("J14 progress", format!("{} events, and no end", self.events)));
+            return Err(Violation::new("J14 progress", format!("the run has not ended after {} events", self.events)));
         }
         if let Some(replica) = event.replica() {
             let paused_until = self.sites[replica].paused_until;
@@ -291,7 +294,7 @@ impl Course {
                 if self.world.hosts[replica].is_up() {
                     let now = self.now;
                     self.world.trace.note(|| {
-                        format!("{now}: R{replica} hears of {} {}", message.from, describe(&message))
+                        format!("{now}: R{replica} receives from {} {}", message.from, describe(&message))
                     });
                     self.sites[replica].inbox.push(Input::Message(message));
                     self.schedule_turn(replica);
@@ -460,7 +463,8 @@ impl Course {
             self.queue.at(site.write_done_at, Event::Persisted { replica, id });
         }
         let boot = self.world.hosts[replica].boots;
-        // Where all is healed nothing is that slow; a log that is full at each snapshot would outlast all patience.
+        // Where all is healed nothing is that slow; a log that is full at each snapshot would outlast all
+        // patience.
         let longest = self.swarm.heartbeat_interval * if self.faults { SNAPSHOT_INTERVALS_MAX } else { 1 };
         let mean = (self.swarm.snapshot_mean * slower).min(longest);
         for op in out.snapshots.drain(..) {

@@ -1,4 +1,4 @@
-//! Links between replicas: they lose, double, delay and reorder, and some are cut.
+//! The links between replicas, which lose, duplicate, delay and reorder messages, and can be cut.
 
 use super::{Course, Event};
 use crate::trace::damage_piece;
@@ -43,7 +43,8 @@ impl fmt::Display for Network {
 }
 
 impl Course {
-    /// Most links work one way, or not at all; but one replica reaches a quorum that reaches it. That must be enough (rule C17).
+    /// Most links work one way, or not at all; but one replica reaches a quorum that reaches it. That must be
+    /// enough (rule C17).
     pub(super) fn cut_one_way(&mut self) {
         let replicas = self.swarm.replicas;
         let (centre, works) = (self.prng.index(replicas), self.prng.pick(&[0, 200, 500]));
@@ -60,7 +61,7 @@ impl Course {
         let (now, network) = (self.now, &self.network);
         self.world
             .trace
-            .tell(|| format!("{now}: R{centre} alone has a quorum both ways, no way from{network}"));
+            .tell(|| format!("{now}: R{centre} is the only replica with two-way links to a quorum; cut links:{network}"));
     }
 
     pub(super) fn transmit(&mut self, from: usize, to: usize, message: Message) {

@@ -1,4 +1,4 @@
-//! A run: bring the group up, break things, heal, demand progress, then demand rest.
+//! The phases of a run: start the group, inject faults, heal, require progress, and require convergence.
 
 use super::{Course, Event, Options, Totals};
 use crate::{
@@ -26,22 +26,22 @@ pub(super) const PATIENCE_TIMEOUTS: u64 = 60;
 /// Events on their way at once; a group that talks more than that has lost itself.
 const QUEUE_MAX: usize = 20_000;
 
-/// How a run ended.
+/// The result of a run.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// Its seed.
+    /// The seed.
     pub seed: u64,
-    /// What it did.
+    /// The statistics of the run.
     pub totals: Totals,
-    /// Hash of all that happened.
+    /// A hash of all events.
     pub trace_hash: u64,
-    /// What was wrong.
+    /// The violation that ended the run, if any.
     pub violation: Option<Violation>,
     /// The last lines of the trace, if they were kept.
     pub trace: Vec<String>,
 }
 
-/// Runs a seed to its end. A panic anywhere is a violation.
+/// Runs a seed to completion. Any panic is reported as a violation.
 #[must_use]
 pub fn run(seed: u64, options: Options) -> Report {
     run_subject(seed, options, Rc::new(Numbers))
@@ -52,7 +52,8 @@ pub(crate) fn run_subject(seed: u64, options: Options, subject: Rc<dyn Subject>)
     finish(seed, &mut Course::new(seed, options, subject))
 }
 
-/// Runs a seed, and gives to somebody how its replicas were configured at first, and what was done to its world.
+/// Runs a seed, and gives to somebody how its replicas were configured at first, and what was done to its
+/// world.
 pub(crate) fn record<T>(
     seed: u64,
     options: Options,
@@ -66,7 +67,7 @@ pub(crate) fn record<T>(
     (report, read(&configs, &course.world, &recording))
 }
 
-/// Runs a seed, and makes a page of what happened.
+/// Runs a seed, and returns its report and an HTML diagram.
 #[must_use]
 pub fn picture(seed: u64, options: Options) -> (Report, String) {
     draw_subject(seed, options, Rc::new(Numbers))
@@ -78,7 +79,7 @@ pub(crate) fn draw_subject(seed: u64, options: Options, subject: Rc<dyn Subject>
     course.world.draw();
     let report = finish(seed, &mut course);
     let title = format!("Seed {seed}");
-    let text = if report.violation.is_none() { "Nothing was wrong: all properties held." } else { "" };
+    let text = if report.violation.is_none() { "All properties held." } else { "" };
     let about = About { title: &title, text, violation: report.violation.as_ref() };
     let page = course.world.picture(&about).unwrap_or_default();
     (report, page)
@@ -99,7 +100,7 @@ fn finish(seed: u64, course: &mut Course) -> Report {
     }
 }
 
-/// Messages that the replicas of a seed send to each other: at most `count`, spread over the run.
+/// Runs a seed, and returns up to `count` of the replicas' messages, sampled across the run.
 #[must_use]
 pub fn messages(seed: u64, options: Options, count: usize) -> Vec<vsr_core::Message> {
     let mut course = Course::new(seed, options, Rc::new(Numbers));
@@ -158,7 +159,8 @@ impl Course {
 
     /// Runs until all requests are answered and all members are equal.
     pub(super) fn come_to_rest(&mut self) -> Result<(), Violation> {
-        // What is left gets done bit by bit: patience begins anew with each. A learner may lack any number of operations.
+        // What is left gets done bit by bit: patience begins anew with each. A learner may lack any number of
+        // operations.
         while !self.is_at_rest() {
             let before = self.applied();
             self.within_patience("all is answered, and all replicas are equal", |this| {
@@ -179,7 +181,8 @@ impl Course {
             && self.world.checkers.executed() >= operations
     }
 
-    /// Heals a majority; the others stay dead, or deaf, or are healed as well. That must be enough for progress (C11, C15).
+    /// Heals a majority; the others stay dead, or deaf, or are healed as well. That must be enough for
+    /// progress (C11, C15).
     fn heal_most(&mut self) {
         self.heal_all();
         if self.world.has_changed_members() {
@@ -209,7 +212,8 @@ impl Course {
         }
     }
 
-    /// The same where members have changed: whoever is left must be a quorum of each membership that may still decide something.
+    /// The same where members have changed: whoever is left must be a quorum of each membership that may
+    /// still decide something.
     fn heal_enough(&mut self) {
         let (hosts, first) = (self.swarm.hosts(), self.operator.index(self.swarm.hosts()));
         let deaf = self.operator.chance(500);
@@ -275,7 +279,7 @@ impl Course {
         while !done(self)? {
             if self.now > end {
                 let states: Vec<_> = self.world.hosts.iter().map(Host::status).collect();
-                let what = format!("not in time: {what}; no way from{}; {states:#?}", self.network);
+                let what = format!("timed out waiting until {what}; cut links:{}; {states:#?}", self.network);
                 return Err(Violation::new("J14 progress", what));
             }
             self.advance()?;
@@ -299,8 +303,8 @@ impl Course {
             })
         };
         let refused = |host: &Host| host.stopped.is_some() || host.failed().is_some();
-        // Whoever was left out is told, and ends (rule R7), unless all that it knows are gone, too. New machines wait until they
-        // are wanted.
+        // Whoever was left out is told, and ends (rule R7), unless all that it knows are gone, too. New
+        // machines wait until they are wanted.
         let may_stay = |host: &Host| {
             let knows = host.core.as_ref().and_then(|core| core.membership());
             refused(host)

@@ -1,4 +1,4 @@
-//! What will happen, in order of time; what happens at the same time keeps its order.
+//! The queue of future events, ordered by time. Simultaneous events keep their insertion order.
 
 use std::{cmp::Reverse, collections::BinaryHeap};
 use vsr_core::{Message, OpNumber, Request, WriteId};
@@ -67,7 +67,8 @@ impl Event {
             | Self::Read { replica, .. }
             | Self::Turn { replica }
             | Self::Timer { replica } => Some(*replica),
-            // A disk does not pause with its machine's scheduler, nor do other threads; the rest is the outside world.
+            // A disk does not pause with its machine's scheduler, nor do other threads; the rest is the
+            // outside world.
             Self::Persisted { .. }
             | Self::SnapshotWritten { .. }
             | Self::Staged { .. }
@@ -83,7 +84,8 @@ impl Event {
     }
 }
 
-/// The future. The heap orders small keys; events are large, and stay where they are until their time has come.
+/// The future. The heap orders small keys; events are large, and stay where they are until their time has
+/// come.
 #[derive(Clone, Debug, Default)]
 pub(super) struct EventQueue {
     /// Time, number, place in `events`.

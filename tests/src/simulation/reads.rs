@@ -1,4 +1,4 @@
-//! Clients that read: any kind of read at any replica, asked again until it is answered.
+//! Simulated readers, which send any kind of read to any replica and retry until it is answered.
 
 use super::{Course, Event};
 use crate::{checkers::Violation, host::Reader};
@@ -42,7 +42,8 @@ impl Course {
         self.queue.at(self.now + delay, Event::Read { replica, client, number });
     }
 
-    /// Any one. Where all is healed clients are told who is a member; and where some cannot serve, they ask one after the other.
+    /// Any one. Where all is healed clients are told who is a member; and where some cannot serve, they ask
+    /// one after the other.
     fn choose_replica(&mut self, client: usize) -> usize {
         if !self.workload.all_read && (self.faults || !self.world.has_changed_members()) {
             return self.prng.index(self.swarm.hosts());

@@ -1,4 +1,4 @@
-//! What disks do to their replicas: they are slow, they stand still, they fail, they are full, they rot, they are replaced.
+//! Injects disk faults: slowness, stalls, failures, full disks, corruption and replacement.
 
 use super::{Course, Event};
 use crate::{
@@ -91,8 +91,8 @@ impl Course {
         }
     }
 
-    /// Somebody copies a disk, and puts the copy back later (rule F13). Only where the others have all that the replica has: what was
-    /// committed with its help alone would be gone before anybody could remind it.
+    /// Somebody copies a disk, and puts the copy back later (rule F13). Only where the others have all that
+    /// the replica has: what was committed with its help alone would be gone before anybody could remind it.
     fn copy_or_roll_back(&mut self, victim: usize) {
         let hosts = &self.world.hosts;
         let held = |host: &Host| (host.disk().view(), host.disk().log_view(), host.disk().op());
@@ -136,11 +136,12 @@ impl Course {
         let now = self.now;
         for (replica, site) in self.sites.iter_mut().enumerate().filter(|(replica, _)| which(*replica)) {
             site.write_done_at = site.write_done_at.max(until);
-            self.world.trace.tell(|| format!("{now}: R{replica}: the storage waits for room until {until}"));
+            self.world.trace.tell(|| format!("{now}: R{replica}: the storage is full until {until}"));
         }
     }
 
-    /// No storage takes a write: what was written is read all the same, at any replica (rule C18). Then there is room again.
+    /// No storage takes a write: what was written is read all the same, at any replica (rule C18). Then there
+    /// is room again.
     pub(super) fn reads_go_on_without_room(&mut self) -> Result<(), Violation> {
         let waits = self.swarm.faults.disk && self.swarm.storage == Storage::Delayed;
         // One that is about to end, and was not told to yet, neither follows nor leads.
@@ -154,7 +155,8 @@ impl Course {
         let end = self.now + STILL_TIMEOUTS * timeout;
         while !self.is_in_one_view() {
             if self.now > end {
-                // A replica whose snapshots are overtaken faster than it gets them joins when the clients rest.
+                // A replica whose snapshots are overtaken faster than it gets them joins when the clients
+                // rest.
                 return Ok(());
             }
             self.advance()?;
@@ -166,7 +168,8 @@ impl Course {
         while self.now < patience {
             self.advance()?;
         }
-        // Votes were on their way when the storages stood still, or the end of an epoch: what comes next waits for room, and its reads with it.
+        // Votes were on their way when the storages stood still, or the end of an epoch: what comes next
+        // waits for room, and its reads with it.
         let enters =
             |host: &Host| host.status().is_some_and(|it| it.view.epoch() > host.disk().view().epoch());
         if !self.is_in_one_view() || self.world.hosts.iter().any(enters) {
@@ -177,7 +180,7 @@ impl Course {
         while self.workload.reads_served().zip(&goal).any(|(served, goal)| served < *goal) {
             if self.now >= until {
                 let states: Vec<_> = self.world.hosts.iter().map(Host::status).collect();
-                let what = format!("no storage has room, and reads do not go on; {states:#?}");
+                let what = format!("reads are not served while all storages are full; {states:#?}");
                 return Err(Violation::new("J14 progress", what));
             }
             self.advance()?;
@@ -191,7 +194,8 @@ impl Course {
         self.crash(victim);
         if self.prng.chance(500) {
             if self.swarm.replicas == 1 {
-                // Who founded the group alone would do so again, and has nobody to ask: only an operator can tell it to join.
+                // Who founded the group alone would do so again, and has nobody to ask: only an operator can
+                // tell it to join.
                 self.world.join(victim);
             }
             self.world.wipe(victim);

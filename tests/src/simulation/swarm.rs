@@ -1,4 +1,4 @@
-//! What kind of world a seed lives in: every seed has its own mix of speeds, faults and bounds.
+//! Generates each seed's own mix of latencies, faults and limits (swarm testing).
 
 use super::{Options, storage::DiskFaults};
 use crate::{faults::Faults, host::Storage, prng::Prng};
@@ -73,7 +73,8 @@ pub(super) struct Swarm {
     /// Clocks jump and stop; where there are leases only the time of day does.
     pub(super) clock_faults: bool,
     pub(super) disk: DiskFaults,
-    /// The versions of the state machine that programs know before and after they are replaced, one machine after the other.
+    /// The versions of the state machine that programs know before and after they are replaced, one machine
+    /// after the other.
     pub(super) versions: Option<(u32, u32)>,
 }
 
@@ -127,7 +128,8 @@ impl Swarm {
             limits.log_bytes_max = least * aside.pick(&[1, 3]);
         }
         if leases {
-            // Longer than anybody waits for his primary: a group must hold them against votes, not only against time.
+            // Longer than anybody waits for his primary: a group must hold them against votes, not only
+            // against time.
             let timeout = heartbeat_timeout / MS;
             replicated.lease_ms = aside.pick(&[1, timeout / 2, timeout, timeout * 2]) as u32;
         }
@@ -144,14 +146,16 @@ impl Swarm {
         // A log in memory, as most hosts of one have it.
         let at_once = storage == Storage::Immediate && programs.chance(500);
         let storage = if at_once { Storage::AtOnce } else { storage };
-        // A quarter that has none of the seeds that tests name for a fault they once found: those must stay the runs they were. So must the seeds
-        // that users have written down; their simulations are those that choose the interval of snapshots.
+        // A quarter that has none of the seeds that tests name for a fault they once found: those must stay
+        // the runs they were. So must the seeds that users have written down; their simulations are those
+        // that choose the interval of snapshots.
         let may_differ = options.snapshot_interval_ops.is_none() && !programs.chance(750);
         if may_differ {
             limits.untold_ops_max = programs.pick(&[0, 1, 3]);
         }
         Self {
-            // A user's simulation, which always chooses the snapshot interval, has operations and invariants that the drills know nothing of.
+            // A user's simulation, which always chooses the snapshot interval, has operations and invariants
+            // that the drills know nothing of.
             drills: options.snapshot_interval_ops.is_none() && Prng::new(programs.bits()).chance(500),
             versions,
             replicas,
@@ -231,7 +235,8 @@ fn some_of(prng: &mut Prng, most: Faults) -> Faults {
     }
 }
 
-/// One of `shares`, thousandths of what there may be at most; a message has a thousand thousandths of a chance, no more.
+/// One of `shares`, thousandths of what there may be at most; a message has a thousand thousandths of a
+/// chance, no more.
 fn share(prng: &mut Prng, most: u64, shares: &[u64]) -> u64 {
     most.min(1000) * prng.pick(shares) / 1000
 }

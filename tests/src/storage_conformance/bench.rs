@@ -52,7 +52,7 @@ impl<'a> Bench<'a> {
         self.persisted = Persisted::default();
         let opening = timeout(PATIENCE, storage.open(self.persisted.clone())).await;
         let restored = opening.map_err(|_| "open did not return".to_owned())?;
-        let restored = restored.map_err(|error| format!("the storage cannot be opened:  {error}"))?;
+        let restored = restored.map_err(|error| format!("the storage cannot be opened: {error}"))?;
         self.storage = Some(storage);
         self.boot += 1;
         self.handed = 0;

@@ -73,7 +73,7 @@ impl<M: StateMachine> Hosted for Actor<M> {
         let mut reply = Vec::new();
         if commit.request.is_some() {
             if let Some(error) = &*parts.unreadable.borrow() {
-                let what = format!("an operation of type {} cannot be sent: {}", error.wanted, error.why);
+                let what = format!("a client cannot send its operation of type {}: {}", error.wanted, error.why);
                 return Err(Violation::new("round trip", what));
             }
             let read = || encoding::read_operation::<M>(entry.run().body(), entry.run().part(index));

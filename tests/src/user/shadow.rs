@@ -160,7 +160,8 @@ impl<M: StateMachine> Shadow<M> {
             machine.restore_at(&state, &when)?;
             Ok(machine)
         };
-        // Into a fresh machine, and the next time into one that still has an older state: a replica does both.
+        // Into a fresh machine, and the next time into one that still has an older state: a replica does
+        // both.
         let second = if let Some(used) = self.used.take() {
             restored(used)?
         } else {

@@ -1,4 +1,4 @@
-//! A message that carries operations, to bytes and back.
+//! Encodes and decodes a message that carries operations.
 
 use super::core::Group;
 use vsr_core::Message;

@@ -1,4 +1,4 @@
-//! Three replicas without a runtime: their network is a queue, and their storage forgets everything.
+//! Three replicas without a runtime. The network is a queue, and the storage discards all writes.
 
 use bytes::Bytes;
 use std::collections::VecDeque;

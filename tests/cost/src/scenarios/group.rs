@@ -1,11 +1,11 @@
-//! Three replicas in this process and the client that a user has: one thread, a fixed seed, and time that stands still while there is
-//! something to do.
+//! Three in-process replicas and the public client, on one thread, with a fixed seed and a paused clock.
 
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 use vsr_actor::{Client, Cluster, Commit, StateMachine};
 
-/// In a vector rather than a map: one whose hash function is seeded at random costs something else in every run.
+/// In a vector rather than a map: one whose hash function is seeded at random costs something else in every
+/// run.
 const ROWS: usize = 1024;
 
 #[derive(Serialize, Deserialize)]

@@ -1,4 +1,4 @@
-//! What is measured: the same operations in the same order in every run.
+//! The measured workloads. Each executes the same operations in the same order on every run.
 
 mod codec;
 mod core;

@@ -1,4 +1,4 @@
-//! What must hold after every operation.
+//! The checks that run after each of the operator's operations.
 
 use super::{
     Operator, Outcome, POLL_INTERVAL, TIMEOUT,
@@ -8,7 +8,8 @@ use super::{
 use tokio::time::{Instant, sleep};
 
 impl Operator {
-    /// Checks that the expected voters are members and ready. Then stops each in turn, and requires a write at each of the others.
+    /// Checks that the expected voters are members and ready. Then stops each in turn, and requires a write
+    /// at each of the others.
     pub(super) async fn survives_each_failure(&mut self) -> Outcome {
         self.fleet.all_ready().await?;
         let mut voters = self.fleet.voters();
@@ -20,7 +21,8 @@ impl Operator {
                 "expected these ids and votes: {expected:?}, but VSR.MEMBERS shows {members}"
             ));
         }
-        // A restart clears a replica's memory, which can hide a fault. So the order is random, and half of the stops only freeze.
+        // A restart clears a replica's memory, which can hide a fault. So the order is random, and half of
+        // the stops only freeze.
         while !voters.is_empty() {
             let stopped = voters.swap_remove(self.random.index(voters.len()));
             self.counts.add("stop of one replica");

@@ -62,7 +62,8 @@ impl Operator {
         }
     }
 
-    /// `VSR.REPLACE 2 2` is the only command that returns an error when it is repeated. Its success shows in the new process.
+    /// `VSR.REPLACE 2 2` is the only command that returns an error when it is repeated. Its success shows in
+    /// the new process.
     async fn has_taken_its_seat(&self, command: &Command) -> bool {
         let Command::Replace { old, new } = command else { return false };
         let successor = self.fleet.awake_members().into_iter().find(|it| self.fleet[*it].id == *new);
@@ -80,7 +81,8 @@ impl Operator {
         let (line, redis) = (command.to_string(), self.fleet[primary].replica.redis);
         let manner = match manner {
             Manner::AfterHandover if backups.is_empty() => Manner::Once,
-            // The backups must be a majority. A voter that is being replaced is not in the list, but still counts for the group.
+            // The backups must be a majority. A voter that is being replaced is not in the list, but still
+            // counts for the group.
             Manner::PrimaryStranded if 2 * backups.len() <= self.fleet.voters().len().max(self.size) => {
                 Manner::PrimaryKilled
             }
@@ -152,7 +154,8 @@ impl Operator {
         self.check_replies(primary, command, &in_flight.replies().await).await
     }
 
-    /// Returns a change that starts an epoch without other effects: it moves a member to another spelling of its address.
+    /// Returns a change that starts an epoch without other effects: it moves a member to another spelling of
+    /// its address.
     pub(super) async fn harmless_change(&self, process: Process) -> Outcome<Command> {
         let (id, address) = (self.fleet[process].id, self.fleet[process].site.peer);
         let members = self.fleet.members().await?;

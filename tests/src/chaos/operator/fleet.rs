@@ -59,7 +59,8 @@ pub(super) struct Node {
 
 pub(super) struct Fleet {
     pub(super) root: PathBuf,
-    /// The binary for new processes and offline commands. The path is absolute, because those commands run in `root`.
+    /// The binary for new processes and offline commands. The path is absolute, because those commands run in
+    /// `root`.
     program: PathBuf,
     nodes: Vec<Node>,
     sites: Vec<Site>,
@@ -117,7 +118,8 @@ impl Fleet {
         self.note(&format!("{action} {}", self.name(process)));
     }
 
-    /// Returns a name such as `R2.5`: replica 2, and the run's process 5. Its log and directory have the same name.
+    /// Returns a name such as `R2.5`: replica 2, and the run's process 5. Its log and directory have the same
+    /// name.
     pub(super) fn name(&self, process: Process) -> String {
         format!("R{}.{}", self[process].id, process.0)
     }
@@ -138,7 +140,8 @@ impl Fleet {
         self.select(|node| node.role == Role::Voter && node.is_awake())
     }
 
-    /// Returns the processes that can answer for the group: the voters, and newcomers that may have become voters.
+    /// Returns the processes that can answer for the group: the voters, and newcomers that may have become
+    /// voters.
     pub(super) fn awake_members(&self) -> Vec<Process> {
         self.select(|node| node.role != Role::Retired && node.is_awake())
     }
@@ -182,8 +185,8 @@ impl Fleet {
         self.start_serving(process, self[process].site.redis)
     }
 
-    /// Starts a process that may believe itself to be a group of its own. It cannot know better before it hears another replica, so the
-    /// clients are kept away from it.
+    /// Starts a process that may believe itself to be a group of its own. It cannot know better before it
+    /// hears another replica, so the clients are kept away from it.
     pub(super) fn start_without_clients(&mut self, process: Process) -> Outcome {
         self.start_serving(process, self.private)
     }
@@ -287,7 +290,8 @@ impl Fleet {
         Members::parse(&ask(self[process].replica.redis, "VSR.MEMBERS").await)
     }
 
-    /// Returns the latest membership that a running member reports. A newcomer reports an empty one in epoch 0.
+    /// Returns the latest membership that a running member reports. A newcomer reports an empty one in epoch
+    /// 0.
     pub(super) async fn members(&self) -> Outcome<Members> {
         let mut reports = Vec::new();
         for process in self.awake_members() {

@@ -1,4 +1,5 @@
-//! What the operator does. An operation combines a task with a circumstance, and each of its commands is delivered in a random manner.
+//! What the operator does. An operation combines a task with a circumstance, and each of its commands is
+//! delivered in a random manner.
 
 use vsr_test::Prng;
 
@@ -70,7 +71,8 @@ pub(super) enum Manner {
     HangUp,
     /// The primary is killed before the reply.
     PrimaryKilled,
-    /// The primary cannot reach its backups and freezes. They elect another primary and make another change before it wakes up.
+    /// The primary cannot reach its backups and freezes. They elect another primary and make another change
+    /// before it wakes up.
     PrimaryStranded,
 }
 
@@ -148,7 +150,8 @@ pub(super) enum ResizeStep {
     Promote(usize),
 }
 
-/// Returns steps that exchange some of `size` voters. One voter always remains, and at most `spare` extra processes run.
+/// Returns steps that exchange some of `size` voters. One voter always remains, and at most `spare` extra
+/// processes run.
 pub(super) fn resize_steps(random: &mut Prng, size: usize, spare: usize) -> Vec<ResizeStep> {
     let count = 1 + random.index(size - 1);
     let (mut removed, mut added, mut promoted) = (0, 0, 0);

@@ -10,7 +10,8 @@ use crate::chaos::{disk, nemesis::text, replica::readiness, verify::same_place};
 use std::{fs, path::PathBuf, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 
-/// The run's only backup, relative to its directory. Restoring the same file again is part of the carelessness.
+/// The run's only backup, relative to its directory. Restoring the same file again is part of the
+/// carelessness.
 const BACKUP: &str = "backup";
 /// How long a stray process runs beside the group. Replicas redial at least once a second.
 const STRAY_FOR: Duration = Duration::from_secs(3);
@@ -24,7 +25,8 @@ pub(super) struct DiskCopy {
 }
 
 impl Operator {
-    /// Copies the primary's directory as a snapshot of its virtual machine would, if the current operation ends with a rollback.
+    /// Copies the primary's directory as a snapshot of its virtual machine would, if the current operation
+    /// ends with a rollback.
     pub(super) async fn copy_primary(&mut self) -> Outcome {
         let Some(copies) = &mut self.copies else { return Ok(()) };
         let primary = self.fleet.primary().await?;
@@ -58,7 +60,8 @@ impl Operator {
 
     async fn put_back(&mut self, copy: &DiskCopy) -> Outcome {
         self.counts.add("rollback");
-        // No protocol can keep a write that only the rolled-back replica and one other had, so all replicas catch up first.
+        // No protocol can keep a write that only the rolled-back replica and one other had, so all replicas
+        // catch up first.
         self.write_at_any_member().await?;
         let clients = self.clients.clone();
         let paused = clients.pause().await;
@@ -93,8 +96,9 @@ impl Operator {
         if self.random.chance(600) { voters[0] } else { self.random.pick(&voters) }
     }
 
-    /// Starts a member whose directory knows nothing of the other voters. It may catch up with the group. Otherwise it must not keep
-    /// serving alone and must not exit as if all were well, and the operator replaces it.
+    /// Starts a member whose directory knows nothing of the other voters. It may catch up with the group.
+    /// Otherwise it must not keep serving alone and must not exit as if all were well, and the operator
+    /// replaces it.
     async fn start_without_its_history(&mut self, process: Process) -> Outcome {
         let name = self.fleet.name(process);
         // With `--join` and no reachable contact, the replica waits before it creates its directory.

@@ -188,8 +188,8 @@ impl Operator {
         self.let_retired_process_run(voter).await
     }
 
-    /// Gives the seat of `old` to a new process. The id and the address may change, and the operator first tries without telling the group
-    /// the new address.
+    /// Gives the seat of `old` to a new process. The id and the address may change, and the operator first
+    /// tries without telling the group the new address.
     pub(super) async fn replace(&mut self, old: Process, fate: Fate) -> Outcome {
         let old_id = self.fleet[old].id;
         let id = if self.random.chance(500) { old_id } else { self.free_id() };
@@ -225,7 +225,8 @@ impl Operator {
         self.command(replace).await
     }
 
-    /// A retired process exits when a member tells it about its removal. It may never reach one, but it must not be ready.
+    /// A retired process exits when a member tells it about its removal. It may never reach one, but it must
+    /// not be ready.
     async fn let_retired_process_run(&mut self, process: Process) -> Outcome {
         let name = self.fleet.name(process);
         match self.fleet[process].replica.ended(FORGOTTEN_FOR).await.map_err(text)? {

@@ -1,4 +1,4 @@
-//! The nodes of `vsr-kv maelstrom` themselves, in this process and in virtual time.
+//! Tests the real nodes of `vsr-kv maelstrom`, in this process and in virtual time.
 
 use super::*;
 use tokio::{
