@@ -1,18 +1,19 @@
 #!/usr/bin/env bash
-# Builds the node and lets Maelstrom test it: lin-kv with partitions. docs/maelstrom.md tells what to look for in the results.
+# Builds vsr-kv and runs Maelstrom's lin-kv workload on it, with partitions. docs/maelstrom.md explains how to
+# read the results.
 #
 #   vsr-kv/maelstrom.sh [nodes [seconds [further options of maelstrom test]]]
 #
-# MAELSTROM names the program, if it is not on the PATH.
+# Set MAELSTROM to the path of Maelstrom if it is not on the PATH.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 maelstrom=${MAELSTROM:-maelstrom}
 if ! maelstrom=$(command -v "$maelstrom"); then
     cat >&2 <<'END'
-Maelstrom is not here. It needs Java; its releases are at https://github.com/jepsen-io/maelstrom/releases. Unpack one, then
-    MAELSTROM=/where/it/is/maelstrom vsr-kv/maelstrom.sh
-Without it: cargo run --release -p vsr-test -- maelstrom --partition
+Maelstrom was not found. It needs Java. Unpack a release from https://github.com/jepsen-io/maelstrom/releases, then run
+    MAELSTROM=/path/to/maelstrom vsr-kv/maelstrom.sh
+To test without Maelstrom: cargo run --release -p vsr-test -- maelstrom --partition
 END
     exit 127
 fi
@@ -21,10 +22,10 @@ shift $(($# < 2 ? $# : 2))
 
 cargo build --release --locked -p vsr-kv
 target=$(cd "${CARGO_TARGET_DIR:-target}" && pwd)
-# Maelstrom leaves its results in the directory `store` of wherever it runs.
+# Maelstrom writes its results to `store` in its working directory.
 mkdir -p "$target/maelstrom"
 cd "$target/maelstrom"
-# 5 s of partition, 5 s without: long enough for another primary, and for the old one to come back. Latency that varies.
+# 5 s with a partition and 5 s without are enough for a failover, and for the old primary to rejoin.
 exec "$maelstrom" test -w lin-kv --bin "$target/release/vsr-kv" --node-count "$nodes" --time-limit "$seconds" \
     --rate 100 --concurrency 4n --latency 10 --latency-dist exponential --nemesis partition --nemesis-interval 5 \
     "$@" -- maelstrom

@@ -1,4 +1,4 @@
-//! A group of replicas, as the front-ends see it.
+//! Connects a Redis port to a replica group. [`Front`] implements [`Backend`] for any [`Group`].
 
 mod addresses;
 mod any;
@@ -36,44 +36,46 @@ use vsr_actor::{
     StatusName, Ticket,
 };
 
-/// An operation that weighs more than this counts against [`LARGE_BYTES_MAX`]. The window of the session limits the number of the others.
+/// An operation that weighs more than this counts against [`LARGE_BYTES_MAX`]. The session's window limits
+/// the number of smaller ones.
 const LARGE_BYTES: usize = 512;
-/// The weight of large operations that a port has in flight. Others wait here, because a replica may apply all of them without sending
-/// a heartbeat in between.
+/// The weight of large operations that a port has in flight. Others wait here, because a replica may apply
+/// all of them without sending a heartbeat in between.
 const LARGE_BYTES_MAX: usize = 4 << 20;
-/// So many bytes of a stored value weigh as much as one byte of a request, which must also be sent and written to disk.
+/// This many bytes of a stored value weigh as much as one byte of a request, which must also be sent and
+/// written to disk.
 const VALUE_BYTES_PER_BYTE: usize = 4;
 
-/// What can be known and done of a group at one of its front-ends.
+/// The status and the management of a replica group, as one Redis port sees it.
 pub trait Group: Clone + Debug + Send + Sync + 'static {
-    /// What is known of each replica.
+    /// Returns the status of each replica, for `VSR.STATUS`.
     fn replicas(&self) -> Vec<ReplicaLine>;
 
-    /// What the replicas of this process say of themselves.
+    /// Returns the full status of the replicas in this process.
     fn statuses(&self) -> Vec<Status> {
         Vec::new()
     }
 
-    /// What a person does to a replica that it does not know of: it is `paused`, or `cut off`.
+    /// Returns the injected fault that affects a replica, if any: `paused` or `cut off`.
     fn fault(&self, replica: ReplicaId) -> Option<&'static str> {
         let _ = replica;
         None
     }
 
-    /// Replicated time as `replica` knows it, in nanoseconds since 1970, and whether that is more than a guess. Nothing: take it for the
-    /// time of day.
+    /// Returns the replicated time at `replica` in nanoseconds since 1970, and whether it is confirmed rather
+    /// than estimated. With `None`, callers use the system clock.
     fn replicated_time(&self, replica: ReplicaId) -> Option<(u64, bool)> {
         let _ = replica;
         None
     }
 
-    /// Whether clients may crash and cut off replicas.
+    /// Returns whether dev mode is on, in which clients may crash and partition replicas.
     fn is_dev(&self) -> bool;
 
-    /// Does something to the group. The text of an error is for the person who asked.
+    /// Injects or repairs a fault. The error text is sent to the client.
     fn control(&self, order: Control) -> impl Future<Output = Result<(), String>> + Send;
 
-    /// Who belongs to it, as `replica` knows it.
+    /// Returns the membership, as `replica` knows it.
     fn members(&self, replica: ReplicaId) -> impl Future<Output = MembersReport> + Send {
         let _ = replica;
         async { MembersReport::default() }
@@ -85,14 +87,14 @@ pub trait Group: Clone + Debug + Send + Sync + 'static {
         None
     }
 
-    /// Changes who belongs to it, or who leads it. The text of an error has its code in front.
+    /// Changes the membership or the primary. The error text starts with a Redis error code.
     fn order(&self, replica: ReplicaId, order: Order) -> impl Future<Output = Result<(), String>> + Send {
         let _ = (replica, order);
-        async { Err("ERR the members of this group do not change".to_owned()) }
+        async { Err("ERR this group does not support reconfiguration".to_owned()) }
     }
 }
 
-/// The front-end of one replica: operations enter the group there.
+/// The [`Backend`] of one Redis port. It submits operations to the group at one replica.
 #[derive(Clone, Debug)]
 pub struct Front<G> {
     group: G,
@@ -104,13 +106,13 @@ pub struct Front<G> {
     ahead: Arc<ClockOffset>,
 }
 
-/// How far replicated time is ahead of the time of day, in milliseconds, as last reported to
-/// connections. Small changes are ignored, so that a client reads back exactly the expiry time that it set.
+/// How far replicated time is ahead of the system clock, in milliseconds, as last reported to connections.
+/// Small changes are ignored, so that a client reads back exactly the expiry time that it set.
 #[derive(Debug, Default)]
 struct ClockOffset(AtomicI64);
 
 impl ClockOffset {
-    /// Less does not count: clocks of machines always differ a little, and so does the way of an operation.
+    /// Offsets up to this are ignored, because clocks and request latencies always differ slightly.
     const LITTLE: u64 = 500;
 
     fn update(&self, now: i64) -> i64 {
@@ -127,21 +129,21 @@ impl ClockOffset {
     }
 }
 
-/// Nanoseconds since 1970.
+/// Returns the system time in nanoseconds since 1970.
 fn time_of_day() -> u64 {
     let day = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(day.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// How many milliseconds a time in nanoseconds since 1970 is ahead of the time of day.
+/// Returns how many milliseconds `time`, in nanoseconds since 1970, is ahead of the system clock.
 fn ahead_of_the_day(time: u64) -> i64 {
     let ahead = (i128::from(time) - i128::from(time_of_day())) / 1_000_000;
     i64::try_from(ahead).unwrap_or(i64::MAX)
 }
 
 impl<G: Group> Front<G> {
-    /// The front-end of `replica`, to which `client` belongs. Its connections share one session of the group, and wait for a reply until
-    /// `deadline`.
+    /// Creates the backend for `replica`, to which `client` must belong. All connections share the client's
+    /// session, and their requests time out after `deadline`.
     #[must_use]
     pub fn new(group: G, replica: ReplicaId, client: &Client<Store>, deadline: Duration) -> Self {
         let client = client.with_deadline(deadline);
@@ -149,18 +151,18 @@ impl<G: Group> Front<G> {
         Self { group, client, replica, deadline, large, values: Values::default(), ahead: Arc::default() }
     }
 
-    /// Room for a large operation.
+    /// Reserves capacity for a large operation.
     async fn room(&self, size: usize) -> Result<OwnedSemaphorePermit, RequestError> {
         let bytes = u32::try_from(size.min(LARGE_BYTES_MAX)).unwrap_or(u32::MAX);
         match timeout(self.deadline, self.large.clone().acquire_many_owned(bytes)).await {
             Ok(Ok(permit)) => Ok(permit),
-            // Nobody closes it: the only way here is time.
+            // The semaphore is never closed, so this is a timeout.
             Ok(Err(_)) | Err(_) => Err(RequestError::Overloaded { waited: self.deadline }),
         }
     }
 }
 
-/// Becomes the reply.
+/// A future that resolves to the reply to a submitted operation.
 #[derive(Debug)]
 pub struct FrontTicket(TicketKind);
 
@@ -170,7 +172,7 @@ enum TicketKind {
         ticket: Ticket<Reply>,
         _growth: Option<Growth>,
     },
-    /// Its room must be free again when the reply is there, not when a slow client has taken it.
+    /// A task, so that the capacity is released when the reply arrives, not when a slow client reads it.
     Large(JoinHandle<Result<Reply, RequestError>>),
 }
 
@@ -200,7 +202,7 @@ impl<G: Group> Backend for Front<G> {
         }
         let began = Instant::now();
         let room = self.room(size).await?;
-        // One deadline for all: what is left of it.
+        // The wait for capacity counts against the request's deadline.
         let waited = began.elapsed();
         let client = self.client.with_deadline(self.deadline.saturating_sub(waited));
         let ticket = client.submit(operation).await.map_err(|error| after(waited, error))?;
@@ -242,8 +244,8 @@ impl<G: Group> Backend for Front<G> {
     async fn time_ahead(&self, sure: bool) -> Result<i64, RequestError> {
         let known = || self.group.replicated_time(self.replica);
         let mut time = known();
-        // A replica that has just been started hears with the next operation how late it is: with this one, which does nothing. It may
-        // answer before it tells what it knows, but not twice.
+        // A replica that has just started learns the replicated time from the next operation, so submit an
+        // empty one. The first reply may arrive before the replica publishes the time, but the second cannot.
         for _ in 0..2 {
             if !sure || time.is_none_or(|(_, is_sure)| is_sure) {
                 break;
@@ -304,7 +306,7 @@ async fn advance_time(client: &Client<Store>) -> Result<(), RequestError> {
     }
 }
 
-/// The error of a request that had waited here before the client got it.
+/// Adds the time that a request waited here to the duration in its error.
 fn after(before: Duration, mut error: RequestError) -> RequestError {
     if let RequestError::NoPrimary { waited, .. }
     | RequestError::Overloaded { waited }
@@ -335,7 +337,7 @@ fn line(status: &Status) -> ReplicaLine {
     }
 }
 
-/// What a replica does, in a word.
+/// Returns a replica's state as it appears in `VSR.STATUS`.
 pub(crate) fn state(status: &Status) -> String {
     match (&status.health, status.protocol.status) {
         (Health::Failed(ReplicaError::Aborted), _) => "crashed".to_owned(),

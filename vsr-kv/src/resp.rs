@@ -1,4 +1,4 @@
-//! The Redis protocol, versions 2 and 3: requests in, replies out.
+//! The Redis protocol, RESP2 and RESP3: a parser for requests and a writer for replies.
 
 mod inline;
 mod parser;

@@ -1,4 +1,6 @@
-//! A listener, and a task for each of its connections.
+//! The Redis server: a listener, and a task for each client connection.
+//!
+//! A *front-end*, or port, is one such listener. It passes commands to its replica through a [`Backend`].
 
 mod access;
 mod auth_throttle;
@@ -53,24 +55,26 @@ use tokio::{
 use tracing::{debug, warn};
 use vsr_actor::RequestError;
 
-/// Bounds of one front-end.
+/// The limits and the password of a Redis port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// What one request may take.
+    /// The size limits for one request.
     pub requests: Limits,
-    /// Connections served at the same time; one more is told so and closed.
+    /// The maximum number of open connections. A further connection receives an error and is closed.
     pub connections_max: usize,
-    /// Commands of one connection that wait for their reply; with more, its socket is not read.
+    /// The maximum number of commands in flight per connection. At this limit the server stops reading from
+    /// the socket.
     pub pipeline_max: usize,
-    /// Bytes of such commands with the replies they will bring, each taken to be as large as the largest this connection had so far.
+    /// The maximum bytes in flight per connection, counting commands and their expected replies. Each reply
+    /// is assumed to be as large as the connection's largest so far.
     ///
-    /// So many bytes of replies that its client has not taken yet are kept for every connection; 64 times as many for one, as long as
-    /// those beyond are at most 128 times as many for all connections together. Beyond that the socket is not read, and a client that
-    /// takes no reply for five seconds is closed.
+    /// Every connection may also buffer this many bytes of unread replies. One connection may buffer up to 64
+    /// times as much, while all connections together hold less than 128 times as much. Beyond that the server
+    /// stops reading, and closes the connection if the client reads nothing for five seconds.
     pub pending_bytes_max: usize,
-    /// How long connections may take to end at a shutdown.
+    /// How long a shutdown waits for connections to finish.
     pub shutdown_timeout: Duration,
-    /// What clients must know before they are served; nothing: everybody is.
+    /// The password of the user `default`. If `None`, clients need not authenticate.
     pub requirepass: Option<Password>,
 }
 
@@ -87,7 +91,7 @@ impl Default for Settings {
     }
 }
 
-/// What all connections of a front-end share.
+/// The state that all connections of a port share.
 #[derive(Debug)]
 struct ServerContext<B> {
     backend: B,
@@ -106,7 +110,7 @@ struct ServerContext<B> {
     /// Held by the expensive transaction that is in flight.
     estimated: Mutex<()>,
     clients: Clients,
-    /// Bytes of replies that clients have not taken yet: see `connection/output.rs`.
+    /// Bytes of replies that clients have not read yet. See `connection/output.rs`.
     kept_bytes: Arc<AtomicUsize>,
     scripts: Scripts,
     key_locks: KeyLocks,
@@ -115,7 +119,7 @@ struct ServerContext<B> {
 }
 
 impl<B: Backend> ServerContext<B> {
-    /// Whether the replica of this front-end cannot answer yet, but will.
+    /// Returns whether the local replica is still starting or recovering.
     fn is_loading(&self) -> bool {
         let own = self.backend.replica();
         self.backend.replicas().iter().any(|replica| replica.id == own && replica.is_loading())
@@ -135,17 +139,17 @@ impl<B> ServerContext<B> {
     }
 }
 
-/// What a client is told that speaks without TLS where that is wanted.
+/// The reply to a plain-text client on a TLS port.
 const NEEDS_TLS: &[u8] = b"-ERR this port speaks TLS: connect with `redis-cli --tls`, or to rediss://\r\n";
 
-/// How long to wait when no connection can be taken, for want of file descriptors for instance.
+/// The pause after `accept` fails, for example because there are no free file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Serves the connections of `listener` until `stop` becomes true or its sender is gone. Commands already submitted are still
-/// answered.
+/// Serves Redis clients on `listener` until `stop` becomes true or its sender is dropped. Commands that were
+/// already submitted are still answered.
 ///
 /// # Errors
-/// When the listener has no address.
+/// Returns an error if the listener's local address cannot be determined.
 pub async fn serve<B: Backend>(
     listener: TcpListener,
     backend: B,
@@ -155,10 +159,10 @@ pub async fn serve<B: Backend>(
     serve_some(listener, backend, settings, Access::default(), stop).await
 }
 
-/// The same for those who have access.
+/// Like [`serve`], but with the TLS settings and read-only users of `access`.
 ///
 /// # Errors
-/// As [`serve`].
+/// The same as for [`serve`].
 pub async fn serve_some<B: Backend>(
     listener: TcpListener,
     backend: B,
@@ -206,7 +210,7 @@ pub(crate) async fn serve_within<B: Backend>(
         tokio::select! {
             biased;
             () = stopped(&mut stop) => break,
-            // Takes ended tasks out of the set as they end.
+            // Removes finished tasks from the set.
             Some(ended) = connections.join_next() => {
                 // A cancelled task was closed by `Slots`, which logs the reason.
                 if let Err(error) = ended && !error.is_cancelled() {
@@ -220,7 +224,7 @@ pub(crate) async fn serve_within<B: Backend>(
                 }
                 Err(error) => {
                     if !is_short {
-                        warn!(%error, "cannot take connections for now");
+                        warn!(%error, "cannot accept connections; retrying");
                     }
                     is_short = true;
                     tokio::time::sleep(ACCEPT_PAUSE).await;
@@ -231,14 +235,14 @@ pub(crate) async fn serve_within<B: Backend>(
     drop(listener);
     let all_ended = async { while connections.join_next().await.is_some() {} };
     if timeout(shutdown_timeout, all_ended).await.is_err() {
-        debug!(left = connections.len(), "connections cut off at the shutdown");
+        debug!(left = connections.len(), "closed the connections that remained after the shutdown timeout");
     }
     Ok(())
 }
 
-/// Waits for the order to stop.
+/// Waits for the stop signal.
 async fn stopped(stop: &mut watch::Receiver<bool>) {
-    // An error means that nobody can give the order any more: the same.
+    // An error means that the sender was dropped, which also stops the server.
     let _ = stop.wait_for(|stop| *stop).await;
 }
 
@@ -257,7 +261,7 @@ fn accept<B: Backend>(
         return;
     };
     if let Err(error) = keep_alive(&stream) {
-        debug!(%peer, %error, "whether this client is still there will not be noticed while it is silent");
+        debug!(%peer, %error, "cannot enable TCP keepalive, so a dead idle client will not be detected");
     }
     let (slots, id, shared) = (&shared.slots, slot.id(), shared.clone());
     let task = connections.spawn(async move {
@@ -278,11 +282,11 @@ fn accept<B: Backend>(
     slots.set_task(id, task);
 }
 
-/// Tells a client that there is no place for it, and closes the connection at once: it takes a descriptor.
+/// Sends an error and closes the connection immediately, to free its file descriptor.
 fn refuse(stream: TcpStream) {
     let text = b"-ERR max number of clients reached\r\n";
-    // A new socket has room for a line. The system knows that; tokio would have to be told first. Whether the client hears it is its own
-    // business.
+    // A new socket can take one line without blocking, but tokio would first wait for readiness. Delivery is
+    // best effort.
     let _ = stream.into_std().and_then(|mut stream| stream.write_all(text));
 }
 

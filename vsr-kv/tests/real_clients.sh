@@ -42,7 +42,7 @@ skip() {
     if [ "${STRICT:-0}" = 1 ]; then fail "$1 is not installed"; fi
 }
 
-# expect <wanted> <command...>: the output must be that, line ends aside.
+# expect <wanted> <command...>: the output must match, ignoring line endings.
 expect() {
     wanted=$1
     shift
@@ -70,7 +70,7 @@ if have redis-cli; then
             expect "ERR value is not an integer or out of range" $cli INCR "key:$p"
             expect 1 $cli CAS "key:$p" value other
             expect 1 $cli DEL "key:$p"
-            # As in a terminal: several commands over one connection, after the questions redis-cli asks by itself.
+            # As in a terminal: several commands over one connection, after redis-cli's own startup commands.
             got=$(printf 'SET a 1\nINCR a\nHELP get\nGET a\n' | $cli | tr -d '\r' | grep -cx -e OK -e 2)
             [ "$got" = 3 ] || fail "$cli with commands from its input"
         done
@@ -79,7 +79,7 @@ if have redis-cli; then
     for word in view primary op commit applied; do
         echo "$status" | grep -qx "$word" || fail "VSR.STATUS has no $word"
     done
-    # A table that goes on for ever: keys, memory, clients, blocked ones, requests, connections.
+    # Prints rows until it is stopped: keys, memory, clients, blocked clients, requests, connections.
     keys=$(redis-cli -p "$port" DBSIZE | tr -dc 0-9)
     timeout 1 stdbuf -oL redis-cli -p "$port" --stat | grep -q "^$keys  *[0-9.]*M  *1  *0  *[1-9]" || fail "redis-cli --stat"
     echo "redis-cli: ok"
@@ -131,10 +131,10 @@ for port in map(int, sys.argv[1:]):
             raise AssertionError("an error was expected")
         assert len(client.execute_command("VSR.STATUS")) == 3
 
-        # Keys that end.
+        # Expiry.
         began = time.monotonic()
         assert client.set("e", "v", ex=100)
-        left = client.ttl("e")  # exactly 100, unless the machine stood still
+        left = client.ttl("e")  # exactly 100, unless the machine stalled
         assert 100 - int(time.monotonic() - began + 0.6) <= left <= 100 and client.getex("e", persist=True) == text("v")
         assert client.ttl("e") == -1 and client.expire("e", 50, nx=True) and not client.expire("e", 10, gt=True)
         assert client.persist("e") and client.pexpire("e", 30) and client.set("e2", "v", px=30)
@@ -142,12 +142,12 @@ for port in map(int, sys.argv[1:]):
         while client.get("e") is not None or client.exists("e2"):
             assert time.monotonic() < until, "keys do not end"
 
-        # Going through the keys.
+        # Iterating over the keys.
         client.mset({"scan:%d" % number: number for number in range(500)})
         assert len(set(client.scan_iter(match="scan:*", count=50))) == 500
         assert len(client.keys("scan:?")) == 10 and client.randomkey() is not None
 
-        # A pipeline is a transaction, unless told otherwise.
+        # By default, a pipeline is a transaction.
         pipeline = client.pipeline()
         for _ in range(3000):
             pipeline.incr("t")
@@ -164,7 +164,7 @@ for port in map(int, sys.argv[1:]):
         assert single.get("t") == text("text")
         single.close()
 
-# Loops of WATCH, at all ports at once: no addition is lost, and none is made twice.
+# Concurrent WATCH loops on all ports: no increment is lost or duplicated.
 def add_many(port):
     def add(pipeline):
         number = int(pipeline.get("sum") or 0)
@@ -185,7 +185,8 @@ else
     skip redis-py
 fi
 
-# What is made of a Redis most often: a lock, a cache, a rate limiter. A queue needs lists, and must say so at its first step.
+# The most common uses of Redis: a lock, a cache and a rate limiter. A queue needs lists, and must fail at
+# once.
 if have python3 && python3 -c 'import redis, limits, cachelib, rq' 2>/dev/null; then
     python3 - "$port" <<'PYTHON'
 import sys
@@ -247,10 +248,10 @@ stop() {
 }
 stop
 
-# A port with a password, of a replica that keeps its data in a directory: its second life knows what the first was told.
+# A replica with a password and a data directory. Its data must survive a restart.
 guarded=$((port + 3))
 serve() {
-    # Here, and not where the program starts: what the first life said must not pass for the second's.
+    # Done before the process starts, so that the first run's output is not mistaken for the second's.
     : >"$log"
     "$program" serve --id 0 --peer "0=127.0.0.1:$((port + 4))" --redis "127.0.0.1:$guarded" \
         --admin "127.0.0.1:$((port + 5))" --data "$data" --requirepass secret "$@" >"$log" 2>&1 &
@@ -293,7 +294,7 @@ PYTHON
     stop
 fi
 
-# The same behind TLS.
+# The same with TLS.
 if have redis-cli && have openssl; then
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN=localhost \
         -addext subjectAltName=DNS:localhost,IP:127.0.0.1 -keyout "$data.key" -out "$data.pem" 2>/dev/null

@@ -1,4 +1,4 @@
-//! The lines between nodes are a transport like others: what the suite asks of any is asked of them, too.
+//! Runs the transport conformance suite on the JSON lines between nodes.
 
 use super::{
     envelope::{Envelope, peer_message},
@@ -20,7 +20,7 @@ use vsr_test::transport_conformance::{Inbox, Network};
 
 type Inputs = Arc<Mutex<BTreeMap<String, mpsc::Sender<Vec<u8>>>>>;
 
-/// What Maelstrom is to nodes: takes the lines of each, and gives them to those they are for.
+/// Stands in for Maelstrom: routes each node's output lines to their destination.
 struct Switch {
     names: Arc<[Arc<str>]>,
     inputs: Inputs,
@@ -35,13 +35,13 @@ impl Switch {
     }
 }
 
-/// Reads what a node says.
+/// Routes the output of one node.
 async fn switch(output: DuplexStream, inputs: Inputs) {
     let mut lines = Lines::new(BufReader::new(output), LINE_BYTES_MAX);
     while let Ok(Some(Line::Whole(line))) = lines.next().await {
         let envelope = Envelope::parse(&line).expect("a node writes messages");
-        let input = inputs.lock().expect("nobody panics holding it").get(&envelope.dest).cloned();
-        // Nobody is there, or there is no room: the message is lost.
+        let input = inputs.lock().expect("the lock is not poisoned").get(&envelope.dest).cloned();
+        // The message is lost if the destination is down or its queue is full.
         let _ = input.map(|input| input.try_send(line));
     }
 }
@@ -61,7 +61,7 @@ impl Network for Switch {
         tasks.spawn(switch(output, self.inputs.clone()));
         let (to, mut input) = mpsc::channel(PEERS_MAX);
         let me = id.0 as usize;
-        self.inputs.lock().expect("nobody panics holding it").insert(self.names[me].to_string(), to);
+        self.inputs.lock().expect("the lock is not poisoned").insert(self.names[me].to_string(), to);
         tasks.spawn(async move {
             while let Some(line) = input.recv().await {
                 let envelope = Envelope::parse(&line).expect("a node writes messages");
@@ -72,7 +72,7 @@ impl Network for Switch {
     }
 
     async fn disconnect(&mut self, id: ReplicaId) {
-        self.inputs.lock().expect("nobody panics holding it").remove(&*self.names[id.0 as usize]);
+        self.inputs.lock().expect("the lock is not poisoned").remove(&*self.names[id.0 as usize]);
         if let Some(mut tasks) = self.tasks.remove(&id) {
             tasks.shutdown().await;
         }

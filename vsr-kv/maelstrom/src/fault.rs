@@ -1,27 +1,28 @@
-//! Errors as the protocol numbers them.
+//! Maelstrom's error codes.
 //!
-//! All numbers but 0 and 13 are definite: they say that the operation did not happen and never will.
+//! All codes except 0 and 13 are definite: the operation was not executed and never will be. A timeout alone
+//! does not justify a definite code, because a copy of the request may have been proposed.
 
 use vsr_actor::{Outcome, RequestError};
 
-/// What is known when there is no result.
+/// An error code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Code {
-    /// No answer in time; it may have happened, or may happen yet.
+    /// There was no reply in time. The operation may have been executed, or may still be.
     Timeout = 0,
-    /// Nobody here knows such a request.
+    /// The request type is unknown.
     NotSupported = 10,
-    /// Not now.
+    /// The request was not executed, and may be retried.
     TemporarilyUnavailable = 11,
-    /// The request does not have the form it must have.
+    /// The request is malformed.
     Malformed = 12,
-    /// Something broke; it may have happened, or may happen yet.
+    /// Something failed. The operation may have been executed, or may still be.
     Crash = 13,
-    /// Given up, and asking again is no help.
+    /// The request was not executed, and a retry will not help.
     Abort = 14,
     /// There is no such register.
     KeyDoesNotExist = 20,
-    /// The register has another value.
+    /// The register has a different value.
     PreconditionFailed = 22,
 }
 
@@ -46,7 +47,7 @@ impl Fault {
     }
 
     pub(super) fn differs() -> Self {
-        Self::new(Code::PreconditionFailed, "the value is not \"from\"")
+        Self::new(Code::PreconditionFailed, "the current value differs from \"from\"")
     }
 
     pub(super) fn not_yet() -> Self {
@@ -54,17 +55,17 @@ impl Fault {
     }
 
     pub(super) fn overloaded() -> Self {
-        Self::new(Code::TemporarilyUnavailable, "too many requests are under way at this node")
+        Self::new(Code::TemporarilyUnavailable, "too many requests are in flight at this node")
     }
 
-    /// The replica has ended with the request under way.
+    /// The replica stopped while the request was in flight.
     pub(super) fn replica_ended() -> Self {
         Self::new(Code::Crash, "the replica has stopped; whether the request was executed is unknown")
     }
 }
 
 impl From<RequestError> for Fault {
-    /// A definite number only for what was certainly not executed and never will be.
+    /// Uses a definite code only if the request was certainly not executed and never will be.
     fn from(error: RequestError) -> Self {
         let code = match (error.outcome(), &error) {
             (Outcome::Unknown, RequestError::Deadline { .. } | RequestError::ReplicaFailed { .. }) => {

@@ -1,7 +1,16 @@
-//! A node of [Maelstrom](https://github.com/jepsen-io/maelstrom): messages are lines of JSON on standard input and output.
+//! A [Maelstrom](https://github.com/jepsen-io/maelstrom) node, which exchanges JSON lines on standard input
+//! and output.
 //!
-//! It serves the workloads `echo` and `lin-kv` on a group of replicas whose messages travel as such lines, too: a transport of its
-//! own, in which `send_vsr` writes a line to a peer and `send_reply` one to a client. `docs/maelstrom.md` tells how to run it.
+//! It serves the `echo` and `lin-kv` workloads. The replicas use a custom transport, in which `send_vsr`
+//! writes a line to a peer and `send_reply` writes one to a client. `docs/maelstrom.md` explains how to run
+//! it, and lists the error codes.
+//!
+//! - Writes and `cas` go through the log. Reads bypass it, so a failed read always gets a definite error.
+//! - Numbers in keys and values keep all their digits.
+//! - Messages between replicas are `{"type": "vsr", "message": "…"}`, in base64. When 1024 of them are
+//!   waiting for output, further ones are dropped. Replies to clients are never dropped.
+//! - Lines that are not requests are logged and ignored.
+//! - At the end of its input, a node answers the requests in flight and exits with 0.
 #![deny(missing_docs)]
 
 #[cfg(test)]
@@ -20,7 +29,8 @@ pub use node::{NodeError, run};
 use std::time::Duration;
 use vsr_actor::Config;
 
-/// The configuration of a node: a client of Maelstrom gives up after a second, so a request that cannot be served is answered before.
+/// Returns the default configuration of a node. Its deadline is 900 ms, because Maelstrom's clients time out
+/// after one second.
 #[must_use]
 pub fn config() -> Config {
     let mut config = Config::default();

@@ -1,14 +1,14 @@
-//! Bytes that come in, cut into lines.
+//! Splits the input into lines of limited length.
 
 use std::io;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt};
 
-/// What the next line is.
+/// A line of input.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Line {
-    /// Without its end.
+    /// The line, without its line ending.
     Whole(Vec<u8>),
-    /// Longer than is taken; none of it was kept.
+    /// The line exceeded the limit and was discarded.
     TooLong,
 }
 
@@ -20,12 +20,13 @@ pub(super) struct Lines<R> {
 }
 
 impl<R: AsyncBufRead + Unpin> Lines<R> {
-    /// Lines of at most `max` bytes.
+    /// Creates a reader for lines of at most `max` bytes.
     pub(super) fn new(input: R, max: usize) -> Self {
         Self { input, line: Vec::new(), too_long: false, max }
     }
 
-    /// The next line; nothing at the end of the input. What is behind the last end of a line is a line, too. Cancel-safe.
+    /// Returns the next line, or `None` at the end of the input. The last line needs no line ending.
+    /// Cancel-safe.
     pub(super) async fn next(&mut self) -> io::Result<Option<Line>> {
         loop {
             let bytes = self.input.fill_buf().await?;

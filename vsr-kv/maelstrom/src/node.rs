@@ -1,4 +1,4 @@
-//! The node: takes lines, answers, and is a replica from its `init` on.
+//! The node's main loop: reads lines, answers requests, and starts a replica at `init`.
 
 use super::{
     envelope::{Envelope, VSR, peer_message},
@@ -19,36 +19,38 @@ use tokio::{
 use tracing::{debug, warn};
 use vsr_actor::{Client, Config, Handle, ReplicaBuilder, ReplicaError, ReplicaId, ReplyTo};
 
-/// Answers that are not out yet, those to requests under way included.
+/// The maximum number of unwritten replies, including those reserved for requests in flight.
 const ANSWERS_MAX: usize = 2048;
-/// So many of them are for requests that need no replica. They are answered at once: who waits for their room waits for nothing but
-/// the output, while peers' messages wait in the input behind it.
+/// The part of that capacity that is kept for requests that need no replica. Waiting for it then depends only
+/// on the output, not on peer messages that are still queued in the input.
 const ANSWERS_AT_ONCE: usize = 64;
-/// Messages to peers that are not out yet.
+/// The maximum number of unwritten messages to peers.
 pub(super) const PEERS_MAX: usize = 1024;
-/// Bytes of a line. The largest message of a replica has 32 MiB, and a third more in base64.
+/// The maximum length of a line. A replica's largest message has 32 MiB, and base64 adds a third.
 pub(super) const LINE_BYTES_MAX: usize = 64 << 20;
 
-/// Why a node ended before its input did.
+/// Why a node stopped before the end of its input.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum NodeError {
-    /// The input cannot be read.
+    /// Reading the input failed.
     #[error("the input cannot be read: {0}")]
     Input(io::Error),
-    /// The output cannot be written.
+    /// Writing the output failed.
     #[error("the output cannot be written: {0}")]
     Output(io::Error),
-    /// Its replica stopped by itself.
+    /// The replica failed.
     #[error(transparent)]
     Replica(#[from] ReplicaError),
 }
 
-/// Runs a node until its input ends and everything it took is answered. Nothing but messages is written to `output`; what cannot be
-/// answered is told by tracing. The replica lives in memory: a node that is started anew is not the node it was, and its group keeps it out.
-/// Not so with a directory for the `data` of all nodes: there each has one of its own, and goes on where it was.
+/// Runs a node until its input ends and all accepted requests are answered. Only messages are written to
+/// `output`; input that cannot be answered is logged.
 ///
-/// Cancel-safe: dropped, the node ends as in a crash.
+/// Without `data`, the replica's state is in memory, and the group refuses a restarted node. With `data`,
+/// each node keeps its state in its own subdirectory and resumes from it.
+///
+/// Cancel-safe: dropping the future stops the node as a crash would.
 ///
 /// # Errors
 /// See [`NodeError`].
@@ -68,7 +70,7 @@ pub async fn run(
         served = node.serve(Lines::new(input, LINE_BYTES_MAX)) => served,
     };
     let Node { answers, member, .. } = node;
-    // A request under way has its place: the writer ends with the last of them.
+    // Each request in flight holds a permit, so the writer finishes after the last reply.
     drop(answers);
     let ended = tokio::select! {
         error = ended(member.as_ref()) => Err(error),
@@ -87,17 +89,17 @@ struct Node {
     member: Option<Member>,
 }
 
-/// What a node is from its `init` on.
+/// The state of a node after `init`.
 struct Member {
     init: Init,
     handle: Handle<Registers>,
-    /// For reads, which go beside the log: a read that fails has not happened, and the client is told so; and it leaves nothing behind.
+    /// For reads. They bypass the log, so a failed read has no effect and gets a definite error.
     reader: Client<Registers>,
     reads: JoinSet<()>,
     pending: PendingRequests,
 }
 
-/// Waits until the replica has ended, which it does by mistake only.
+/// Waits until the replica stops, which happens only on a failure.
 async fn ended(member: Option<&Member>) -> ReplicaError {
     match member {
         Some(member) => member.handle.join().await.err().unwrap_or(ReplicaError::Aborted),
@@ -106,7 +108,7 @@ async fn ended(member: Option<&Member>) -> ReplicaError {
 }
 
 impl Node {
-    /// Takes lines until there are no more, or the replica has ended.
+    /// Handles lines until the input ends or the replica stops.
     async fn serve(&mut self, mut lines: Lines<impl AsyncBufRead + Unpin>) -> Result<(), NodeError> {
         loop {
             let line = tokio::select! {
@@ -116,10 +118,10 @@ impl Node {
             };
             match line {
                 None => return Ok(()),
-                Some(Line::TooLong) => warn!("a line of more than {LINE_BYTES_MAX} bytes is ignored"),
+                Some(Line::TooLong) => warn!("ignored a line of more than {LINE_BYTES_MAX} bytes"),
                 Some(Line::Whole(line)) => match Envelope::parse(&line) {
                     Ok(envelope) => self.receive(envelope).await,
-                    Err(error) => warn!(error = %&error, "a line is ignored"),
+                    Err(error) => warn!(error = %&error, "ignored an invalid line"),
                 },
             }
         }
@@ -128,13 +130,13 @@ impl Node {
     async fn receive(&mut self, envelope: Envelope) {
         let Envelope { src, dest, body } = &envelope;
         if self.member.as_ref().is_some_and(|member| member.init.node_id != *dest) {
-            return warn!(src, dest, "a message for another node is ignored");
+            return warn!(src, dest, "ignored a message for another node");
         }
         if envelope.kind() == Some(VSR) {
             return self.receive_from_peer(src, body);
         }
         if envelope.is_answer() {
-            return warn!(src, ?body, "an answer to nothing is ignored");
+            return warn!(src, ?body, "ignored an unexpected reply");
         }
         let requester = envelope.requester();
         let place = place(&self.answers).ok_or_else(Fault::overloaded);
@@ -156,29 +158,30 @@ impl Node {
             Ok(body) => requester.answer(body),
             Err(fault) => requester.error(&fault),
         };
-        // The channel is closed only when the output is, and then the node ends.
+        // The channel closes only with the output, and then the node stops.
         let _ = self.answers.send(line).await;
     }
 
-    /// Hands a message of another replica in. Nobody is told what is wrong with it: replicas say everything again that matters.
+    /// Delivers a peer's message to the replica. An invalid one gets no reply, because the protocol
+    /// retransmits what it needs.
     fn receive_from_peer(&self, src: &str, body: &Map<String, Value>) {
         let Some(member) = &self.member else {
-            return debug!(src, "a message of a replica came before \"init\"");
+            return debug!(src, "ignored a peer message that arrived before \"init\"");
         };
         let from = member.init.node_ids.iter().position(|id| id == src);
         match (from, peer_message(body)) {
-            (_, Err(error)) => warn!(src, error = %&error, "a message of a replica is ignored"),
+            (_, Err(error)) => warn!(src, error = %&error, "ignored an invalid peer message"),
             (Some(from), Ok(message)) if message.from.0 as usize == from => member.handle.deliver(message),
             (_, Ok(message)) => {
-                warn!(src, from = %message.from, "a message of a replica comes from another node")
+                warn!(src, from = %message.from, "ignored a peer message with a wrong sender")
             }
         }
     }
 
-    /// Becomes a member of the group. Once more with the same names changes nothing.
+    /// Starts the replica. A repeated `init` with the same names has no effect.
     async fn init(&mut self, init: Init) -> Result<(), Fault> {
         if let Some(member) = &self.member {
-            let text = format!("this node is {:?} of {:?}", member.init.node_id, member.init.node_ids);
+            let text = format!("this node is already {:?} of {:?}", member.init.node_id, member.init.node_ids);
             return if member.init == init { Ok(()) } else { Err(Fault::new(Code::Abort, text)) };
         }
         let names: Arc<[Arc<str>]> = init.node_ids.iter().map(|id| id.as_str().into()).collect();
@@ -225,7 +228,7 @@ impl Member {
     }
 }
 
-/// A place for the answer to a request that takes its time; nothing, if too many are under way.
+/// Reserves output capacity for a reply, or returns `None` if too many requests are in flight.
 fn place(answers: &mpsc::Sender<String>) -> Option<OwnedPermit<String>> {
     if answers.capacity() <= ANSWERS_AT_ONCE {
         return None;

@@ -1,4 +1,4 @@
-//! Lines that go out: one writer, so that no two get mixed up.
+//! The output. A single writer keeps lines from being interleaved.
 
 use super::envelope::peer_line;
 use std::{io, sync::Arc};
@@ -9,7 +9,7 @@ use tokio::{
 use tracing::debug;
 use vsr_actor::{Message, ReplicaId, Transport};
 
-/// A message for a peer that is not out yet. The writer makes a line of it: the replica's task has better things to do.
+/// A queued message to a peer. The writer encodes it, to keep that work off the replica's task.
 #[derive(Debug)]
 pub(super) struct ToPeer {
     src: Arc<str>,
@@ -17,9 +17,9 @@ pub(super) struct ToPeer {
     message: Message,
 }
 
-/// `send_vsr` of this transport: a line for a peer.
+/// Implements `send_vsr` by queuing a line for a peer.
 pub(super) struct Peers {
-    /// The names of all nodes, by the number of their replica.
+    /// The names of all nodes, indexed by replica id.
     pub(super) names: Arc<[Arc<str>]>,
     pub(super) me: usize,
     pub(super) sender: mpsc::Sender<ToPeer>,
@@ -29,15 +29,15 @@ impl Transport for Peers {
     fn send_vsr(&mut self, to: ReplicaId, message: Message) {
         let Some(dest) = self.names.get(to.0 as usize) else { return };
         let message = ToPeer { src: self.names[self.me].clone(), dest: dest.clone(), message };
-        // A message for which there is no room is lost, and the protocol repairs it.
+        // If the queue is full, the message is dropped and the protocol retransmits it.
         if self.sender.try_send(message).is_err() {
-            debug!(%to, "no room for a message to a peer");
+            debug!(%to, "dropped a peer message: the output queue is full");
         }
     }
 }
 
-/// Writes answers, and whenever there are none, messages to peers. Each line is on its way before the next is begun. Ends well when
-/// nobody can have an answer any more.
+/// Writes replies, and messages to peers whenever no reply is waiting. Each line is flushed before the next.
+/// Returns once all reply senders are dropped.
 pub(super) async fn write(
     mut output: impl AsyncWrite + Unpin,
     mut answers: mpsc::Receiver<String>,

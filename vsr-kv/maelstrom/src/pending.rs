@@ -10,7 +10,7 @@ use std::{
 use tokio::sync::mpsc::OwnedPermit;
 use vsr_actor::{Replies, ReplyTo, RequestError};
 
-/// One request under way. Its place among the lines that go out is kept from the beginning: whoever answers never waits.
+/// A request in flight. Its output capacity is reserved in advance, so replying never waits.
 pub(super) struct PendingRequest {
     pub(super) requester: Requester,
     pub(super) place: OwnedPermit<String>,
@@ -26,7 +26,7 @@ impl PendingRequest {
     }
 }
 
-/// Requests that the replicas work on, by the number each has here. Clones are the same.
+/// The requests in flight, by their local number. Clones share the table.
 #[derive(Clone, Default)]
 pub(super) struct PendingRequests(Arc<Mutex<RequestTable>>);
 
@@ -37,7 +37,7 @@ struct RequestTable {
 }
 
 impl PendingRequests {
-    /// Keeps a request, whose success is called `ok`. What it is known by from now on.
+    /// Registers a request and returns its number. `ok` is the message type of a successful reply.
     pub(super) fn insert(&self, asked: PendingRequest, ok: &'static str) -> Bytes {
         let mut state = self.state();
         state.last += 1;
@@ -46,7 +46,7 @@ impl PendingRequests {
         Bytes::copy_from_slice(&number.to_be_bytes())
     }
 
-    /// Answers one; does nothing if it is answered.
+    /// Replies to a request, unless it was already answered.
     pub(super) fn answer(&self, number: &[u8], reply: Result<Reply, RequestError>) {
         let Ok(number) = number.try_into().map(u64::from_be_bytes) else { return };
         let Some((asked, ok)) = self.state().asked.remove(&number) else { return };
@@ -58,7 +58,7 @@ impl PendingRequests {
         }
     }
 
-    /// The replica has ended: nobody else will answer.
+    /// Fails all requests, because the replica has stopped.
     pub(super) fn fail_all(&self) {
         let asked = std::mem::take(&mut self.state().asked);
         for (asked, _) in asked.into_values() {
@@ -67,12 +67,12 @@ impl PendingRequests {
     }
 
     fn state(&self) -> MutexGuard<'_, RequestTable> {
-        // Each change is whole before anything can panic.
+        // No panic can leave the table half updated.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// `send_reply` of this transport: the line that answers the client.
+/// Implements `send_reply` by queuing a line for the client.
 impl Replies<Reply> for PendingRequests {
     fn send_reply(&mut self, to: ReplyTo<Reply>, reply: Result<Reply, RequestError>) {
         match to {

@@ -1,17 +1,17 @@
-//! The state machine: registers by key, both any JSON.
+//! The state machine: a map of registers whose keys and values are any JSON.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use vsr_actor::{Commit, StateMachine};
 
-/// A JSON value as its text: without spaces, the keys of objects in order, numbers digit by digit as they came. Two values are equal
-/// if these texts are: `1` and `1.0` are not.
+/// A JSON value as canonical text: no spaces, sorted object keys, and numbers exactly as they were received.
+/// Values are compared by this text, so `1` and `1.0` differ.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String")]
 pub(super) struct Json(String);
 
-/// Whatever comes from elsewhere is JSON, or is refused.
+/// Rejects decoded text that is not JSON.
 impl TryFrom<String> for Json {
     type Error = serde_json::Error;
 
@@ -27,43 +27,43 @@ impl From<Value> for Json {
 }
 
 impl Json {
-    /// The value.
+    /// Parses the text.
     pub(super) fn value(&self) -> Value {
         serde_json::from_str(&self.0).expect("all ways to make one begin with a value")
     }
 }
 
-/// A change of one register. Reads are not among them: they go beside the log.
+/// A write to one register. Reads are not operations, because they bypass the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Operation {
-    /// Set it, whatever it was.
+    /// Sets a register.
     Write {
-        /// Which one.
+        /// The register's key.
         key: Json,
-        /// To what.
+        /// The new value.
         value: Json,
     },
-    /// Set it, if it has a certain value.
+    /// Sets a register if it has the expected value.
     Cas {
-        /// Which one.
+        /// The register's key.
         key: Json,
-        /// The value it must have.
+        /// The expected value.
         from: Json,
-        /// The value it gets.
+        /// The new value.
         to: Json,
-        /// Set it also if it does not exist.
+        /// Whether to create a missing register.
         create: bool,
     },
 }
 
-/// What came of an operation.
+/// The result of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Reply {
     /// The register is set.
     Done,
     /// There is no such register.
     Missing,
-    /// It has another value.
+    /// The register has a different value.
     Differs,
 }
 
@@ -74,7 +74,7 @@ pub(super) struct Registers {
 }
 
 impl Registers {
-    /// The value of a register, if it exists.
+    /// Returns the value of a register, if it exists.
     pub(super) fn get(&self, key: &Json) -> Option<&Json> {
         self.values.get(key)
     }

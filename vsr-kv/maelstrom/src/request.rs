@@ -1,4 +1,4 @@
-//! What a body asks for.
+//! Parses the body of a message into a request.
 
 use super::{
     fault::{Code, Fault},
@@ -15,21 +15,21 @@ pub(super) enum Request {
     Change(Operation),
 }
 
-/// Who this node is.
+/// The body of `init`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Init {
     pub(super) node_id: String,
-    /// All nodes, in the order all of them are given.
+    /// All nodes, in the same order on every node.
     pub(super) node_ids: Vec<String>,
-    /// The place of this node among them.
+    /// This node's index in `node_ids`.
     pub(super) index: usize,
 }
 
 impl Request {
-    /// Takes the request out of a body.
+    /// Parses a body.
     pub(super) fn parse(mut body: Map<String, Value>) -> Result<Self, Fault> {
         let Some(Value::String(kind)) = body.remove("type") else {
-            return Err(Fault::malformed("the body has no text \"type\""));
+            return Err(Fault::malformed("the body has no string field \"type\""));
         };
         if body.get("msg_id").is_some_and(|id| !id.is_i64() && !id.is_u64()) {
             return Err(Fault::malformed("\"msg_id\" is not an integer"));
@@ -56,7 +56,7 @@ impl Request {
                 };
                 Ok(Self::Change(Operation::Cas { key, from, to, create }))
             }
-            _ => Err(Fault::new(Code::NotSupported, format!("this node does not know {kind:?}"))),
+            _ => Err(Fault::new(Code::NotSupported, format!("unsupported request type {kind:?}"))),
         }
     }
 }
@@ -64,16 +64,16 @@ impl Request {
 impl Init {
     fn parse(node_id: Value, node_ids: Value) -> Result<Self, Fault> {
         let Value::String(node_id) = node_id else {
-            return Err(Fault::malformed("\"node_id\" is not a text"));
+            return Err(Fault::malformed("\"node_id\" is not a string"));
         };
         let node_ids: Vec<String> = serde_json::from_value(node_ids)
-            .map_err(|_| Fault::malformed("\"node_ids\" is not a list of texts"))?;
+            .map_err(|_| Fault::malformed("\"node_ids\" is not a list of strings"))?;
         let index = node_ids
             .iter()
             .position(|id| *id == node_id)
             .ok_or_else(|| Fault::malformed(format!("{node_id:?} is not among \"node_ids\"")))?;
         if let Some(twice) = node_ids.iter().enumerate().find(|(at, id)| node_ids[..*at].contains(id)) {
-            return Err(Fault::malformed(format!("{:?} is twice among \"node_ids\"", twice.1)));
+            return Err(Fault::malformed(format!("{:?} appears twice in \"node_ids\"", twice.1)));
         }
         Ok(Self { node_id, node_ids, index })
     }

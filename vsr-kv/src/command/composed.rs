@@ -1,4 +1,4 @@
-//! Commands that are made of several operations: see [`draft`](super::draft).
+//! Composed commands, which consist of several store operations. See [`draft`](super::draft).
 
 use super::{
     draft::{Draft, Stop},
@@ -25,7 +25,7 @@ fn exists(keys: Vec<Bytes>, draft: &mut Draft<'_>) -> Result<bool, Stop> {
     Ok(draft.execute(Operation::Exists { keys })? != Reply::Int(0))
 }
 
-/// Sets all keys if none of them is there.
+/// Sets all keys if none of them exists.
 pub(super) fn set_many_if_missing(words: &[Bytes], draft: &mut Draft<'_>) -> Composed {
     if words.len().is_multiple_of(2) {
         return Err(Stop::Failed(wrong_arity("msetnx")));
@@ -38,7 +38,7 @@ pub(super) fn set_many_if_missing(words: &[Bytes], draft: &mut Draft<'_>) -> Com
     Ok(Reply::Int(1))
 }
 
-/// Gives the target what is under the source, with its end. Nothing if there is no source.
+/// Copies the source's value and expiry to the target. Returns `None` if the source does not exist.
 fn duplicate(source: &Bytes, target: &Bytes, draft: &mut Draft<'_>) -> Result<Option<()>, Stop> {
     let Some(value) = get(source, draft)? else { return Ok(None) };
     let end = draft.execute(Operation::ExpiryTime { key: source.clone(), unit: TimeUnit::Milliseconds })?;
@@ -112,7 +112,8 @@ pub(super) fn get_range(words: &[Bytes], draft: &mut Draft<'_>) -> Composed {
     Ok(Reply::Bulk(part(&value, start, end, 0)))
 }
 
-/// What is from one place to another, both included; `first` is the number of the first place, and negative ones count from the end.
+/// Returns the bytes from `start` to `end`, inclusive. `first` is the index of the first byte, and negative
+/// indexes count from the end.
 pub(super) fn part(text: &Bytes, start: i64, end: i64, first: i64) -> Bytes {
     let length = text.len() as i64;
     let place = |at: i64| if at < 0 { at.saturating_add(length) } else { at - first };

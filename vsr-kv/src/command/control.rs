@@ -1,4 +1,4 @@
-//! From the words of a request to an order for the group. The table has checked the arity.
+//! Parses the `VSR` commands that manage the group. The arity has already been checked.
 
 use super::{Control, ErrorText, Order, readable};
 use crate::sockets::check_address;
@@ -9,7 +9,7 @@ const MEMBERS_MAX: usize = 63;
 
 fn replica(word: &[u8]) -> Result<u64, ErrorText> {
     parse_integer(word).and_then(|id| u64::try_from(id).ok()).ok_or_else(|| {
-        format!("ERR '{}' is no replica: replicas are numbered from 0", readable(word, 32)).into()
+        format!("ERR '{}' is not a replica id: ids are integers from 0", readable(word, 32)).into()
     })
 }
 
@@ -51,7 +51,7 @@ fn address(word: &[u8]) -> Result<String, ErrorText> {
     let text = readable(word, 256);
     match check_address(&text) {
         Ok(()) => Ok(text.to_string()),
-        Err(what) => Err(format!("ERR '{text}' is no address like 10.0.0.4:7400: {what}").into()),
+        Err(what) => Err(format!("ERR '{text}' is not a HOST:PORT address: {what}").into()),
     }
 }
 
@@ -64,7 +64,7 @@ pub(super) fn add(words: &[Bytes]) -> Result<Order, ErrorText> {
     match &words[2..] {
         [] => Ok(Order::Add { id, address: String::new() }),
         [at] => Ok(Order::Add { id, address: address(at)? }),
-        _ => Err("ERR one replica at a time: VSR.ADD 3 10.0.0.4:7400".into()),
+        _ => Err("ERR add one replica at a time, for example VSR.ADD 3 10.0.0.4:7400".into()),
     }
 }
 

@@ -1,11 +1,11 @@
-//! `COMMAND` and its kind: the table as clients ask for it.
+//! `COMMAND` and its subcommands, which describe the command table to clients.
 
 use super::{Command, ErrorText, Handler, TABLE, find, keys::SYNTAX, listing, script, takes};
 use crate::resp::Writer;
 use crate::store::glob;
 use bytes::Bytes;
 
-/// The description of a command is much longer than its name.
+/// Bounds the reply, because a command's description is much longer than its name.
 const NAMES_MAX: usize = 1024;
 
 /// Answers `COMMAND [COUNT | INFO | DOCS | LIST | GETKEYS]`.
@@ -48,7 +48,7 @@ pub(crate) fn command(words: &[Bytes], writer: &mut Writer<'_>) -> Result<(), Er
                 }
             }
         }
-        // All others were refused: the table has them not.
+        // `DOCS`. Unknown subcommands were rejected earlier.
         _ => {
             let rows: Vec<&Command> = if named.is_empty() {
                 TABLE.iter().collect()
@@ -62,7 +62,8 @@ pub(crate) fn command(words: &[Bytes], writer: &mut Writer<'_>) -> Result<(), Er
     Ok(())
 }
 
-/// `FILTERBY` of `COMMAND LIST`. There are no modules, and no categories for access control.
+/// Parses `FILTERBY` of `COMMAND LIST`. There are no modules or ACL categories, so those filters match
+/// nothing.
 fn filter(words: &[Bytes]) -> Result<impl Fn(&&Command) -> bool, ErrorText> {
     match words {
         [by, what, wanted] if by.eq_ignore_ascii_case(b"FILTERBY") => {
@@ -79,7 +80,7 @@ fn filter(words: &[Bytes]) -> Result<impl Fn(&&Command) -> bool, ErrorText> {
     }
 }
 
-/// The keys among the words of a command.
+/// Returns the keys in a request.
 pub(crate) fn keys(words: &[Bytes]) -> Result<Vec<&Bytes>, ErrorText> {
     let row = words.first().and_then(|name| find(name)).ok_or("ERR Invalid command specified")?;
     let (first, last, step) = row.keys;

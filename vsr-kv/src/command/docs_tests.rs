@@ -7,36 +7,51 @@ use super::{
 };
 use crate::store::{Operation, Store};
 use bytes::Bytes;
-use std::{env, fs, path::PathBuf};
+use std::{collections::BTreeSet, env, fs, path::PathBuf};
 
 const BEGIN: &str =
     "<!-- The rows are written by a test: UPDATE_EXPECT=1 cargo test -p vsr-kv --lib page -->\n";
 const END: &str = "<!-- End of the rows. -->\n";
 
-/// What the shortest request of a command becomes.
+/// Returns the operation for the shortest request of a command.
 fn sample(row: &Command) -> Operation {
     parse(&format!("{}{}", row.name, " 1".repeat(row.arity.unsigned_abs() as usize - 1))).expect(row.name)
 }
 
 fn answered_by(row: &Command) -> &'static str {
     match row.run {
-        Handler::Store(_) if sample(row).is_read() => "a read",
-        Handler::Store(_) | Handler::Script(_) => "the log",
-        Handler::Composed(_) if row.flags.contains(&"readonly") => "a read",
-        Handler::Composed(_) => "the log",
-        Handler::Transaction(Step::Exec) => "the log",
-        Handler::Transaction(Step::Watch) => "a read",
-        Handler::Transaction(_) => "the connection",
-        Handler::Local(_) => "the connection",
-        Handler::Control(_) | Handler::Order(_) => "the group",
+        Handler::Store(_) if sample(row).is_read() => "read",
+        Handler::Store(_) | Handler::Script(_) => "log",
+        Handler::Composed(_) if row.flags.contains(&"readonly") => "read",
+        Handler::Composed(_) => "log",
+        Handler::Transaction(Step::Exec) => "log",
+        Handler::Transaction(Step::Watch) => "read",
+        Handler::Transaction(_) => "connection",
+        Handler::Local(_) => "connection",
+        Handler::Control(_) | Handler::Order(_) => "group",
     }
 }
 
+/// Returns whether Redis lacks this command, or has more subcommands for it.
+fn needs_description(row: &Command) -> bool {
+    row.group == "vsr" || ["cas", "client", "command", "config", "script"].contains(&row.name)
+}
+
 fn rows() -> String {
-    let mut text = String::from("| command | what it does | answered by |\n|---|---|---|\n");
-    for row in TABLE {
-        let name = row.name.to_uppercase();
-        text += &format!("| `{name}` | {} | {} |\n", row.summary, answered_by(row));
+    let (described, listed): (Vec<&Command>, Vec<&Command>) =
+        TABLE.iter().partition(|row| needs_description(row));
+    let name = |row: &Command| format!("`{}`", row.name.to_uppercase());
+    let mut text = String::from("| category | read | log | connection |\n|---|---|---|---|\n");
+    for group in listed.iter().map(|row| row.group).collect::<BTreeSet<_>>() {
+        let cells = ["read", "log", "connection"].map(|column| {
+            let rows = listed.iter().filter(|row| row.group == group && answered_by(row) == column);
+            rows.map(|row| name(row)).collect::<Vec<_>>().join(", ")
+        });
+        text += &format!("| {group} | {} |\n", cells.join(" | "));
+    }
+    text += "\n| extension or partial command | description | executed by |\n|---|---|---|\n";
+    for row in described {
+        text += &format!("| {} | {} | {} |\n", name(row), row.summary, answered_by(row));
     }
     text
 }
@@ -51,11 +66,11 @@ fn the_page_has_every_command_as_the_table_says() {
     if env::var_os("UPDATE_EXPECT").is_some() {
         fs::write(&path, &wanted).expect("docs/redis.md can be written");
     } else {
-        assert!(page == wanted, "docs/redis.md is not what the table says: see the mark before its rows");
+        assert!(page == wanted, "docs/redis.md is out of date: run this test with UPDATE_EXPECT=1");
     }
 }
 
-/// How many changes a composed command makes where these of its arguments are keys with a value.
+/// Returns how many changes a composed command makes if the keys in `present` exist.
 fn changes(row: &Command, present: &[&str]) -> usize {
     let arguments = (1..row.arity.unsigned_abs()).map(|number| number.to_string().into());
     let words: Vec<Bytes> = [row.name.into()].into_iter().chain(arguments).collect();
@@ -74,7 +89,7 @@ fn changes(row: &Command, present: &[&str]) -> usize {
     }
 }
 
-/// Whoever may only read is let in by them.
+/// The flags decide which commands a read-only user may run.
 #[test]
 fn flags_say_whether_composed_commands_change_anything() {
     for row in TABLE.iter().filter(|row| matches!(row.run, Handler::Composed(_))) {
@@ -88,7 +103,7 @@ fn flags_say_whether_composed_commands_change_anything() {
 fn flags_say_what_commands_do() {
     for row in TABLE.iter().filter(|row| matches!(row.run, Handler::Store(_))) {
         let operation = sample(row);
-        // How long a key has to live changes nothing, though it takes the time of the log.
+        // `TTL` changes nothing, although it goes through the log to get the time.
         let reads = operation.is_read() || matches!(operation, Operation::TimeToLive { .. });
         assert_eq!(row.flags.contains(&"readonly"), reads, "{}", row.name);
         assert_eq!(row.flags.contains(&"write"), !reads, "{}", row.name);

@@ -1,8 +1,9 @@
-//! Commands that look before they write, tried on a copy of the keys they touch.
+//! Runs commands that read before they write on a local copy of their keys, called a draft.
 //!
-//! The log knows the simple operations only. What is made of several (a script, `RENAME`) runs here first, on a store with nothing but its
-//! keys, as the group has them. The changes it made are one transaction of the log then, which is executed if no key has changed in
-//! between; else all is done again. So it is one atomic operation, and replicas need to know nothing of it.
+//! The log contains only simple operations. A script, or a composed command such as `RENAME`, first runs on a
+//! temporary store that holds the current values of its keys. Its writes are then submitted as one
+//! transaction, which executes only if none of those keys has changed. Otherwise the command runs again. The
+//! command is therefore atomic, and the replicas need no support for it.
 
 use super::{ErrorText, Handler, Local, look_up};
 use crate::store::{
@@ -11,30 +12,30 @@ use crate::store::{
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-/// Why a command came to no reply.
+/// Why a command stopped without a reply.
 #[derive(Debug)]
 pub(crate) enum Stop {
-    /// It touches keys that are not here: to be fetched, and all begins again.
+    /// It needs keys that were not loaded. The caller loads them and runs it again.
     Keys(Vec<Bytes>),
-    /// It asks what time it is in the log: to be found out, and all begins again.
+    /// It needs the log's time. The caller fetches the time and runs it again.
     Time,
-    /// The command failed; what a script did before it stays done, as in Redis.
+    /// The command failed. As in Redis, the earlier writes of a script remain.
     Failed(ErrorText),
-    /// Beyond what this server does: nothing at all is to be executed.
+    /// The command is unsupported or exceeds a limit. Nothing may be executed.
     Refused(ErrorText),
 }
 
-/// A key as the group has it.
+/// The state of a key in the replicated store.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyState {
     pub(crate) value: Option<Bytes>,
-    /// When it ends, in milliseconds since 1970 by the log's time.
+    /// The expiry, in milliseconds since 1970 in log time.
     pub(crate) deadline: Option<u64>,
     pub(crate) version: Version,
 }
 
 impl KeyState {
-    /// Looks at a key; the value is refused if the store refuses to tell it.
+    /// Reads the state of a key from a store.
     pub(crate) fn new(store: &Store, key: &Bytes) -> Self {
         let value = match store.read(&Operation::Get { key: key.clone() }) {
             Reply::Bulk(value) => Some(value),
@@ -72,7 +73,7 @@ impl Base {
 
 /// How many keys a draft may use.
 pub(crate) const KEYS_MAX: usize = 10_000;
-/// How many bytes the names of these keys may have, and how many their values.
+/// The limit on the total bytes of those keys' names, and separately of their values.
 const KEYS_BYTES_MAX: usize = 8 << 20;
 
 /// The changes are one operation of the log, so they must fit one.
@@ -89,7 +90,8 @@ pub(crate) fn transaction_too_slow(steps: u64) -> ErrorText {
     .into()
 }
 
-/// The time that it is here while nobody asks. Later than 1970, so that what ends before now has ended.
+/// The draft's time until a command needs the real one. It is above zero, so that an expiry of zero has
+/// passed.
 const NO_TIME: u64 = 1;
 
 pub(crate) struct Draft<'a> {
@@ -106,12 +108,12 @@ pub(crate) struct Draft<'a> {
     grown_bytes: i64,
     /// See [`Store::work`].
     steps: u64,
-    /// A key got an end that does not count from now.
+    /// Whether a key was given an absolute expiry.
     has_set_ends: bool,
 }
 
 impl<'a> Draft<'a> {
-    /// `now`: in milliseconds since 1970 by the log's time, if it was asked for.
+    /// Creates a draft. `now` is the log time in milliseconds since 1970, if an earlier run needed it.
     pub(crate) fn new(base: &'a Base, now: Option<u64>) -> Self {
         Self {
             base,
@@ -137,7 +139,8 @@ impl<'a> Draft<'a> {
         self.changes.len()
     }
 
-    /// Returns the keys that were used, which must not have changed, and the operations to execute in that case.
+    /// Returns the keys that were used, which must not have changed, and the operations to execute in that
+    /// case.
     pub(crate) fn into_changes(self) -> (Keys, Vec<Operation>) {
         (self.keys, self.changes)
     }
@@ -147,7 +150,7 @@ impl<'a> Draft<'a> {
         self.store.apply(Moment { timestamp, op: 1 }, operation)
     }
 
-    /// Executes the words of a command.
+    /// Executes one command.
     pub(crate) fn command(&mut self, words: &[Bytes]) -> Result<Reply, Stop> {
         let row = look_up(words).map_err(Stop::Failed)?;
         match row.run {
@@ -165,7 +168,7 @@ impl<'a> Draft<'a> {
     pub(crate) fn execute(&mut self, operation: Operation) -> Result<Reply, Stop> {
         let Some(touched) = keys(&operation) else {
             let text =
-                "ERR what goes through all keys cannot be part of a script, nor of a transaction with one";
+                "ERR commands that visit all keys are not allowed in a script, or in a transaction with a script or composed command";
             return Err(Stop::Refused(text.into()));
         };
         self.load(&touched)?;
@@ -175,7 +178,7 @@ impl<'a> Draft<'a> {
         self.carry_out(operation)
     }
 
-    /// Sets a key that ends when another one does.
+    /// Sets a key with the given deadline.
     pub(crate) fn set_until(&mut self, key: Bytes, value: Bytes, deadline: Option<i64>) -> Result<(), Stop> {
         self.load(&[&key])?;
         self.has_set_ends |= deadline.is_some();
@@ -205,7 +208,7 @@ impl<'a> Draft<'a> {
         self.value_bytes += seen.value.as_ref().map_or(0, Bytes::len);
         if self.keys.len() == KEYS_MAX || self.name_bytes.max(self.value_bytes) > KEYS_BYTES_MAX {
             let text = format!(
-                "ERR it touches more than {KEYS_MAX} keys, or {KEYS_BYTES_MAX} bytes of values or of key names; nothing was executed"
+                "ERR the command touches more than {KEYS_MAX} keys, or {KEYS_BYTES_MAX} bytes of values or of key names; nothing was executed"
             );
             return Err(Stop::Refused(text.into()));
         }
@@ -244,7 +247,8 @@ impl<'a> Draft<'a> {
         Ok(reply)
     }
 
-    /// Whether the reply depends on the time. A time to live that was given here does not: it counts from whatever time it is.
+    /// Returns whether the reply depends on the log's time. A TTL that this draft has set does not, because
+    /// it is relative.
     fn needs_time(&self, operation: &Operation, touched: &[&Bytes]) -> bool {
         let ends =
             || touched.iter().any(|key| self.keys.get(*key).is_some_and(|seen| seen.deadline.is_some()));
@@ -280,7 +284,7 @@ impl<'a> Draft<'a> {
     }
 }
 
-/// The keys that an operation touches; nothing if that could be any.
+/// Returns the keys that an operation touches, or `None` if it may touch any key.
 pub(crate) fn keys(operation: &Operation) -> Option<Vec<&Bytes>> {
     Some(match operation {
         Operation::Get { key }
@@ -310,8 +314,9 @@ pub(crate) fn keys(operation: &Operation) -> Option<Vec<&Bytes>> {
     })
 }
 
-/// The same without what was found out here already: whether it takes place, and which value it returns. In the log that could come out
-/// otherwise, for it is a little later there, and a transaction has room for fewer replies.
+/// Returns the plain write that an operation amounted to, without its condition or returned value. The log
+/// executes it slightly later, when a condition could evaluate differently, and a transaction's reply has
+/// less capacity.
 fn change(operation: Operation, reply: &Reply) -> Option<Operation> {
     Some(match operation {
         Operation::TimeToLive { .. } => return None,

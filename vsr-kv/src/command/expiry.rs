@@ -1,4 +1,4 @@
-//! Commands that say how long a key lives.
+//! Parses the commands that set or return the expiry of a key.
 
 use super::{
     ErrorText,
@@ -8,8 +8,8 @@ use super::{
 use crate::store::{Condition, Expiry, ExpiryCondition, Operation, TimeUnit, When};
 use bytes::Bytes;
 
-/// Added to any time that a log can have this is still a number: the sum is made when the operation is executed, where nobody could be
-/// told.
+/// The longest TTL that can be added to any log time without overflow. It is checked here, because the store
+/// adds it later and cannot report an error.
 const IN_MAX: i64 = i64::MAX - (u64::MAX / 1_000_000) as i64;
 
 fn lower(name: &[u8]) -> String {
@@ -20,7 +20,7 @@ fn invalid(command: &[u8]) -> ErrorText {
     format!("ERR invalid expire time in '{}' command", lower(command)).into()
 }
 
-/// Commands in milliseconds begin with a P: PEXPIRE, PTTL, and PERSIST, which has no time.
+/// Commands in milliseconds start with P, such as PEXPIRE and PTTL. PERSIST does too, but takes no time.
 fn unit_of(command: &[u8]) -> TimeUnit {
     match command.first() {
         Some(b'p' | b'P') => TimeUnit::Milliseconds,
@@ -42,7 +42,7 @@ fn time_from_now(time: i64, unit: TimeUnit, command: &[u8]) -> Result<When, Erro
     }
 }
 
-/// A time to live in an option of `SET` and its kind: it must not be over already.
+/// Parses an expiry option of `SET` and similar commands. The time must be positive.
 fn option(name: &[u8], time: &[u8], command: &[u8]) -> Result<Expiry, ErrorText> {
     let unit = unit_of(name);
     let time = integer(time)?;
@@ -103,7 +103,7 @@ pub(super) fn get_expire(words: &[Bytes]) -> Parsed {
     Ok(Operation::GetExpire { key: words[1].clone(), expiry })
 }
 
-/// `EXPIRE` and `PEXPIRE`. A time that is over removes the key.
+/// `EXPIRE` and `PEXPIRE`. A time in the past removes the key.
 pub(super) fn expire(words: &[Bytes]) -> Parsed {
     let condition = condition(&words[3..])?;
     let when = time_from_now(integer(&words[2])?, unit_of(&words[0]), &words[0])?;

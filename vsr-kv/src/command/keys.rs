@@ -1,4 +1,4 @@
-//! From the words of a request to an operation of the store. The table has checked the arity.
+//! Parses key and string commands into store operations. The arity has already been checked.
 
 use super::{ErrorText, wrong_arity};
 use crate::store::{Condition, Expiry, Operation, StoreError, parse_integer};

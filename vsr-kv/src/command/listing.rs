@@ -1,4 +1,4 @@
-//! Commands that say which keys there are.
+//! Parses `KEYS`, `SCAN` and `RANDOMKEY`.
 
 use super::{
     ErrorText,
@@ -9,7 +9,7 @@ use crate::store::glob::PATTERN_BYTES_MAX;
 use bytes::Bytes;
 use std::hash::{BuildHasher, RandomState};
 
-/// What a call of `SCAN` without `COUNT` looks at.
+/// The default `COUNT` of `SCAN`.
 const COUNT: u64 = 10;
 
 pub(super) fn pattern(word: &Bytes) -> Result<Bytes, ErrorText> {
@@ -23,7 +23,7 @@ pub(super) fn keys(words: &[Bytes]) -> Parsed {
     Ok(Operation::Keys { pattern: pattern(&words[1])? })
 }
 
-/// The seed is drawn here: wherever it is executed, the same key is found.
+/// Draws the seed here, so that every replica picks the same key.
 pub(super) fn random_key(_: &[Bytes]) -> Parsed {
     Ok(Operation::RandomKey { seed: RandomState::new().hash_one(()) })
 }

@@ -17,7 +17,8 @@ use bytes::Bytes;
 use mlua::{Function, Lua, LuaOptions, StdLib, chunk::ChunkMode};
 use sandbox::Sandbox;
 
-/// The longest source. The compiler cannot be interrupted and is quadratic for some sources, so this also bounds compile time.
+/// The longest source. The compiler cannot be interrupted and is quadratic for some sources, so this also
+/// bounds compile time.
 const SOURCE_BYTES_MAX: usize = 16 << 10;
 
 /// The source of a script.
@@ -28,7 +29,7 @@ impl Script {
     /// Copies the source, so that a cached script does not keep its request in memory.
     pub(crate) fn new(source: &[u8]) -> Result<Self, ErrorText> {
         if source.len() > SOURCE_BYTES_MAX {
-            return Err(compile_error(&format!("line 1: it has more than {SOURCE_BYTES_MAX} bytes")));
+            return Err(compile_error(&format!("line 1: the source has more than {SOURCE_BYTES_MAX} bytes")));
         }
         Ok(Self(source.into()))
     }
@@ -55,8 +56,8 @@ fn compile_error(cause: &str) -> ErrorText {
     format!("ERR Error compiling script: {cause}. A script must be Lua 5.1 source code").into()
 }
 
-/// Runs the scripts of one attempt at a command or transaction. The Lua state is created for the first script and is never shared with
-/// another client.
+/// Runs the scripts of one attempt at a command or transaction. The Lua state is created for the first script
+/// and is never shared with another client.
 pub(crate) struct Interpreter {
     budget: Budget,
     sandbox: Option<Sandbox>,
@@ -67,7 +68,8 @@ impl Interpreter {
         Self { budget, sandbox: None }
     }
 
-    /// Runs a script and writes its reply. After an error, the interpreter and what it wrote must be discarded.
+    /// Runs a script and writes its reply. After an error, the interpreter and what it wrote must be
+    /// discarded.
     pub(crate) fn run(
         &mut self,
         script: &Script,

@@ -1,13 +1,14 @@
-//! Commands of two words: `CLIENT ID` and its kind. A request that is wrong here is wrong at once, also within a transaction.
+//! Subcommands such as `CLIENT ID`. An unknown subcommand or wrong arity is rejected at once, even in a
+//! transaction.
 
 use super::{ErrorText, Local, readable, wrong_arity};
 use crate::resp::Writer;
 use bytes::Bytes;
 
-/// A second word.
+/// One subcommand.
 struct Subcommand {
     name: &'static str,
-    /// As of a command: both words are counted, and a negative number is the least.
+    /// The number of words, including the command and the subcommand. A negative number is a minimum.
     arity: i32,
     arguments: &'static str,
     summary: &'static str,
@@ -19,40 +20,40 @@ const fn row(name: &'static str, arity: i32, arguments: &'static str, summary: &
 
 #[rustfmt::skip]
 static CLIENT: &[Subcommand] = &[
-    row("GETNAME", 2, "", "The name of this connection."),
-    row("ID", 2, "", "The number of this connection."),
-    row("INFO", 2, "", "What is known of this connection."),
-    row("LIST", -2, "[TYPE <type> | ID <id> [<id> ...]]", "What is known of the connections of this port."),
-    row("NO-EVICT", 3, "(ON|OFF)", "Accepted: no client is ever evicted."),
-    row("NO-TOUCH", 3, "(ON|OFF)", "Accepted: no key is ever evicted."),
-    row("REPLY", 3, "(ON|OFF|SKIP)", "Whether commands are answered."),
-    row("SETINFO", 4, "(LIB-NAME|LIB-VER) <value>", "Tells which library is speaking."),
-    row("SETNAME", 3, "<name>", "Names this connection."),
+    row("GETNAME", 2, "", "Returns the name of this connection."),
+    row("ID", 2, "", "Returns the id of this connection."),
+    row("INFO", 2, "", "Returns information about this connection."),
+    row("LIST", -2, "[TYPE <type> | ID <id> [<id> ...]]", "Returns information about the connections of this port."),
+    row("NO-EVICT", 3, "(ON|OFF)", "Accepted, but has no effect."),
+    row("NO-TOUCH", 3, "(ON|OFF)", "Accepted, but has no effect: keys are never evicted."),
+    row("REPLY", 3, "(ON|OFF|SKIP)", "Controls whether this connection receives replies."),
+    row("SETINFO", 4, "(LIB-NAME|LIB-VER) <value>", "Sets the name or version of the client library."),
+    row("SETNAME", 3, "<name>", "Sets the name of this connection."),
 ];
 
 #[rustfmt::skip]
 static COMMAND: &[Subcommand] = &[
-    row("COUNT", 2, "", "How many commands there are."),
-    row("DOCS", -2, "[<command> ...]", "What commands do."),
-    row("GETKEYS", -3, "<command> [<argument> ...]", "The keys in a request."),
-    row("INFO", -2, "[<command> ...]", "Arity, flags and places of keys."),
-    row("LIST", -2, "[FILTERBY (MODULE <name>|ACLCAT <category>|PATTERN <pattern>)]", "The names of the commands."),
+    row("COUNT", 2, "", "Returns the number of commands."),
+    row("DOCS", -2, "[<command> ...]", "Returns a summary of each command."),
+    row("GETKEYS", -3, "<command> [<argument> ...]", "Returns the keys in a request."),
+    row("INFO", -2, "[<command> ...]", "Returns the arity, flags and key positions of each command."),
+    row("LIST", -2, "[FILTERBY (MODULE <name>|ACLCAT <category>|PATTERN <pattern>)]", "Returns the names of the commands."),
 ];
 
 #[rustfmt::skip]
 static CONFIG: &[Subcommand] = &[
-    row("GET", -3, "<pattern> [<pattern> ...]", "What is configured, as far as Redis has a name for it."),
+    row("GET", -3, "<pattern> [<pattern> ...]", "Returns the matching settings, under their Redis names."),
     row("RESETSTAT", 2, "", "Not supported."),
     row("REWRITE", 2, "", "Not supported."),
-    row("SET", -4, "<name> <value>", "Not supported: flags and the configuration file say what is configured."),
+    row("SET", -4, "<name> <value>", "Not supported: use flags or the configuration file."),
 ];
 
 #[rustfmt::skip]
 static SCRIPT: &[Subcommand] = &[
-    row("EXISTS", -3, "<sha1> [<sha1> ...]", "Whether this replica knows the scripts."),
-    row("FLUSH", -2, "[ASYNC|SYNC]", "Forgets all scripts."),
-    row("KILL", 2, "", "Ends the script that runs: none ever runs for long."),
-    row("LOAD", 3, "<script>", "Makes a script known to this replica, for EVALSHA."),
+    row("EXISTS", -3, "<sha1> [<sha1> ...]", "Returns whether each script is in this replica's cache."),
+    row("FLUSH", -2, "[ASYNC|SYNC]", "Empties this replica's script cache."),
+    row("KILL", 2, "", "Always returns NOTBUSY, because limits stop long scripts."),
+    row("LOAD", 3, "<script>", "Adds a script to this replica's cache, for EVALSHA."),
 ];
 
 fn of(command: Local) -> Option<(&'static str, &'static [Subcommand])> {
@@ -69,7 +70,7 @@ pub(crate) fn is_help(words: &[Bytes]) -> bool {
     words.len() == 2 && words[1].eq_ignore_ascii_case(b"HELP")
 }
 
-/// Whether the second word of a request is known, and has as many words behind it as it takes.
+/// Checks that the subcommand exists and has the right number of arguments.
 pub(super) fn check(command: Local, words: &[Bytes]) -> Result<(), ErrorText> {
     let (Some((name, rows)), Some(second)) = (of(command), words.get(1)) else { return Ok(()) };
     if is_help(words) {
@@ -84,7 +85,7 @@ pub(super) fn check(command: Local, words: &[Bytes]) -> Result<(), ErrorText> {
     }
 }
 
-/// Answers `HELP`, in the form that redis-cli shows.
+/// Writes the reply to `HELP`, in the format that redis-cli displays.
 pub(crate) fn help(command: Local, writer: &mut Writer<'_>) {
     let Some((name, rows)) = of(command) else { return };
     writer.array(2 * rows.len() + 3);

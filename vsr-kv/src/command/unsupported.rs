@@ -3,7 +3,7 @@
 use super::{ErrorText, readable};
 
 const CLUSTER: &str = "every replica serves all keys, and reads are linearizable";
-const NUMBERS: &str = "this version does not have it";
+const NUMBERS: &str = "this server has no floating-point commands";
 
 #[rustfmt::skip]
 const NOT_YET: &[(&str, &[&str])] = &[
@@ -11,7 +11,7 @@ const NOT_YET: &[(&str, &[&str])] = &[
     (NUMBERS, &["INCRBYFLOAT"]),
 ];
 
-/// What libraries for queues, sets, sessions in hashes and messages begin with.
+/// The commands that client libraries use first for each missing data type.
 #[rustfmt::skip]
 const TYPES: &[(&str, &[&str])] = &[
     ("lists", &[
@@ -46,7 +46,7 @@ pub(super) fn look_up(name: &[u8]) -> Option<ErrorText> {
         return Some(format!("ERR {} is not supported yet: {why}", shown.to_ascii_uppercase()).into());
     }
     let (kind, _) = TYPES.iter().find(|(_, names)| known(names))?;
-    // Clients that ask what a server can do look for the first words.
+    // Clients that probe for a command match the first words.
     Some(
         format!("ERR unknown command '{shown}': this server has no {kind}, only keys with byte strings")
             .into(),

@@ -1,4 +1,5 @@
-//! Checks addresses before the group stores them. With a wrong one all replicas look healthy until a failover needs the missing connection.
+//! Checks peer addresses before the group stores them. With a wrong address, all replicas look healthy until
+//! a failover needs the missing connection.
 
 use super::members::{self, Addresses};
 use crate::server::Order;
@@ -10,21 +11,23 @@ use vsr_actor::{Membership, ReplicaId, Tcp, TcpConfig, identify_for};
 const START_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY: Duration = Duration::from_millis(100);
 
-/// What one replica knows about where the others listen.
+/// One replica's knowledge of the other replicas' addresses.
 #[derive(Clone, Debug)]
 pub(super) struct Locator {
     /// From the flags.
     pub(super) configured: Addresses,
-    /// The settings with which other replicas are asked who they are.
+    /// The settings for the handshake that identifies another replica.
     pub(super) asks_as: TcpConfig,
     pub(super) tcp: Option<Arc<Tcp>>,
 }
 
 impl Locator {
-    /// Returns the addresses that the group should store together with this order: for members that have none, and for a new voter.
+    /// Returns the addresses that the group should store together with this order: for members that have
+    /// none, and for a new voter.
     ///
     /// # Errors
-    /// The replica that the order is about does not answer at its address. The text starts with an error code.
+    /// The replica that the order is about does not answer at its address. The text starts with an error
+    /// code.
     pub(super) async fn addresses_for(&self, order: &Order, now: &Membership) -> Result<Addresses, String> {
         let missing = now.everybody().filter(|it| members::stored_address(now, it.id).is_none());
         let mut found: Addresses =
@@ -48,7 +51,8 @@ impl Locator {
         Ok(found)
     }
 
-    /// Where a replica may listen. Names that an operator gave come first, because they outlast an IP address.
+    /// Where a replica may listen. Names that an operator gave come first, because they outlast an IP
+    /// address.
     fn candidates(&self, now: &Membership, id: ReplicaId) -> Vec<String> {
         let peer = self.tcp.as_ref().and_then(|tcp| tcp.peers().into_iter().find(|peer| peer.id == id));
         let announced = peer.and_then(|peer| peer.listens_at).map(|address| address.to_string());

@@ -1,16 +1,16 @@
-//! Any group behind one type: the server is compiled once for all of them.
+//! A type-erased [`Group`], so that the server is compiled only once for all kinds of group.
 
 use super::Group;
 use crate::server::{Control, MembersReport, Order, ReplicaLine};
 use std::{fmt::Debug, pin::Pin, sync::Arc};
 use vsr_actor::{FaultTolerance, ReplicaId, Status};
 
-/// A group whose kind does not matter.
+/// A type-erased [`Group`].
 #[derive(Clone, Debug)]
 pub struct AnyGroup(Arc<dyn Erased>);
 
 impl AnyGroup {
-    /// The same group.
+    /// Wraps a group.
     pub fn new(group: impl Group) -> Self {
         Self(Arc::new(group))
     }
@@ -57,7 +57,7 @@ impl Group for AnyGroup {
 type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 type Controlled<'a> = BoxFuture<'a, Result<(), String>>;
 
-/// [`Group`], as far as a trait object can have it.
+/// A dyn-compatible version of [`Group`].
 trait Erased: Debug + Send + Sync {
     fn replicas(&self) -> Vec<ReplicaLine>;
     fn statuses(&self) -> Vec<Status>;

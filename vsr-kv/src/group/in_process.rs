@@ -1,4 +1,4 @@
-//! All replicas in this process: everything is known of each, and everything can be done to them.
+//! A group whose replicas all run in this process, so that each can be inspected and controlled.
 
 use super::{
     Group, line,
@@ -10,7 +10,7 @@ use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
 use vsr_actor::{Cluster, ClusterError, FaultTolerance, Handle, ReplicaId, Status};
 
-/// How long an order waits for a primary.
+/// How long a management command waits for a primary.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// A group whose replicas all run in this process.
@@ -18,7 +18,8 @@ const PATIENCE: Duration = Duration::from_secs(2);
 pub struct InProcess(pub Arc<Cluster<Store>>);
 
 impl InProcess {
-    /// Returns the replica that answers for this one: the port of a replica that is gone stays open.
+    /// Returns the replica that answers on behalf of this one, because the port of a stopped replica stays
+    /// open.
     fn answering(&self, replica: ReplicaId) -> Option<Handle<Store>> {
         let others = self.0.ids().iter().copied();
         [replica].into_iter().chain(others).find_map(|id| self.0.handle(id).ok())
@@ -71,9 +72,9 @@ impl Group for InProcess {
         if let Order::Join(id) = order {
             return self.0.join(members::replica_id(id)?).await.map_err(text);
         }
-        // Whoever leads is at hand: nobody has to look for the right port.
+        // The primary is in this process, so any port can accept the command.
         let Ok(primary) = timeout(PATIENCE, self.0.primary()).await else {
-            return Err("NOTPRIMARY no replica leads the group at the moment: try again".to_owned());
+            return Err("NOTPRIMARY the group has no primary at the moment: try again".to_owned());
         };
         let handle = self.0.handle(primary.map_err(text)?).map_err(text)?;
         members::execute(&handle, handle.members().now, &Addresses::new(), Addresses::new(), order).await
@@ -103,5 +104,5 @@ fn known(cluster: &Cluster<Store>, id: u64) -> Result<ReplicaId, String> {
     let ids = cluster.ids();
     let found = ids.iter().find(|known| u64::from(known.0) == id);
     let names = || ids.iter().map(|id| id.0.to_string()).collect::<Vec<_>>().join(", ");
-    found.copied().ok_or_else(|| format!("there is no replica {id}; there are {}", names()))
+    found.copied().ok_or_else(|| format!("there is no replica {id}; the replicas are {}", names()))
 }

@@ -16,7 +16,8 @@ struct Port {
 }
 
 impl Port {
-    /// Starts a group that stores `large` and `small`. They are written past the port, as a client of another port would write them.
+    /// Starts a group that stores `large` and `small`. They are written past the port, as a client of another
+    /// port would write them.
     async fn start() -> Self {
         let cluster = Cluster::builder(3, Store::default).start().await.expect("a valid configuration");
         let cluster = Arc::new(cluster);

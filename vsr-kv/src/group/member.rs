@@ -1,4 +1,4 @@
-//! One replica in this process, the others elsewhere: of them is known what this one hears.
+//! A group with one replica in this process. The other replicas are known only through its messages.
 
 use super::{
     Group,
@@ -15,20 +15,20 @@ use vsr_actor::{FaultTolerance, Handle, ReplicaId, Status, StatusName, Tcp, TcpC
 #[derive(Clone, Debug)]
 pub struct Member {
     replica: Handle<Store>,
-    /// Those that it began with; once it is in a group, the group knows.
+    /// The initial members. Once the replica is in a group, the group's membership applies.
     members: Vec<ReplicaId>,
     locator: Locator,
 }
 
 impl Member {
-    /// `members` are those of the group, in its order.
+    /// Creates the group for a local replica. `members` are the group's members, in the group's order.
     #[must_use]
     pub fn new(replica: Handle<Store>, members: Vec<ReplicaId>) -> Self {
         let asks_as = TcpConfig::new(replica.id(), []);
         Self { replica, members, locator: Locator { configured: Addresses::new(), asks_as, tcp: None } }
     }
 
-    /// Where replicas listen for each other, as far as that is known here: those that come later are told.
+    /// Sets the configured peer addresses. The group passes them on to replicas that join later.
     #[must_use]
     pub fn at(mut self, addresses: impl IntoIterator<Item = (ReplicaId, String)>) -> Self {
         // A forced group may list members with empty addresses.
@@ -36,7 +36,8 @@ impl Member {
         self
     }
 
-    /// Others are asked who they are as the replica itself does it, and it proves what it must.
+    /// Sets the TCP settings, including the credentials, that are used to identify the replica at an address.
+    /// They should be those of the local replica.
     #[must_use]
     pub fn asking_as(mut self, config: TcpConfig) -> Self {
         self.locator.asks_as = config;
@@ -88,7 +89,7 @@ impl Group for Member {
     }
 
     async fn control(&self, _order: Control) -> Result<(), String> {
-        Err("replicas can be crashed and cut off in dev mode only".to_owned())
+        Err("replicas can be crashed and partitioned in dev mode only".to_owned())
     }
 
     async fn members(&self, _replica: ReplicaId) -> MembersReport {

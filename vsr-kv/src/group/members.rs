@@ -1,4 +1,4 @@
-//! Who belongs to the group, and how a client of the server changes that.
+//! Reports and changes the membership for the `VSR` commands.
 
 use crate::server::{MemberLine, MembersReport, Order};
 use crate::store::Store;
@@ -9,15 +9,15 @@ use vsr_actor::{
     vsr_core::{ChangeError, HandOverError, Membership, Place, ReplicaId},
 };
 
-/// How long the replica's task may take to tell who is behind.
+/// How long to wait for the replica's task to report the lag of each member.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// Where replicas listen for each other, as this one was told at its start.
+/// The peer addresses that this replica was started with.
 pub(super) type Addresses = BTreeMap<ReplicaId, String>;
 
-/// What one replica knows of the members.
+/// Returns the membership, as one replica knows it.
 pub(super) async fn report(replica: &Handle<Store>, addresses: &Addresses) -> MembersReport {
-    // A replica that does not answer at once still has shown who the members are.
+    // A busy replica has still published its membership, so only the lag is missing after a timeout.
     let dump = timeout(PATIENCE, replica.dump()).await.ok().and_then(Result::ok);
     let behind = dump.map(|dump| dump.behind).unwrap_or_default();
     let (members, status) = (replica.members(), replica.status());
@@ -47,7 +47,8 @@ fn address(now: &Membership, addresses: &Addresses, id: ReplicaId) -> Option<Str
     stored_address(now, id).or_else(|| addresses.get(&id).cloned())
 }
 
-/// Returns the address that the group has for a replica. A group that was forced before its first change has empty ones.
+/// Returns the address that the group has for a replica. A group that was forced before its first change has
+/// empty ones.
 pub(super) fn stored_address(now: &Membership, id: ReplicaId) -> Option<String> {
     now.place(id).map(|place| place.replicas.clone()).filter(|it| !it.is_empty())
 }
@@ -55,10 +56,11 @@ pub(super) fn stored_address(now: &Membership, id: ReplicaId) -> Option<String> 
 pub(super) fn replica_id(id: u64) -> Result<ReplicaId, String> {
     u32::try_from(id)
         .map(ReplicaId)
-        .map_err(|_| format!("ERR {id} is no replica: the numbers end before 2^32"))
+        .map_err(|_| format!("ERR {id} is not a replica id: ids must be below 2^32"))
 }
 
-/// Carries out the order on the members `now`, if this replica is the primary, and stores the addresses in `found` with it. The text of an error starts with its code.
+/// Carries out the order on the members `now`, if this replica is the primary, and stores the addresses in
+/// `found` with it. The text of an error starts with its code.
 pub(super) async fn execute(
     replica: &Handle<Store>,
     now: Membership,
@@ -71,16 +73,16 @@ pub(super) async fn execute(
     let is_member = |id: ReplicaId| now.everybody().any(|it| it.id == id);
     let change = match order {
         Order::Join(_) => {
-            return Err("ERR in dev mode only: elsewhere start a replica with --join".to_owned());
+            return Err("ERR VSR.JOIN works in dev mode only: start the new replica with --join".to_owned());
         }
         Order::Add { address, .. } if address.is_empty() && !addresses.is_empty() => {
-            return Err("ERR say where it listens for the other replicas: VSR.ADD 3 10.0.0.4:7400".to_owned());
+            return Err("ERR the peer address is missing: use, for example, VSR.ADD 3 10.0.0.4:7400".to_owned());
         }
         Order::Add { id: new, address } => {
             let new = id(new)?;
             if is_member(new) && replica.members().outside.contains(&new) {
                 return Err(format!(
-                    "ERR {new} is a member, and a new storage asks for its seat: VSR.REPLACE {0} {0}",
+                    "ERR {new} is already a member, and a replica with new storage is waiting to replace it: use VSR.REPLACE {0} {0}",
                     new.0
                 ));
             }
@@ -88,7 +90,7 @@ pub(super) async fn execute(
                 !address.is_empty() && self::address(&now, addresses, new).is_some_and(|it| it != address);
             if is_member(new) && moves {
                 return Err(format!(
-                    "ERR {new} is a member already: to say that it listens elsewhere, use VSR.MOVE"
+                    "ERR {new} is already a member: to change its address, use VSR.MOVE"
                 ));
             }
             change.learner(new, Place::from(address))
@@ -99,7 +101,7 @@ pub(super) async fn execute(
         Order::Move { id: who, address } => {
             let who = id(who)?;
             if !is_member(who) {
-                return Err(format!("ERR {who} is not a member: VSR.MEMBERS lists them"));
+                return Err(format!("ERR {who} is not a member: VSR.MEMBERS lists the members"));
             }
             change.at(who, address)
         }
@@ -121,7 +123,7 @@ pub(super) async fn execute(
 
 pub(super) fn ask(primary: Option<ReplicaId>) -> String {
     match primary {
-        Some(id) => format!("NOTPRIMARY give this command to {id}: it leads the group"),
-        None => "NOTPRIMARY no replica leads the group at the moment: try again".to_owned(),
+        Some(id) => format!("NOTPRIMARY send this command to {id}: it is the primary"),
+        None => "NOTPRIMARY the group has no primary at the moment: try again".to_owned(),
     }
 }

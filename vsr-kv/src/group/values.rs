@@ -1,7 +1,8 @@
 //! Estimates how many bytes of stored values an operation hashes or returns.
 //!
-//! A value is taken to be as long as it is at the local replica, plus what this port's writes in flight may add. Reading the replica for
-//! each operation would end pipelining, so the store publishes the lengths of its large values.
+//! A value is taken to be as long as it is at the local replica, plus what this port's writes in flight may
+//! add. Reading the replica for each operation would end pipelining, so the store publishes the lengths of
+//! its large values.
 
 use crate::store::{LargeValues, Operation, REPLY_BYTES_MAX, Store, VALUE_BYTES_MAX};
 use bytes::Bytes;
@@ -13,7 +14,8 @@ use std::{
 };
 use vsr_actor::Client;
 
-/// The lengths of small values are not known. So many in one reply are free, and each further one counts as the longest small value.
+/// The lengths of small values are not known. This many in one reply are free, and each further one counts as
+/// the longest small value.
 const FREE_VALUES: usize = 16;
 
 #[derive(Clone, Debug, Default)]
@@ -29,7 +31,8 @@ struct Estimates {
     growing: HashMap<u64, usize>,
 }
 
-/// What one operation may add to values. It must be kept until the reply has arrived: the local replica has applied it by then.
+/// What one operation may add to values. It must be kept until the reply has arrived: the local replica has
+/// applied it by then.
 #[derive(Debug)]
 pub(super) struct Growth {
     values: Values,
@@ -55,7 +58,8 @@ impl Values {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the bytes of values that the next operation for the log hashes or returns, and records what it adds to values.
+    /// Returns the bytes of values that the next operation for the log hashes or returns, and records what it
+    /// adds to values.
     pub(super) fn estimate(&self, operation: &Operation, client: &Client<Store>) -> (usize, Option<Growth>) {
         let commands = match operation {
             Operation::Transaction { commands, .. } => commands,
@@ -116,7 +120,7 @@ impl Estimates {
             }
         };
         match command {
-            // Many short ones make a large value.
+            // Many short appends can build a large value.
             Operation::Append { key, value } => add(key, value, 1),
             Operation::Set { key, value, .. }
             | Operation::SetIfMissing { key, value }

@@ -1,4 +1,4 @@
-//! Requests as a person types them: one line, words separated by spaces, quotes as in a shell.
+//! Inline requests: one line of words separated by spaces, with shell-like quoting.
 
 use bytes::Bytes;
 

@@ -1,19 +1,19 @@
-//! Requests out of a stream of bytes, in pieces of any size.
+//! An incremental parser for requests, which may arrive in chunks of any size.
 
 use super::inline;
 use bytes::{Buf, Bytes, BytesMut};
 use std::ops::Range;
 
-/// What one request may take.
+/// The size limits for one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// The longest argument.
+    /// The maximum length of an argument.
     pub bulk_bytes_max: usize,
-    /// The most arguments, the name of the command included.
+    /// The maximum number of arguments, including the command name.
     pub arguments_max: usize,
-    /// The most bytes of all arguments together.
+    /// The maximum total length of the arguments.
     pub request_bytes_max: usize,
-    /// The longest line typed by a person.
+    /// The maximum length of an inline request.
     pub inline_bytes_max: usize,
 }
 
@@ -21,7 +21,7 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             bulk_bytes_max: crate::store::VALUE_BYTES_MAX,
-            // What a replica does with them in one go, while everything else waits.
+            // A replica processes all arguments of a request without yielding.
             arguments_max: 256 << 10,
             request_bytes_max: 4 << 20,
             inline_bytes_max: 64 << 10,
@@ -30,7 +30,7 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// What a client may send that has not proved yet that it may send anything.
+    /// Returns the stricter limits for a client that has not authenticated.
     #[must_use]
     pub fn of_strangers(self) -> Self {
         Self {
@@ -42,48 +42,48 @@ impl Limits {
     }
 }
 
-/// Bytes that are no request. The connection cannot go on: where the next request begins is unknown.
+/// Malformed input. The connection must be closed, because the start of the next request is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProtocolError {
-    /// The number of arguments is no number, or above the limit.
+    /// The argument count is not a number, or exceeds the limit.
     #[error("ERR Protocol error: invalid multibulk length")]
     ArgumentCount,
-    /// Something else than the `$` of an argument.
+    /// An argument does not start with `$`.
     #[error("ERR Protocol error: expected '$', got '{}'", got.escape_ascii())]
     ExpectedBulk {
-        /// What was there.
+        /// The byte that was found instead.
         got: u8,
     },
-    /// The length of an argument is no number, or above the limit.
+    /// The length of an argument is not a number, or exceeds the limit.
     #[error("ERR Protocol error: invalid bulk length")]
     BulkLength,
-    /// An argument is longer than it said.
+    /// An argument is longer than its declared length.
     #[error("ERR Protocol error: expected the end of an argument")]
     BulkEnd,
-    /// The arguments of one request are too many bytes.
+    /// The total length of the arguments exceeds the limit.
     #[error("ERR Protocol error: too big request, the arguments have more than {max} bytes together")]
     RequestTooBig {
-        /// How many may be.
+        /// The limit, in bytes.
         max: usize,
     },
-    /// A line without an end.
+    /// An inline request exceeds the limit.
     #[error("ERR Protocol error: too big inline request")]
     InlineTooBig,
-    /// A line with an open quote.
+    /// An inline request has an unclosed quote.
     #[error("ERR Protocol error: unbalanced quotes in request")]
     Quotes,
 }
 
-/// A request that is larger than it may be. It was read to its end and thrown away, so the connection can go on.
+/// A request that exceeds a limit. It was read to its end and discarded, so the connection remains usable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum TooLarge {
     #[error(
-        "ERR string exceeds maximum allowed size (proto-max-bulk-len): an argument has {bytes} bytes, and may have {max}"
+        "ERR string exceeds maximum allowed size (proto-max-bulk-len): an argument has {bytes} bytes, and the limit is {max}"
     )]
     Argument { bytes: usize, max: usize },
-    #[error("ERR the request has {count} words, and may have {max}: use several smaller ones")]
+    #[error("ERR the request has {count} arguments, and the limit is {max}: send smaller requests")]
     Arguments { count: usize, max: usize },
-    #[error("ERR the words of the request have more than {max} bytes together: use several smaller ones")]
+    #[error("ERR the arguments of the request exceed {max} bytes in total: send smaller requests")]
     Request { max: usize },
 }
 
@@ -97,7 +97,7 @@ impl From<TooLarge> for ProtocolError {
     }
 }
 
-/// What a client sent.
+/// A parsed request.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Request {
     /// At least one word.
@@ -105,46 +105,49 @@ pub(crate) enum Request {
     TooLarge(TooLarge),
 }
 
-/// An argument that is announced to be longer ends the connection, as in Redis: it would be read and thrown away for too long.
+/// As in Redis, a longer declared length closes the connection, because discarding the argument would take
+/// too long.
 const SKIPPED_BULK_BYTES_MAX: usize = 512 << 20;
 
-/// What is still to come of a request that is thrown away.
+/// The unread remainder of a request that is being discarded.
 #[derive(Debug)]
 struct Skipped {
     reason: TooLarge,
     arguments: usize,
-    /// Of the present argument, with the end of its line.
+    /// The remaining bytes of the current argument, including its line ending.
     bytes: usize,
 }
 
-/// A line of a count or a length: a sign, 19 digits, the line's end, and some room.
+/// The longest line with a count or length: a sign, 19 digits, the line ending, and some slack.
 const COUNT_LINE_BYTES_MAX: usize = 32;
-/// Room is made at once for an argument up to this length; a longer one grows with what really arrives.
+/// Memory for an argument up to this length is reserved at once. For a longer one it grows as the bytes
+/// arrive.
 const RESERVE_BYTES_MAX: usize = 64 << 10;
-/// Room for so many arguments is kept for the next request.
+/// Capacity for this many arguments is kept for the next request.
 const ARGUMENTS_KEPT: usize = 1024;
 
-/// Cuts requests out of a buffer; remembers how far it came, so that a request in many pieces is read once.
+/// Splits requests off a buffer. It keeps its position, so a request that arrives in many chunks is scanned
+/// only once.
 #[derive(Debug)]
 pub struct Parser {
     limits: Limits,
     /// Arguments still to come of the request at the start of the buffer; `None` between requests.
     missing: Option<usize>,
-    /// Where its complete arguments are, counted from the start of the buffer.
+    /// The ranges of its complete arguments, relative to the start of the buffer.
     arguments: Vec<Range<usize>>,
     /// Bytes of the buffer that were read already.
     read: usize,
-    /// Their bytes without lengths and line ends.
+    /// The total length of the arguments, without length prefixes and line endings.
     bytes: usize,
     /// Length of the argument whose bytes come next.
     bulk: Option<usize>,
-    /// Whether a request above the limits is thrown away, and not an error that ends the stream.
+    /// Whether an oversized request is discarded instead of ending the stream with an error.
     skips: bool,
     skipped: Option<Skipped>,
 }
 
 impl Parser {
-    /// A parser at the beginning of a stream.
+    /// Creates a parser for a new stream.
     #[must_use]
     pub fn new(limits: Limits) -> Self {
         Self {
@@ -159,7 +162,7 @@ impl Parser {
         }
     }
 
-    /// What requests may take from now on.
+    /// Changes the limits for all input that has not been parsed yet.
     pub fn set_limits(&mut self, limits: Limits) {
         self.limits = limits;
     }
@@ -169,11 +172,13 @@ impl Parser {
         self.arguments.capacity() * size_of::<Range<usize>>()
     }
 
-    /// The next request at the start of `buffer`, cut off it: at least one argument, sharing the buffer's memory. `None`
-    /// when it is not complete: call again, with the same buffer, when more bytes came in.
+    /// Removes the next request from the start of `buffer` and returns its words, at least one, which share
+    /// the buffer's memory. Returns `None` if the request is incomplete; call again with the same buffer when
+    /// more bytes have arrived.
     ///
     /// # Errors
-    /// When the bytes are no request. The stream is lost then.
+    /// Returns an error if the input is malformed or exceeds a limit. The rest of the stream cannot be
+    /// parsed.
     pub fn next(&mut self, buffer: &mut BytesMut) -> Result<Option<Vec<Bytes>>, ProtocolError> {
         self.skips = false;
         match self.take(buffer)? {
@@ -183,7 +188,7 @@ impl Parser {
         }
     }
 
-    /// The same, but a request above the limits is read to its end without being kept, and the stream goes on behind it.
+    /// Like `next`, but discards an oversized request and continues after it.
     pub(crate) fn next_or_too_large(
         &mut self,
         buffer: &mut BytesMut,
@@ -223,7 +228,7 @@ impl Parser {
         }
     }
 
-    /// Nothing when the request is not complete, or is thrown away from now on.
+    /// Returns `None` if the request is incomplete, or is now being discarded.
     fn arguments(
         &mut self,
         missing: usize,
@@ -251,7 +256,7 @@ impl Parser {
                 }
             };
             let end = self.read + length;
-            // The first byte that is wrong decides, however the bytes are cut into pieces.
+            // Fail at the first wrong byte, so that the error does not depend on the chunking.
             if buffer.get(end).is_some_and(|byte| *byte != b'\r')
                 || buffer.get(end + 1).is_some_and(|byte| *byte != b'\n')
             {
@@ -278,7 +283,7 @@ impl Parser {
         (self.missing, self.read, self.bytes) = (None, 0, 0);
     }
 
-    /// The length of the next argument, once its line is complete.
+    /// Returns the length of the next argument, once its line is complete.
     fn bulk_length(&mut self, buffer: &[u8]) -> Result<Option<usize>, ProtocolError> {
         match buffer.get(self.read) {
             None => return Ok(None),
@@ -290,7 +295,8 @@ impl Parser {
         length.filter(|length| *length <= SKIPPED_BULK_BYTES_MAX).map(Some).ok_or(ProtocolError::BulkLength)
     }
 
-    /// Throws away what is there of a request, and from now on what comes of it: so many bytes, then so many arguments.
+    /// Discards the buffered part of a request, and records how many bytes and arguments remain to be
+    /// skipped.
     fn refuse(
         &mut self,
         reason: TooLarge,
@@ -307,7 +313,7 @@ impl Parser {
         Ok(())
     }
 
-    /// Why the request was thrown away, once it has ended.
+    /// Skips input. Once the request has ended, returns why it was discarded.
     fn skip(&mut self, buffer: &mut BytesMut) -> Result<Option<TooLarge>, ProtocolError> {
         while let Some(skipped) = &mut self.skipped {
             let here = skipped.bytes.min(buffer.len());
@@ -329,7 +335,8 @@ impl Parser {
         Ok(None)
     }
 
-    /// The digits between the mark at `read` and the end of its line; moves `read` behind the line.
+    /// Returns the digits between the type byte at `read` and the line ending, and moves `read` past the
+    /// line.
     fn count_line(
         &mut self,
         buffer: &[u8],
@@ -370,7 +377,7 @@ impl Parser {
     }
 }
 
-/// A decimal number, with a sign when negative.
+/// Parses a decimal number with an optional minus sign.
 fn parse_count(digits: &[u8]) -> Option<i64> {
     let after_sign = digits.strip_prefix(b"-").unwrap_or(digits);
     if after_sign.is_empty() || !after_sign.iter().all(u8::is_ascii_digit) {

@@ -1,4 +1,5 @@
-//! Properties of any bytes that a client may send. The fuzz target `resp` compiles this file too, so it uses only the parser.
+//! Properties of any bytes that a client may send. The fuzz target `resp` compiles this file too, so it uses
+//! only the parser.
 //!
 //! An input is four limits, two chunk sizes that are used in turn, and the stream.
 
@@ -13,7 +14,8 @@ pub(crate) fn input(stream: &[u8]) -> Vec<u8> {
     [&[15, 3, 40, 30, 0, 4], stream].concat()
 }
 
-/// Returns whether the stream has no error. The requests must not depend on the chunks in which the stream arrives, and must be within the limits.
+/// Returns whether the stream has no error. The requests must not depend on the chunks in which the stream
+/// arrives, and must be within the limits.
 pub(crate) fn check(input: &[u8]) -> bool {
     let Some((&[bulk, arguments, request, inline, first, second], stream)) = input.split_first_chunk() else {
         return false;
@@ -35,7 +37,8 @@ pub(crate) fn check(input: &[u8]) -> bool {
     let (before_too_large, strict_error) = parse(stream, sizes, [limits; 2], strict);
     assert!(requests.starts_with(&before_too_large));
     assert_eq!(parse(stream, whole, [limits; 2], strict), (before_too_large, strict_error));
-    // The limits change when a client authenticates or resets its connection, possibly in the middle of the next request.
+    // The limits change when a client authenticates or resets its connection, possibly in the middle of the
+    // next request.
     parse(stream, sizes, [limits, default], skipping);
     for request in &requests {
         let Request::Words(words) = request else { continue };
@@ -53,7 +56,8 @@ fn next_or_error(parser: &mut Parser, buffer: &mut BytesMut) -> Result<Option<Re
     Ok(parser.next(buffer)?.map(Request::Words))
 }
 
-/// Returns the requests and the error that ended the stream. Chunks take turns at the two sizes and the two limits.
+/// Returns the requests and the error that ended the stream. Chunks take turns at the two sizes and the two
+/// limits.
 fn parse(
     mut stream: &[u8],
     sizes: [usize; 2],

@@ -1,15 +1,15 @@
-//! Replies as bytes. The two versions of the protocol differ in nil and maps only, as far as this server needs them.
+//! Encodes replies. For this server, RESP2 and RESP3 differ only in nulls, maps, sets and verbatim strings.
 
 use crate::store::Reply;
 use bytes::{BufMut, BytesMut};
 
-/// The version of the protocol a connection speaks.
+/// The protocol version of a connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Protocol {
-    /// What a connection begins with.
+    /// RESP2, the default for a new connection.
     #[default]
     Resp2,
-    /// After `HELLO 3`.
+    /// RESP3, selected with `HELLO 3`.
     Resp3,
 }
 
@@ -21,17 +21,18 @@ pub struct Writer<'a> {
 }
 
 impl<'a> Writer<'a> {
-    /// Writes to the end of `out`.
+    /// Creates a writer that appends to `out`.
     pub fn new(out: &'a mut BytesMut, protocol: Protocol) -> Self {
         Self { out, protocol }
     }
 
-    /// `+OK` and the like. The text has one line.
+    /// Writes a simple string such as `+OK`. `text` must be a single line.
     pub fn simple(&mut self, text: &str) {
         self.line(b'+', text);
     }
 
-    /// An error: a code in capitals, then a text. What is no printable character becomes a space: it may come from a client.
+    /// Writes an error: an upper-case code followed by a message. Unprintable characters become spaces,
+    /// because the text may come from a client.
     pub fn error(&mut self, text: &str) {
         self.line(b'-', text);
     }
@@ -46,7 +47,7 @@ impl<'a> Writer<'a> {
         self.out.put_slice(b"\r\n");
     }
 
-    /// A number.
+    /// Writes an integer.
     pub fn int(&mut self, number: i64) {
         self.out.put_u8(b':');
         if number < 0 {
@@ -55,7 +56,7 @@ impl<'a> Writer<'a> {
         self.digits(number.unsigned_abs());
     }
 
-    /// A byte string.
+    /// Writes a byte string.
     pub fn bulk(&mut self, bytes: &[u8]) {
         self.out.reserve(bytes.len() + 16);
         self.out.put_u8(b'$');
@@ -64,12 +65,12 @@ impl<'a> Writer<'a> {
         self.out.put_slice(b"\r\n");
     }
 
-    /// A reply that was written before.
+    /// Appends a reply that is already encoded.
     pub fn written(&mut self, reply: &[u8]) {
         self.out.put_slice(reply);
     }
 
-    /// Nothing.
+    /// Writes a null in place of a byte string.
     pub fn null(&mut self) {
         self.out.put_slice(match self.protocol {
             Protocol::Resp2 => b"$-1\r\n",
@@ -77,7 +78,7 @@ impl<'a> Writer<'a> {
         });
     }
 
-    /// Where a list should be, but nothing is.
+    /// Writes a null in place of an array.
     pub fn null_array(&mut self) {
         self.out.put_slice(match self.protocol {
             Protocol::Resp2 => b"*-1\r\n",
@@ -85,13 +86,14 @@ impl<'a> Writer<'a> {
         });
     }
 
-    /// The head of a list; its elements follow.
+    /// Writes the header of an array. The caller writes the elements next.
     pub fn array(&mut self, length: usize) {
         self.out.put_u8(b'*');
         self.digits(length as u64);
     }
 
-    /// The head of a map; a key and a value follow for each of its pairs. A flat list in the older version.
+    /// Writes the header of a map, or of a flat array in RESP2. The caller writes a key and a value for each
+    /// pair next.
     pub fn map(&mut self, pairs: usize) {
         match self.protocol {
             Protocol::Resp2 => self.array(2 * pairs),
@@ -102,7 +104,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// The head of a set: a list in the older version.
+    /// Writes the header of a set, or of an array in RESP2.
     pub fn set(&mut self, length: usize) {
         match self.protocol {
             Protocol::Resp2 => self.array(length),
@@ -113,7 +115,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// A text of several lines that a person reads.
+    /// Writes multi-line text for display.
     pub fn verbatim(&mut self, text: &str) {
         match self.protocol {
             Protocol::Resp2 => self.bulk(text.as_bytes()),

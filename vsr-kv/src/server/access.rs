@@ -1,4 +1,4 @@
-//! Who may do what at a port for clients.
+//! Access control for the Redis port: TLS and read-only users.
 
 use super::Password;
 use crate::command::{Command, Handler, Local};
@@ -6,26 +6,27 @@ use crate::tls::Tls;
 use serde::Deserialize;
 use std::{str::FromStr, sync::Arc};
 
-/// What a port for clients asks for besides [`requirepass`](super::Settings::requirepass), and whether it speaks TLS.
+/// The access settings of a Redis port, in addition to [`requirepass`](super::Settings::requirepass).
 #[derive(Clone, Debug, Default)]
 pub struct Access {
-    /// It speaks TLS, and nothing else.
+    /// If set, the port accepts only TLS connections.
     pub tls: Option<Tls>,
-    /// Who may read, and change nothing.
+    /// The read-only users.
     pub readers: Vec<Reader>,
 }
 
-/// A user who may read, and change nothing.
+/// A read-only user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reader {
-    /// What he is called.
+    /// The user name.
     pub name: Arc<str>,
-    /// What he must know.
+    /// The user's password.
     pub password: Password,
 }
 
 impl Access {
-    /// The reader whose name and password these are. It takes the same time whoever it is.
+    /// Returns the reader with these credentials. It compares every password, so its timing does not reveal
+    /// which names exist.
     pub(super) fn reader(&self, name: &[u8], password: &[u8]) -> Option<Arc<str>> {
         self.readers.iter().fold(None, |found, reader| {
             let knows = reader.password.is(password);
@@ -34,37 +35,37 @@ impl Access {
     }
 }
 
-/// Whether a reader may give a command. What is in no list changes something, or may.
+/// Returns whether a read-only user may run a command.
 pub(super) fn is_for_readers(command: &Command, in_transaction: bool) -> bool {
     match command.run {
         Handler::Store(_) | Handler::Composed(_) => command.flags.contains(&"readonly"),
         Handler::Transaction(_) => true,
-        // A transaction would try passwords without a pause between them.
+        // In a transaction, password attempts would bypass the throttle.
         Handler::Local(Local::Auth | Local::Hello) => !in_transaction,
-        // The scripts of others.
+        // `SCRIPT` changes the cache that other users rely on.
         Handler::Local(which) => which != Local::Script,
         Handler::Script(_) | Handler::Control(_) | Handler::Order(_) => false,
     }
 }
 
-/// A reader as the settings name him: `grafana=/etc/vsr/grafana.password`.
+/// A read-only user as it is configured: `grafana=/etc/vsr/grafana.password`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub struct ReaderFile {
-    /// What he is called.
+    /// The user name.
     pub name: String,
-    /// Where his password is.
+    /// The file that contains the password.
     pub file: std::path::PathBuf,
 }
 
-/// What is wrong with a text that should name a reader.
+/// The error returned when a [`ReaderFile`] cannot be parsed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 // The text is not shown, because it may be `name:password`.
 #[error(
-    "a reader is given like `grafana=/etc/vsr/grafana.password`: a name other than `default`, and the file with its password"
+    "a reader must be NAME=FILE, such as `grafana=/etc/vsr/grafana.password`: a name other than `default`, and the file with its password"
 )]
 pub struct ReaderError {
-    /// The text.
+    /// The rejected text.
     pub text: String,
 }
 
@@ -73,7 +74,7 @@ impl FromStr for ReaderFile {
 
     fn from_str(text: &str) -> Result<Self, ReaderError> {
         match text.split_once('=') {
-            // The other user has that name.
+            // `default` is the user with full access.
             Some((name, file)) if !name.is_empty() && name != "default" && !file.is_empty() => {
                 Ok(Self { name: name.to_owned(), file: file.into() })
             }

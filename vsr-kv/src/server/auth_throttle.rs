@@ -1,10 +1,11 @@
 //! Limits how fast one address can try passwords.
 //!
-//! Each attempt gets a time at which it is answered, and a wrong password pushes back the next one. The schedule is per address, so more
-//! connections do not help. A correct password must follow the same schedule, or a fast answer would give it away; but it delays no other.
+//! Each attempt gets a time at which it is answered, and a wrong password pushes back the next one. The
+//! schedule is per address, so more connections do not help. A correct password must follow the same
+//! schedule, or a fast answer would give it away; but it delays no other.
 //!
-//! Repeating a wrong password is not a guess. Repeats have a schedule of their own, so that a client with an outdated password does not hold
-//! up the other clients on its machine.
+//! Repeating a wrong password is not a guess. Repeats have a separate schedule, so that a client with an
+//! outdated password does not delay the other clients on its machine.
 
 use std::{
     collections::{HashMap, VecDeque},

@@ -1,16 +1,16 @@
-//! What a front-end asks of the group of replicas behind it.
+//! The interface between a Redis port and the replica group behind it.
 
 use crate::command::{Control, Order};
 use crate::store::{Operation, Reply, Store};
 use vsr_actor::{FaultTolerance, RequestError};
 
-/// One replica's way into the group.
+/// A Redis port's access to the group, through one replica.
 pub trait Backend: Clone + Send + Sync + 'static {
-    /// Becomes the reply.
+    /// A future that resolves to the reply.
     type Ticket: Future<Output = Result<Reply, RequestError>> + Send + Unpin;
 
-    /// Puts an operation behind those submitted before, waiting for room if there is none. Operations of one caller are executed
-    /// in the order of these calls, without waiting for each other's replies.
+    /// Submits an operation, waiting for capacity if necessary. One caller's operations are executed in the
+    /// order of these calls, and may be in flight together.
     fn submit(&self, operation: Operation)
     -> impl Future<Output = Result<Self::Ticket, RequestError>> + Send;
 
@@ -38,11 +38,11 @@ pub trait Backend: Clone + Send + Sync + 'static {
         self.read(freshness, read)
     }
 
-    /// Like [`read`](Self::read), for reads of keys that may expire. `read` also returns the first deadline
-    /// of the keys that it saw.
+    /// Like [`read`](Self::read), for reads of keys that may expire. `read` also returns the earliest
+    /// deadline of the keys that it saw.
     ///
-    /// The store's time moves only with the log, so after downtime it still shows keys that have expired. If the deadline has passed, a
-    /// read that is not stale is repeated once the log has caught up.
+    /// The store's time moves only with the log, so after downtime it still shows keys that have expired. If
+    /// the deadline has passed, a read that is not stale is repeated once the log has caught up.
     fn read_unexpired<T: Send + 'static>(
         &self,
         freshness: Freshness,
@@ -51,109 +51,111 @@ pub trait Backend: Clone + Send + Sync + 'static {
         self.read(freshness, move |store| read(store).0)
     }
 
-    /// How many milliseconds replicated time is ahead of the time of day here: below zero, if it is behind. With `sure` an answer that is
-    /// a guess is made certain first, for which the group must be there.
+    /// Returns how many milliseconds replicated time is ahead of the local system clock; negative if it is
+    /// behind. If `sure` is set and the replica has only an estimate, this first confirms it, which needs a
+    /// quorum.
     fn time_ahead(&self, sure: bool) -> impl Future<Output = Result<i64, RequestError>> + Send {
         let _ = sure;
         async { Ok(0) }
     }
 
-    /// The replica behind this front-end.
+    /// Returns the id of this port's replica.
     fn replica(&self) -> u64;
 
-    /// What each replica says of itself.
+    /// Returns the status of each replica.
     fn replicas(&self) -> Vec<ReplicaLine>;
 
-    /// Whether clients may crash and cut off replicas.
+    /// Returns whether dev mode is on, in which clients may crash and partition replicas.
     fn is_dev(&self) -> bool;
 
-    /// Does something to the group. The text of an error is for the person who asked.
+    /// Injects or repairs a fault. The error text is sent to the client.
     fn control(&self, order: Control) -> impl Future<Output = Result<(), String>> + Send;
 
-    /// Who belongs to the group, as the replica behind this front-end knows it.
+    /// Returns the membership, as this port's replica knows it.
     fn members(&self) -> impl Future<Output = MembersReport> + Send {
         async { MembersReport::default() }
     }
 
-    /// Returns how many more failures the group survives, if the replica behind this front-end knows.
+    /// Returns how many more failures the group survives, if this port's replica knows.
     fn fault_tolerance(&self) -> Option<FaultTolerance> {
         None
     }
 
-    /// Changes who belongs to the group, or who leads it. The text of an error has its code in front.
+    /// Changes the membership or the primary. The error text starts with a Redis error code.
     fn order(&self, order: Order) -> impl Future<Output = Result<(), String>> + Send {
         let _ = order;
-        async { Err("ERR the members of this group do not change".to_owned()) }
+        async { Err("ERR this group does not support reconfiguration".to_owned()) }
     }
 }
 
-/// The answer to `VSR.MEMBERS`.
+/// The reply to `VSR.MEMBERS`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MembersReport {
-    /// How often they have changed.
+    /// The epoch, which increases with each reconfiguration.
     pub epoch: u64,
-    /// Whether the last change is complete.
+    /// Whether the last reconfiguration is complete.
     pub settled: bool,
-    /// Each of them, and who asks to be one.
+    /// The members, and the replicas that are waiting to join.
     pub members: Vec<MemberLine>,
 }
 
 /// A replica in `VSR.MEMBERS`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberLine {
-    /// Its number.
+    /// The replica's id.
     pub id: u64,
-    /// `voter`, `learner`, or `outside`: it asks to be one.
+    /// `voter`, `learner`, or `outside` for a replica that is waiting to join.
     pub role: &'static str,
-    /// Where it listens for the others, if that is known.
+    /// Its peer address, or an empty string if that is unknown.
     pub address: String,
-    /// Whether it was heard lately.
+    /// Whether a message from it was received recently.
     pub heard: bool,
-    /// Whether it leads the group.
+    /// Whether it is the primary.
     pub is_primary: bool,
-    /// How many operations it lacks, if the replica that was asked knows that: the primary does.
+    /// How many operations it lags behind. Only the primary knows this.
     pub behind: Option<u64>,
 }
 
-/// What a read beside the log reflects.
+/// The consistency of a read that bypasses the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Freshness {
-    /// All that was answered before the read began, to whatever client.
+    /// The read sees every write that was acknowledged to any client before the read began.
     Linearizable,
-    /// The same as long as clocks keep time, at less cost: the primary asks nobody while it holds a lease.
+    /// Linearizable as long as the clocks run at the right rate, and cheaper: a primary that holds a lease
+    /// needs no quorum.
     Leased,
-    /// What the replica behind this front-end has executed: it may be long outdated.
+    /// The read sees what this port's replica has applied, which may be arbitrarily old.
     Stale,
 }
 
-/// A line of `VSR.STATUS`.
+/// A replica in `VSR.STATUS`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaLine {
-    /// Its number.
+    /// The replica's id.
     pub id: u64,
-    /// Whether it runs, and what it does.
+    /// Its state, such as `normal`, `recovering` or `crashed`.
     pub state: String,
-    /// The view it is in; of another process, the view that the own replica is in.
+    /// Its view. For a replica in another process, this is the view of the local replica.
     pub view: u64,
     /// Whether it is the primary of that view.
     pub is_primary: bool,
-    /// How far it is, if that is known here.
+    /// Its log positions, if this process knows them.
     pub progress: Option<Progress>,
 }
 
-/// How far a replica is.
+/// The log positions of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Progress {
     /// The last operation in its log.
     pub op: u64,
-    /// The last operation it knows to be committed.
+    /// The last operation that it knows to be committed.
     pub commit: u64,
-    /// The last operation it executed.
+    /// The last operation that it applied.
     pub applied: u64,
 }
 
 impl ReplicaLine {
-    /// Whether it cannot answer yet, but will.
+    /// Returns whether the replica is still starting or recovering.
     pub(super) fn is_loading(&self) -> bool {
         matches!(self.state.as_str(), "forming" | "recovering")
     }

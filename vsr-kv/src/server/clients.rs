@@ -1,4 +1,4 @@
-//! Who is connected to this front-end, for `CLIENT LIST`.
+//! The connections of a port, for `CLIENT LIST`.
 
 use crate::resp::Protocol;
 use std::{
@@ -9,10 +9,10 @@ use std::{
     time::Instant,
 };
 
-/// What others may know of a connection.
+/// The information about a connection that `CLIENT LIST` shows.
 #[derive(Clone, Debug)]
 pub(super) struct ClientInfo {
-    /// Never given twice by this front-end.
+    /// Unique within this port.
     pub(super) id: u64,
     pub(super) peer: SocketAddr,
     pub(super) since: Instant,
@@ -28,11 +28,11 @@ struct ClientTable {
     clients: BTreeMap<u64, ClientInfo>,
 }
 
-/// The connections by their numbers.
+/// The connections by id.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Clients(Arc<Mutex<ClientTable>>);
 
-/// The place of a connection in the list, for as long as it lives.
+/// A connection's entry in the list. Dropping it removes the entry.
 #[derive(Debug)]
 pub(super) struct Registered {
     clients: Clients,
@@ -41,7 +41,7 @@ pub(super) struct Registered {
 
 impl Clients {
     fn known(&self) -> MutexGuard<'_, ClientTable> {
-        // Nothing panics between two changes that belong together.
+        // No panic can leave the table half updated.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -62,14 +62,14 @@ impl Clients {
         (Registered { clients: self.clone(), id }, client)
     }
 
-    /// Shows the others what a connection is now.
+    /// Updates a connection's entry.
     pub(super) fn publish(&self, client: &ClientInfo) {
         if let Some(place) = self.known().clients.get_mut(&client.id) {
             place.clone_from(client);
         }
     }
 
-    /// A line for each connection that is wanted, the oldest first.
+    /// Returns one line for each selected connection, oldest first.
     pub(super) fn list(&self, address: SocketAddr, wanted: impl Fn(u64) -> bool) -> String {
         let mut text = String::new();
         for client in self.known().clients.values().filter(|client| wanted(client.id)) {

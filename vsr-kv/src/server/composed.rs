@@ -1,4 +1,4 @@
-//! Executes what is made of several operations as one: see [`draft`](crate::command::draft).
+//! Executes scripts and composed commands atomically. See [`draft`](crate::command::draft).
 
 use super::{Backend, Freshness, ServerContext};
 use crate::command::{
@@ -20,18 +20,18 @@ use std::{
 use tokio::sync::Mutex;
 use vsr_actor::RequestError;
 
-/// A command among those that are executed together.
+/// One of the commands that are executed together.
 #[derive(Debug)]
 pub(super) enum Action {
     Operation(Operation),
     Composed(fn(&[Bytes], &mut Draft<'_>) -> Result<Reply, Stop>, Vec<Bytes>),
     Script(Arc<Script>, Vec<Bytes>),
-    /// Its reply is known.
+    /// A command whose reply is already known.
     Done(Bytes),
 }
 
 impl Action {
-    /// About how many bytes of memory it takes.
+    /// Returns its approximate size in memory.
     pub(super) fn size(&self) -> usize {
         match self {
             Self::Composed(_, words) | Self::Script(_, words) => {
@@ -42,7 +42,7 @@ impl Action {
         }
     }
 
-    /// A key that it touches for sure.
+    /// Returns a key that it is certain to touch.
     fn key(&self) -> Option<&Bytes> {
         match self {
             Self::Composed(_, words) => words.get(1),
@@ -116,8 +116,8 @@ fn reply_bytes(reply: &Reply) -> usize {
     }
 }
 
-/// Commands of this kind that touch the same key take turns at a front-end: else those that come between each other would all begin
-/// again, and only one get on.
+/// Serialises a port's jobs that touch the same key. Concurrent jobs would otherwise conflict, and all but
+/// one would have to run again.
 #[derive(Debug)]
 pub(super) struct KeyLocks(Vec<Mutex<()>>);
 
@@ -129,13 +129,14 @@ impl Default for KeyLocks {
 
 /// How often a job runs while other clients keep changing its keys.
 const TRIES_MAX: usize = 200;
-/// How often unexpected keys are read by name. After that the job runs on a view of all keys, so that it does not run once per key.
+/// How often unexpected keys are read by name. After that the job runs on a view of all keys, so that it does
+/// not run once per key.
 const MISSES_MAX: usize = 2;
 
-/// What came of it.
+/// The outcome of a job.
 #[derive(Debug)]
 pub(super) enum Executed {
-    /// The replies, one after the other.
+    /// The concatenated replies.
     Replies(BytesMut),
     /// A watched key had changed.
     Aborted,
@@ -144,7 +145,7 @@ pub(super) enum Executed {
 
 pub(super) struct Job {
     pub(super) actions: Vec<Action>,
-    /// The keys that must be as they were.
+    /// The keys that must not have changed.
     pub(super) watched: Vec<(Bytes, Version)>,
     pub(super) protocol: Protocol,
 }
@@ -172,12 +173,12 @@ impl Job {
         (result.map(|()| Drafted { replies, used, changes, growth }), interpreter.into_budget())
     }
 
-    /// Executes all of it, or nothing.
+    /// Executes the job atomically.
     pub(super) async fn execute<B: Backend>(self, shared: &ServerContext<B>) -> Executed {
         let key_locks = &shared.key_locks;
         let keys = self.actions.iter().filter_map(Action::key);
         let mut places: Vec<usize> = keys.map(|key| place(key) % key_locks.0.len()).collect();
-        // In one order for all, so that nobody waits for somebody who waits for him.
+        // All jobs lock in the same order, which prevents deadlocks.
         places.sort_unstable();
         places.dedup();
         let mut held = Vec::new();
@@ -284,7 +285,8 @@ async fn view<B: Backend>(backend: &B) -> Result<Base, RequestError> {
     backend.read_unexpired(Freshness::Linearizable, read).await
 }
 
-/// What time it is in the log: only an operation can tell. A key that lives for a moment within it does, under a name that nobody has.
+/// Returns the log's time, which only an operation can observe. A transaction sets a short-lived key with an
+/// unused name and reads its expiry.
 async fn time<B: Backend>(backend: &B) -> Result<u64, RequestError> {
     let key = Bytes::from(format!("vsr-kv:time:{:016x}", RandomState::new().hash_one(())));
     let (value, condition, expiry) = (Bytes::new(), Condition::Always, Expiry::At(When::In(1)));

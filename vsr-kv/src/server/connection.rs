@@ -1,11 +1,10 @@
-//! One connection: requests in, operations to the group, replies out in the order of the requests.
+//! One client connection: parses requests, submits operations, and writes the replies in request order.
 //!
-//! Requests are submitted as they come in, without waiting for earlier replies, up to the bounds of [`Settings`](super::Settings).
-//! At a bound the socket is not read any more. Replies that the client does not take yet are kept: see [`output`].
+//! Requests are submitted as they arrive, without waiting for earlier replies. At the limits of
+//! [`Settings`](super::Settings) the connection stops reading. Unread replies are buffered; see [`output`].
 //!
-//! What only reads does not go through the log, as long as nothing of this connection that writes is under way: reads are gathered and
-//! looked up together, and what writes waits for those before it. A read behind a write goes through the log in its place, so that it
-//! sees that write and no later one.
+//! Reads are batched and bypass the log. A read that follows a write in flight goes through the log instead,
+//! so that it sees that write and no later one. A write waits for earlier reads.
 
 mod guards;
 mod idle;
@@ -51,10 +50,10 @@ use tokio::{
 };
 use tracing::debug;
 
-/// Room made for a read: small while a connection says little, since there may be many.
+/// The read buffer starts small, because there may be many quiet connections.
 const READ_BYTES_MIN: usize = 4 << 10;
 const READ_BYTES_MAX: usize = 64 << 10;
-/// How long, and how much, an ending connection still reads: closing a socket with unread bytes would destroy the last reply.
+/// How long, and how much, a closing connection drains. Closing with unread input would lose the last reply.
 const LINGER: Duration = Duration::from_secs(1);
 const LINGER_BYTES_MAX: usize = 4 << 20;
 /// How long `INFO` waits for the number of keys.
@@ -68,7 +67,7 @@ pub(super) struct Connection<B: Backend> {
     input_ended: bool,
     pending: ReplyQueue<B::Ticket>,
     out: Output,
-    /// Not added to those of the front-end yet.
+    /// Commands that were not yet added to the port's counter.
     commands: u64,
     slot: Slot,
     /// Set while the connection is not authenticated.
@@ -104,7 +103,7 @@ impl<B: Backend> Connection<B> {
         connection
     }
 
-    /// Serves until the client is gone, or until all is answered after `QUIT`, a malformed request or a shutdown.
+    /// Serves until the client disconnects, or all replies are sent after `QUIT`, bad input or a shutdown.
     pub(super) async fn run(mut self, mut stream: Stream) -> io::Result<()> {
         let (mut read, mut write) = stream.split();
         self.serve(&mut read, &mut write).await?;
@@ -115,7 +114,7 @@ impl<B: Backend> Connection<B> {
 
     async fn serve(&mut self, read: &mut Reading<'_>, write: &mut Writing<'_>) -> io::Result<()> {
         let mut stop = self.shared.stop.clone();
-        // One for the whole connection: each new one would put itself into a list that all connections share.
+        // Created once, because each new future would register in a list that all connections share.
         let mut stop_signal = pin!(stopped(&mut stop));
         let mut room = READ_BYTES_MIN;
         let mut has_yielded = false;
@@ -126,7 +125,7 @@ impl<B: Backend> Connection<B> {
                 return Ok(());
             }
             if !self.pending.is_empty() && !self.out.is_empty() && !has_yielded {
-                // More replies of the same turn are probably on their way: one system call for all of them.
+                // More replies of the same batch probably follow. Yield, to send them in one system call.
                 has_yielded = true;
                 tokio::task::yield_now().await;
             }
@@ -169,7 +168,7 @@ impl<B: Backend> Connection<B> {
             && self.out.has_room()
     }
 
-    /// Takes up the complete requests of the input, as far as there is room.
+    /// Executes the complete requests in the input, up to the connection's limits.
     async fn dispatch(&mut self, write: &mut Writing<'_>) -> io::Result<()> {
         let buffered = self.input.len();
         while !self.session.ends && self.has_room() {
@@ -206,7 +205,7 @@ impl<B: Backend> Connection<B> {
         Ok(())
     }
 
-    /// Together, since all connections count in one place.
+    /// Counts in batches, because all connections share the counter.
     fn count_commands(&mut self) {
         if self.commands > 0 {
             self.shared.counters.commands.add(std::mem::take(&mut self.commands));
@@ -222,7 +221,7 @@ impl<B: Backend> Connection<B> {
 
     async fn request(&mut self, request: &[Bytes], write: &mut Writing<'_>) -> io::Result<()> {
         if is_http(request) {
-            debug!(peer = %self.session.client.peer, "closed: it speaks HTTP");
+            debug!(peer = %self.session.client.peer, "closed: the client sent an HTTP request");
             self.session.ends = true;
             return Ok(());
         }
@@ -281,7 +280,7 @@ impl<B: Backend> Connection<B> {
         Ok(())
     }
 
-    /// Runs a command that may bring a password, and holds its reply back as long as the password throttle says.
+    /// Runs a command that may carry a password, and delays its reply as the throttle requires.
     async fn authenticate(
         &mut self,
         which: Local,
@@ -325,7 +324,7 @@ impl<B: Backend> Connection<B> {
         Ok(command)
     }
 
-    /// Answers at once, at the right place in the order of replies.
+    /// Produces a reply immediately, and queues it in request order.
     fn answer(&mut self, write: impl FnOnce(&mut Session, &ServerContext<B>, &mut BytesMut)) {
         let mut late = BytesMut::new();
         let at_once = self.pending.is_empty();
@@ -344,7 +343,7 @@ impl<B: Backend> Connection<B> {
         self.answer(|session, _, out| Writer::new(out, session.protocol()).error(text));
     }
 
-    /// Refuses what is no command: a transaction it was meant for will not be executed.
+    /// Rejects a command, and marks an open transaction as failed.
     fn reject(&mut self, text: &str) {
         if let Some(transaction) = &mut self.session.transaction {
             transaction.break_off();
@@ -352,7 +351,7 @@ impl<B: Backend> Connection<B> {
         self.refuse(text);
     }
 
-    /// Refuses a request that is no command, or not a whole one. An `EXEC` of that kind ends the transaction, as in Redis.
+    /// Rejects an unknown command or a wrong arity. As in Redis, a malformed `EXEC` ends the transaction.
     fn reject_request(&mut self, request: &[Bytes], text: &str) {
         let is_exec = request.first().is_some_and(|name| name.eq_ignore_ascii_case(b"EXEC"));
         if is_exec && self.session.transaction.take().is_some() {
@@ -370,7 +369,7 @@ impl<B: Backend> Connection<B> {
         Ok(Action::Script(script, request.to_vec()))
     }
 
-    /// Executes one command that is made of several operations.
+    /// Executes a script or composed command.
     async fn compose(&mut self, action: Action, write: &mut Writing<'_>) -> io::Result<()> {
         let job = Job { actions: vec![action], watched: Vec::new(), protocol: self.session.protocol() };
         match self.execute(job, write).await? {
@@ -383,7 +382,7 @@ impl<B: Backend> Connection<B> {
         Ok(())
     }
 
-    /// After everything this connection did before.
+    /// Executes a job after all earlier commands of this connection.
     async fn execute(&mut self, job: Job, write: &mut Writing<'_>) -> io::Result<Executed> {
         self.settle(write, ReplyQueue::is_empty).await?;
         let shared = self.shared.clone();
@@ -395,7 +394,7 @@ impl<B: Backend> Connection<B> {
 
     async fn local(&mut self, which: Local, request: &[Bytes], write: &mut Writing<'_>) -> io::Result<()> {
         if matches!(which, Local::Read | Local::Reset) {
-            // They speak of the reads before them, or change what those after them are.
+            // These commands report on earlier reads, or change the mode of later ones.
             self.settle(write, ReplyQueue::is_empty).await?;
             self.session.read_op = self.pending.read_op().unwrap_or(self.session.read_op);
         }
@@ -418,7 +417,7 @@ impl<B: Backend> Connection<B> {
         Ok(())
     }
 
-    /// For `INFO`: as this replica has them, which needs nobody else. Without a replica there is no number, and `INFO` answers all the same.
+    /// Counts the keys for `INFO` with a stale read. If no replica answers, `INFO` omits the count.
     async fn count_keys(&mut self, write: &mut Writing<'_>) -> io::Result<()> {
         let count = |store: &Store| (store.read(&Operation::Size), store.ending(), store.used_bytes());
         let read = timeout(COUNT_TIMEOUT, self.shared.backend.read(Freshness::Stale, count));
@@ -442,7 +441,7 @@ impl<B: Backend> Connection<B> {
             self.work += work::WALK_BYTES;
         }
         if operation.is_read() && operation.is_walk() {
-            // In the log it would keep every replica from everything else.
+            // In the log, this command would block every replica.
             self.settle(write, |pending| !pending.has_writes()).await?;
         }
         if operation.is_read() && !self.pending.has_writes() {
@@ -459,8 +458,8 @@ impl<B: Backend> Connection<B> {
         self.pending.start_reads(|operations| shared.read(freshness, operations));
     }
 
-    /// Writes a reply. A large one is first counted as work and put back, so that the replica can run before it is copied: many
-    /// connections may receive theirs at the same moment.
+    /// Writes a reply. A large one is first counted as work and put back, so that the replica can run before
+    /// it is copied: many connections may receive theirs at the same moment.
     fn write(&mut self, answer: ReadyReply) {
         let bytes = answer.value_bytes();
         if !std::mem::take(&mut self.is_reply_counted) {
@@ -473,7 +472,7 @@ impl<B: Backend> Connection<B> {
         answer.write(self.out.end(), |error| self.shared.error_reply(error));
     }
 
-    /// Takes replies until so few are pending.
+    /// Writes replies until the queue satisfies the condition.
     async fn settle(
         &mut self,
         write: &mut Writing<'_>,
@@ -486,7 +485,7 @@ impl<B: Backend> Connection<B> {
         Ok(())
     }
 
-    /// Takes a reply, or hands the client some of those that are there. Cancel-safe.
+    /// Takes one reply off the queue, or sends buffered replies to the client. Cancel-safe.
     async fn advance(&mut self, write: &mut Writing<'_>) -> io::Result<()> {
         self.account().await;
         let answers = self.out.has_room();
@@ -498,7 +497,7 @@ impl<B: Backend> Connection<B> {
         Ok(())
     }
 
-    /// Waits for the group. Earlier replies need not wait for that.
+    /// Waits for a future, and keeps sending earlier replies meanwhile.
     async fn meanwhile<F: Future>(
         &mut self,
         mut future: Pin<&mut F>,
@@ -531,7 +530,7 @@ impl<B: Backend> Connection<B> {
         let mut submitted = pin!(shared.backend.submit(operation));
         let result = match at_once(submitted.as_mut()).await {
             Some(result) => result,
-            // There is no room in the group for now.
+            // The session has no capacity at the moment.
             None => self.meanwhile(submitted, write).await?,
         };
         match result {
@@ -556,7 +555,7 @@ impl<B: Backend> Connection<B> {
     }
 }
 
-/// Whether a command is queued between `MULTI` and `EXEC`, and not executed at once.
+/// Returns whether a command is queued between `MULTI` and `EXEC`, rather than executed immediately.
 fn is_for_transactions(run: Handler) -> bool {
     match run {
         // Watched keys count until `EXEC`, so `UNWATCH` is queued.
@@ -570,7 +569,7 @@ fn is_for_transactions(run: Handler) -> bool {
     }
 }
 
-/// The result, if it is there without waiting.
+/// Polls a future once, and returns its result if it is ready.
 async fn at_once<F: Future>(mut future: Pin<&mut F>) -> Option<F::Output> {
     poll_fn(|context| match future.as_mut().poll(context) {
         Poll::Ready(result) => Poll::Ready(Some(result)),
@@ -579,7 +578,8 @@ async fn at_once<F: Future>(mut future: Pin<&mut F>) -> Option<F::Output> {
     .await
 }
 
-/// A page in a browser can be made to send these lines to a local port: they must not reach the commands after them.
+/// Detects HTTP. A web page can make a browser send a request to a local port, and its body must not be
+/// executed as commands.
 fn is_http(request: &[Bytes]) -> bool {
     request
         .first()

@@ -1,4 +1,5 @@
-//! What a front-end counts since its start: for `INFO`, and as metrics of the process, of which nobody can ask the value.
+//! The counters of a port. They are kept for `INFO` and also exported as metrics, whose values cannot be read
+//! back.
 
 use metrics::{Counter, Gauge, counter, describe_counter, describe_gauge, gauge};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,19 +19,19 @@ pub(super) struct Count {
     metric: Counter,
 }
 
-/// A client that is served, until this is dropped.
+/// Counts a connected client until it is dropped.
 pub(super) struct Connected(Gauge);
 
 impl Counters {
-    /// The metrics go to the recorder that is installed now.
+    /// Registers the metrics with the recorder that is currently installed.
     pub(super) fn new(replica: u64) -> Self {
         let replica = replica.to_string();
         let count = |metric: Counter| Count { number: AtomicU64::new(0), metric };
-        describe_gauge!("vsr_kv_clients", "Clients that are connected.");
-        describe_counter!("vsr_kv_connections_total", "Connections, those that were refused included.");
-        describe_counter!("vsr_kv_connections_refused_total", "Connections for which there was no place.");
-        describe_counter!("vsr_kv_commands_total", "Commands of clients.");
-        describe_counter!(ERRORS, "Commands that the group did not answer.");
+        describe_gauge!("vsr_kv_clients", "Connected clients.");
+        describe_counter!("vsr_kv_connections_total", "Client connections, including refused ones.");
+        describe_counter!("vsr_kv_connections_refused_total", "Connections refused at the connection limit.");
+        describe_counter!("vsr_kv_commands_total", "Commands received from clients.");
+        describe_counter!(ERRORS, "Commands that failed in the group or at maxmemory.");
         Self {
             connections: count(counter!("vsr_kv_connections_total", "replica" => replica.clone())),
             commands: count(counter!("vsr_kv_commands_total", "replica" => replica.clone())),
@@ -49,7 +50,7 @@ impl Counters {
         self.refused.increment(1);
     }
 
-    /// `error`: the word by which clients know it.
+    /// Counts a failed command by its error code.
     pub(super) fn failed(&self, error: &'static str) {
         counter!(ERRORS, "replica" => self.replica.clone(), "error" => error).increment(1);
     }

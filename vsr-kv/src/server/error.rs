@@ -1,11 +1,12 @@
-//! Requests that got no reply, in the words of Redis.
+//! Converts failed requests into Redis error replies.
 //!
-//! Clients retry after CLUSTERDOWN, LOADING and TRYAGAIN, so these are said only of what was not executed (P8 of the protocol).
-//! An unknown outcome is said to be unknown, and the connection stays open: a client that is cut off retries too.
+//! Clients retry after CLUSTERDOWN, LOADING and TRYAGAIN, so these codes are used only for requests that were
+//! not executed (rule P8). An unknown outcome is reported as such, and the connection stays open, because
+//! clients also retry after a disconnect.
 
 use vsr_actor::{Outcome, RequestError};
 
-/// The word by which clients know what happened, and the whole text. `loading`: the replica of this front-end is not ready yet.
+/// Returns the error code and the whole reply. `loading` means that the local replica is not ready yet.
 pub(super) fn text(error: &RequestError, loading: bool) -> (&'static str, String) {
     match (error.outcome(), error) {
         (Outcome::NotExecuted, RequestError::Overloaded { .. } | RequestError::Behind { .. }) => {

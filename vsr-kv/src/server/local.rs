@@ -1,4 +1,4 @@
-//! Commands a connection answers itself.
+//! Commands that a connection answers without the store.
 
 mod client;
 mod info;
@@ -12,14 +12,15 @@ use bytes::{Bytes, BytesMut};
 use std::time::{SystemTime, UNIX_EPOCH};
 use vsr_actor::{FaultTolerance, vsr_core::ViewNumber};
 
-/// `CONFIG GET` compares every pattern with every name, on a thread that replicas share: both bounds are far above what the names need.
+/// `CONFIG GET` matches every pattern against every name on the replica's thread. Both limits are far above
+/// what clients need.
 const PATTERNS_MAX: usize = 32;
 const PATTERN_BYTES_MAX: usize = 64;
 
-/// The version of Redis whose commands these are: what clients decide by.
+/// The Redis version that this server reports. Clients use it to select features.
 pub(super) const REDIS_VERSION: &str = "7.4.0";
 
-/// Answers a request at the end of `out`.
+/// Executes a request and appends its reply to `out`.
 pub(super) fn answer<B: Backend>(
     local: Local,
     words: &[Bytes],
@@ -118,7 +119,7 @@ fn auth<B: Backend>(
     }
 }
 
-/// The user `default` may do everything. Where there is no password to know, any will do for him.
+/// Authenticates a user. `default` has full access, and accepts any password if none is configured.
 fn admit<B: Backend>(
     user: &[u8],
     password: &[u8],
@@ -188,7 +189,7 @@ fn hello<B: Backend>(
     session.client.protocol = protocol;
     session.client.name = name.unwrap_or_else(|| std::mem::take(&mut session.client.name));
     shared.clients.publish(&session.client);
-    // redis-cli wants the keys, and the value of `version`, to be byte strings.
+    // redis-cli requires the keys, and the value of `version`, to be byte strings.
     let mut writer = writer(out, session);
     writer.map(7);
     let text = |writer: &mut Writer<'_>, key: &str, value: &str| {
@@ -366,7 +367,7 @@ fn status<B: Backend>(shared: &ServerContext<B>, writer: &mut Writer<'_>) {
             .progress
             .map(|Progress { op, commit, applied }| [("op", op), ("commit", commit), ("applied", applied)]);
         writer.bulk(b"view");
-        // A number as long as members have never changed.
+        // The view is a plain number until the first reconfiguration.
         match ViewNumber(replica.view) {
             view if view.epoch().0 > 0 => writer.bulk(view.to_string().as_bytes()),
             view => writer.int(view.0.cast_signed()),

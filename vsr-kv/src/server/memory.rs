@@ -1,7 +1,7 @@
 //! `maxmemory`: refuses writes before they reach the log.
 //!
-//! Only the replica that the client is connected to decides. Every replica executes whatever is in the log, so replicas with different
-//! limits, or with none, cannot diverge.
+//! Only the replica that the client is connected to decides. Every replica executes whatever is in the log,
+//! so replicas with different limits, or with none, cannot diverge.
 
 use super::{Backend, Freshness, ServerContext};
 use crate::command::ErrorText;
@@ -48,7 +48,8 @@ impl Memory {
 
     /// As in Redis, the write that crosses the limit is still accepted.
     fn try_reserve(&self, growth: u64) -> Option<Reservation> {
-        // Reserved first and measured second: a write that completes in between is counted twice, never missed.
+        // Reserved first and measured second: a write that completes in between is counted twice, never
+        // missed.
         let in_flight = self.reserved.fetch_add(growth, Ordering::AcqRel);
         let reservation = Reservation(Some((self.reserved.clone(), growth)));
         (self.meter.used_bytes() + in_flight <= self.bytes_max).then_some(reservation)
@@ -64,7 +65,8 @@ impl<B: Backend> ServerContext<B> {
         }
     }
 
-    /// Reserves room for a write. If the writes in flight might fill the store, waits for their outcome: they may only replace values.
+    /// Reserves room for a write. If the writes in flight might fill the store, waits for their outcome: they
+    /// may only replace values.
     pub(super) async fn reserve(&self, growth: u64) -> Result<Reservation, ErrorText> {
         let deadline = Instant::now() + WAIT_MAX;
         loop {

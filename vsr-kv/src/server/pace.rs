@@ -1,7 +1,8 @@
 //! Shares the thread between the connections and the replica.
 //!
-//! By default they all run on one thread, and a connection with a full input buffer never has to wait. So connections count their work, in
-//! bytes, and after each slice they let the replica run. The count belongs to the port: a thousand busy connections get one slice together.
+//! By default they all run on one thread, and a connection with a full input buffer never has to wait. So
+//! connections count their work, in bytes, and after each slice they let the replica run. The count belongs
+//! to the port: a thousand busy connections get one slice together.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::{sync::Mutex, task::yield_now};
@@ -22,7 +23,8 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    /// Counts work. If the slice is used up, waits until the runtime has run its other tasks, timers and sockets.
+    /// Counts work. If the slice is used up, waits until the runtime has run its other tasks, timers and
+    /// sockets.
     pub(super) async fn spend(&self, bytes: usize) {
         if self.spent.load(Ordering::Relaxed) + bytes >= SLICE_BYTES {
             let _turn = self.gate.lock().await;

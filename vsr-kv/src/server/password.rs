@@ -1,15 +1,16 @@
-//! What a client must know before it is served.
+//! Client passwords.
 
 use serde::Deserialize;
 use std::{fmt, hint::black_box};
 
-/// A password; not shown by `Debug`.
+/// A password. `Debug` does not show it.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
 #[serde(from = "String")]
 pub struct Password(Box<[u8]>);
 
 impl Password {
-    /// Compares in a time that depends on the lengths only: nobody learns by measuring how much of a guess was right.
+    /// Compares in a time that depends only on the lengths, so that timing does not reveal how much of a
+    /// guess was right.
     pub(crate) fn is(&self, guess: &[u8]) -> bool {
         let pairs = guess.iter().zip(self.0.iter().cycle());
         let different = pairs.fold(self.0.len() ^ guess.len(), |seen, (guessed, real)| {

@@ -15,10 +15,11 @@ use tokio::{
 
 /// The size of the cache. The oldest script is evicted; clients send a script again after NOSCRIPT.
 const SCRIPTS_MAX: usize = 256;
-/// How many scripts run at once. This bounds the memory of all Lua states, and the CPU that they take from the replica.
+/// How many scripts run at once. This bounds the memory of all Lua states, and the CPU that they take from
+/// the replica.
 const THREADS_MAX: usize = 2;
-/// How long a client waits for a running script. The limits of the sandbox apply between Lua instructions; this one also ends the wait
-/// for a single slow instruction.
+/// How long a client waits for a running script. The limits of the sandbox apply between Lua instructions;
+/// this one also ends the wait for a single slow instruction.
 const RUN_TIMEOUT: Duration = Duration::from_millis(900);
 /// How long a script waits for a thread.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -35,7 +36,8 @@ impl Default for Scripts {
     }
 }
 
-/// The right to use one script thread. Scripts never run on a tokio worker, where they would delay the replica's heartbeats.
+/// The right to use one script thread. Scripts never run on a tokio worker, where they would delay the
+/// replica's heartbeats.
 pub(super) struct Thread(OwnedSemaphorePermit);
 
 impl Thread {
@@ -66,7 +68,7 @@ struct ScriptCache {
 
 impl Scripts {
     fn known(&self) -> MutexGuard<'_, ScriptCache> {
-        // Nothing panics between two changes that belong together.
+        // No panic can leave the cache half updated.
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -119,7 +121,7 @@ impl Scripts {
         *self.known() = ScriptCache::default();
     }
 
-    /// What the first words of `EVAL` and `EVALSHA` name.
+    /// Returns the script that the first argument of `EVAL` or `EVALSHA` identifies.
     pub(super) fn get(&self, source: Source, word: &Bytes) -> Result<Arc<Script>, ErrorText> {
         match source {
             Source::Text => self.load(word).map(|(_, script)| script),

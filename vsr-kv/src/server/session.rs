@@ -1,4 +1,4 @@
-//! What a connection remembers between commands.
+//! The state that a connection keeps between commands.
 
 use super::{
     Freshness, MembersReport,
@@ -12,17 +12,17 @@ use std::{net::SocketAddr, sync::Arc};
 
 #[derive(Debug)]
 pub(super) struct Session {
-    /// What others may know of it.
+    /// For `CLIENT LIST`.
     pub(super) client: ClientInfo,
-    /// Whether it may be served: it knows the password, or there is none.
+    /// Whether the client has authenticated, or needs no password.
     pub(super) admitted: bool,
-    /// Who it is, if that is somebody who may only read.
+    /// The user name, if the client is a read-only user.
     pub(super) reader: Option<Arc<str>>,
     /// When the client may learn the outcome of the password that it has just given.
     pub(super) verdict_at: Option<tokio::time::Instant>,
-    /// What its reads are.
+    /// The read mode.
     pub(super) freshness: Freshness,
-    /// The op that its last read beside the log reflected.
+    /// The log position of the last read that bypassed the log.
     pub(super) read_op: u64,
     /// For `INFO`.
     pub(super) keys: Option<KeyCounts>,
@@ -30,17 +30,17 @@ pub(super) struct Session {
     pub(super) members: MembersReport,
     /// `CLIENT REPLY`: whether later commands are answered.
     pub(super) replies: Replies,
-    /// The command that is just executed is not answered.
+    /// Whether the reply to the current command is suppressed.
     pub(super) muted: bool,
     /// Between `MULTI` and `EXEC`.
     pub(super) transaction: Option<Transaction>,
-    /// What must not change before the next transaction.
+    /// The watched keys and their versions.
     pub(super) watched: Vec<(Bytes, Version)>,
     /// Total length of the watched keys.
     pub(super) watched_bytes: usize,
-    /// A key could not be watched: whoever goes on all the same must not believe that it was.
+    /// A `WATCH` failed, so the next `EXEC` must fail too.
     pub(super) watch_failed: bool,
-    /// Nothing more is read; the connection ends when all replies are out.
+    /// No more input is read, and the connection closes once all replies are sent.
     pub(super) ends: bool,
     _place: Registered,
 }
@@ -89,7 +89,7 @@ impl Session {
         self.client.protocol
     }
 
-    /// As `RESET` wants it. The library stays: it is still the one that speaks.
+    /// Implements `RESET`. The library name and version are kept, because the client is still the same.
     pub(super) fn reset(&mut self, admitted: bool) {
         self.client.protocol = Protocol::default();
         self.client.name.clear();
@@ -106,7 +106,7 @@ impl Session {
         self.watch_failed = false;
     }
 
-    /// A command begins: whether it is answered.
+    /// Decides whether the command that is starting gets a reply.
     pub(super) fn begin(&mut self) {
         self.muted = self.replies != Replies::On;
         if self.replies == Replies::SkipNext {

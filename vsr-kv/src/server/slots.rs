@@ -1,4 +1,5 @@
-//! The connections of a port and the memory that they hold. When either runs out, the connection that is most at fault is closed.
+//! Limits the number of connections of a port, and their memory. At a limit, it closes the oldest
+//! unauthenticated connection, or the one that holds the most memory.
 
 use std::{
     collections::BTreeMap,
@@ -62,7 +63,7 @@ impl Slots {
     }
 
     fn table(&self) -> MutexGuard<'_, SlotTable> {
-        // Nothing panics between two changes that belong together.
+        // No panic can leave the table half updated.
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -115,7 +116,8 @@ impl Slot {
         }
     }
 
-    /// Reports the memory that this connection holds. Above the port's limit the connections that hold most are closed, possibly this one.
+    /// Reports the memory that this connection holds. Above the port's limit the connections that hold most
+    /// are closed, possibly this one.
     pub(super) fn hold(&mut self, bytes: usize) {
         let bytes = bytes - bytes % STEP_BYTES;
         if bytes != self.bytes {

@@ -1,4 +1,4 @@
-//! The connection of a client: as it came, or behind TLS.
+//! A client's socket, with or without TLS.
 
 use std::{
     io,
@@ -43,7 +43,7 @@ pub(super) enum Writing<'a> {
 }
 
 impl Writing<'_> {
-    /// Whether some of what was written may still be on this side.
+    /// Returns whether written bytes may remain buffered until a flush.
     pub(super) fn keeps(&self) -> bool {
         matches!(self, Self::Secured(_))
     }

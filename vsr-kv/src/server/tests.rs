@@ -1,4 +1,4 @@
-//! The front-end over real sockets, before a store of its own that can be told to answer late, or not at all.
+//! Tests the server over real sockets, with a fake backend that can delay or drop replies.
 
 mod auth;
 mod clients;
@@ -96,7 +96,7 @@ async fn what_connections_answer_themselves() {
         ("COMMAND GETKEYS EVAL x 2 a b c", "*2\r\n$1\r\na\r\n$1\r\nb"),
         (
             "COMMAND DOCS incr",
-            "*2\r\n$4\r\nincr\r\n*6\r\n$7\r\nsummary\r\n$9\r\nAdds one.\r\n$5\r\nsince\r\n$5\r\n0.1.0\r\n$5\r\ngroup\r\n$6\r\nstring",
+            "*2\r\n$4\r\nincr\r\n*6\r\n$7\r\nsummary\r\n$29\r\nAdds one to an integer value.\r\n$5\r\nsince\r\n$5\r\n0.1.0\r\n$5\r\ngroup\r\n$6\r\nstring",
         ),
         (
             "AUTH x",

@@ -1,43 +1,43 @@
-//! Commands between `MULTI` and `EXEC`.
+//! The commands that are queued between `MULTI` and `EXEC`.
 
 use super::{composed::Action, pace::ARGUMENT_BYTES, work::WALK_BYTES};
 use crate::command::{ErrorText, Local};
 use crate::store::{COMMANDS_MAX, Operation};
 use bytes::Bytes;
 
-/// What is queued is one operation of the log, so it must fit one.
+/// A transaction must fit into one operation of the log.
 pub(super) const TRANSACTION_BYTES_MAX: usize = 3 << 20;
-/// So many keys a connection may watch at a time, of so many bytes together.
+/// The maximum number and total length of the keys that a connection watches.
 pub(super) const WATCHED_MAX: usize = 1024;
 pub(super) const WATCHED_BYTES_MAX: usize = 256 << 10;
 
-/// Part of a transaction.
+/// A queued command.
 #[derive(Debug)]
 pub(super) enum Queued {
-    /// For the store.
+    /// A store operation.
     Store(Operation),
-    /// For the connection: the words of the command.
+    /// A command that the connection answers, with its words.
     Local(Local, Vec<Bytes>),
-    /// For the store, by several operations.
+    /// A script or composed command.
     Composed(Action),
-    /// `UNWATCH`: when it is executed nothing is watched any more.
+    /// `UNWATCH`, which has no effect by the time it is executed.
     Unwatch,
-    /// A command that fails, whatever the state is: the others are executed all the same.
+    /// A command that fails regardless of the state. The others are still executed.
     Failed(ErrorText),
 }
 
-/// What was queued so far.
+/// The commands queued so far.
 #[derive(Debug, Default)]
 pub(super) struct Transaction {
     commands: Vec<Queued>,
     bytes: usize,
     arguments: usize,
-    /// A command was refused: the whole will be.
+    /// A command was rejected, so `EXEC` will fail.
     broken: bool,
 }
 
 impl Transaction {
-    /// Takes a command up, if there is room.
+    /// Queues a command, unless the transaction would exceed a limit.
     pub(super) fn queue(&mut self, command: Queued, arguments: usize) -> Result<(), ErrorText> {
         if self.broken {
             return Ok(());
@@ -52,7 +52,7 @@ impl Transaction {
         };
         if self.bytes > TRANSACTION_BYTES_MAX || self.commands.len() >= COMMANDS_MAX {
             return Err(format!(
-                "ERR the transaction is too large: the limit is {COMMANDS_MAX} commands of {TRANSACTION_BYTES_MAX} bytes together; use several"
+                "ERR the transaction is too large: the limit is {COMMANDS_MAX} commands of {TRANSACTION_BYTES_MAX} bytes together; use several transactions"
             )
             .into());
         }
@@ -66,17 +66,17 @@ impl Transaction {
         self.bytes + self.arguments * ARGUMENT_BYTES + self.commands.capacity() * size_of::<Queued>()
     }
 
-    /// Nothing of it will be executed.
+    /// Marks the transaction as failed.
     pub(super) fn break_off(&mut self) {
         *self = Self { broken: true, ..Self::default() };
     }
 
-    /// Whether it has to be found out first what it does.
+    /// Returns whether the transaction must first run on a draft.
     pub(super) fn is_composed(&self) -> bool {
         self.commands.iter().any(|command| matches!(command, Queued::Composed(_)))
     }
 
-    /// The commands, unless one was refused.
+    /// Returns the commands, or `None` if one was rejected.
     pub(super) fn into_commands(self) -> Option<Vec<Queued>> {
         (!self.broken).then_some(self.commands)
     }

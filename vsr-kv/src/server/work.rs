@@ -1,4 +1,19 @@
-//! Keeps short commands that cause much work from stalling replicas. Work is counted in the steps of [`Store::work`].
+//! Keeps short commands that cause much work from stalling replicas.
+//!
+//! Work is counted in the steps of [`Store::work`]. A transaction counts each edited key once, unless it
+//! contains a script or a composed command. Outside a transaction, an expensive `KEYS` or `SCAN` runs on a
+//! separate thread, one at a time.
+//!
+//! Each port also limits the total weight of its commands in the log: writes, `TTL`, and reads that are
+//! pipelined after them.
+//!
+//! - A command weighs its own length, plus a quarter of the stored values that it hashes or returns.
+//!   `FLUSHALL` weighs 64 KiB.
+//! - Commands that weigh at most 512 bytes never wait for this limit.
+//! - Values below 4 KiB weigh nothing, except that each one after the first 16 of a reply counts as 4 KiB.
+//! - A port knows the length of a value from its own replica and its own writes in flight. A value written
+//!   through another port counts only once the local replica has applied the write. Until then, only
+//!   `limits.turn_ops_max` bounds the work on it.
 
 use super::{Backend, Freshness, ServerContext};
 use crate::command::{
@@ -41,7 +56,8 @@ const FREE_WORDS: usize = 32;
 /// A transaction with at most this many such commands needs no estimate.
 const UNCHECKED_EDITS_MAX: usize = 256;
 
-/// Returns the length that an operation counts as among those in flight. This keeps a batch of transactions from adding up to a stall.
+/// Returns the length that an operation counts as among those in flight. This keeps a batch of transactions
+/// from adding up to a stall.
 pub(crate) fn weight(operation: &Operation) -> usize {
     let Operation::Transaction { commands, .. } = operation else {
         return operation.size() + extra_for_keys(operation) + usize::from(operation.is_walk()) * WALK_BYTES;
@@ -74,8 +90,8 @@ pub(super) fn needs_estimate(commands: &[Operation]) -> bool {
     commands.iter().any(matches_keys) || edits(commands) > UNCHECKED_EDITS_MAX
 }
 
-/// Tracks whether a value was requested through the log since the last `APPEND`. The reply shares the value's memory, so the next `APPEND`
-/// may have to copy it.
+/// Tracks whether a value was requested through the log since the last `APPEND`. The reply shares the value's
+/// memory, so the next `APPEND` may have to copy it.
 #[derive(Debug, Default)]
 pub(super) struct Sharing(AtomicBool);
 
@@ -139,7 +155,8 @@ impl<B: Backend> ServerContext<B> {
         if bytes <= SMALL_READS_BYTES_MAX {
             return Box::pin(async move { Ok(read.await?) });
         }
-        // The replica answers all reads that one quorum has confirmed in one go. A task, for the same reason as in `walk`.
+        // The replica answers all reads that one quorum has confirmed in one go. A task, for the same reason
+        // as in `walk`.
         let shared = self.clone();
         let task = tokio::spawn(async move {
             let _room =
@@ -159,7 +176,8 @@ impl<B: Backend> ServerContext<B> {
         if let Some(reply) = inline.await? {
             return Ok(reply);
         }
-        // In a task, because a connection whose client reads slowly does not poll this future, and must not keep the lock.
+        // In a task, because a connection whose client reads slowly does not poll this future, and must not
+        // keep the lock.
         tokio::spawn(self.walk_in_background(freshness, walk)).await.map_err(stopped)?
     }
 

@@ -1,14 +1,15 @@
-//! Keys that end by themselves. Deadlines are points in the log's time, whatever the client said: a time to live is added to the
-//! timestamp of the operation that sets it.
+//! Key expiry. Deadlines are always in log time: a TTL is added to the timestamp of the operation that sets
+//! it.
 
 use super::{Expiry, ExpiryCondition, Moment, Operation, Reply, Store, TimeUnit, When, value_or_nil};
 
-/// How many keys one tick takes out: with more the next tick follows at once, and others get their turn in between.
+/// The most keys that one tick removes. If more are due, another tick follows at once, and other operations
+/// can run in between.
 const REMOVED_PER_TICK: usize = 1000;
 
 impl Store {
-    /// When the next tick is wanted. What is over already and was too much for the last tick is wanted right after the present, and
-    /// not at its deadline: the time must differ from that of the tick that has just been.
+    /// Returns when the next tick is due. For keys that the last tick left over, this is just after the
+    /// current time, because it must differ from that tick's time.
     pub(super) fn due(&self) -> Option<u64> {
         let next = self.keys.moment().timestamp.saturating_add(1);
         self.keys.first_deadline().map(|at| Moment::timestamp_of(at).max(next))
@@ -30,14 +31,14 @@ impl Store {
         read.keys().filter_map(|key| self.deadline_of(key)).min()
     }
 
-    /// Takes out what has ended by then, a bounded number of keys at a time.
+    /// Advances the time, and removes a bounded number of expired keys.
     pub fn tick(&mut self, moment: Moment) {
         self.keys.advance(moment);
         self.keys.remove_expired(REMOVED_PER_TICK);
         self.publish_size();
     }
 
-    /// The deadline that is meant, of a key that has this one.
+    /// Returns the new deadline of a key whose current deadline is `present`.
     pub(super) fn deadline(&self, expiry: Expiry, present: Option<u64>) -> Option<u64> {
         match expiry {
             Expiry::Clear => None,
@@ -46,7 +47,7 @@ impl Store {
         }
     }
 
-    /// A time before 1970 is long over, and so is 1970.
+    /// Times before 1970 become 0, which has also passed.
     fn point(&self, when: When) -> u64 {
         let now = i64::try_from(self.keys.moment().milliseconds()).unwrap_or(i64::MAX);
         let at = match when {
@@ -60,7 +61,8 @@ impl Store {
         let Some(entry) = self.keys.get(key) else { return Reply::Nil };
         let (value, present) = (entry.value.clone(), entry.expires);
         let wanted = self.deadline(expiry, present);
-        // Without a change it is a read, also for those who watch the key. A deadline that is set again is a change.
+        // If nothing changes, this is a read and does not affect `WATCH`. Setting the same deadline again
+        // counts as a change.
         if wanted != present || matches!(expiry, Expiry::At(_)) {
             self.keys.change(key, |entry| entry.expires = wanted);
         }
@@ -106,7 +108,7 @@ impl Store {
         self.time_of(key, unit, |at| at)
     }
 
-    /// As Redis answers: -2 for no key, -1 for no deadline, and seconds are rounded.
+    /// As in Redis, returns -2 for a missing key and -1 for a key without a deadline, and rounds seconds.
     fn time_of(&self, key: &[u8], unit: TimeUnit, milliseconds: impl FnOnce(u64) -> u64) -> Reply {
         Reply::Int(match self.keys.get(key).map(|entry| entry.expires) {
             None => -2,

@@ -1,13 +1,15 @@
-//! Patterns as `KEYS`, `SCAN` and `CONFIG GET` know them: `*`, `?`, `[abc]`, `[^a-z]`, and a backslash before what is meant literally.
+//! Glob patterns for `KEYS`, `SCAN` and `CONFIG GET`: `*`, `?`, `[abc]`, `[^a-z]`, and backslash escapes.
 
-/// The longest pattern that is taken: the work of one comparison is bounded by its length times that of the text.
+/// The maximum length of a pattern. Matching takes at most the pattern's length times the text's length in
+/// steps.
 pub const PATTERN_BYTES_MAX: usize = 256;
 
-/// Whether all of `text` fits.
+/// Returns whether `pattern` matches all of `text`.
 #[must_use]
 pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
     let (mut rest, mut left) = (pattern, text);
-    // After the last star so far, and the text from which it was tried last: a later star makes earlier ones settled.
+    // The pattern after the latest star, and the text at which it was last tried. Earlier stars never need
+    // backtracking.
     let mut star: Option<(&[u8], &[u8])> = None;
     loop {
         if let [b'*', after @ ..] = rest {
@@ -29,7 +31,8 @@ pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
     }
 }
 
-/// Returns a bound of the steps that [`matches`] takes for each byte of the text: the part behind a star may be tried at every position.
+/// Returns a bound of the steps that [`matches`] takes for each byte of the text: the part behind a star may
+/// be tried at every position.
 pub(super) fn steps_per_byte(pattern: &[u8]) -> u64 {
     let Some(first) = pattern.iter().position(|byte| *byte == b'*') else { return 1 };
     let rest = &pattern[first + 1..];
@@ -40,7 +43,7 @@ pub(super) fn steps_per_byte(pattern: &[u8]) -> u64 {
     1 + rest.split(|byte| *byte == b'*').map(<[u8]>::len).max().unwrap_or(0) as u64
 }
 
-/// What is left of the pattern if its first part fits the byte.
+/// Returns the rest of the pattern if its first element matches the byte.
 fn one(pattern: &[u8], byte: Option<u8>) -> Option<&[u8]> {
     let byte = byte?;
     match pattern {
@@ -51,7 +54,7 @@ fn one(pattern: &[u8], byte: Option<u8>) -> Option<&[u8]> {
     }
 }
 
-/// The same behind a `[`. As in Redis, a set that is not closed ends with the pattern.
+/// Like `one`, for the class after a `[`. As in Redis, an unclosed class ends with the pattern.
 fn class(set: &[u8], byte: u8) -> Option<&[u8]> {
     let (wanted, mut set) = match set {
         [b'^', rest @ ..] => (false, rest),

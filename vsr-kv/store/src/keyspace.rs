@@ -1,5 +1,5 @@
-//! The keys with their values and deadlines, at one moment of the log's time. What is over at that moment is hidden from everybody,
-//! removed or not.
+//! The keys with their values and deadlines at one point in log time. Expired keys are hidden even before
+//! they are removed.
 
 use super::{
     Moment, Version,
@@ -11,13 +11,14 @@ use bytes::Bytes;
 use std::{collections::BTreeSet, mem};
 use vsr_actor::free_aside;
 
-/// Every change goes through the methods here: they keep deadlines, versions and digest in step with the entries.
+/// All changes go through these methods, which keep the deadlines, versions and digest consistent with the
+/// entries.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Keyspace {
     entries: Map,
-    /// The keys that end some day, by when they do. Follows from the entries: no part of a snapshot.
+    /// The keys that expire, ordered by deadline. Derived from the entries, and not part of a snapshot.
     deadlines: BTreeSet<(u64, Key)>,
-    /// The sum of the digests of the entries: so it does not depend on the order in which they were written.
+    /// The sum of the entries' digests, which does not depend on the order of the writes.
     digest: u128,
     size: Size,
     /// During a transaction: the keys whose entries were edited, and still have their former digest.
@@ -56,7 +57,7 @@ impl Drop for Keyspace {
 }
 
 impl Keyspace {
-    /// What a snapshot held.
+    /// Creates the keyspace from the contents of a snapshot.
     pub(super) fn restored(entries: Map, moment: Moment) -> Self {
         let mut deadlines = BTreeSet::new();
         let (mut digest, mut size) = (0_u128, Size::default());
@@ -70,7 +71,7 @@ impl Keyspace {
         Self { entries, deadlines, digest, size, unsealed: None, large, moment }
     }
 
-    /// What is enough to read: the same entries at the same moment.
+    /// Returns a copy for reading, with the same entries at the same moment.
     pub(super) fn view(&self) -> Self {
         Self {
             entries: self.entries.clone(),
@@ -83,7 +84,7 @@ impl Keyspace {
         }
     }
 
-    /// The moment of the operation that is about to be executed. Time does not go back.
+    /// Advances to the moment of the next operation. Time never goes back.
     pub(super) fn advance(&mut self, moment: Moment) {
         let timestamp = moment.timestamp.max(self.moment.timestamp);
         self.moment = Moment { timestamp, ..moment };
@@ -109,7 +110,8 @@ impl Keyspace {
         self.size
     }
 
-    /// Postpones the hashing of edited values until [`seal`](Self::seal), so that many edits of a large value hash it once.
+    /// Postpones the hashing of edited values until [`seal`](Self::seal), so that many edits of a large value
+    /// hash it once.
     pub(super) fn defer_seals(&mut self) {
         self.unsealed = Some(BTreeSet::new());
     }
@@ -120,7 +122,7 @@ impl Keyspace {
         }
     }
 
-    /// Whether this entry is still there as far as anybody can see.
+    /// Returns whether an entry is visible, that is, has not expired.
     pub(super) fn shows(&self, entry: &Entry) -> bool {
         self.is_to_come(entry.expires)
     }
@@ -145,7 +147,7 @@ impl Keyspace {
         }
     }
 
-    /// Sets a key. One whose time is over at once is gone at once.
+    /// Sets a key. If its deadline has already passed, the key is removed instead.
     pub(super) fn put(&mut self, key: &[u8], value: &[u8], expires: Option<u64>) {
         if !self.is_to_come(expires) {
             self.remove(key);
@@ -163,7 +165,7 @@ impl Keyspace {
         self.large.update(key, 0, value.len());
     }
 
-    /// Changes the value, or the deadline, of a key that is there.
+    /// Changes the value or the deadline of an existing key.
     pub(super) fn change<T>(&mut self, key: &[u8], change: impl FnOnce(&mut Entry) -> T) -> Option<T> {
         if !self.contains(key) {
             return None;
@@ -208,7 +210,7 @@ impl Keyspace {
         Some(result)
     }
 
-    /// Takes a key out; its value, unless its time was over.
+    /// Removes a key, and returns its value unless it had expired.
     pub(super) fn remove(&mut self, key: &[u8]) -> Option<Bytes> {
         let entry = self.entries.remove(key)?;
         let shown = self.shows(&entry);
@@ -223,24 +225,24 @@ impl Keyspace {
     }
 
     pub(super) fn clear(&mut self) {
-        // Whoever watches a missing key may find it changed: one number for all keys that ever were.
+        // One version stands for all removed keys, so even a watched key that was missing appears changed.
         self.entries = Map::emptied(self.moment.op);
         self.large.clear();
         free_aside(mem::take(&mut self.deadlines));
         (self.digest, self.size) = (0, Size::default());
     }
 
-    /// How many keys have an end.
+    /// Returns the number of keys with a deadline.
     pub(super) fn ending(&self) -> usize {
         self.deadlines.len()
     }
 
-    /// When the first key ends, in milliseconds.
+    /// Returns the earliest deadline, in milliseconds.
     pub(super) fn first_deadline(&self) -> Option<u64> {
         self.deadlines.first().map(|(at, _)| *at)
     }
 
-    /// Takes out keys whose time is over, at most so many.
+    /// Removes at most `count_max` expired keys.
     pub(super) fn remove_expired(&mut self, count_max: usize) {
         for _ in 0..count_max {
             match self.deadlines.first() {
@@ -253,21 +255,21 @@ impl Keyspace {
         }
     }
 
-    /// Whether all that follows from the entries is what it should be.
+    /// Checks that all derived data matches the entries.
     pub(super) fn check(&self) -> Result<(), String> {
         let fresh = Self::restored(self.entries.clone(), self.moment);
         if fresh.deadlines != self.deadlines {
-            return Err("the deadlines are not those of the entries".into());
+            return Err("the deadlines do not match the entries".into());
         }
         if fresh.size != self.size {
-            return Err("the size is not that of the entries".into());
+            return Err("the size does not match the entries".into());
         }
         let is_sealed = |(key, entry): (&[u8], &Entry)| entry.digest() == entry.digest_under(key);
         if !self.entries.iter().all(is_sealed) || fresh.digest != self.digest {
-            return Err("the digest is not that of the entries".into());
+            return Err("the digest does not match the entries".into());
         }
         if self.entries.iter().count() != self.entries.len() {
-            return Err("the entries are not as many as counted".into());
+            return Err("the count does not match the entries".into());
         }
         Ok(())
     }

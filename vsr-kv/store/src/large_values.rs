@@ -1,4 +1,5 @@
-//! The lengths of large values, for tasks that must estimate the work of an operation without waiting for the replica.
+//! The lengths of large values, for tasks that must estimate the work of an operation without waiting for the
+//! replica.
 
 use super::Store;
 use std::{
@@ -7,7 +8,8 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
 };
 
-/// Lengths by the hash of their key. The hash is seeded, so that a client cannot hide a value behind a collision.
+/// Lengths by the hash of their key. The hash is seeded, so that a client cannot hide a value behind a
+/// collision.
 #[derive(Debug, Default)]
 struct Lengths {
     hasher: RandomState,
@@ -60,7 +62,8 @@ impl LargeValues {
 
     /// Returns the length of a key's value if it is large, and 0 if it is small or missing.
     ///
-    /// Returns `None` once the store was dropped or has restored a snapshot. Call [`Store::large_values`] again then.
+    /// Returns `None` once the store was dropped or has restored a snapshot. Call [`Store::large_values`]
+    /// again then.
     #[must_use]
     pub fn length(&self, key: &[u8]) -> Option<usize> {
         let lengths = self.0.upgrade()?;
@@ -73,7 +76,8 @@ impl LargeValues {
 }
 
 impl Store {
-    /// Returns a handle that follows the lengths of this store's large values. A [view](Self::view) reports none.
+    /// Returns a handle that follows the lengths of this store's large values. A [view](Self::view) reports
+    /// none.
     #[must_use]
     pub fn large_values(&self) -> LargeValues {
         LargeValues(Arc::downgrade(&self.keys.large().0))

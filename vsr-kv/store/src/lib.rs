@@ -1,4 +1,4 @@
-//! The state machine of `vsr-kv`: byte strings by byte strings, and what each operation does to them.
+//! The state machine of `vsr-kv`: a map from byte strings to byte strings, and its operations.
 #![deny(missing_docs)]
 
 mod expiry;
@@ -29,19 +29,20 @@ use bytes::Bytes;
 use keyspace::Keyspace;
 use vsr_actor::{Commit, StateMachine};
 
-/// The longest value.
+/// The maximum length of a value.
 pub const VALUE_BYTES_MAX: usize = 1 << 20;
-/// The most bytes of values in one reply. A session keeps replies for clients that ask again, so each must fit into what it keeps.
+/// The maximum bytes of values in one reply. A session stores replies for retried requests, so each reply
+/// must fit into that storage.
 pub const REPLY_BYTES_MAX: usize = 2 << 20;
 /// `KEYS` is refused on a store with more keys, because in a transaction it blocks the replica.
 const KEYS_MAX: usize = 1 << 20;
-/// What a part of a reply takes beside its bytes, at most: a mark and a length.
+/// The maximum overhead of one part of a reply: a tag and a length.
 const PART_BYTES: usize = 8;
 
 /// The state machine behind the server.
 ///
-/// Time passes for it with the log only: what an operation sees has not expired by the timestamp of that operation, and whoever reads
-/// beside the log sees the time of the last operation. A tick takes out what nobody asked for.
+/// Time advances only with the log. An operation sees the keys that have not expired at its timestamp, and a
+/// read that bypasses the log uses the timestamp of the last operation. Ticks remove expired keys.
 ///
 /// Two stores with the same content write the same snapshot.
 #[derive(Debug, Default)]
@@ -92,8 +93,7 @@ impl Store {
         reply
     }
 
-    /// Answers an operation that changes nothing, from the state as it is. An operation that changes something is refused: it belongs
-    /// into the log.
+    /// Executes a read on the current state, without the log. A write returns [`StoreError::NotARead`].
     #[must_use]
     pub fn read(&self, operation: &Operation) -> Reply {
         if !operation.is_read() {
@@ -107,39 +107,41 @@ impl Store {
         self.try_read(operation, room).unwrap_or(Reply::Error(StoreError::NotARead))
     }
 
-    /// The store as it is now, to be read elsewhere and later. It shares its entries, and costs as little as a snapshot.
+    /// Returns a copy of the current state, which can be read later or on another thread. The copy shares its
+    /// entries with the store, so it is cheap.
     #[must_use]
     pub fn view(&self) -> Self {
         Self { keys: self.keys.view(), meter: None }
     }
 
-    /// What a key is now, to be compared in a transaction.
+    /// Returns the current version of a key, for `WATCH`.
     #[must_use]
     pub fn version(&self, key: &[u8]) -> Version {
         self.keys.version(key)
     }
 
-    /// The op that changed the state last, or might have.
+    /// Returns the log position of the last operation that may have changed the state.
     #[must_use]
     pub fn op(&self) -> u64 {
         self.keys.moment().op
     }
 
-    /// How many keys have an end.
+    /// Returns the number of keys with an expiry.
     #[must_use]
     pub fn ending(&self) -> usize {
         self.keys.ending()
     }
 
-    /// Whether what the store keeps beside its entries agrees with them. For tests: it looks at everything.
+    /// Checks that the store's derived data matches its entries. It visits every entry, and is meant for
+    /// tests.
     ///
     /// # Errors
-    /// What does not agree.
+    /// Returns a description of the mismatch.
     pub fn check(&self) -> Result<(), String> {
         self.keys.check()
     }
 
-    /// One operation, with a reply of at most `room` bytes: what would bring more is refused before it changes anything.
+    /// Executes one operation. If its reply would exceed `room` bytes, it fails before it changes anything.
     fn execute(&mut self, operation: &Operation, room: usize) -> Reply {
         if let Some(reply) = self.try_read(operation, room) {
             return reply;
@@ -217,7 +219,7 @@ impl Store {
     }
 }
 
-/// An integer exactly as Redis takes it: no space, no plus sign, no leading zero, no `-0`.
+/// Parses an integer exactly as Redis does: no spaces, plus sign, leading zeros or `-0`.
 #[must_use]
 pub fn parse_integer(text: &[u8]) -> Option<i64> {
     let digits = text.strip_prefix(b"-").unwrap_or(text);

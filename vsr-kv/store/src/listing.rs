@@ -1,4 +1,4 @@
-//! Which keys there are: all at once, a piece at a time, or any one.
+//! `KEYS`, `SCAN` and `RANDOMKEY`.
 
 use super::{
     PART_BYTES, Reply, Store, StoreError,
@@ -8,7 +8,7 @@ use crate::glob;
 use bytes::Bytes;
 use std::ops::Range;
 
-/// A call of `SCAN` looks at no further shard when it has seen so many keys, whatever its `COUNT`, or so many bytes of keys.
+/// A `SCAN` call starts no further shard after this many keys, or bytes of keys, regardless of its `COUNT`.
 const SCANNED_MAX: u64 = 10_000;
 const SCANNED_BYTES_MAX: usize = 1 << 20;
 
@@ -30,8 +30,8 @@ impl Store {
         Reply::Array(keys)
     }
 
-    /// The cursor is the shard to go on with. A key never leaves its shard, and a shard is looked at whole: so a key that is there from
-    /// the first call to the last is returned, and none is returned twice.
+    /// The cursor is the next shard. A key never changes its shard, and shards are read whole, so a key that
+    /// exists throughout the iteration is returned exactly once.
     pub(super) fn scan(
         &self,
         cursor: u64,
@@ -72,7 +72,7 @@ impl Store {
         first..SHARDS
     }
 
-    /// Any key: the first that `seed` leads to. Shards of a few keys are as likely as shards of many.
+    /// Returns the key that `seed` selects. All shards are equally likely, regardless of their size.
     pub(super) fn random_key(&self, seed: u64, room: usize) -> Reply {
         let first = seed as usize % SHARDS;
         let shards = || self.keys.entries().shards();

@@ -1,5 +1,5 @@
-//! A map of which a copy costs next to nothing: it is cut into shards, and whoever writes to a shard that a copy shares copies that
-//! shard alone. So a snapshot of millions of keys does not stop the replica, neither when it is taken nor at the first write after it.
+//! A sharded copy-on-write map. A write to a shard that a clone shares copies only that shard. So a snapshot
+//! of millions of keys does not stall the replica, either when it is taken or at the next write.
 
 use super::key::{INLINE_BYTES_MAX, Key};
 use bytes::Bytes;
@@ -8,32 +8,36 @@ use std::{collections::BTreeMap, fmt, hint::black_box, mem, sync::Arc};
 use vsr_actor::{free_aside, vsr_core::checksum};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed, xxh3_128_with_seed};
 
-/// With two million keys a shard has about 120: copied in a few microseconds. All together are pointers of 128 KiB.
+/// With two million keys, a shard has about 120 and is copied in a few microseconds. The shard pointers take
+/// 128 KiB.
 pub(super) const SHARDS: usize = 1 << 14;
 
-/// A larger shard becomes a tree. Clients can choose keys that fall into one shard, and each insertion into an array would move them all.
+/// A larger shard becomes a tree. Clients can choose keys that fall into one shard, and each insertion into
+/// an array would move them all.
 const ARRAY_ENTRIES_MAX: usize = 1024;
 
-/// So many keys are prefetched together: about as many reads as a processor has under way.
+/// This many keys are prefetched together, about as many memory reads as a CPU can have in flight.
 pub(super) const PREFETCH_MAX: usize = 32;
 
-/// A map with so many entries is freed where it is dropped: a thread for it would cost more.
+/// A map with at most this many entries is freed in place, because a thread would cost more.
 const FREED_AT_ONCE: usize = 256;
 
-/// The bytes of an operation are a slice of a whole log entry: what stays must not keep the entry in memory.
+/// Copies bytes. An operation's bytes are a slice of a whole log entry, which a stored value must not keep in
+/// memory.
 pub(super) fn own(bytes: &[u8]) -> Bytes {
     Bytes::copy_from_slice(bytes)
 }
 
-/// What is under a key.
+/// The value and metadata of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Entry {
     pub(super) value: Bytes,
-    /// When it ends, in milliseconds since 1970 by the log's time.
+    /// The expiry, in milliseconds since 1970 in log time.
     pub(super) expires: Option<u64>,
     /// The op that changed it last.
     pub(super) changed: u64,
-    /// Of all that, and of the key: kept, so that whoever replaces a value need not read it.
+    /// The digest of the key and the fields above. It is stored so that replacing a value need not read the
+    /// old one.
     digest: u128,
 }
 
@@ -44,10 +48,10 @@ impl Entry {
         entry
     }
 
-    /// Puts another value in the place of this one: into the same memory, if it is as long and nobody else looks at it.
+    /// Replaces the value. The memory is reused if the length is the same and it is not shared.
     pub(super) fn replace(&mut self, key: &[u8], value: &[u8], expires: Option<u64>, changed: u64) {
         (self.expires, self.changed) = (expires, changed);
-        // Of the bytes that are at hand: their new place may still be on its way from memory.
+        // Hash the source bytes, because the destination may not be in the cache yet.
         self.digest = self.digest_of(key, value);
         self.value = match mem::take(&mut self.value).try_into_mut() {
             Ok(mut old) if old.len() == value.len() => {
@@ -58,17 +62,17 @@ impl Entry {
         };
     }
 
-    /// To be called after each change.
+    /// Recomputes the digest. Must be called after each change.
     pub(super) fn seal(&mut self, key: &[u8]) {
         self.digest = self.digest_under(key);
     }
 
-    /// As it was sealed.
+    /// Returns the digest from the last `seal`.
     pub(super) fn digest(&self) -> u128 {
         self.digest
     }
 
-    /// Depends on every byte, and on where key and value meet.
+    /// Computes the digest, which covers every byte and the boundary between key and value.
     pub(super) fn digest_under(&self, key: &[u8]) -> u128 {
         self.digest_of(key, &self.value)
     }
@@ -84,24 +88,24 @@ impl Entry {
 
 #[derive(Debug, Default)]
 pub(super) struct Shard {
-    /// In the order of the keys, side by side; one or two, as most are until there are many keys, are in the shard itself. To find a
-    /// key is to wait for memory: each step from one place to another costs as much as all that is done with what lies there.
+    /// Sorted by key. Up to two entries, the usual case in a small store, are stored inline, because cache
+    /// misses dominate a lookup.
     entries: SmallVec<[(Key, Entry); 2]>,
-    /// The [tag](Hashed::tag) of each entry, in the same order. With a million keys a binary search of the entries waits for memory six times, and a
-    /// look at these twice.
+    /// The [tag](Hashed::tag) of each entry, in the same order. With a million keys, a binary search of the
+    /// entries has six cache misses, and a scan of the tags has two.
     tags: SmallVec<[u16; 8]>,
     /// Holds all entries in place of the arrays, from when they overflow until it is empty.
     tree: BTreeMap<Key, Entry>,
-    /// The latest change of a key that is gone: see [`Version`](super::Version).
+    /// The latest change of any removed key. See [`Version`](super::Version).
     pub(super) gone: u64,
 }
 
-/// A key, and what follows from its hash.
+/// A key, and the values derived from its hash.
 #[derive(Clone, Copy)]
 struct Hashed<'a> {
     key: &'a [u8],
     shard: usize,
-    /// Other bits than those that chose the shard.
+    /// Hash bits that are independent of those that select the shard.
     tag: u16,
 }
 
@@ -113,12 +117,12 @@ impl<'a> Hashed<'a> {
 }
 
 impl Shard {
-    /// Where a key is, or would be.
+    /// Returns the index of a key, or the index at which to insert it.
     fn search(&self, key: &[u8]) -> Result<usize, usize> {
         self.entries.binary_search_by(|(own, _)| own.as_slice().cmp(key))
     }
 
-    /// Where a key is in the arrays.
+    /// Returns the index of a key in the arrays.
     fn find(&self, Hashed { key, tag, .. }: Hashed<'_>) -> Option<usize> {
         let at = self.tags.iter().position(|own| *own == tag)?;
         if self.entries[at].0.as_slice() == key { Some(at) } else { self.search(key).ok() }
@@ -128,7 +132,7 @@ impl Shard {
         self.find(key).map_or_else(|| self.tree.get(key.key), |at| Some(&self.entries[at].1))
     }
 
-    /// False if the key was there.
+    /// Returns `false` if the key already existed.
     fn insert(&mut self, Hashed { key, tag, .. }: Hashed<'_>, entry: Entry) -> bool {
         if self.entries.len() >= ARRAY_ENTRIES_MAX {
             self.tree = mem::take(&mut self.entries).into_iter().collect();
@@ -141,7 +145,8 @@ impl Shard {
         match found {
             Ok(at) => self.entries[at].1 = entry,
             Err(at) => {
-                // Doubling would leave up to half of the slots empty, and they are the largest cost of a small entry.
+                // Doubling would leave up to half of the slots empty, and they are the largest cost of a
+                // small entry.
                 if self.entries.len() == self.entries.capacity() {
                     self.entries.reserve_exact(self.spare_slots());
                 }
@@ -190,7 +195,7 @@ impl PartialEq for Shard {
     }
 }
 
-/// Entries by byte strings.
+/// A map from byte strings to entries.
 #[derive(Clone)]
 pub(super) struct Map {
     shards: Vec<Arc<Shard>>,
@@ -203,13 +208,14 @@ impl Default for Map {
     }
 }
 
-/// Where a key belongs: the same on every replica, for the order of a snapshot follows from it.
+/// Returns the shard of a key. It must be the same on every replica, because it determines the order of a
+/// snapshot.
 pub(super) fn shard_of(key: &[u8]) -> usize {
     Hashed::new(key).shard
 }
 
 impl Map {
-    /// A map whose last keys went with the op `gone`.
+    /// Creates an empty map whose keys were all removed by the op `gone`.
     pub(super) fn emptied(gone: u64) -> Self {
         // All share one empty shard until something is written.
         let shard = Arc::new(Shard { gone, ..Shard::default() });
@@ -239,7 +245,8 @@ impl Map {
         stored.map_or_else(|| Key::from_slice(key), Key::clone)
     }
 
-    /// Brings into the cache what a look at the first of these keys needs. Each step is taken for all keys before the next, so that they wait together.
+    /// Prefetches the memory for looking up the first few of these keys. Each step is done for all keys
+    /// before the next, so that their cache misses overlap.
     pub(super) fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
         type Each<T> = SmallVec<[T; PREFETCH_MAX]>;
         let keys: Each<_> = keys.take(PREFETCH_MAX).map(Hashed::new).collect();
@@ -273,7 +280,8 @@ impl Map {
         }
     }
 
-    /// Returns the shard of a key for writing, and the key's index unless it is in the tree. No shard is copied for a missing key.
+    /// Returns the shard of a key for writing, and the key's index unless it is in the tree. No shard is
+    /// copied for a missing key.
     fn shard_with(&mut self, key: &[u8]) -> Option<(&mut Shard, Option<usize>)> {
         let key = Hashed::new(key);
         let shard = &mut self.shards[key.shard];
@@ -295,12 +303,12 @@ impl Map {
         Some(removed)
     }
 
-    /// The latest change of a key that is gone from the shard of `key`.
+    /// Returns the latest change of any key that was removed from the shard of `key`.
     pub(super) fn gone(&self, key: &[u8]) -> u64 {
         self.shards[shard_of(key)].gone
     }
 
-    /// A key of this shard is gone, and `changed` was its last change.
+    /// Records that a key whose last change was `changed` was removed from this shard.
     pub(super) fn note_gone(&mut self, shard: usize, changed: u64) {
         if self.shards[shard].gone < changed {
             Arc::make_mut(&mut self.shards[shard]).gone = changed;
@@ -311,13 +319,13 @@ impl Map {
         self.shards.iter().map(Arc::as_ref)
     }
 
-    /// All of it, shard by shard, in the order of the keys within each.
+    /// Iterates over all entries, by shard and then by key.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&[u8], &Entry)> {
         self.shards().flat_map(Shard::iter)
     }
 }
 
-/// Whoever gives up a map goes on at once, be it a replica that executes an operation or one that ends.
+/// Frees a large map in the background, so that dropping it does not stall the replica.
 impl Drop for Map {
     fn drop(&mut self) {
         if self.len > FREED_AT_ONCE {

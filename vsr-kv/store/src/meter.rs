@@ -6,8 +6,9 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-/// Memory of an entry besides its key and value: its slot in a shard, spare capacity, allocator overhead and a deadline. The deadline
-/// counts even if the key has none, so that a full store has room for `EXPIRE` on every key.
+/// Memory of an entry besides its key and value: its slot in a shard, spare capacity, allocator overhead and
+/// a deadline. The deadline counts even if the key has none, so that a full store has room for `EXPIRE` on
+/// every key.
 const ENTRY_BYTES: u64 = 320;
 
 /// Shows the [size](Store::used_bytes) of a store to other tasks and threads.
@@ -41,7 +42,8 @@ impl Store {
         store
     }
 
-    /// Returns an estimate of the memory that the entries use. Stores with the same content return the same number.
+    /// Returns an estimate of the memory that the entries use. Stores with the same content return the same
+    /// number.
     #[must_use]
     pub fn used_bytes(&self) -> u64 {
         self.keys.size().total

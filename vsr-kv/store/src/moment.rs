@@ -1,26 +1,26 @@
-//! What the log says about an operation beside its bytes, and what the store remembers of that.
+//! The log position and timestamp of an operation, and the key versions that are derived from them.
 
 use vsr_actor::Commit;
 
-/// Where and when an operation is executed: the same on every replica.
+/// The log position and time at which an operation is executed. Both are the same on every replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Moment {
-    /// Nanoseconds since 1970 by the log's time.
+    /// Nanoseconds since 1970, in log time.
     pub timestamp: u64,
-    /// Its place in the log.
+    /// The position in the log.
     pub op: u64,
 }
 
 const NANOSECONDS: u64 = 1_000_000;
 
 impl Moment {
-    /// The time in milliseconds, as deadlines are kept.
+    /// Returns the timestamp in milliseconds, the unit of deadlines.
     #[must_use]
     pub fn milliseconds(self) -> u64 {
         self.timestamp / NANOSECONDS
     }
 
-    /// The first timestamp that reaches a deadline in milliseconds.
+    /// Returns the first timestamp that reaches a deadline given in milliseconds.
     pub(super) fn timestamp_of(milliseconds: u64) -> u64 {
         milliseconds.saturating_mul(NANOSECONDS)
     }
@@ -32,12 +32,12 @@ impl From<&Commit> for Moment {
     }
 }
 
-/// What a key was when it was watched. Whatever happens to the key gives it another one, for good: a key that was removed and written
-/// again, or written and removed again, does not pass for unchanged.
+/// The version of a key, for `WATCH`. Every change produces a new version, even if the key is removed and
+/// written again, or written and removed again.
 ///
-/// It is the op of the last change, and whether the key was there. Of keys that are gone a shard keeps the latest such op, one number for
-/// all of them: so nothing is kept of a single one, at the price that a missing key may, once in many thousand removals of others, seem
-/// changed though it is not.
+/// It consists of the op of the last change and whether the key exists. Each shard keeps only one op for all
+/// its removed keys, so a removed key takes no memory. As a result, a missing key falsely appears changed
+/// once in many thousand removals of other keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Version(u64);
 

@@ -1,11 +1,11 @@
-//! What a client can ask of the store.
+//! The operations of the store.
 
 mod codec;
 
 use super::Version;
 use bytes::Bytes;
 
-/// When a `SET` takes place.
+/// The condition of a `SET`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Condition {
     /// Always.
@@ -13,32 +13,32 @@ pub enum Condition {
     Always,
     /// Only if the key is missing (`NX`).
     Missing,
-    /// Only if the key is there (`XX`).
+    /// Only if the key exists (`XX`).
     Present,
 }
 
-/// A point in time, as a client gives it, in milliseconds.
+/// A time as the client gave it, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum When {
-    /// So long after the timestamp of the operation.
+    /// Relative to the timestamp of the operation.
     In(i64),
-    /// Since 1970.
+    /// Absolute, since 1970.
     At(i64),
 }
 
-/// What becomes of the time a key has to live when it is written.
+/// What a write does to the expiry of a key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Expiry {
-    /// The key stays until it is removed.
+    /// Removes the expiry.
     #[default]
     Clear,
-    /// As before (`KEEPTTL`); a new key stays.
+    /// Keeps the expiry (`KEEPTTL`). A new key has none.
     Keep,
-    /// The key ends then (`EX`, `PX`, `EXAT`, `PXAT`).
+    /// Sets the expiry (`EX`, `PX`, `EXAT`, `PXAT`).
     At(When),
 }
 
-/// When an `EXPIRE` takes place.
+/// The condition of an `EXPIRE`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ExpiryCondition {
     /// Always.
@@ -46,27 +46,27 @@ pub enum ExpiryCondition {
     Always,
     /// Only if the key has no deadline (`NX`).
     Missing,
-    /// Only if it has one (`XX`).
+    /// Only if the key has a deadline (`XX`).
     Present,
-    /// Only if the new one is later (`GT`, with or without `XX`).
+    /// Only if the new deadline is later (`GT`, with or without `XX`).
     Later,
-    /// Only if the new one is sooner, or the first (`LT`).
+    /// Only if the new deadline is sooner, or the key has none (`LT`).
     Sooner,
-    /// Only if it has one, and the new one is sooner (`XX LT`).
+    /// Only if the key has a deadline, and the new one is sooner (`XX LT`).
     PresentAndSooner,
 }
 
-/// In what a client wants a time.
+/// The unit of a time in a reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimeUnit {
-    /// Rounded, as Redis does.
+    /// Seconds, rounded as in Redis.
     Seconds,
-    /// As it is.
+    /// Milliseconds.
     Milliseconds,
 }
 
 impl TimeUnit {
-    /// So many milliseconds, as a reply.
+    /// Converts milliseconds to this unit.
     #[must_use]
     pub fn of(self, milliseconds: u64) -> i64 {
         let time = match self {
@@ -77,17 +77,18 @@ impl TimeUnit {
     }
 }
 
-/// One operation of the log. Commands that differ only in their spelling share one (`INCR` is `Add` of 1).
+/// One operation of the log. Equivalent commands share a variant; for example, `INCR` is `Add` with a delta
+/// of 1.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// `GET`: the value, or nil.
+    /// `GET`: returns the value, or nil.
     Get {
-        /// Which key.
+        /// The key.
         key: Bytes,
     },
     /// `SET` with its options.
     Set {
-        /// Which key.
+        /// The key.
         key: Bytes,
         /// Its new value.
         value: Bytes,
@@ -95,145 +96,147 @@ pub enum Operation {
         condition: Condition,
         /// Whether the old value is the reply (`GET`).
         get: bool,
-        /// How long the key lives.
+        /// What happens to the key's expiry.
         expiry: Expiry,
     },
-    /// `SETNX`: 1 if set, 0 if the key was there.
+    /// `SETNX`: returns 1 if the key was set, and 0 if it already existed.
     SetIfMissing {
-        /// Which key.
+        /// The key.
         key: Bytes,
         /// Its value.
         value: Bytes,
     },
-    /// `GETDEL`: the value, which is gone then.
+    /// `GETDEL`: removes the key and returns its value.
     GetDelete {
-        /// Which key.
+        /// The key.
         key: Bytes,
     },
     /// `MGET`.
     GetMany {
-        /// Which keys.
+        /// The keys.
         keys: Vec<Bytes>,
     },
-    /// `MSET`: all or nothing, as every operation.
+    /// `MSET`. Like every operation, it is atomic.
     SetMany {
-        /// Keys and values by turns.
+        /// Alternating keys and values.
         pairs: Vec<Bytes>,
     },
-    /// `DEL` and `UNLINK`: how many there were.
+    /// `DEL` and `UNLINK`: returns the number of removed keys.
     Delete {
-        /// Which keys.
+        /// The keys.
         keys: Vec<Bytes>,
     },
-    /// `EXISTS`: how many are there; one named twice counts twice.
+    /// `EXISTS`: returns how many of the keys exist. A key that is named twice counts twice.
     Exists {
-        /// Which keys.
+        /// The keys.
         keys: Vec<Bytes>,
     },
     /// `STRLEN`.
     Length {
-        /// Which key.
+        /// The key.
         key: Bytes,
     },
-    /// `APPEND`: the new length.
+    /// `APPEND`: returns the new length.
     Append {
-        /// Which key.
+        /// The key.
         key: Bytes,
-        /// What to add at its end.
+        /// The bytes to append.
         value: Bytes,
     },
-    /// `INCR`, `DECR`, `INCRBY`, `DECRBY`: the new number.
+    /// `INCR`, `DECR`, `INCRBY` and `DECRBY`: returns the new number.
     Add {
-        /// Which key.
+        /// The key.
         key: Bytes,
-        /// What to add.
+        /// The number to add.
         delta: i64,
     },
     /// `TYPE`.
     Type {
-        /// Which key.
+        /// The key.
         key: Bytes,
     },
     /// `DBSIZE`.
     Size,
     /// `FLUSHDB` and `FLUSHALL`.
     Flush,
-    /// `CAS key old new`: 1 if the value was `old` and is `new` now, 0 if it is another, nil if the key is missing.
+    /// `CAS key old new`: returns 1 if the value was `old` and is now `new`, 0 if it differs, and nil if the
+    /// key is missing.
     CompareAndSet {
-        /// Which key.
+        /// The key.
         key: Bytes,
-        /// The value it must have.
+        /// The expected value.
         old: Bytes,
-        /// The value it gets.
+        /// The new value.
         new: Bytes,
     },
-    /// `GETEX`: the value, and another time to live.
+    /// `GETEX`: returns the value, and changes the expiry.
     GetExpire {
-        /// Which key.
+        /// The key.
         key: Bytes,
-        /// How long it lives from now on.
+        /// What happens to the key's expiry.
         expiry: Expiry,
     },
-    /// `EXPIRE` and its kind: 1 if the deadline was set, 0 if not.
+    /// `EXPIRE` and its variants: returns 1 if the deadline was set, and 0 otherwise.
     Expire {
-        /// Which key.
+        /// The key.
         key: Bytes,
-        /// When it ends; a time that has come removes it at once.
+        /// The new deadline. A time in the past removes the key.
         when: When,
-        /// When to do it.
+        /// The condition for setting it.
         condition: ExpiryCondition,
     },
-    /// `PERSIST`: 1 if the key had a deadline.
+    /// `PERSIST`: returns 1 if the key had a deadline.
     Persist {
-        /// Which key.
+        /// The key.
         key: Bytes,
     },
     /// `TTL` and `PTTL`.
     TimeToLive {
-        /// Which key.
+        /// The key.
         key: Bytes,
-        /// In what.
+        /// The unit of the reply.
         unit: TimeUnit,
     },
     /// `EXPIRETIME` and `PEXPIRETIME`.
     ExpiryTime {
-        /// Which key.
+        /// The key.
         key: Bytes,
-        /// In what.
+        /// The unit of the reply.
         unit: TimeUnit,
     },
     /// `KEYS`.
     Keys {
-        /// What they look like.
+        /// The glob pattern to match.
         pattern: Bytes,
     },
     /// `SCAN`.
     Scan {
-        /// Where to go on; 0: at the beginning.
+        /// The cursor from the previous call, or 0 to start.
         cursor: u64,
-        /// About how many keys to look at.
+        /// The approximate number of keys to visit.
         count: u64,
-        /// What they look like; nothing: anything.
+        /// The glob pattern to match. `None` matches every key.
         pattern: Option<Bytes>,
-        /// Whether keys of byte strings are wanted: there are no others.
+        /// Whether the `TYPE` filter admits strings, which are the only type.
         strings: bool,
     },
     /// `RANDOMKEY`.
     RandomKey {
-        /// Drawn by whoever asks, so that every replica finds the same.
+        /// A random number chosen by the caller, so that every replica picks the same key.
         seed: u64,
     },
-    /// `EXEC`: all replies in their order; or [`Aborted`](super::Reply::Aborted), and nothing is done, if a watched key has changed.
+    /// `EXEC`: returns all replies in order. If a watched key has changed, it executes nothing and returns
+    /// [`Aborted`](super::Reply::Aborted).
     Transaction {
-        /// The keys that must be as they were.
+        /// The keys that must still have these versions.
         watched: Vec<(Bytes, Version)>,
-        /// What to do. A transaction within is refused.
+        /// The commands. A nested transaction is refused.
         commands: Vec<Operation>,
     },
 }
 
 impl Operation {
-    /// About how many bytes it takes in the log.
+    /// Returns its approximate encoded size in bytes.
     #[must_use]
     pub fn size(&self) -> usize {
         let all = |list: &[Bytes]| list.iter().map(|bytes| bytes.len() + 5).sum();
@@ -266,9 +269,10 @@ impl Operation {
         parts + 32
     }
 
-    /// Whether it changes nothing and needs no time but that of the last operation: then it can be answered beside the log.
+    /// Returns whether the operation can bypass the log: it changes nothing, and needs no time newer than
+    /// that of the last operation.
     ///
-    /// How long a key has still to live is such a question of time: beside the log it would not pass while nothing happens.
+    /// `TTL` cannot bypass the log, because the store's time does not advance while the log is idle.
     #[must_use]
     pub fn is_read(&self) -> bool {
         match self {
@@ -299,13 +303,13 @@ impl Operation {
         }
     }
 
-    /// Whether it looks at many keys, whatever it was asked: its length says nothing about the time it takes.
+    /// Returns whether the operation visits many keys, so that its length says nothing about its cost.
     #[must_use]
     pub fn is_walk(&self) -> bool {
         matches!(self, Self::Keys { .. } | Self::Scan { .. } | Self::RandomKey { .. } | Self::Flush)
     }
 
-    /// The keys that it names, outside of a transaction.
+    /// Returns the keys that it names, excluding those inside a transaction.
     pub(super) fn keys(&self) -> impl Iterator<Item = &[u8]> {
         let (words, step) = match self {
             Self::Get { key }
@@ -334,7 +338,7 @@ impl Operation {
         words.iter().step_by(step).map(|key| &key[..])
     }
 
-    /// The key whose value is the reply of something that changes it.
+    /// Returns the key whose value this write returns, if any.
     pub(super) fn returns_value_of(&self) -> Option<&Bytes> {
         match self {
             Self::Set { key, get: true, .. } | Self::GetDelete { key } | Self::GetExpire { key, .. } => {

@@ -1,4 +1,4 @@
-//! What the store answers, and the bytes in which a session keeps it.
+//! The store's replies, and the encoding in which a session stores them.
 
 use super::wire::{Reader, put_bytes, put_number, put_signed};
 use bytes::Bytes;
@@ -7,30 +7,30 @@ use vsr_actor::{Payload, PayloadError};
 /// The reply to one operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
-    /// Done.
+    /// Success, without a value.
     Ok,
-    /// There is nothing.
+    /// No value.
     Nil,
     /// A number.
     Int(i64),
     /// A value.
     Bulk(Bytes),
-    /// Values and gaps, in the order of the keys.
+    /// A value or `None` for each key, in the order of the keys.
     Array(Vec<Option<Bytes>>),
     /// The name of the type of a key.
     Type(Type),
-    /// Keys, and where to go on; 0: that was all.
+    /// The reply to `SCAN`.
     Scanned {
-        /// For the next call.
+        /// The cursor for the next call, or 0 if the iteration is complete.
         cursor: u64,
-        /// Some of the keys, in no order.
+        /// The keys, in no particular order.
         keys: Vec<Bytes>,
     },
     /// The replies of a transaction.
     Many(Vec<Reply>),
-    /// A transaction that was not executed: a watched key has changed.
+    /// The transaction was not executed, because a watched key had changed.
     Aborted,
-    /// Refused; the state is as it was.
+    /// The operation failed and changed nothing.
     Error(StoreError),
 }
 
@@ -39,12 +39,12 @@ pub enum Reply {
 pub enum Type {
     /// The key is missing.
     None,
-    /// A byte string: all that this version has.
+    /// A byte string, the only type of value.
     String,
 }
 
 impl Reply {
-    /// Bytes of the values in it.
+    /// Returns the total length of the values in this reply.
     #[must_use]
     pub fn size(&self) -> usize {
         match self {
@@ -56,7 +56,7 @@ impl Reply {
         }
     }
 
-    /// How many values are in it.
+    /// Returns the number of values in this reply.
     pub(super) fn parts(&self) -> usize {
         match self {
             Self::Bulk(_) => 1,
@@ -69,7 +69,7 @@ impl Reply {
 }
 
 impl Type {
-    /// As Redis says it.
+    /// Returns the name that Redis uses for this type.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -79,36 +79,36 @@ impl Type {
     }
 }
 
-/// Why the store refused an operation, in the words of Redis where it has some.
+/// Why an operation failed. The texts match Redis's where it has the same error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
-    /// The value under the key is no number.
+    /// The value is not an integer.
     #[error("ERR value is not an integer or out of range")]
     NotAnInteger,
-    /// The sum does not fit.
+    /// The result would overflow an `i64`.
     #[error("ERR increment or decrement would overflow")]
     Overflow,
     /// The value would become too long.
     #[error("ERR string exceeds maximum allowed size (proto-max-bulk-len)")]
     ValueTooLong,
-    /// The values asked for are too many bytes for one reply.
+    /// The requested values are too large for one reply.
     #[error(
         "ERR the reply would be larger than {} bytes, ask for fewer keys at once",
         super::REPLY_BYTES_MAX
     )]
     ReplyTooLarge,
-    /// There are too many keys to be listed at once.
+    /// There are too many keys for `KEYS`.
     #[error(
-        "ERR there are too many keys for one reply, go through them with SCAN: KEYS is limited to a store of {} keys and a reply of {} bytes",
+        "ERR there are too many keys for one reply, use SCAN: KEYS is limited to a store of {} keys and a reply of {} bytes",
         super::KEYS_MAX,
         super::REPLY_BYTES_MAX
     )]
     TooManyKeys,
-    /// A transaction was put into a transaction.
+    /// A transaction contains another transaction.
     #[error("ERR MULTI calls can not be nested")]
     Nested,
-    /// A change was asked for beside the log.
-    #[error("ERR this changes the store, and cannot be asked beside the log")]
+    /// A write was passed to [`Store::read`](crate::Store::read).
+    #[error("ERR a write cannot be executed as a read")]
     NotARead,
 }
 
@@ -199,7 +199,7 @@ impl Payload for Reply {
                     values.push(match reader.byte()? {
                         0 => None,
                         1 => Some(reader.bytes()?),
-                        mark => return Err(reader.wrong(format!("a value has the mark {mark}"))),
+                        mark => return Err(reader.wrong(format!("invalid value tag {mark}"))),
                     });
                 }
                 Self::Array(values)
@@ -219,14 +219,14 @@ impl Payload for Reply {
                 for _ in 0..reader.count()? {
                     let bytes = reader.bytes()?;
                     if bytes.first() == Some(&MANY) {
-                        return Err(reader.wrong("replies of a transaction within those of another"));
+                        return Err(reader.wrong("nested transaction replies"));
                     }
                     replies.push(Self::decode(bytes)?);
                 }
                 Self::Many(replies)
             }
             ABORTED => Self::Aborted,
-            tag => return Err(reader.wrong(format!("no reply has the tag {tag}"))),
+            tag => return Err(reader.wrong(format!("unknown reply tag {tag}"))),
         };
         reader.end()?;
         Ok(reply)

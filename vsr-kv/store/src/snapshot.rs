@@ -1,5 +1,6 @@
-//! The store as bytes: a version, the moment, how many shards lost a key and how many keys there are; then those shards, then the keys
-//! with what is under them, in an order that follows from the keys alone.
+//! The snapshot format. The header holds a version, the moment, the number of shards from which a key was
+//! removed, and the number of keys. Those shards follow, and then the entries, in an order that depends only
+//! on the keys.
 
 use super::{
     Moment, Store, VALUE_BYTES_MAX,
@@ -11,12 +12,13 @@ use std::io::{self, Read, Write};
 use vsr_actor::{Frozen, Snapshot};
 
 const VERSION: u8 = 3;
-/// A key cannot be longer than an operation, an entry of the map not longer than this.
+/// The longest key or value that is read. A key cannot be longer than an operation.
 const PART_BYTES_MAX: usize = 16 * VALUE_BYTES_MAX;
 
 impl Snapshot for Store {
     fn snapshot(&self) -> Frozen {
-        // A map of its own, as the view must not change however late it is written; what it shares is copied when it changes.
+        // Clone the map, because the snapshot must not change however late it is written. Shared shards are
+        // copied on write.
         let (entries, moment) = (self.keys.entries().clone(), self.keys.moment());
         Frozen::new(move |to| write(&entries, moment, to))
     }
@@ -62,7 +64,7 @@ fn read(from: &mut dyn Read) -> io::Result<Keyspace> {
     let mut from = io::BufReader::new(from);
     let [version] = array(&mut from)?;
     if version != VERSION {
-        return Err(invalid(format!("a snapshot of version {version}, this program reads {VERSION}")));
+        return Err(invalid(format!("the snapshot has version {version}, but this binary reads {VERSION}")));
     }
     let moment = Moment { timestamp: number(&mut from)?, op: number(&mut from)? };
     let (gone, count) = (number(&mut from)?, number(&mut from)?);
@@ -70,7 +72,7 @@ fn read(from: &mut dyn Read) -> io::Result<Keyspace> {
     for _ in 0..gone {
         let (index, changed) = (number(&mut from)?, number(&mut from)?);
         let index = usize::try_from(index).ok().filter(|index| *index < SHARDS);
-        entries.note_gone(index.ok_or_else(|| invalid("there are fewer shards".into()))?, changed);
+        entries.note_gone(index.ok_or_else(|| invalid("a shard index is out of range".into()))?, changed);
     }
     let mut last = None;
     for _ in 0..count {
@@ -78,7 +80,7 @@ fn read(from: &mut dyn Read) -> io::Result<Keyspace> {
         let expires = match array(&mut from)? {
             [0] => None,
             [1] => Some(number(&mut from)?),
-            [mark] => return Err(invalid(format!("a key has the mark {mark}"))),
+            [mark] => return Err(invalid(format!("invalid expiry tag {mark}"))),
         };
         let (key, value) = (part(&mut from)?, part(&mut from)?);
         let place = Some((shard_of(&key), key.clone()));
@@ -91,7 +93,7 @@ fn read(from: &mut dyn Read) -> io::Result<Keyspace> {
     }
     match from.read(&mut [0])? {
         0 => Ok(Keyspace::restored(entries, moment)),
-        _ => Err(invalid("bytes follow the snapshot".into())),
+        _ => Err(invalid("trailing bytes after the snapshot".into())),
     }
 }
 
@@ -110,7 +112,8 @@ fn part(from: &mut impl Read) -> io::Result<Bytes> {
     if length > PART_BYTES_MAX {
         return Err(invalid(format!("a key or value of {length} bytes in the snapshot")));
     }
-    // The length may be wrong, so memory beyond the size of one value grows with the bytes that are really there.
+    // The length may be wrong, so memory beyond the size of one value grows with the bytes that are really
+    // there.
     let mut bytes = Vec::with_capacity(length.min(VALUE_BYTES_MAX));
     while bytes.len() < length {
         let start = bytes.len();

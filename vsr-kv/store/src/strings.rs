@@ -1,4 +1,4 @@
-//! Values: set, read, appended to, counted.
+//! Operations on values: set, get, delete, append and increment.
 
 use super::{
     Condition, Expiry, PART_BYTES, Reply, Store, StoreError, VALUE_BYTES_MAX, length, parse_integer,
@@ -16,7 +16,7 @@ impl Store {
         get: bool,
         expiry: Expiry,
     ) -> Reply {
-        // A plain SET asks for nothing that was there.
+        // A plain SET does not need the previous entry.
         let asks = get || condition != Condition::Always || expiry == Expiry::Keep;
         let old =
             asks.then(|| self.keys.get(key)).flatten().map(|entry| (entry.value.clone(), entry.expires));
@@ -66,7 +66,7 @@ impl Store {
         let mut values = Vec::with_capacity(keys.len());
         for key in keys {
             let value = self.keys.get(key).map(|entry| entry.value.clone());
-            // A gap and a length take room in the reply too.
+            // A nil or a length also takes space in the reply.
             bytes += value.as_ref().map_or(0, Bytes::len) + PART_BYTES;
             if bytes > room {
                 return Reply::Error(StoreError::ReplyTooLarge);
@@ -92,7 +92,7 @@ impl Store {
         if let [_] = keys {
             return length(removed.count());
         }
-        // To free them takes as long as to find them.
+        // Freeing the values takes as long as finding them.
         let removed: Vec<_> = removed.collect();
         let count = removed.len();
         free_aside(removed);
@@ -105,7 +105,8 @@ impl Store {
             return Reply::Error(StoreError::ValueTooLong);
         }
         let known = self.keys.change(key, |entry| {
-            // In place while nobody else looks at the value, so that many small appends do not copy it each time.
+            // Append in place if the value is not shared, so that many small appends do not copy it each
+            // time.
             let mut value = Vec::from(std::mem::take(&mut entry.value));
             if value.capacity() < before + more.len() {
                 // `maxmemory` does not count spare capacity, so it must stay small.

@@ -1,15 +1,15 @@
-//! Several commands as one operation of the log: nobody sees the state between two of them, and either all are executed or none is.
+//! Transactions: several commands that are executed atomically, as one operation of the log.
 
 use super::{Operation, PART_BYTES, REPLY_BYTES_MAX, Reply, Store, Version};
 use bytes::Bytes;
 
 impl Store {
-    /// As in Redis, a command that fails does not keep the others from being executed: its error is its reply.
+    /// As in Redis, a failing command returns its error, and the others are still executed.
     pub(super) fn transaction(&mut self, watched: &[(Bytes, Version)], commands: &[Operation]) -> Reply {
         if watched.iter().any(|(key, version)| self.keys.version(key) != *version) {
             return Reply::Aborted;
         }
-        // Each reply takes from what is left for the next; each is sure of a place for a number or an error.
+        // The replies share one budget, in which space for an integer or an error is reserved for each.
         let mut room = REPLY_BYTES_MAX.saturating_sub(commands.len() * PLACE_BYTES);
         self.keys.defer_seals();
         let replies = commands.iter().map(|command| {
@@ -23,9 +23,9 @@ impl Store {
     }
 }
 
-/// What a number takes.
+/// The maximum encoded size of an integer reply.
 const PLACE_BYTES: usize = 11;
-/// More commands than this have no room for their replies.
+/// The maximum number of commands in a transaction, so that their replies fit.
 pub const COMMANDS_MAX: usize = 64 << 10;
 
 const _: () = assert!(COMMANDS_MAX * PLACE_BYTES <= REPLY_BYTES_MAX / 2);

@@ -1,9 +1,9 @@
-//! Lengths and byte strings as operations, replies and snapshots write them: a variable-length number, then the bytes.
+//! The variable-length integers and length-prefixed byte strings of operations, replies and snapshots.
 
 use bytes::{Buf, Bytes};
 use vsr_actor::PayloadError;
 
-/// Appends a number, seven bits a byte, the lowest first: most lengths take one byte.
+/// Appends a number with seven bits per byte, lowest first. Most lengths take one byte.
 pub(super) fn put_number(into: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         into.push(number as u8 | 0x80);
@@ -39,7 +39,7 @@ impl Reader {
     }
 
     pub(super) fn byte(&mut self) -> Result<u8, PayloadError> {
-        let byte = *self.from.first().ok_or_else(|| self.wrong("it ends too early"))?;
+        let byte = *self.from.first().ok_or_else(|| self.wrong("the input is truncated"))?;
         self.from.advance(1);
         Ok(byte)
     }
@@ -73,7 +73,8 @@ impl Reader {
         }
     }
 
-    /// A count of things of which each takes at least one byte: a hostile count cannot make us reserve memory.
+    /// Reads a count of items that each take at least one byte. It is checked against the input, so that a
+    /// malicious count cannot cause a large allocation.
     pub(super) fn count(&mut self) -> Result<usize, PayloadError> {
         let count = self.number()?;
         match usize::try_from(count) {
@@ -91,7 +92,7 @@ impl Reader {
         if self.from.is_empty() {
             Ok(())
         } else {
-            Err(self.wrong(format!("{} bytes follow it", self.from.len())))
+            Err(self.wrong(format!("{} trailing bytes", self.from.len())))
         }
     }
 }

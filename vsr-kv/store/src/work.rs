@@ -1,7 +1,7 @@
 //! Estimates of the work that an operation causes beyond its own length.
 //!
-//! The store must execute everything that is in the log, as every other version does. So the server asks for an estimate first, and keeps
-//! expensive operations out of the log and off the replica's task.
+//! The store must execute everything that is in the log, as every other version does. So the server asks for
+//! an estimate first, and keeps expensive operations out of the log and off the replica's task.
 
 use super::{KEYS_MAX, Operation, Store, glob, map::SHARDS};
 use std::collections::BTreeSet;
@@ -28,7 +28,8 @@ impl KeyTotals {
 }
 
 impl Operation {
-    /// Returns whether this operation modifies an entry without supplying its whole value. The store then hashes the value again.
+    /// Returns whether this operation modifies an entry without supplying its whole value. The store then
+    /// hashes the value again.
     #[must_use]
     pub fn edits_in_place(&self) -> bool {
         matches!(
@@ -39,15 +40,15 @@ impl Operation {
 }
 
 impl Store {
-    /// Estimates the work of an operation that depends on the stored data: matching keys, and hashing values. One step is about one
-    /// comparison of a byte with a pattern.
+    /// Estimates the work of an operation that depends on the stored data: matching keys, and hashing values.
+    /// One step is about one comparison of a byte with a pattern.
     #[must_use]
     pub fn work(&self, operation: &Operation) -> u64 {
         let Operation::Transaction { commands, .. } = operation else {
             let edited = operation.keys().take(operation.edits_in_place().into());
             return self.walking(operation, KeyTotals::default()) + self.hashing(edited);
         };
-        // KeyTotals that the transaction creates are matched, too.
+        // Keys that the transaction creates are matched, too.
         let writes = commands.iter().filter(|command| command.growth_max() > 0);
         let created = writes.flat_map(Operation::keys).fold(KeyTotals::default(), KeyTotals::with);
         let walking: u64 = commands.iter().map(|command| self.walking(command, created)).sum();

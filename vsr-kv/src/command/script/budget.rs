@@ -25,12 +25,14 @@ impl Budget {
     }
 }
 
-/// Charges the work of running scripts to a [`Budget`]. It must stay on one thread, because it reads that thread's CPU time.
+/// Charges the work of running scripts to a [`Budget`]. It must stay on one thread, because it reads that
+/// thread's CPU time.
 pub(super) struct BudgetMeter {
     instructions: Cell<u64>,
     time: Duration,
     stopwatch: Stopwatch,
-    /// The time limit cannot be reached before this. Reading CPU time is a system call; reading the monotonic clock is not.
+    /// The time limit cannot be reached before this. Reading CPU time is a system call; reading the monotonic
+    /// clock is not.
     next_check: Cell<Instant>,
     is_stopped: Cell<bool>,
     reason: Cell<Option<Stop>>,
@@ -55,7 +57,8 @@ impl BudgetMeter {
         }
     }
 
-    /// Charges instructions and checks the time. Once the script is stopped every call fails, so `pcall` cannot resume it.
+    /// Charges instructions and checks the time. Once the script is stopped every call fails, so `pcall`
+    /// cannot resume it.
     pub(super) fn spend(&self, instructions: u64) -> mlua::Result<()> {
         if self.is_stopped.get() {
             return Err(stopped());

@@ -14,7 +14,8 @@ const VALUE_BYTES: usize = 8;
 /// How deep the tables of a reply may be nested.
 const REPLY_DEPTH_MAX: usize = 16;
 
-/// Returns the first `count` values as the words of a command, or `None` if one is neither a string nor a number.
+/// Returns the first `count` values as the words of a command, or `None` if one is neither a string nor a
+/// number.
 pub(super) fn words(
     values: &Table,
     count: usize,
@@ -84,7 +85,8 @@ pub(super) fn from_reply(lua: &Lua, reply: &Reply, meter: &BudgetMeter) -> Resul
     }
 }
 
-/// Writes the result of a script as its reply: numbers are truncated, and a table ends at its first nil. No metamethod is called.
+/// Writes the result of a script as its reply: numbers are truncated, and a table ends at its first nil. No
+/// metamethod is called.
 pub(super) fn write_reply(value: &Value, writer: &mut Writer<'_>, meter: &BudgetMeter) -> Result<()> {
     ReplyWriter { writer, meter, bytes: VALUE_BYTES }.write(value, REPLY_DEPTH_MAX)
 }

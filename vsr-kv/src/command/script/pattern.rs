@@ -1,6 +1,7 @@
 //! A matcher for Lua 5.1 patterns that can be stopped.
 //!
-//! Lua's own matcher calls no hook and has no depth limit: a pattern of 60 bytes can run for years, and a long one overflows the stack.
+//! Lua's own matcher calls no hook and has no depth limit: a pattern of 60 bytes can run for years, and a
+//! long one overflows the stack.
 
 use super::budget::BudgetMeter;
 use std::ops::Range;
@@ -105,7 +106,8 @@ impl Matcher<'_> {
         }
     }
 
-    /// Tries `rest` after each possible number of repetitions of `class`: the fewest first for `-`, otherwise the most first.
+    /// Tries `rest` after each possible number of repetitions of `class`: the fewest first for `-`, otherwise
+    /// the most first.
     fn repetition(&mut self, at: usize, class: &[u8], kind: u8, rest: &[u8], depth: usize) -> End {
         self.charge(class.len() + self.captures.len())?;
         let mut end = at;

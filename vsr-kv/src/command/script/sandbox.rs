@@ -1,6 +1,8 @@
-//! A Lua state with limits. `sandbox.lua` builds the globals that scripts see; this file has the functions that it needs from Rust.
+//! A Lua state with limits. `sandbox.lua` builds the globals that scripts see; this file has the functions
+//! that it needs from Rust.
 //!
-//! An error that such a function returns always ends the script. Errors that a script may catch are returned as values.
+//! An error that such a function returns always ends the script. Errors that a script may catch are returned
+//! as values.
 
 use super::{
     Script,
@@ -118,7 +120,8 @@ impl Sandbox {
         convert::write_reply(&result, writer, meter)
     }
 
-    /// Executes a command for `redis.call`. Returns the reply, whether it is an error, and whether the command is unsupported.
+    /// Executes a command for `redis.call`. Returns the reply, whether it is an error, and whether the
+    /// command is unsupported.
     fn command(&self, count: usize, values: &Table, draft: &mut Draft<'_>) -> Result<(Value, bool, bool)> {
         let Self { lua, meter, format, .. } = self;
         let failed = |text: &str, unsupported| Ok((convert::tagged(lua, "err", text)?, true, unsupported));
@@ -173,7 +176,8 @@ fn is_supported(name: &[u8]) -> bool {
     })
 }
 
-/// Searches after the first `skip` bytes. Returns what `string.find` does, or `false` and the error of a malformed pattern.
+/// Searches after the first `skip` bytes. Returns what `string.find` does, or `false` and the error of a
+/// malformed pattern.
 fn search(
     lua: &Lua,
     meter: &BudgetMeter,

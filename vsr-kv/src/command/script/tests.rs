@@ -1,4 +1,5 @@
-//! Scripts as client libraries send them, and the Lua in them. `tests/redis_scripts.py` compares many more with Redis.
+//! Tests Lua scripts, including those that client libraries send. `tests/redis_scripts.py` compares many more
+//! with Redis.
 
 mod limits;
 mod patterns;

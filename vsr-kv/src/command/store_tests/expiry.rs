@@ -1,4 +1,4 @@
-//! Keys that end.
+//! Key expiry.
 
 use super::*;
 
@@ -182,7 +182,7 @@ fn ticks_remove_what_has_ended_a_bounded_number_at_a_time() {
     let mut ticked = bench.moment.timestamp;
     bench.at(1010);
     let mut left = vec![];
-    // Each tick asks for another time than the one it was at: else nobody would notice that it asks.
+    // Each tick must request a new time, or the replica would not schedule the next one.
     while let Some(due) = bench.store.next_tick().filter(|due| *due < 1_020_000_000) {
         assert!(due > ticked);
         ticked = bench.moment.timestamp.max(due);

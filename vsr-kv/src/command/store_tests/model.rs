@@ -1,4 +1,4 @@
-//! Long random conversations, against a store that is as simple as it can be.
+//! Compares long random command sequences with a simple reference model.
 
 use super::*;
 use std::collections::BTreeMap;

@@ -1,3 +1,5 @@
+//! Tests the request parser.
+
 use super::*;
 use crate::resp::properties;
 

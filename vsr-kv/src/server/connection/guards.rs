@@ -35,7 +35,8 @@ impl<B: Backend> Connection<B> {
         Some(self.unauthenticated_since? + self.shared.auth_timeout?)
     }
 
-    /// Reports the memory and the work of this connection, and lets the replica run if it is due. Cancel-safe.
+    /// Reports the memory and the work of this connection, and lets the replica run if it is due.
+    /// Cancel-safe.
     pub(super) async fn account(&mut self) {
         let session = &self.session;
         let requests = self.input.capacity() + self.parser.held_bytes() + self.request_bytes;

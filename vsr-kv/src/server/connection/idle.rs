@@ -1,20 +1,20 @@
-//! Memory that a connection does not keep while nothing is under way: there may be thousands that are silent.
+//! Releases the buffers of idle connections, of which there may be thousands.
 
 use bytes::BytesMut;
 
 /// A buffer up to this size is kept for the next request, or reply.
 const KEPT_BYTES: usize = 64 << 10;
 
-/// Replaces an empty buffer that had to be large once.
+/// Replaces an empty buffer that has grown large.
 pub(super) fn give_back(buffer: &mut BytesMut) {
-    // The capacity alone does not tell: bytes that were taken out at the front do not count in it.
+    // `capacity` is not enough, because it excludes bytes that were consumed at the front.
     if buffer.is_empty() && buffer.try_reclaim(KEPT_BYTES + 1) {
         *buffer = BytesMut::new();
     }
 }
 
-/// Moves the rest of a buffer into new memory if much of its former length, `before`, was consumed. A single byte of the next request would
-/// otherwise keep the memory of a large one.
+/// Moves the rest of a buffer into new memory if much of its former length, `before`, was consumed. A single
+/// byte of the next request would otherwise keep the memory of a large one.
 pub(super) fn detach(buffer: &mut BytesMut, before: usize) {
     if before - buffer.len() > 4 * KEPT_BYTES {
         *buffer = BytesMut::from(&buffer[..]);

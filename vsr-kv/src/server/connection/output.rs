@@ -1,8 +1,9 @@
-//! Replies that a client has not taken yet.
+//! Buffers the replies that a client has not read yet.
 //!
-//! Most client libraries write a whole pipeline before they read its first reply. So replies are kept, far beyond what the socket takes,
-//! while requests are still read. There is a bound for one connection and one for all of a front-end together; who is at a bound is not
-//! read any more, and is closed if it takes nothing all the same: it waits for the server to read, and would wait for ever.
+//! Most client libraries write a whole pipeline before they read the first reply, so the server keeps reading
+//! requests and buffers far more replies than the socket can hold. There is a limit per connection and one
+//! per port. At a limit the connection stops reading. If the client still reads nothing, both sides would
+//! wait forever, so the connection is closed.
 
 use super::{super::stream::Writing, idle};
 use bytes::{Buf, BytesMut};
@@ -22,33 +23,33 @@ use tokio::{
 };
 use tracing::warn;
 
-/// A reply is written behind others of the same piece, unless the piece is so long already. A piece that is out is memory given back.
+/// Replies are appended to a chunk until it has this size. Each chunk is freed once it is sent.
 const PIECE_BYTES: usize = 256 << 10;
-/// What one connection may keep, as a multiple of what every connection may keep whatever the others do.
+/// The limit per connection, as a multiple of the amount that every connection may always buffer.
 const CONNECTION_FACTOR: usize = 64;
-/// What all connections may keep together beyond that, in the same measure.
+/// The limit per port, in the same unit.
 const TOGETHER_FACTOR: usize = 128;
-/// How long a client at a bound may take nothing.
+/// How long a client at a limit may read nothing.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// How often a client that lags is looked at.
+/// How often a slow client is checked.
 const LOOK: Duration = Duration::from_millis(500);
 
 pub(super) struct Output {
     peer: SocketAddr,
-    /// What this connection may keep whatever the others do.
+    /// The amount that this connection may buffer regardless of the others.
     own_max: usize,
     /// Replaces all other bounds while it is set.
     cap: Option<usize>,
-    /// Bytes of the full pieces of all connections.
+    /// Bytes in the full chunks of all connections.
     together: Arc<AtomicUsize>,
     together_max: usize,
     full: VecDeque<BytesMut>,
     full_bytes: usize,
     /// Where the next reply goes.
     open: BytesMut,
-    /// Some of what was written may still be on this side.
+    /// Written bytes may still need a flush.
     unflushed: bool,
-    /// Since when there is no room and the client takes nothing.
+    /// Since when the buffer has been full without the client reading.
     stuck: Option<Instant>,
 }
 
@@ -70,7 +71,8 @@ impl Output {
         }
     }
 
-    /// Stays below the port's limit on memory, so that slow readers are made to wait before they would be closed.
+    /// Stays below the port's limit on memory, so that slow readers are made to wait before they would be
+    /// closed.
     pub(super) fn within(mut self, port_bytes_max: usize) -> Self {
         self.together_max = self.together_max.min(port_bytes_max / 3 * 2);
         self
@@ -88,7 +90,7 @@ impl Output {
         self.full_bytes + self.open.len()
     }
 
-    /// Whether another reply may be kept.
+    /// Returns whether another reply may be buffered.
     pub(super) fn has_room(&self) -> bool {
         let len = self.len();
         if let Some(cap) = self.cap {
@@ -99,7 +101,7 @@ impl Output {
                 && self.together.load(Ordering::Relaxed) < self.together_max)
     }
 
-    /// Where the next reply is written.
+    /// Returns the buffer for the next reply.
     pub(super) fn end(&mut self) -> &mut BytesMut {
         if self.open.len() >= PIECE_BYTES {
             self.full_bytes += self.open.len();
@@ -109,29 +111,29 @@ impl Output {
         &mut self.open
     }
 
-    /// Gives memory back that an empty buffer had to have once.
+    /// Frees an empty buffer that has grown large.
     pub(super) fn rest(&mut self) {
         idle::give_back(&mut self.open);
     }
 
-    /// Hands the client as much as it takes at once, or waits until it takes something. Cancel-safe.
+    /// Writes as much as the socket accepts, waiting until it accepts something. Cancel-safe.
     ///
     /// # Errors
-    /// The connection is lost; or the client takes nothing while there is no room for further replies.
+    /// The connection was lost, or the buffer is full and the client reads nothing.
     pub(super) async fn write_to(&mut self, write: &mut Writing<'_>) -> io::Result<()> {
         if self.len() < self.own_max {
             return self.write_some(write).await;
         }
         match timeout(LOOK, self.write_some(write)).await {
             Ok(written) => written,
-            // Others may have made room meanwhile: the connection looks again whether it reads.
+            // Other connections have freed capacity, so this one may resume reading.
             Err(_) if self.has_room() => {
                 self.stuck = None;
                 Ok(())
             }
             Err(_) if self.stuck.get_or_insert_with(Instant::now).elapsed() < PATIENCE => Ok(()),
             Err(_) => {
-                let text = "closed: the client sends requests and takes no replies, and there is no room for more of them; \
+                let text = "closed: the reply buffer is full, and the client is not reading its replies; \
                             it should read replies while it sends, or send shorter pipelines";
                 warn!(peer = %self.peer, kept_bytes = self.len(), "{text}");
                 Err(io::Error::new(io::ErrorKind::TimedOut, text))

@@ -1,4 +1,4 @@
-//! The replies of a connection that are not out yet, in the order of the requests.
+//! The pending replies of a connection, in request order.
 
 use super::reads::Reads;
 use super::reply_format::ReplyFormat;
@@ -13,15 +13,15 @@ use std::{
 };
 use vsr_actor::RequestError;
 
-/// A reply that has its place.
+/// A reply in the queue.
 enum Pending<T> {
-    /// The store will answer through the log.
+    /// The operation goes through the log.
     Ticket { ticket: T, reply_format: ReplyFormat, size: Weight, writes: bool },
-    /// The store will answer beside the log: the next reply of the reads.
+    /// A read that bypasses the log. It takes the next reply of the read batches.
     Read { reply_format: ReplyFormat, size: Weight },
-    /// Answered already, but behind others.
+    /// A finished reply that waits for earlier ones.
     Done(Bytes),
-    /// Taken, and put back.
+    /// A reply that was taken and put back.
     Arrived(ReadyReply),
 }
 
@@ -45,9 +45,9 @@ impl<T> Pending<T> {
 
 /// The first reply, taken off the queue.
 pub(super) enum ReadyReply {
-    /// From the store, and how it is written.
+    /// The store's reply, and how to encode it.
     Store(Result<Reply, Failure>, ReplyFormat),
-    /// As bytes.
+    /// An encoded reply.
     Done(Bytes),
 }
 
@@ -55,21 +55,22 @@ pub(super) struct ReplyQueue<T> {
     pending: VecDeque<Pending<T>>,
     reads: Reads,
     bytes: usize,
-    /// How many of the pending go through the log, and how many of those change something.
+    /// How many pending operations go through the log, and how many of those are writes.
     tickets: usize,
     writes: usize,
-    /// The largest reply so far: those under way are taken to be as large.
+    /// The largest reply so far. Replies in flight are assumed to be as large.
     reply_bytes: usize,
     /// The part of `bytes` that stands for replies which have not arrived.
     expected_bytes: usize,
-    /// Bytes received since the last read was queued. Its keys are slices of the input buffer, and may keep all of them in memory.
+    /// Bytes received since the last read was queued. Its keys are slices of the input buffer, and may keep
+    /// all of them in memory.
     input_bytes: usize,
     sharing: Sharing,
-    /// At most this many operations in flight copy a value. Each leaves a reply with memory of its own.
+    /// At most this many operations in flight copy a value. Each copy is held by a reply.
     copies: usize,
 }
 
-/// What a reply is taken for before there was a larger one.
+/// The assumed size of a reply until a larger one was seen.
 const REPLY_BYTES: usize = 4 << 10;
 
 impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> ReplyQueue<T> {
@@ -96,7 +97,7 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> ReplyQueue<T> {
         self.pending.len()
     }
 
-    /// Bytes of the operations under way, of the replies that wait behind them, and of those to come as far as one can tell.
+    /// Returns the bytes of operations in flight, finished replies and expected replies.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -118,17 +119,17 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> ReplyQueue<T> {
         work::weight(operation) + if copies { COPY_BYTES } else { 0 }
     }
 
-    /// Whether something that changes the store is under way.
+    /// Returns whether a write is in flight.
     pub(super) fn has_writes(&self) -> bool {
         self.writes > 0
     }
 
-    /// Whether a read beside the log is not answered yet.
+    /// Returns whether a read that bypasses the log is unanswered.
     pub(super) fn has_reads(&self) -> bool {
         !self.reads.is_empty()
     }
 
-    /// The op that the last read beside the log reflected.
+    /// Returns the log position of the last read that bypassed the log.
     pub(super) fn read_op(&self) -> Option<u64> {
         self.reads.op()
     }
@@ -140,7 +141,7 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> ReplyQueue<T> {
         self.push(Pending::Ticket { ticket, reply_format, size, writes });
     }
 
-    /// A read beside the log, behind everything that is under way.
+    /// Queues a read that bypasses the log.
     pub(super) fn push_read(&mut self, operation: Operation, reply_format: ReplyFormat) {
         let keys = match &operation {
             Operation::GetMany { keys } | Operation::Exists { keys } => keys.len(),
@@ -155,7 +156,7 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> ReplyQueue<T> {
         self.push(Pending::Read { reply_format, size });
     }
 
-    /// Begins to read what was gathered, unless something before it is still under way.
+    /// Starts the queued reads, unless an earlier command is still in flight.
     pub(super) fn start_reads(&mut self, read_batch: impl FnOnce(Vec<Operation>) -> ReadFuture) {
         if self.tickets == 0 {
             self.reads.start(read_batch);
@@ -166,7 +167,7 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> ReplyQueue<T> {
         self.push(Pending::Done(bytes));
     }
 
-    /// Makes an answer the first one again.
+    /// Puts a reply back at the front of the queue.
     pub(super) fn put_back(&mut self, answer: ReadyReply) {
         self.pending.push_front(Pending::Arrived(answer));
     }
@@ -178,7 +179,7 @@ impl<T: Future<Output = Result<Reply, RequestError>> + Unpin> ReplyQueue<T> {
         self.pending.push_back(pending);
     }
 
-    /// Waits for the first reply; for ever, if the queue is empty. Cancel-safe.
+    /// Waits for the first reply. Never completes if the queue is empty. Cancel-safe.
     pub(super) async fn next(&mut self) -> ReadyReply {
         poll_fn(|context| {
             let Some(first) = self.pending.front_mut() else { return Poll::Pending };
@@ -219,7 +220,7 @@ impl ReadyReply {
         }
     }
 
-    /// `told`: what the client is told if there is no reply.
+    /// Encodes the reply. `error_reply` produces the text for a failed request.
     pub(super) fn write(self, out: &mut BytesMut, error_reply: impl FnOnce(&RequestError) -> String) {
         match self {
             Self::Done(bytes) => out.extend_from_slice(&bytes),

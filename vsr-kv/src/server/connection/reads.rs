@@ -41,7 +41,7 @@ impl Reads {
         }
     }
 
-    /// How many of the gathered operations go together. One that walks over many keys goes alone.
+    /// Returns the size of the next batch. An operation that visits many keys forms a batch by itself.
     fn next_batch(&self) -> usize {
         let mut bytes = 0;
         let short = self.gathered.iter().take_while(|operation| {
@@ -52,7 +52,7 @@ impl Reads {
         short.count().max(1)
     }
 
-    /// The next reply. Pending for ever, if nothing was started.
+    /// Polls for the next reply. Stays pending if no batch was started.
     pub(super) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<Reply, Failure>> {
         if self.ready.is_empty()
             && let Some((read_batch, count)) = &mut self.running

@@ -11,7 +11,7 @@ use vsr_actor::RequestError;
 pub(super) struct ReplyFormat {
     protocol: Protocol,
     muted: bool,
-    /// Of a transaction.
+    /// For a transaction, the source of each reply.
     sources: Vec<ReplySource>,
     times: Times,
     /// Released when the reply is written.
@@ -21,9 +21,9 @@ pub(super) struct ReplyFormat {
 /// Where the reply to one command of a transaction comes from.
 #[derive(Debug)]
 pub(super) enum ReplySource {
-    /// It is written already.
+    /// The reply is already encoded.
     Written(Bytes),
-    /// The next one of the store, in this version of the protocol.
+    /// The store's next reply, to be encoded in this protocol version.
     Store(Protocol),
 }
 
@@ -32,12 +32,12 @@ impl ReplyFormat {
         Self { protocol, muted, ..Self::default() }
     }
 
-    /// The same for a transaction.
+    /// Sets the reply sources of a transaction.
     pub(super) fn with_sources(self, sources: Vec<ReplySource>) -> Self {
         Self { sources, ..self }
     }
 
-    /// The same for an operation whose times of day were moved.
+    /// Sets the conversion for replies that are absolute times.
     pub(super) fn with_times(self, times: Times) -> Self {
         Self { times, ..self }
     }

@@ -1,21 +1,23 @@
-//! Times of day in requests and replies. The store knows replicated time alone. Where a clock was wrong that differs from the time of day:
-//! then what clients say is moved on its way in, and moved back on its way out. What is submitted names a point of replicated time, and
-//! means the same however long it waits.
+//! Converts absolute times between the system clock and replicated time.
+//!
+//! The store knows only replicated time, which differs from the system clock if a clock was wrong. Times in
+//! requests are converted before they are submitted, so their meaning does not depend on how long they wait.
+//! Times in replies are converted back.
 
 use crate::server::Backend;
 use crate::store::{Expiry, Operation, Reply, TimeUnit, When};
 use vsr_actor::RequestError;
 
-/// Which replies of an operation are times of day, and by how much they were moved.
+/// The replies of an operation that are absolute times, and the offset to apply.
 #[derive(Debug, Default)]
 pub(super) struct Times {
-    /// Milliseconds that replicated time is ahead.
+    /// Milliseconds by which replicated time is ahead of the system clock.
     ahead: i64,
-    /// Places among the replies of a transaction, and what the client wants to read there.
+    /// The positions of those replies, and the unit that the client asked for.
     asked: Vec<(usize, TimeUnit)>,
 }
 
-/// Moves the times of day in an operation, if there are any.
+/// Converts the absolute times in an operation to replicated time.
 pub(super) async fn moved<B: Backend>(backend: &B, operation: &mut Operation) -> Result<Times, RequestError> {
     if !has_times(operation) {
         return Ok(Times::default());
@@ -53,7 +55,7 @@ impl Times {
             Operation::Set { expiry: Expiry::At(When::At(at)), .. }
             | Operation::GetExpire { expiry: Expiry::At(When::At(at)), .. }
             | Operation::Expire { when: When::At(at), .. } => *at = at.saturating_add(self.ahead),
-            // To be rounded when it is a time of day again.
+            // Rounding must happen after the conversion back.
             Operation::ExpiryTime { unit, .. } => {
                 self.asked.push((place, std::mem::replace(unit, TimeUnit::Milliseconds)));
             }
@@ -61,14 +63,14 @@ impl Times {
         }
     }
 
-    /// Makes times of day of the replies that are to be such.
+    /// Converts the absolute times in a reply back to the system clock.
     pub(super) fn move_back(&self, reply: &mut Reply) {
         for (place, unit) in &self.asked {
             let time = match *reply {
                 Reply::Many(ref mut replies) => replies.get_mut(*place),
                 _ => Some(&mut *reply),
             };
-            // Below zero there are no times: the key is missing, or has no end.
+            // Negative values are not times: the key is missing, or has no expiry.
             if let Some(Reply::Int(time)) = time
                 && *time >= 0
             {

@@ -17,7 +17,8 @@ use crate::store::{Operation, REPLY_BYTES_MAX, Store, StoreError, Version};
 use bytes::{Bytes, BytesMut};
 use std::{collections::BTreeSet, io, pin::pin};
 
-/// Commands that change the connection have shorter replies than this. Such a reply is never replaced by an error after the fact.
+/// Commands that change the connection have shorter replies than this. Such a reply is never replaced by an
+/// error after the fact.
 const SHORT_REPLY_BYTES: usize = 1 << 10;
 
 impl<B: Backend> Connection<B> {
@@ -116,7 +117,7 @@ impl<B: Backend> Connection<B> {
         Some(fresh)
     }
 
-    /// Reads what the keys are now, after everything this connection did before.
+    /// Reads the versions of the keys, after all earlier commands of this connection.
     async fn watch(&mut self, keys: &[Bytes], write: &mut Writing<'_>) -> io::Result<()> {
         self.work += self.session.watched.len() * pace::ARGUMENT_BYTES;
         let Some(fresh) = self.unwatched(keys) else {
@@ -197,8 +198,8 @@ impl<B: Backend> Connection<B> {
         Ok(())
     }
 
-    /// Executes a command that does not need the store, and returns its reply. `room` is what is left for such replies: once it is used
-    /// up, further commands fail without being executed.
+    /// Executes a command that does not need the store, and returns its reply. `room` is what is left for
+    /// such replies: once it is used up, further commands fail without being executed.
     async fn written(&mut self, command: Queued, room: &mut usize) -> Bytes {
         let mut out = BytesMut::new();
         let protocol = self.session.protocol();
@@ -218,13 +219,13 @@ impl<B: Backend> Connection<B> {
             }
             Queued::Unwatch => Writer::new(&mut out, protocol).simple("OK"),
             Queued::Failed(text) => Writer::new(&mut out, protocol).error(&text),
-            // They have places of their own.
+            // The caller handles these.
             Queued::Store(_) | Queued::Composed(_) => {}
         }
         out.freeze()
     }
 
-    /// A transaction with a script, or another command that has to be found out first.
+    /// Executes a transaction that contains a script or composed command.
     async fn exec_composed(
         &mut self,
         queued: Vec<Queued>,

@@ -1,4 +1,4 @@
-//! `CLIENT`: what a connection says about itself, and about the others of its front-end.
+//! `CLIENT`: information about this connection and the others of its port.
 
 use super::{Session, writer};
 use crate::command::{ErrorText, readable};
@@ -6,7 +6,7 @@ use crate::server::{Backend, ServerContext, session::Replies};
 use crate::store::parse_integer;
 use bytes::{Bytes, BytesMut};
 
-/// A name longer than this helps nobody, and every connection keeps one.
+/// Every connection stores a name, so its length is limited.
 const NAME_BYTES_MAX: usize = 256;
 
 pub(super) fn answer<B: Backend>(
@@ -47,13 +47,13 @@ pub(super) fn answer<B: Backend>(
             b"on" | b"off" => writer(out, session).simple("OK"),
             _ => return Err("ERR syntax error".into()),
         },
-        // All others were refused: the table of second words has them not.
+        // Unknown subcommands were rejected earlier.
         _ => return Err("ERR syntax error".into()),
     }
     Ok(())
 }
 
-/// A name of a connection, in one printable word.
+/// Validates a connection name, which must be one printable word.
 pub(super) fn name(new: &[u8]) -> Result<String, ErrorText> {
     check_length(new)?;
     word(new).ok_or_else(|| "ERR Client names cannot contain spaces, newlines or special characters.".into())
@@ -85,7 +85,7 @@ fn set_info(what: &[u8], value: &[u8], session: &mut Session) -> Result<(), Erro
     Ok(())
 }
 
-/// Which connections `CLIENT LIST` is to show. All are of the type `normal`.
+/// Returns the filter for `CLIENT LIST`. All connections have the type `normal`.
 fn wanted(options: &[Bytes]) -> Result<impl Fn(u64) -> bool, ErrorText> {
     let mut ids = None;
     let mut all = true;

@@ -5,7 +5,7 @@ use super::REDIS_VERSION;
 use bytes::Bytes;
 use std::fmt::Write;
 
-/// The sections asked for; all of them if none is.
+/// Returns the requested sections, or all if none is named.
 pub(super) fn text<B: Backend>(
     sections: &[Bytes],
     keys: Option<KeyCounts>,
@@ -58,7 +58,7 @@ fn clients<B: Backend>(shared: &ServerContext<B>) -> String {
     )
 }
 
-/// Of the whole process. Only Linux tells it without more ado.
+/// `used_memory` is that of the whole process, and is available only on Linux.
 fn memory(keys: Option<KeyCounts>, maxmemory: u64) -> String {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let bytes = |name: &str| -> Option<u64> {
@@ -96,7 +96,7 @@ fn keyspace(keys: Option<KeyCounts>) -> String {
     lines("Keyspace", row.as_slice())
 }
 
-/// Every replica takes writes, so that clients must take each for a master; what it is in the group says `vsr_role`.
+/// Every replica accepts writes, so each reports `master`. `vsr_role` is its role in the group.
 fn replication<B: Backend>(shared: &ServerContext<B>) -> String {
     let replicas = shared.backend.replicas();
     let mut rows = vec![

@@ -1,4 +1,4 @@
-//! A front-end with a password.
+//! Authentication, read-only users and TLS.
 
 use super::*;
 use crate::{
@@ -54,7 +54,7 @@ async fn a_reader_reads_and_changes_nothing() {
     reader.exchange("MULTI", "+OK").await;
     reader.exchange("AUTH guess", "-NOPERM User grafana has no permissions to run the 'auth' command").await;
     reader.exchange("DISCARD", "+OK").await;
-    // Whoever proves that he is somebody else is that from then on, in both directions.
+    // A later AUTH switches the user, in both directions.
     reader.exchange("AUTH default secret", "+OK").await;
     reader.exchange("SET k w", "+OK").await;
     reader.exchange("AUTH grafana graphs", "+OK").await;

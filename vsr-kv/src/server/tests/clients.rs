@@ -1,4 +1,4 @@
-//! What connections know of each other, and whether they are answered.
+//! `CLIENT LIST` and `CLIENT REPLY`.
 
 use super::*;
 

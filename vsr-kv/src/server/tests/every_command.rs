@@ -1,15 +1,17 @@
-//! Every command with its most expensive input, alone and in a transaction. A new command fails here until it has a line in [`inputs`].
+//! Every command with its most expensive input, alone and in a transaction. A new command fails here until it
+//! has a line in [`inputs`].
 
 use super::*;
 use crate::command::{Handler, Local, TABLE};
 use crate::store::{REPLY_BYTES_MAX, VALUE_BYTES_MAX};
 use peer::request;
 
-/// Lower than the default, to keep the test quick. It is still enough for replies that grow with it to exceed their limit.
+/// Lower than the default, to keep the test quick. It is still enough for replies that grow with it to exceed
+/// their limit.
 const ARGUMENTS_MAX: usize = 24_000;
 
-/// `k` is a key with the largest value. In the arguments, `LONG` is the longest argument, `MAX` the largest number, `PATTERN` the slowest
-/// pattern, and whatever follows `...` is repeated until the request is full.
+/// `k` is a key with the largest value. In the arguments, `LONG` is the longest argument, `MAX` the largest
+/// number, `PATTERN` the slowest pattern, and whatever follows `...` is repeated until the request is full.
 fn inputs(command: &str) -> &'static [&'static str] {
     match command {
         "dbsize" | "discard" | "exec" | "flushall" | "flushdb" | "multi" | "randomkey" | "readonly"

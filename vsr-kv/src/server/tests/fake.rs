@@ -9,8 +9,8 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::task::JoinHandle;
 use vsr_actor::{RequestError, RequestId};
 
-/// Executes at once, but for keys whose names say otherwise: `held` is answered when the test releases it, `refused`, `overloaded`
-/// and `unknown` fail, and a transaction that watches `contended` is aborted.
+/// Executes at once, but for keys whose names say otherwise: `held` is answered when the test releases it,
+/// `refused`, `overloaded` and `unknown` fail, and a transaction that watches `contended` is aborted.
 #[derive(Clone)]
 pub(super) struct Fake {
     store: Arc<Mutex<Store>>,

@@ -1,4 +1,4 @@
-//! Clients that write a whole pipeline before they read: what is kept for them, and what is not.
+//! Buffering and limits for clients that write a whole pipeline before they read.
 
 use super::*;
 
@@ -14,7 +14,7 @@ async fn who_reads_only_after_a_whole_pipeline_gets_all_replies() {
     let mut peer = start_with(&fake, settings).await.connect().await;
     let (value, gets) = ("v".repeat(1 << 20), 24);
     peer.send(&format!("{}{}INCR n\r\n", set(&value), "GET k\r\n".repeat(gets))).await;
-    // The last request is executed, though nobody has read a reply.
+    // The last request is executed, although the client has read no reply.
     fake.wait_until_executed(2).await;
     peer.expect("+OK\r\n").await;
     let reply = format!("${}\r\n{value}\r\n", value.len());
@@ -43,10 +43,10 @@ async fn a_request_above_the_limits_is_answered_with_the_limit_and_the_next_one_
     let mut peer = start_with(&Fake::default(), settings).await.connect().await;
     let long = "v".repeat(20_000_000);
     peer.send(&set(&long)).await;
-    peer.expect("-ERR string exceeds maximum allowed size (proto-max-bulk-len): an argument has 20000000 bytes, and may have 1048576\r\n").await;
+    peer.expect("-ERR string exceeds maximum allowed size (proto-max-bulk-len): an argument has 20000000 bytes, and the limit is 1048576\r\n").await;
     let words = 80_001;
     peer.send(&format!("*{words}\r\n{}", "$1\r\nx\r\n".repeat(words))).await;
-    peer.expect("-ERR the request has 80001 words, and may have 80000: use several smaller ones\r\n").await;
+    peer.expect("-ERR the request has 80001 arguments, and the limit is 80000: send smaller requests\r\n").await;
     peer.send(&format!("MULTI\r\n{}EXEC\r\n", set(&long))).await;
     peer.expect("+OK\r\n-ERR string exceeds").await;
     peer.skip_to("\r\n").await;

@@ -1,4 +1,4 @@
-//! Reads beside the log.
+//! Reads that bypass the log.
 
 use super::*;
 use crate::store::{Operation, Store};

@@ -1,4 +1,4 @@
-//! Scripts and other commands that are one transaction of the log, over a connection.
+//! Scripts and composed commands over a connection.
 
 use super::*;
 

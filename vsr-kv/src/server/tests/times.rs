@@ -1,4 +1,4 @@
-//! Times of day over a connection, where replicated time is another.
+//! Absolute expiry times when replicated time differs from the system clock.
 
 use super::*;
 

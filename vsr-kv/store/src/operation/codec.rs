@@ -1,11 +1,11 @@
-//! The bytes by which an operation travels through the log.
+//! The encoding of operations in the log.
 
 use super::super::wire::{Reader, put_bytes, put_number, put_signed};
 use super::{Condition, Expiry, ExpiryCondition, Operation, TimeUnit, Version, When};
 use bytes::Bytes;
 use vsr_actor::{Payload, PayloadError};
 
-// The tags are part of every log: never give one a second meaning.
+// The tags are stored in logs. Never reuse one with another meaning.
 const GET: u8 = 1;
 const SET: u8 = 2;
 const SET_IF_MISSING: u8 = 3;
@@ -226,7 +226,7 @@ impl Payload for Operation {
                 let mut commands = Vec::new();
                 for _ in 0..reader.count()? {
                     let bytes = reader.bytes()?;
-                    // No transaction within: a hostile one could be as deep as it is long.
+                    // Nested transactions are refused, because malicious input could overflow the stack.
                     if bytes.first() == Some(&TRANSACTION) {
                         return Err(reader.wrong("a transaction within a transaction"));
                     }
@@ -234,7 +234,7 @@ impl Payload for Operation {
                 }
                 Self::Transaction { watched, commands }
             }
-            tag => return Err(reader.wrong(format!("no operation has the tag {tag}"))),
+            tag => return Err(reader.wrong(format!("unknown operation tag {tag}"))),
         };
         reader.end()?;
         Ok(operation)
@@ -246,7 +246,7 @@ fn put_key(into: &mut Vec<u8>, tag: u8, key: &[u8]) {
     put_bytes(into, key);
 }
 
-/// A byte with the kind of the expiry and what else belongs into it, then the time if there is one.
+/// Writes a byte with the kind of expiry and the `others` flags, followed by the time if there is one.
 fn put_expiry(into: &mut Vec<u8>, others: u8, expiry: Expiry) {
     match expiry {
         Expiry::Clear => into.push(others),
@@ -268,11 +268,11 @@ fn expiry(reader: &mut Reader, flags: u8) -> Result<Expiry, PayloadError> {
         FLAG_KEEP => Expiry::Keep,
         FLAG_IN => Expiry::At(When::In(reader.signed()?)),
         FLAG_AT => Expiry::At(When::At(reader.signed()?)),
-        _ => return Err(reader.wrong(format!("an expiry with the flags {flags}"))),
+        _ => return Err(reader.wrong(format!("invalid expiry flags {flags}"))),
     })
 }
 
-/// By their marks.
+/// Indexed by their encoded value.
 const CONDITIONS: [ExpiryCondition; 6] = [
     ExpiryCondition::Always,
     ExpiryCondition::Missing,
@@ -304,7 +304,7 @@ fn unit(reader: &mut Reader) -> Result<TimeUnit, PayloadError> {
     match reader.byte()? {
         0 => Ok(TimeUnit::Seconds),
         1 => Ok(TimeUnit::Milliseconds),
-        mark => Err(reader.wrong(format!("no unit of time has the mark {mark}"))),
+        mark => Err(reader.wrong(format!("unknown time unit {mark}"))),
     }
 }
 
