@@ -1,22 +1,22 @@
-//! Everything, one after the other, each in a process of its own: results and pictures as they are committed.
+//! Runs all benchmarks, each in a separate process, and writes the results and plots that are committed.
 
 use crate::plot;
 use std::{path::PathBuf, process::Command};
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Options {
-    /// Where results and pictures go.
+    /// The directory for results and plots.
     #[arg(long, default_value = "../docs/performance")]
     directory: PathBuf,
-    /// Leave out all but these.
+    /// Run only these benchmarks.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
-    /// A few seconds each, to see whether everything runs: no figures to be committed.
+    /// Run each benchmark for a few seconds, as a smoke test. Do not commit these results.
     #[arg(long)]
     quick: bool,
 }
 
-/// A subcommand, and what it is told when there is no time.
+/// Each subcommand, with its arguments for `--quick`.
 const BENCHES: [(&str, &str); 11] = [
     ("deployed", "--rounds 1 --seconds 0.2"),
     ("memory", "--rounds 1 --seconds 0.2"),
@@ -31,11 +31,11 @@ const BENCHES: [(&str, &str); 11] = [
     ("catch-up", "--rounds 1 --mib 64 --behind 300000"),
 ];
 
-/// Goes on when one fails, and says so at the end.
+/// Continues after a failure, and reports all failures at the end.
 pub(crate) fn run(options: &Options) -> Result<(), String> {
     let Options { directory, only, quick } = options;
-    std::fs::create_dir_all(directory).map_err(|error| format!("no {}: {error}", directory.display()))?;
-    let program = std::env::current_exe().map_err(|error| format!("where is this program? {error}"))?;
+    std::fs::create_dir_all(directory).map_err(|error| format!("cannot create {}: {error}", directory.display()))?;
+    let program = std::env::current_exe().map_err(|error| format!("cannot find the current binary: {error}"))?;
     let mut failed = Vec::new();
     for (name, quickly) in BENCHES {
         if !only.is_empty() && !only.iter().any(|only| only == name) {
@@ -47,11 +47,11 @@ pub(crate) fn run(options: &Options) -> Result<(), String> {
         if *quick {
             command.args(quickly.split(' '));
         }
-        let status = command.status().map_err(|error| format!("cannot run this program again: {error}"))?;
+        let status = command.status().map_err(|error| format!("cannot start a child process: {error}"))?;
         if !status.success() {
             failed.push(name);
         }
     }
     plot::draw_all(directory)?;
-    if failed.is_empty() { Ok(()) } else { Err(format!("these failed: {}", failed.join(", "))) }
+    if failed.is_empty() { Ok(()) } else { Err(format!("these benchmarks failed: {}", failed.join(", "))) }
 }

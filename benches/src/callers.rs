@@ -13,7 +13,7 @@ use std::{
 };
 use tokio::task::JoinSet;
 
-/// Before it is measured.
+/// The time before the measurement starts.
 const WARM_UP: Duration = Duration::from_millis(400);
 
 const WARMING: u8 = 0;
@@ -98,7 +98,8 @@ async fn put<C: Client>(
     Ok((histogram, acknowledged))
 }
 
-/// Of nanoseconds, up to ten seconds, to one in a hundred: small, for a thousand of them must not fill the caches.
+/// Creates a histogram of nanoseconds, up to ten seconds with 1 % precision. It is small, so that a thousand
+/// of them do not fill the CPU caches.
 fn histogram() -> Result<Histogram<u32>, String> {
     Histogram::new_with_bounds(8, 10_000_000_000, 2).map_err(|error| error.to_string())
 }

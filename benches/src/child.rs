@@ -1,4 +1,4 @@
-//! This program again, as a process of its own: nobody inherits another's heap, threads or open files.
+//! Runs this binary as a child process, so that a measurement inherits no heap, threads or open files.
 
 use crate::group::Figures;
 use std::{
@@ -7,7 +7,7 @@ use std::{
 };
 
 fn this(arguments: &[String]) -> Result<Command, String> {
-    let program = std::env::current_exe().map_err(|error| format!("where is this program? {error}"))?;
+    let program = std::env::current_exe().map_err(|error| format!("cannot find the current binary: {error}"))?;
     let mut command = Command::new(program);
     command.args(arguments).stderr(Stdio::inherit());
     Ok(command)
@@ -16,7 +16,7 @@ fn this(arguments: &[String]) -> Result<Command, String> {
 /// Runs a hidden subcommand, which prints its figures as one line of JSON.
 pub(crate) fn figures(arguments: &[String]) -> Result<Figures, String> {
     let output =
-        this(arguments)?.output().map_err(|error| format!("cannot run this program again: {error}"))?;
+        this(arguments)?.output().map_err(|error| format!("cannot start a child process: {error}"))?;
     if !output.status.success() {
         return Err(format!("{} failed: {}", arguments.join(" "), output.status));
     }
@@ -24,13 +24,13 @@ pub(crate) fn figures(arguments: &[String]) -> Result<Figures, String> {
         .map_err(|error| format!("{} printed no figures: {error}", arguments.join(" ")))
 }
 
-/// What such a subcommand does with its figures.
+/// Prints the figures of such a subcommand.
 pub(crate) fn tell(figures: &Figures) -> Result<(), String> {
     println!("{}", serde_json::to_string(figures).map_err(|error| error.to_string())?);
     Ok(())
 }
 
-/// One that measures whenever it is asked, and rests in between. Killed when it is dropped.
+/// A child process that measures on request and is idle in between. Dropping this kills it.
 pub(crate) struct Asked {
     process: Child,
     questions: ChildStdin,
@@ -40,26 +40,26 @@ pub(crate) struct Asked {
 impl Asked {
     /// Starts a hidden subcommand that answers each line it reads with its figures.
     pub(crate) fn start(arguments: &[String]) -> Result<Self, String> {
-        let failed = |error| format!("cannot run this program again: {error}");
+        let failed = |error| format!("cannot start a child process: {error}");
         let mut process =
             this(arguments)?.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map_err(failed)?;
         let (Some(questions), Some(answers)) = (process.stdin.take(), process.stdout.take()) else {
-            return Err("a process without pipes".to_owned());
+            return Err("the child process has no pipes".to_owned());
         };
         Ok(Self { process, questions, answers: BufReader::new(answers).lines() })
     }
 
-    /// Asks, and waits for the answer.
+    /// Requests a measurement and waits for its figures.
     pub(crate) fn figures(&mut self) -> Result<Figures, String> {
-        self.questions.write_all(b"\n").map_err(|error| format!("the process has ended: {error}"))?;
-        let line = self.answers.next().ok_or("the process has ended")?.map_err(|error| error.to_string())?;
-        serde_json::from_str(&line).map_err(|error| format!("{line:?} is no figures: {error}"))
+        self.questions.write_all(b"\n").map_err(|error| format!("the child process has exited: {error}"))?;
+        let line = self.answers.next().ok_or("the child process has exited")?.map_err(|error| error.to_string())?;
+        serde_json::from_str(&line).map_err(|error| format!("cannot parse the figures {line:?}: {error}"))
     }
 }
 
 impl Drop for Asked {
     fn drop(&mut self) {
-        // One that has ended already is what is wanted.
+        // The process may have exited already.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }

@@ -1,4 +1,4 @@
-//! The path of a client: RESP with many connections and pipelines, driven by Redis's own `redis-benchmark`, beside Redis itself.
+//! Compares `vsr-kv` with Redis using `redis-benchmark`, with many connections and pipelines.
 
 use crate::{
     options::{Build, Places},
@@ -16,16 +16,16 @@ use vsr_benches::{
 pub(crate) struct Options {
     #[command(flatten)]
     build: Build,
-    /// How often everything is measured.
+    /// Number of rounds.
     #[arg(long, default_value_t = 5)]
     rounds: usize,
-    /// How many connections.
+    /// Numbers of connections.
     #[arg(long, value_delimiter = ',', default_values_t = [50, 200, 1000])]
     connections: Vec<usize>,
-    /// How many requests of a connection are under way at once.
+    /// Pipeline depths: the requests in flight per connection.
     #[arg(long, value_delimiter = ',', default_values_t = [1, 16])]
     pipeline: Vec<usize>,
-    /// How many requests there are of each command; with a pipeline, four times as many.
+    /// Number of requests per command. With pipelining, four times as many are sent.
     #[arg(long, default_value_t = 50_000)]
     requests: usize,
     #[command(flatten)]
@@ -37,7 +37,7 @@ const COMMANDS: [&str; 3] = ["SET", "GET", "INCR"];
 
 pub(crate) async fn run(options: Options) -> Result<(), String> {
     if !processes::is_installed(BENCHMARK) {
-        println!("{BENCHMARK} is not installed: nothing is measured (it comes with redis-tools)");
+        println!("{BENCHMARK} is not installed: skipped (it is in the package redis-tools)");
         return Ok(());
     }
     let program = || options.build.vsr_kv.clone();
@@ -56,7 +56,7 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
     let results = Results { machine: Machine::this(), measured };
     println!("{}", results.machine);
     println!(
-        "{BENCHMARK} (one thread) over 16384 keys, values of 64 bytes, to the leader; in memory (vsr-kv: three replicas in one process), then each write flushed (vsr-kv: three processes)"
+        "{BENCHMARK} (one thread) over 16384 keys, values of 64 bytes, to the leader; in memory (vsr-kv: three replicas in one process), then with an fsync per write (vsr-kv: three processes)"
     );
     absent.iter().for_each(|absent| println!("{absent}"));
     for pair in pairs {
@@ -72,7 +72,7 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
     options.places.write(&results)
 }
 
-/// All loads on one start of a system.
+/// Starts a system once, and runs all loads on it.
 async fn measure(system: &System, round: usize, options: &Options) -> Result<Vec<Measured>, String> {
     let directory = options.places.fresh()?;
     let running = Running::start(system, directory.path()).await?;
@@ -112,7 +112,7 @@ async fn benchmark(
     pipeline: usize,
     requests: usize,
 ) -> Result<BTreeMap<String, f64>, String> {
-    let port = running.redis_port().ok_or("it has no Redis port")?;
+    let port = running.redis_port().ok_or("the system has no Redis port")?;
     let arguments = processes::flags([
         ("-p", port.to_string()),
         ("-c", connections.to_string()),
@@ -128,14 +128,14 @@ async fn benchmark(
     let spent = running.processor_time().zip(before).map(|(after, before)| after - before);
     let text = String::from_utf8_lossy(&said.stdout);
     let mut figures = figures(&text, command)
-        .ok_or_else(|| format!("{BENCHMARK} said {text} {}", String::from_utf8_lossy(&said.stderr)))?;
+        .ok_or_else(|| format!("cannot parse the output of {BENCHMARK}: {text} {}", String::from_utf8_lossy(&said.stderr)))?;
     if let Some(spent) = spent {
         figures.insert("cpu_us_per_operation".to_owned(), spent.as_secs_f64() * 1e6 / requests as f64);
     }
     Ok(figures)
 }
 
-/// From the lines of `--csv`: names, then values of the command.
+/// Parses the output of `--csv`: a header line, then the values for the command.
 fn figures(text: &str, command: &str) -> Option<BTreeMap<String, f64>> {
     let words = |line: &str| -> Vec<String> {
         line.split(',').map(|word| word.trim().trim_matches('"').to_owned()).collect()

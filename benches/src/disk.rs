@@ -1,5 +1,5 @@
-//! What the disk gives by itself, probed before and after each round: a shared disk is sometimes throttled, and a round in which it
-//! was says nothing.
+//! Probes the disk's fsync latency before and after each round. A shared disk is sometimes throttled, which
+//! invalidates the round.
 
 use std::{
     fs::File,

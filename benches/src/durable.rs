@@ -1,4 +1,5 @@
-//! Workload: 64-byte values, closed loop, every write flushed by a quorum before it is acknowledged; all on one disk, in one run.
+//! Measures durable writes of 64-byte values in a closed loop. A quorum fsyncs every write before it is
+//! acknowledged. All systems use the same disk.
 
 use crate::{
     disk,
@@ -19,13 +20,13 @@ use vsr_benches::{
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
-    /// The program `vsr-kv`, built for release; several builds under different names are compared.
+    /// Path of a release build of `vsr-kv`. To compare several builds, give them different file names.
     #[arg(long, value_delimiter = ',', default_values = ["../target/dist/vsr-kv"])]
     vsr_kv: Vec<PathBuf>,
-    /// Leave out all but these.
+    /// Measure only these systems.
     #[arg(long, value_delimiter = ',', default_values = ["vsr-kv", "etcd", "redis", "floor", "floor-zeros"])]
     only: Vec<String>,
-    /// How long each load lasts.
+    /// Duration of each load, in seconds.
     #[arg(long, default_value_t = 3)]
     seconds: u64,
     #[command(flatten)]
@@ -60,11 +61,11 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
 fn print(results: &Results, options: &Options, absent: &[Absent]) {
     println!("{}", results.machine);
     let connections = match options.loads.connections {
-        0 => "a connection each (etcd: at most 16)".to_owned(),
+        0 => "one connection each (etcd: at most 16)".to_owned(),
         most => format!("at most {most} connections"),
     };
     println!(
-        "64-byte values over 16384 keys, closed loop, {} s a load, to the leader; clients: {connections}, one thread for all of them",
+        "64-byte values over 16384 keys, closed loop, {} s per load, to the leader; clients: {connections}, one thread for all of them",
         options.seconds
     );
     absent.iter().for_each(|absent| println!("{absent}"));
@@ -73,7 +74,7 @@ fn print(results: &Results, options: &Options, absent: &[Absent]) {
     print!("{said}{}", table.text());
 }
 
-/// All loads on one start of a system.
+/// Starts a system once, and runs all loads on it.
 async fn measure(system: &System, round: usize, options: &Options) -> Result<Vec<Measured>, String> {
     let directory = options.places.fresh()?;
     let running = Running::start(system, directory.path()).await?;
@@ -111,6 +112,6 @@ async fn measure(system: &System, round: usize, options: &Options) -> Result<Vec
 async fn probe(directory: &Path) -> Result<f64, String> {
     let directory = directory.to_owned();
     let probed = tokio::task::spawn_blocking(move || disk::probe(&directory)).await;
-    let time = probed.map_err(|error| error.to_string())?.map_err(|error| format!("the disk: {error}"))?;
+    let time = probed.map_err(|error| error.to_string())?.map_err(|error| format!("cannot probe the disk: {error}"))?;
     Ok(time.as_secs_f64() * 1e6)
 }

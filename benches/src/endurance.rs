@@ -1,4 +1,4 @@
-//! A long run: is the millionth operation as fast as the first, and the process as small?
+//! Checks that throughput and memory use stay constant over millions of operations.
 
 use crate::group::{Load, Table, Work, config_for, resident_mib, said};
 use std::{path::PathBuf, time::Instant};
@@ -7,13 +7,13 @@ use vsr_benches::results::{Machine, Measured, Results};
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Options {
-    /// Operations in all, in tenths.
+    /// Total number of operations. Results are reported for each tenth.
     #[arg(long, default_value_t = 10_000_000)]
     operations: u64,
-    /// Clients with one operation under way each.
+    /// Number of clients, each with one operation in flight.
     #[arg(long, default_value_t = 256)]
     clients: usize,
-    /// Where the figures go, as JSON.
+    /// Write the results to this file as JSON.
     #[arg(long)]
     json: Option<PathBuf>,
 }
@@ -29,7 +29,7 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
         options.clients
     );
     let json = options.json.clone();
-    // Spawned: what drives the load runs on a worker, like everything else.
+    // Spawned, so that the load generator runs on a worker like everything else.
     let measured = tokio::spawn(measure(options)).await.map_err(said)??;
     table(&measured);
     json.map_or(Ok(()), |path| Results { machine, measured }.write(&path))
@@ -78,7 +78,7 @@ fn table(measured: &[Measured]) {
     if let [first, .., last] = measured {
         let ratio = |figure| last.figure(figure) / first.figure(figure);
         println!(
-            "last tenth beside the first: throughput {:.2}, memory {:.2}",
+            "last tenth relative to the first: throughput {:.2}, memory {:.2}",
             ratio("operations_per_second"),
             ratio("resident_mib")
         );

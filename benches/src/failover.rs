@@ -1,5 +1,5 @@
-//! Kill -9 of the leader under load: how long until a write is acknowledged again. Three processes, every write flushed; those of openraft
-//! are in memory, which spares them the flushes.
+//! Measures the time from `kill -9` of the leader under load to the next acknowledged write. Each system runs
+//! as three processes and fsyncs every write, except openraft, which runs in memory.
 
 mod writers;
 
@@ -15,13 +15,13 @@ use writers::Writers;
 pub(crate) struct Options {
     #[command(flatten)]
     build: Build,
-    /// How often a leader is killed, for each system and preset.
+    /// Number of kills for each system and preset.
     #[arg(long, default_value_t = 20)]
     times: usize,
-    /// Leave out all but these systems.
+    /// Measure only these systems.
     #[arg(long, value_delimiter = ',', default_values = ["vsr-kv", "openraft", "openraft-low", "etcd"])]
     only: Vec<String>,
-    /// Leave out all but these presets of the timers.
+    /// Measure only these timer presets.
     #[arg(long, value_delimiter = ',', default_values = ["fast", "default", "slow"])]
     presets: Vec<String>,
     #[arg(long, default_value_t = 16)]
@@ -30,17 +30,17 @@ pub(crate) struct Options {
     places: Places,
 }
 
-/// Timers of this project; the others get the same. etcd demands that the time-out be at least five times the interval. openraft is told a
-/// least and a most, and is measured twice: with our time-out as its least, the way its defaults are written (150 to 300 ms, those of the
-/// fast preset), and with our time-out as its most, which suits it better.
+/// The timer presets, which apply to all systems. etcd requires a timeout of at least five intervals.
+/// openraft takes a minimum and a maximum, and is measured twice: with our timeout as its minimum, as in its
+/// defaults (150 to 300 ms, the fast preset), and with our timeout as its maximum, which favours it.
 const PRESETS: [(&str, Timers); 3] = [
     ("fast", Timers { heartbeat_ms: 30, timeout_ms: 150 }),
     ("default", Timers { heartbeat_ms: 100, timeout_ms: 500 }),
     ("slow", Timers { heartbeat_ms: 200, timeout_ms: 1000 }),
 ];
-/// What etcd has by itself.
+/// etcd's default timers.
 const ETCD_DEFAULT: (&str, Timers) = ("etcd's default", Timers { heartbeat_ms: 100, timeout_ms: 1000 });
-/// Before a leader is killed.
+/// The number of writes before each kill.
 const WRITES: u64 = 1000;
 
 pub(crate) async fn run(options: Options) -> Result<(), String> {
@@ -64,18 +64,18 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
     let results = Results { machine: Machine::this(), measured };
     println!("{}", results.machine);
     println!(
-        "kill -9 of the leader under {} writers, all at the leader; a writer that is cut off goes on at the next member after 5 ms, and so does one without an answer for 50 to 200 ms; from the kill to the first write that began after it and was acknowledged",
+        "kill -9 of the leader under {} writers, all at the leader; a writer retries at the next member 5 ms after a disconnect, or after 50 to 200 ms without a reply; measured from the kill to the first acknowledged write that began after it",
         options.writers
     );
     println!(
-        "time-outs: vsr-kv waits for the one given, etcd for one to two of it; openraft draws one to two of it (low: a half to one), which begins when a lease of its most is over; it is in memory, and starts anew after each kill"
+        "timeouts: vsr-kv waits for the given timeout, and etcd for 1 to 2 times that; openraft waits for its maximum as a lease, then for 1 to 2 times the timeout (low: 0.5 to 1); openraft runs in memory, and all its members restart after each kill"
     );
     absent.iter().for_each(|absent| println!("{absent}"));
     print!("{}", table(&results.measured));
     options.places.write(&results)
 }
 
-/// One group, of which one leader after the other is killed and started again.
+/// Starts one group, and repeatedly kills and restarts its leader.
 async fn measure(
     system: &System,
     preset: &str,
@@ -107,14 +107,16 @@ async fn measure(
     Ok(all)
 }
 
-/// Kills the leader; milliseconds until a write is acknowledged by another. Afterwards the group is whole again.
+/// Kills the leader, and returns the milliseconds until another member acknowledges a write. Then restores
+/// the group.
 async fn kill(group: &mut Group, count: usize) -> Result<f64, String> {
     loop {
         let leader = group.leader().await?;
         let mut writers = Writers::start(&group.endpoints(), leader, count);
         writers.acknowledged(WRITES).await?;
         if group.leader().await? != leader {
-            // On a machine that is too busy another may have taken over: nobody would miss the one that led.
+            // On an overloaded machine the leader may have changed already, and the kill would then cause no
+            // failover.
             continue;
         }
         let killed = writers.killing(leader);
@@ -135,7 +137,7 @@ fn table(measured: &[Measured]) -> String {
     }
     let mut text = format!(
         "\n{:<16} {:>11} {:<20} {:>3} {:>9} {:>17} {:>17}\n",
-        "preset", "time-out ms", "system", "n", "median ms", "(low–high)", "beyond time-out"
+        "preset", "timeout ms", "system", "n", "median ms", "(low–high)", "beyond timeout"
     );
     for ((timeout, preset, system), gaps) in &by {
         let (low, high) = spread(gaps);

@@ -1,4 +1,5 @@
-//! A busy group alone, and beside a thousand groups that have nothing to do, in turns: two processes, of which one rests.
+//! Compares a busy group alone with the same group next to many idle groups. The two cases run alternately,
+//! in two processes.
 
 use crate::{
     child::{self, Asked},
@@ -10,19 +11,19 @@ use vsr_benches::results::{Machine, Measured, Results, median, spread};
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Options {
-    /// Groups of three that have nothing to do.
+    /// Number of idle groups, each with three replicas.
     #[arg(long, default_value_t = 1000)]
     groups: u64,
-    /// Pairs of measurements.
+    /// Number of pairs of measurements.
     #[arg(long, default_value_t = 11)]
     rounds: usize,
-    /// How long each is, after a warm-up of half a second.
+    /// Duration of each measurement, after a warm-up of 0.5 s.
     #[arg(long, default_value_t = 2.0)]
     seconds: f64,
-    /// Clients of the busy group with one operation under way each.
+    /// Number of clients of the busy group, each with one operation in flight.
     #[arg(long, default_value_t = 256)]
     clients: usize,
-    /// Where the figures go, as JSON.
+    /// Write the results to this file as JSON.
     #[arg(long)]
     json: Option<PathBuf>,
 }
@@ -39,7 +40,7 @@ pub(crate) struct Once {
 
 const WORK: Work = Work { keys: 16_384, value_bytes: 64 };
 const WARM_UP: Duration = Duration::from_millis(500);
-/// Until the intervals of idle groups have grown to what they will be.
+/// The time for the heartbeat intervals of idle groups to reach their maximum.
 const SETTLE: Duration = Duration::from_secs(12);
 
 pub(crate) fn run(options: &Options) -> Result<(), String> {
@@ -47,14 +48,14 @@ pub(crate) fn run(options: &Options) -> Result<(), String> {
     let machine = Machine::this();
     println!("{machine}");
     println!(
-        "a busy group of three in memory, {clients} clients, 2 workers; alone, and beside {groups} idle groups; {rounds} pairs of {seconds} s"
+        "a busy group of three in memory, {clients} clients, 2 workers; alone, and with {groups} idle groups; {rounds} pairs of {seconds} s"
     );
     let start = |groups: u64| {
         let arguments = format!("idle-once --groups {groups} --clients {clients} --seconds {seconds}");
         Asked::start(&arguments.split(' ').map(str::to_owned).collect::<Vec<_>>())
     };
     let (mut alone, mut beside) = (start(0)?, start(*groups)?);
-    // Not counted: they answer when all groups are there, and the idle ones quiet.
+    // Discarded: these return once all groups have started and the idle ones have settled.
     beside.figures()?;
     alone.figures()?;
     let (mut measured, mut ratios, mut costs) = (Vec::new(), Vec::new(), Vec::new());
@@ -84,7 +85,7 @@ pub(crate) fn run(options: &Options) -> Result<(), String> {
             let ([rate, among], [cost, dearer]) =
                 (both("operations_per_second"), both("cpu_ns_per_operation"));
             println!(
-                "{rate:>10.0} ops/s alone {among:>10.0} beside: {:.3}; {cost:>6.0} ns of processor time an operation alone {dearer:>6.0} beside: {:.3}",
+                "{rate:>10.0} ops/s alone {among:>10.0} with idle groups: {:.3}; {cost:>6.0} CPU ns/op alone {dearer:>6.0} with idle groups: {:.3}",
                 among / rate,
                 dearer / cost
             );
@@ -92,7 +93,7 @@ pub(crate) fn run(options: &Options) -> Result<(), String> {
             costs.push(dearer / cost);
         }
     }
-    println!("processor time an operation: {:.3} (median)", median(costs));
+    println!("ratio of CPU time per operation: {:.3} (median)", median(costs));
     let (low, high) = spread(&ratios);
     println!("throughput: {:.3} (median; {low:.3}–{high:.3})", median(ratios));
     json.as_ref().map_or(Ok(()), |path| Results { machine, measured }.write(path))
@@ -101,14 +102,14 @@ pub(crate) fn run(options: &Options) -> Result<(), String> {
 /// Starts the groups, and measures the busy one for each line that is read.
 pub(crate) fn once(options: &Once) -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-    let runtime = runtime.map_err(|error| format!("no runtime: {error}"))?;
+    let runtime = runtime.map_err(|error| format!("cannot start the runtime: {error}"))?;
     let state = |group| if group == 0 { Table::for_keys(WORK.keys) } else { Table::for_keys(1) };
     let groups = runtime.block_on(Groups::start(options.groups + 1, Config::default(), state))?;
     let busy = groups.clients().first().ok_or("there is no group")?;
     std::thread::sleep(SETTLE);
     for line in std::io::stdin().lock().lines() {
         line.map_err(said)?;
-        // Spawned: what drives the load runs on a worker, like everything else.
+        // Spawned, so that the load generator runs on a worker like everything else.
         runtime.block_on(runtime.spawn(load(busy.clone(), *options))).map_err(said)??;
     }
     Ok(())

@@ -1,6 +1,6 @@
-//! What this machine is by itself: the other figures have to be read with it.
+//! Measures the machine itself, as context for the other results.
 //!
-//! A virtual machine may be given less than its processors promise: its host lets it stand still when it does too much.
+//! A virtual machine may get less CPU time than its cores suggest, because the host can pause it under load.
 
 use crate::disk;
 use std::{
@@ -16,23 +16,22 @@ use vsr_benches::results::Machine;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
-    /// The disk that is measured.
+    /// A directory on the disk to measure.
     #[arg(long, default_value = ".")]
     directory: PathBuf,
-    /// How long it is looked at whether the machine stands still, each time.
+    /// Duration of each check for stalls, in seconds.
     #[arg(long, default_value_t = 3)]
     seconds: u64,
 }
 
-/// Looks on while something else runs: the share of the time in which the machine stood still, as far as a thread can tell that naps and is
-/// woken late.
+/// Measures the share of time in which the machine was stalled, from how late a sleeping thread wakes up.
 pub(crate) struct Watch {
     over: Arc<AtomicBool>,
     thread: JoinHandle<f64>,
 }
 
 const NAP: Duration = Duration::from_millis(1);
-/// A thread that only naps is seldom kept waiting so long by the scheduler, however much the others have to do.
+/// The scheduler rarely delays a mostly sleeping thread this long, even under load.
 const LATE: Duration = Duration::from_millis(5);
 
 impl Watch {
@@ -59,18 +58,18 @@ impl Watch {
 
 const LOOKS: u32 = 1_000_000;
 const ROUND_TRIPS: u32 = 200_000;
-/// Who flushes while it is looked at.
+/// The number of threads that fsync during the check.
 const WRITERS: usize = 3;
 
 pub(crate) fn run(options: &Options) -> Result<(), String> {
     println!("{}", Machine::this());
-    println!("a look at the clock                             {:>7.0} ns", look_at_the_clock());
-    println!("a word from one processor to another and back   {:>7.0} ns", round_trip());
-    let flush = disk::probe(&options.directory).map_err(|error| format!("the disk: {error}"))?;
-    println!("a 4 KiB write over zeros and its flush          {:>7.0} µs", flush.as_secs_f64() * 1e6);
+    println!("reading the clock                               {:>7.0} ns", look_at_the_clock());
+    println!("round trip between two cores                    {:>7.0} ns", round_trip());
+    let flush = disk::probe(&options.directory).map_err(|error| format!("cannot probe the disk: {error}"))?;
+    println!("4 KiB write over zeros, with fsync              {:>7.0} µs", flush.as_secs_f64() * 1e6);
     for writers in [0, WRITERS] {
         let still = stands_still(options, writers) * 100.0;
-        println!("stands still: processors busy, {writers} flush          {still:>7.1} %");
+        println!("stalled: all cores busy, {writers} threads fsync        {still:>7.1} %");
     }
     Ok(())
 }
@@ -102,7 +101,8 @@ fn round_trip() -> f64 {
     })
 }
 
-/// The share of the time in which the machine stands still while each processor has a thread that never waits, and so many others flush.
+/// Returns the share of time in which the machine is stalled while every core is busy and `writers` threads
+/// fsync.
 fn stands_still(options: &Options, writers: usize) -> f64 {
     let until = Instant::now() + Duration::from_secs(options.seconds);
     let watch = Watch::start();

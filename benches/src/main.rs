@@ -1,4 +1,5 @@
-//! This project beside others, interleaved in one run: only the ratios within a run count.
+//! Benchmarks of this project against other systems. The systems are interleaved, and only ratios within one
+//! run are comparable.
 
 mod all;
 mod catch_up;
@@ -45,44 +46,46 @@ enum Command {
     /// A backup of one `deployed` measurement.
     #[command(hide = true)]
     DeployedBackup(deployed::Backup),
-    /// Three processes on loopback, every write flushed before it is acknowledged: vsr-kv beside etcd, one Redis, and the durable floor.
+    /// Durable writes with three processes on loopback: vsr-kv against etcd, a single Redis, and a baseline
+    /// without a protocol (the floor).
     Durable(durable::Options),
-    /// Three replicas and their clients in one process, in memory: this project beside other crates.
+    /// Three replicas and their clients in one process, in memory: this project against other crates.
     Memory(memory::Options),
-    /// What `memory` runs for each of its loads.
+    /// One measurement of `memory`.
     #[command(hide = true)]
     MemoryOnce(memory::once::Options),
-    /// The path of a client, with redis-benchmark: vsr-kv beside Redis, in memory and durable.
+    /// redis-benchmark on vsr-kv and on Redis, in memory and durable.
     Resp(client_path::Options),
-    /// Kill -9 of the leader under load, time to the next acknowledged write: vsr-kv beside openraft and etcd.
+    /// Time from kill -9 of the leader to the next acknowledged write: vsr-kv against openraft and etcd.
     Failover(failover::Options),
-    /// One member of a group of openraft: `failover` starts three.
+    /// One member of an openraft group. `failover` starts three.
     #[command(hide = true)]
     OpenraftNode(node::Options),
-    /// Reads of three processes, those that see every acknowledged write and stale ones: vsr-kv beside etcd.
+    /// Linearizable, leased and stale reads with three processes: vsr-kv against etcd.
     Reads(reads::Options),
     /// One process of the durable floor: `durable` starts three.
     #[command(hide = true)]
     Floor(floor::Options),
-    /// Ten million operations: throughput and memory by tenths.
+    /// Throughput and memory use over ten million operations.
     Endurance(endurance::Options),
-    /// Cost as work grows: keys, size of operations, replicas, groups, length of the log; with one and with two worker threads.
+    /// Cost per operation as the keys, value size, replicas, groups or log length grow, with one and two
+    /// worker threads.
     Growth(growth::Options),
-    /// One point of `growth`, in a process of its own.
+    /// One measurement of `growth`.
     #[command(hide = true)]
     GrowthOnce(growth::once::Options),
-    /// A busy group beside a thousand idle ones.
+    /// A busy group next to a thousand idle groups.
     IdleGroups(idle::Options),
     /// One of the two processes of `idle-groups`.
     #[command(hide = true)]
     IdleOnce(idle::Once),
-    /// A view change by itself, with ten thousand operations in the pipeline.
+    /// The duration of a view change with ten thousand uncommitted operations.
     ViewChange(view_change::Options),
-    /// A replica catches up: a snapshot of 1 GiB on disk, and ten million operations in memory.
+    /// A replica catches up, from a 1 GiB snapshot on disk and from ten million operations in memory.
     CatchUp(catch_up::Options),
-    /// What this machine is by itself: processors, disk, and whether it stands still under load.
+    /// The machine itself: CPU and disk latencies, and stalls under load.
     Machine(machine::Options),
-    /// All of these one after the other: results and pictures for docs/performance.
+    /// Runs all benchmarks, and writes the results and plots for docs/performance.
     All(all::Options),
     /// Draws the results of earlier runs as SVG.
     Plot(plot::Options),
@@ -121,8 +124,8 @@ fn main() -> ExitCode {
     }
 }
 
-/// For what drives servers, or is one: two threads.
+/// Runs a server, or a benchmark that drives servers, on two threads.
 fn on_runtime(run: impl Future<Output = Result<(), String>>) -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-    runtime.map_err(|error| format!("no runtime: {error}"))?.block_on(run)
+    runtime.map_err(|error| format!("cannot start the runtime: {error}"))?.block_on(run)
 }

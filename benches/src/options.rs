@@ -1,50 +1,51 @@
-//! Options that several commands have.
+//! Options that several commands share.
 
 use std::path::PathBuf;
 use tempfile::TempDir;
 use vsr_benches::results::Results;
 
-/// Which build of this project.
+/// The build of this project to measure.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Build {
-    /// The program `vsr-kv`, built for release.
+    /// Path of a release build of `vsr-kv`.
     #[arg(long, default_value = "../target/dist/vsr-kv")]
     pub(crate) vsr_kv: PathBuf,
 }
 
-/// How loads of servers are repeated, and from whom they come.
+/// The rounds and clients of a server benchmark.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Loads {
-    /// How often everything is measured.
+    /// Number of rounds.
     #[arg(long, default_value_t = 5)]
     pub(crate) rounds: usize,
     /// Numbers of clients.
     #[arg(long, value_delimiter = ',', default_values_t = [1, 64, 256])]
     pub(crate) clients: Vec<usize>,
-    /// How many connections the clients share at most; 0: each has its own (those of etcd share 16 all the same).
+    /// Maximum number of connections that the clients share, or 0 for one each. etcd's clients always share
+    /// at most 16.
     #[arg(long, default_value_t = 16)]
     pub(crate) connections: usize,
 }
 
-/// What a command that starts servers reads and writes.
+/// The paths of a server benchmark.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Places {
-    /// Where the servers keep their data: the disk that is measured.
+    /// The directory for the servers' data. Its disk is the one that is measured.
     #[arg(long, default_value = ".")]
     directory: PathBuf,
-    /// Where the figures go, as JSON.
+    /// Write the results to this file as JSON.
     #[arg(long)]
     json: Option<PathBuf>,
 }
 
 impl Places {
-    /// An empty directory for one start of a system; gone when it is dropped.
+    /// Creates a temporary directory for one start of a system.
     pub(crate) fn fresh(&self) -> Result<TempDir, String> {
         tempfile::tempdir_in(&self.directory)
-            .map_err(|error| format!("no directory in {}: {error}", self.directory.display()))
+            .map_err(|error| format!("cannot create a directory in {}: {error}", self.directory.display()))
     }
 
-    /// Writes the figures, if somebody asked for them.
+    /// Writes the results if `--json` was given.
     pub(crate) fn write(&self, results: &Results) -> Result<(), String> {
         self.json.as_ref().map_or(Ok(()), |path| results.write(path))
     }

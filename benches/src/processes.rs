@@ -1,4 +1,4 @@
-//! Servers as processes of this one: they end with it.
+//! Runs servers as child processes, which are killed when they are dropped.
 
 use std::{
     fs::{self, File},
@@ -17,24 +17,24 @@ const PORTS: Range<u16> = 12_000..32_000;
 pub(crate) struct Process(Child);
 
 impl Process {
-    /// What it has used of all processors, where the system tells.
+    /// Returns its CPU time, if the operating system reports it.
     pub(crate) fn processor_time(&self) -> Option<Duration> {
         processor_time(&self.0.id()?.to_string())
     }
 
-    /// As a crash does: kill -9. Returns when the process is gone.
+    /// Kills the process with SIGKILL, and waits until it has exited.
     pub(crate) async fn kill(&mut self) -> Result<(), String> {
         self.0.kill().await.map_err(|error| format!("cannot kill a server: {error}"))
     }
 }
 
-/// What this process has used.
+/// Returns the CPU time of this process.
 pub(crate) fn own_processor_time() -> Option<Duration> {
     processor_time("self")
 }
 
-/// Of Linux: user and system time are the 14th and 15th word of `stat`, in hundredths of a second. The second word is the program in
-/// parentheses, and may have spaces.
+/// On Linux, user and system time are fields 14 and 15 of `stat`, in units of 10 ms. Field 2 is the program
+/// name in parentheses, which may contain spaces.
 fn processor_time(process: &str) -> Option<Duration> {
     let stat = fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
     let mut words = stat.rsplit(')').next()?.split_whitespace().skip(11);
@@ -42,12 +42,12 @@ fn processor_time(process: &str) -> Option<Duration> {
     Some(Duration::from_millis(10 * (ticks()? + ticks()?)))
 }
 
-/// What is started, and may be started again.
+/// A command line that can be started repeatedly.
 #[derive(Clone, Debug)]
 pub(crate) struct Program {
     pub(crate) path: PathBuf,
     pub(crate) arguments: Vec<String>,
-    /// Where what it says goes.
+    /// The file for its output.
     pub(crate) output: PathBuf,
 }
 
@@ -73,8 +73,8 @@ pub(crate) fn flags<const COUNT: usize>(flags: [(&str, String); COUNT]) -> Vec<S
     flags.into_iter().flat_map(|(name, value)| [name.to_owned(), value]).collect()
 }
 
-/// Ports that were free a moment ago. They lie side by side, and below those that the system gives to connections: while a server is
-/// down, nobody else may come to its port.
+/// Returns consecutive ports that were free a moment ago. They are below the ephemeral range, so that no
+/// connection takes a server's port while it is down.
 pub(crate) fn free_ports(count: u16) -> Result<Vec<u16>, String> {
     let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
     let first = PORTS.start + (std::process::id() as u16 & 0xfff);
@@ -82,7 +82,7 @@ pub(crate) fn free_ports(count: u16) -> Result<Vec<u16>, String> {
     let found = found.find(|first| (*first..first + count).all(is_free));
     found
         .map(|first| (first..first + count).collect())
-        .ok_or_else(|| format!("no {count} free ports in {PORTS:?}"))
+        .ok_or_else(|| format!("cannot find {count} free ports in {PORTS:?}"))
 }
 
 /// Whether the distribution's package is installed.

@@ -1,5 +1,4 @@
-//! Reads of three processes, through the leader: those that see every acknowledged write, because a quorum or a lease says so, and those
-//! that may be stale.
+//! Measures linearizable, leased and stale reads at the leader of three processes.
 
 use crate::{
     load::{Load, Work},
@@ -16,7 +15,7 @@ use vsr_benches::{
 pub(crate) struct Options {
     #[command(flatten)]
     build: Build,
-    /// How long each load lasts.
+    /// Duration of each load, in seconds.
     #[arg(long, default_value_t = 2)]
     seconds: u64,
     #[command(flatten)]
@@ -41,11 +40,11 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
     let results = Results { machine: Machine::this(), measured };
     println!("{}", results.machine);
     println!(
-        "GET of 64-byte values of 16384 keys, closed loop, {} s a load, from one thread, through the leader; nothing is written meanwhile",
+        "GET of 64-byte values of 16384 keys, closed loop, {} s per load, from one thread, at the leader; no concurrent writes",
         options.seconds
     );
     println!(
-        "linearizable: a quorum confirms each read, here and in etcd. leased: VSR.READ LEASED; etcd has none. stale: READONLY here, serializable in etcd: of the one replica that is asked"
+        "linearizable: a quorum confirms each read, in both systems. leased: VSR.READ LEASED, which etcd lacks. stale: the connected replica answers alone (READONLY in vsr-kv, serializable in etcd)"
     );
     absent.iter().for_each(|absent| println!("{absent}"));
     let load = |it: &Measured| format!("{} clients, {}", it.parameters["clients"], it.parameters["reads"]);
@@ -53,7 +52,7 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
     options.places.write(&results)
 }
 
-/// All loads on one start of a system.
+/// Starts a system once, and runs all loads on it.
 async fn measure(system: &System, round: usize, options: &Options) -> Result<Vec<Measured>, String> {
     let directory = options.places.fresh()?;
     let running = Running::start(system, directory.path()).await?;

@@ -1,16 +1,16 @@
-//! Medians, spreads and ratios, as tables for people.
+//! Prints medians, ranges and ratios as tables.
 
 use crate::results::{Measured, median, spread};
 use std::{collections::BTreeMap, fmt::Write};
 
-/// A flush this much slower than those of the faster quarter of the run says that the disk was throttled.
+/// An fsync this much slower than the fastest quarter of the run means that the disk was throttled.
 const THROTTLED: f64 = 3.0;
 
-/// All systems under all loads; the first system beside each of the others.
+/// The results of all systems under all loads. The first system is compared with each of the others.
 #[derive(Debug)]
 pub struct Table {
     measured: Vec<Measured>,
-    /// What the systems are compared under, in the words of its parameters.
+    /// Names the load of a measurement from its parameters.
     load: fn(&Measured) -> String,
 }
 
@@ -19,7 +19,7 @@ impl Table {
         Self { measured: measured.to_vec(), load }
     }
 
-    /// Leaves out what was measured while the disk was throttled, and says so.
+    /// Removes the measurements during which the disk was throttled, and returns a note about them.
     pub fn without_throttled(mut self) -> (Self, String) {
         let flushes = |it: &Measured| [it.figure("flush_before_us"), it.figure("flush_after_us")];
         let mut all: Vec<f64> = self.measured.iter().flat_map(flushes).collect();
@@ -27,11 +27,11 @@ impl Table {
         let usual = all.get(all.len() / 4).copied().unwrap_or(f64::NAN);
         let usable = |it: &Measured| flushes(it).iter().all(|flush| *flush < usual * THROTTLED);
         let (count, throttled) = (self.measured.len(), self.measured.iter().filter(|it| !usable(it)).count());
-        let mut said = format!("a 4 KiB write over zeros and its flush, by themselves: {usual:.0} µs; ");
+        let mut said = format!("4 KiB write over zeros with fsync, without load: {usual:.0} µs; ");
         if 2 * throttled > count {
-            said += "the disk was throttled most of the time: NONE OF THESE FIGURES COUNTS\n";
+            said += "the disk was throttled most of the time: THESE FIGURES ARE INVALID\n";
         } else {
-            let _ = writeln!(said, "{throttled} of {count} loads left out, for the disk was throttled then");
+            let _ = writeln!(said, "{throttled} of {count} loads omitted because the disk was throttled");
             self.measured.retain(usable);
         }
         (self, said)
@@ -84,9 +84,9 @@ impl Table {
                 "p50 ms",
                 "p99 ms",
                 "CPU µs/op",
-                "of load",
+                "load gen",
                 "flushes/op",
-                "still %",
+                "stall %",
                 "ops/s",
                 "p50"
             );

@@ -1,56 +1,56 @@
-//! Results of all benches in one form: what was measured, under which parameters, on which machine.
+//! The common format of all results: the figures, their parameters, and the machine.
 
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fs, path::Path, process::Command};
 
-/// A run of one bench: everything that a plot, or a reader, needs to know.
+/// The results of one run of a benchmark.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Results {
     pub machine: Machine,
     pub measured: Vec<Measured>,
 }
 
-/// One system, once, under one set of parameters.
+/// One measurement of one system.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Measured {
     /// The subcommand.
     pub bench: String,
     pub system: String,
-    /// What was varied, and what has to be known to repeat it: "clients" → "64".
+    /// The parameters that are needed to repeat it, such as "clients" → "64".
     pub parameters: BTreeMap<String, String>,
-    /// What came out, its unit in the name: "p50_us" → 12.5.
+    /// The figures, with their units in their names, such as "p50_us" → 12.5.
     pub figures: BTreeMap<String, f64>,
-    /// From 1.
+    /// The round, counted from 1.
     pub round: usize,
 }
 
 impl Measured {
-    /// A figure, or NaN where this system was not asked for it.
+    /// Returns a figure, or NaN if it was not measured.
     #[must_use]
     pub fn figure(&self, name: &str) -> f64 {
         self.figures.get(name).copied().unwrap_or(f64::NAN)
     }
 
-    /// Whether a parameter has this value.
+    /// Returns whether a parameter has this value.
     #[must_use]
     pub fn with(&self, parameter: &str, value: impl ToString) -> bool {
         self.parameters.get(parameter).is_some_and(|it| *it == value.to_string())
     }
 }
 
-/// Where it was measured, and what.
+/// The machine and the revision that were measured.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Machine {
     pub processor: String,
     pub cores: usize,
     pub kernel: String,
     pub rustc: String,
-    /// Of this repository; "+" follows where the tree differs from the commit.
+    /// The Git revision, followed by "+" if there were uncommitted changes.
     pub revision: String,
 }
 
 impl Machine {
-    /// What this machine tells about itself; "unknown" where it does not.
+    /// Describes the current machine. Unavailable values are "unknown".
     #[must_use]
     pub fn this() -> Self {
         let cpus = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
@@ -79,7 +79,7 @@ impl std::fmt::Display for Machine {
 }
 
 impl Results {
-    /// Writes them as JSON.
+    /// Writes the results as JSON.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -89,7 +89,7 @@ impl Results {
     }
 }
 
-/// The middle one; NaN of nothing.
+/// Returns the median, or NaN if there are no values.
 #[must_use]
 pub fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
@@ -99,7 +99,7 @@ pub fn median(mut values: Vec<f64>) -> f64 {
     }
 }
 
-/// The lowest and the highest.
+/// Returns the lowest and the highest value.
 #[must_use]
 pub fn spread(values: &[f64]) -> (f64, f64) {
     values.iter().fold((f64::INFINITY, f64::NEG_INFINITY), |(low, high), it| (low.min(*it), high.max(*it)))

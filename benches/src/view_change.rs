@@ -1,5 +1,5 @@
-//! A view change by itself: how long after a quorum wants another view are operations committed again, with thousands of them in the
-//! pipeline? How long it takes to find the primary dead is a matter of time-outs, and is not in it.
+//! Measures the time from a quorum of votes for a view change to the next commit, with thousands of
+//! uncommitted operations. Failure detection depends only on timeouts, and is excluded.
 
 use crate::group::{Put, Table, said};
 use bytes::Bytes;
@@ -18,18 +18,18 @@ use vsr_benches::results::{Machine, Measured, Results, median, spread};
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Options {
-    /// Operations that are in the logs of all replicas, and committed by none, when the primary crashes.
+    /// Number of uncommitted operations in all logs when the primary crashes.
     #[arg(long, default_value_t = 10_000)]
     operations: usize,
-    /// How many primaries crash, each of a group of its own.
+    /// Number of rounds. Each crashes the primary of a new group.
     #[arg(long, default_value_t = 20)]
     rounds: usize,
-    /// Where the figures go, as JSON.
+    /// Write the results to this file as JSON.
     #[arg(long)]
     json: Option<PathBuf>,
 }
 
-/// Requests that one session has under way: it may have 1024.
+/// Requests in flight per session, just below the window of 1024.
 const OF_A_SESSION: usize = 1000;
 const VALUE_BYTES: usize = 64;
 const KEYS: u64 = 16_384;
@@ -68,11 +68,11 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
     line("from the quorum of votes to the first commit", "view_change_ms");
     line("from the quorum of votes to the commit of all of them", "all_committed_ms");
     line("from the quorum of votes to the last reply at the clients", "all_answered_ms");
-    line("from the first vote, a second of detection in it, to a commit", "first_vote_to_commit_ms");
+    line("from the first vote to a commit, including 1 s of detection", "first_vote_to_commit_ms");
     json.map_or(Ok(()), |path| Results { machine, measured }.write(&path))
 }
 
-/// When it came to what.
+/// The times of the steps of a view change.
 struct Times {
     /// The first vote to leave the view.
     vote: Instant,
@@ -84,7 +84,7 @@ struct Times {
     answered: Instant,
 }
 
-/// What is seen of a view change, by whoever it happens to.
+/// A step of a view change, at any replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Seen {
     Vote,
@@ -126,7 +126,7 @@ impl Watch {
 
 async fn crash(operations: usize) -> Result<Times, String> {
     let mut config = Config::default();
-    // Long enough to fill the pipeline on a busy machine before anybody misses the acknowledgements.
+    // Long enough to fill the pipeline on a busy machine before a replica times out.
     config.heartbeat_timeout = Duration::from_secs(2);
     config.client.deadline = Duration::from_secs(60);
     let watch = Watch::default();

@@ -1,4 +1,4 @@
-//! What is replicated: a table of 64-byte values under 16-byte keys.
+//! The replicated workload: a table of 64-byte values with 16-byte keys.
 
 use serde::{Deserialize, Serialize};
 use std::{collections::HashMap, future::Future};

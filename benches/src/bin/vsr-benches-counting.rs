@@ -1,4 +1,5 @@
-//! Measures one system once, as `vsr-benches memory-once` does, with every allocation counted. A program of its own: counting costs time.
+//! Measures one system once, like `vsr-benches memory-once`, and counts every allocation. It is a separate
+//! binary because counting takes time.
 
 use clap::Parser;
 use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
@@ -18,7 +19,7 @@ fn main() -> ExitCode {
     once::run(&Arguments::parse().options, Some(allocations))
 }
 
-/// A vector that has to move counts, too.
+/// Reallocations count too.
 fn allocations() -> u64 {
     let stats = COUNTED.stats();
     (stats.allocations + stats.reallocations) as u64

@@ -1,4 +1,5 @@
-//! A replica that missed millions of operations comes back under load: the others must not stop for it.
+//! Measures a replica that returns under load after missing millions of operations. The other replicas must
+//! not stall.
 
 use crate::group::{Figures, Load, Put, Table, Work, said};
 use bytes::Bytes;
@@ -17,7 +18,7 @@ pub(super) fn what(behind: u64) -> String {
 }
 
 pub(super) async fn measure(behind: u64) -> Result<Figures, String> {
-    // Spawned: what drives the load runs on a worker, like everything else.
+    // Spawned, so that the load generator runs on a worker like everything else.
     tokio::spawn(come_back(behind)).await.map_err(said)?
 }
 
@@ -26,7 +27,7 @@ async fn come_back(behind: u64) -> Result<Figures, String> {
     let primary = cluster.primary().await.map_err(said)?;
     let away = cluster.ids().iter().copied().find(|id| *id != primary).ok_or("there is no backup")?;
     let client = cluster.client();
-    // Answered when the group has formed, for which all must be there.
+    // The reply arrives once the group has formed, which needs all replicas.
     client.request(Put { key: 0, value: Bytes::new() }).await.map_err(said)?;
     let mut load = Load::start((0..CLIENTS).map(|_| client.clone()), WORK)?;
     cluster.crash(away).await.map_err(said)?;
@@ -56,7 +57,7 @@ async fn catch_up(cluster: &Cluster<Table>, primary: ReplicaId, away: ReplicaId)
     cluster.restart(away).await.map_err(said)?;
     let primary = cluster.handle(primary).map_err(said)?;
     let back = cluster.handle(away).map_err(said)?;
-    // Not its own progress is compared, but with the commit-number of the moment: it must have got ahead of the load.
+    // Compare with the primary's current commit number, so that the replica must overtake the load.
     loop {
         let committed = primary.status().protocol.commit;
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -64,7 +65,7 @@ async fn catch_up(cluster: &Cluster<Table>, primary: ReplicaId, away: ReplicaId)
             return Ok(begun.elapsed());
         }
         if begun.elapsed() > PATIENCE {
-            return Err(format!("it does not catch up: {}, {}", back.status(), primary.status()));
+            return Err(format!("the replica did not catch up: {}, {}", back.status(), primary.status()));
         }
     }
 }

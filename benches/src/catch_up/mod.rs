@@ -1,5 +1,5 @@
-//! A replica that was away catches up while the others go on: with a large state by a snapshot from disk to disk, and far behind in
-//! memory.
+//! Measures how a replica catches up while the group keeps serving: from a large snapshot on disk, and from a
+//! long log in memory.
 
 mod far_behind;
 mod snapshot;
@@ -11,19 +11,19 @@ use vsr_benches::results::{Machine, Measured, Results, median, spread};
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Options {
-    /// MiB of state that is snapshotted, sent and installed; 0: leave this out.
+    /// Size of the state that is snapshotted, sent and installed, in MiB. 0 skips this measurement.
     #[arg(long, default_value_t = 1024)]
     mib: u64,
-    /// Operations that a replica is behind; 0: leave this out.
+    /// Number of operations that the replica has missed. 0 skips this measurement.
     #[arg(long, default_value_t = 10_000_000)]
     behind: u64,
-    /// How often each is measured.
+    /// Number of rounds.
     #[arg(long, default_value_t = 5)]
     rounds: usize,
-    /// Where the replicas keep their directories: the disk that is measured.
+    /// The directory for the replicas' data. Its disk is the one that is measured.
     #[arg(long, default_value = ".")]
     directory: PathBuf,
-    /// Where the figures go, as JSON.
+    /// Write the results to this file as JSON.
     #[arg(long)]
     json: Option<PathBuf>,
 }
@@ -48,7 +48,7 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
     options.json.as_ref().map_or(Ok(()), |path| Results { machine, measured }.write(path))
 }
 
-/// Prints the medians of all figures, in the order of their names, and makes results of them.
+/// Prints the median of each figure, sorted by name, and returns the results.
 fn results(what: &str, (parameter, value): (&str, u64), rounds: Vec<Figures>) -> Vec<Measured> {
     let names = rounds.first().map(|figures| figures.keys().cloned().collect()).unwrap_or_default();
     let names: Vec<String> = names;

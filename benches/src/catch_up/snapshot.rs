@@ -1,4 +1,4 @@
-//! A large state: how fast it is written out, sent and installed, and what the others' clients notice.
+//! Measures how fast a large snapshot is written, sent and installed, and its effect on client latency.
 
 use super::watch::{Seen, Watch};
 use crate::group::{Figures, Load, Put, Table, Work, said};
@@ -15,40 +15,41 @@ use vsr_actor::{
 use vsr_benches::results::{median, spread};
 
 const IDS: [ReplicaId; 3] = [ReplicaId(0), ReplicaId(1), ReplicaId(2)];
-/// The primary, the one that stays with it, and the one that goes away and comes back.
+/// The primary, the backup that stays, and the backup that stops and returns.
 const PRIMARY: usize = 0;
 const OTHER: usize = 1;
 const AWAY: usize = 2;
 const GROUP: GroupId = GroupId(1);
 const VALUE_BYTES: u64 = 4096;
-/// Bytes of operations between two snapshots: soon written by who fills, and far more than is written while it is measured.
+/// Bytes of operations between snapshots. The fill load reaches this quickly, and the measured load never
+/// does.
 const SNAPSHOT_INTERVAL_BYTES: u64 = 64 << 20;
-/// What the log keeps behind a snapshot: less than a replica misses that is away meanwhile.
+/// The log that is kept behind a snapshot. It is less than the stopped replica misses.
 const LOG_KEEP_BYTES: u64 = 8 << 20;
-/// What is written until the next snapshot is taken, by clients that write as fast as they can.
+/// The load that triggers the next snapshot as fast as possible.
 const FILL: Work = Work { keys: 1024, value_bytes: 16 << 10 };
 const FILLING: usize = 64;
-/// What is written while it is measured.
+/// The load during the measurement.
 const WORK: Work = Work { keys: 1024, value_bytes: 64 };
-/// Clients whose latency is measured, each with a write every so often.
+/// The clients whose latency is measured. Each writes at a fixed interval.
 const CLIENTS: usize = 64;
 const PACE: Duration = Duration::from_millis(10);
-/// A machine that others use stands still for some tens of milliseconds now and then, whatever runs on it: more than one in a hundred
-/// writes meet that. So p50 and p99 are those of so much time, and the median of them all.
+/// A shared machine sometimes stalls for tens of milliseconds, which affects more than 1 % of the writes. So
+/// p50 and p99 are computed per slot of this length, and the median over all slots is reported.
 const SLOT: Duration = Duration::from_millis(200);
 const BASELINE: Duration = Duration::from_secs(4);
-/// Where nothing moves any more.
+/// The timeout for each step.
 const PATIENCE: Duration = Duration::from_secs(180);
 
 pub(super) fn what(mib: u64) -> String {
     let values = VALUE_BYTES;
     format!(
-        "a state of {mib} MiB in values of {values} bytes; three replicas on one disk, a runtime with 2 workers each; {CLIENTS} clients, each with a 64-byte write every {} ms; flushed before acknowledged",
+        "a state of {mib} MiB in values of {values} bytes; three replicas on one disk, a runtime with 2 workers each; {CLIENTS} clients, each with a 64-byte write every {} ms; fsync before each acknowledgement",
         PACE.as_millis()
     )
 }
 
-/// Three replicas as three processes would be: on runtimes of their own, for what one does at length must not hold up another's tasks.
+/// Three replicas on separate runtimes, like three processes, so that one cannot delay another's tasks.
 struct Trio {
     nodes: [Node; 3],
     runtimes: Vec<Runtime>,
@@ -57,14 +58,14 @@ struct Trio {
     watches: [Watch; 3],
 }
 
-/// Runs the group once, and lets a replica go away and come back so many times.
+/// Starts the group once, and stops and restarts a replica in each round.
 pub(super) async fn measure(mib: u64, rounds: usize, directory: &Path) -> Result<Vec<Figures>, String> {
     let directory = tempfile::tempdir_in(directory)
-        .map_err(|error| format!("no directory in {}: {error}", directory.display()))?;
+        .map_err(|error| format!("cannot create a directory in {}: {error}", directory.display()))?;
     let trio = Trio::new(mib, directory.path())?;
     let result = trio.rounds(rounds).await;
     for node in &trio.nodes {
-        // How it ended does not matter any more.
+        // The result of the shutdown does not matter.
         let _ = node.shutdown().await;
     }
     for runtime in trio.runtimes {
@@ -80,14 +81,14 @@ impl Trio {
         let mut runtimes = Vec::new();
         for _ in IDS {
             let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-            runtimes.push(runtime.map_err(|error| format!("no runtime: {error}"))?);
+            runtimes.push(runtime.map_err(|error| format!("cannot start the runtime: {error}"))?);
         }
         let mut config = Config::default();
         config.limits.snapshot_interval_ops = config.limits.log_ops_max / 2;
         config.limits.snapshot_interval_bytes = SNAPSHOT_INTERVAL_BYTES;
         config.limits.log_keep_bytes = LOG_KEEP_BYTES;
         config.client.deadline = Duration::from_secs(60);
-        // So that it is told how long the state machine reads, however small its state.
+        // Makes the replica report the time to restore a snapshot, however small the state is.
         config.slow_callback = Duration::from_millis(1);
         let keys = WORK.keys + (mib << 20) / VALUE_BYTES;
         Ok(Self { nodes, runtimes, config, keys, watches: IDS.map(Watch::new) })
@@ -110,7 +111,7 @@ impl Trio {
             handles.push(self.start(index).await?);
         }
         let client = handles[PRIMARY].client();
-        // Answered when the group has formed, for which all must be there.
+        // The reply arrives once the group has formed, which needs all replicas.
         client.request(Put { key: 0, value: Bytes::new() }).await.map_err(said)?;
         let mut figures = Vec::new();
         for round in 1..=rounds {
@@ -123,16 +124,16 @@ impl Trio {
     async fn round(&self, client: &Client<Table>, primary: &Handle<Table>) -> Result<Figures, String> {
         self.nodes[AWAY].stop(GROUP).await.map_err(said)?;
         let mut filling = Load::start((0..FILLING).map(|_| client.clone()), FILL)?;
-        // What the log will keep is not enough for the replica that is away.
+        // Write more than the log keeps, so that the stopped replica needs a snapshot.
         filling.reach(2 * LOG_KEEP_BYTES / FILL.value_bytes as u64).await?;
         let both = |what: fn(&Seen) -> u64| [PRIMARY, OTHER].map(|index| what(&self.watches[index].seen()));
         let before = both(|seen| seen.begun);
         let later =
             |what: fn(&Seen) -> u64| move || both(what).iter().zip(before).all(|(now, then)| *now > then);
-        until("no snapshot is begun", later(|seen| seen.begun)).await?;
+        until("no snapshot was started", later(|seen| seen.begun)).await?;
         filling.stop().await?;
-        // Both must be done with theirs: a snapshot that is still being written is not what is measured.
-        until("no snapshot is kept", later(|seen| seen.kept)).await?;
+        // Both must have finished their snapshots, so that writing one does not affect the measurement.
+        until("no snapshot was stored", later(|seen| seen.kept)).await?;
         let taken = self.watches[PRIMARY].seen().taken;
 
         let mut load = Load::paced((0..CLIENTS).map(|_| client.clone()), WORK, PACE)?;
@@ -149,7 +150,7 @@ impl Trio {
         let (Some(first), Some((whole, bytes)), Some(restored), Some((written, size))) =
             (seen.first_piece, seen.whole, seen.restored, taken)
         else {
-            return Err(format!("it came back without a snapshot: {seen:?}"));
+            return Err(format!("the replica caught up without a snapshot: {seen:?}"));
         };
         let rate = |bytes: u64, time: Duration| bytes as f64 / 1e6 / time.as_secs_f64();
         let all = |slots: &[Figures], name: &str| -> Vec<f64> {
@@ -173,7 +174,7 @@ impl Trio {
         Ok(figures.map(|(name, value)| (name.to_owned(), value)).into())
     }
 
-    /// Starts the replica that was away, and waits until it is where the primary is.
+    /// Starts the stopped replica, and waits until it has caught up with the primary.
     async fn come_back(&self, primary: &Handle<Table>) -> Result<Duration, String> {
         let begun = Instant::now();
         let back = self.start(AWAY).await?;
@@ -181,12 +182,12 @@ impl Trio {
             let (own, theirs) = (back.status().protocol, primary.status().protocol);
             own.status == StatusName::Normal && own.applied.0 + 1000 >= theirs.commit.0
         };
-        until("the replica does not catch up", caught_up).await?;
+        until("the replica did not catch up", caught_up).await?;
         Ok(begun.elapsed())
     }
 }
 
-/// What is done while something takes its time, slot by slot.
+/// Measures the load, slot by slot, until a future completes.
 async fn by_slots<T>(
     load: &mut Load,
     while_it_takes: impl Future<Output = Result<T, String>>,
@@ -209,12 +210,12 @@ async fn by_slots<T>(
     }
 }
 
-/// Looks until it is so.
+/// Polls until the condition holds.
 async fn until(otherwise: &str, holds: impl Fn() -> bool) -> Result<(), String> {
     let begun = Instant::now();
     while !holds() {
         if begun.elapsed() > PATIENCE {
-            return Err(format!("{otherwise}, for {} s now", PATIENCE.as_secs()));
+            return Err(format!("{otherwise} within {} s", PATIENCE.as_secs()));
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
     }

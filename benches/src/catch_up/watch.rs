@@ -1,4 +1,4 @@
-//! When what happened to a snapshot, as observers of the replicas hear of it.
+//! An observer that records the times of a replica's snapshot events.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -9,23 +9,23 @@ use vsr_actor::{
     observe::{Definition, Event},
 };
 
-/// Of the latest snapshot.
+/// The events of the latest snapshot.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Seen {
-    /// Snapshots that were begun.
+    /// The number of snapshots that were started.
     pub(super) begun: u64,
-    /// The last of them that was kept, and the log trimmed behind it.
+    /// The last one that was stored, and behind which the log was trimmed.
     pub(super) kept: u64,
-    /// How long the last one took to be written out and flushed, and its size.
+    /// The time to write and fsync the last one, and its size.
     pub(super) taken: Option<(Duration, u64)>,
-    /// The first piece arrived, and the last one was kept, of so many bytes.
+    /// When the first chunk arrived, and when the whole snapshot was stored, with its size.
     pub(super) first_piece: Option<Instant>,
     pub(super) whole: Option<(Instant, u64)>,
-    /// How long the state machine took to read it.
+    /// How long the state machine took to restore it.
     pub(super) restored: Option<Duration>,
 }
 
-/// Hears of one replica.
+/// Observes one replica.
 #[derive(Clone)]
 pub(super) struct Watch {
     of: ReplicaId,
@@ -38,7 +38,7 @@ impl Watch {
     }
 
     pub(super) fn seen(&self) -> MutexGuard<'_, Seen> {
-        // Every change under it is a single assignment.
+        // Every update is a single assignment, so a panic leaves no partial state.
         self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,4 +1,4 @@
-//! Writers that lose their server: each goes on at the next member, as soon as it can.
+//! Writers for the failover benchmark. A writer that loses its server retries at the next member.
 
 use crate::{
     load::Keys,
@@ -14,17 +14,17 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-/// Between an attempt that failed and the next one, which goes to the next member.
+/// The pause between a failed attempt and the next.
 const PAUSE: Duration = Duration::from_millis(5);
-/// What answers no request for so long is given up: between the least and the most, by the number of the writer. A request that a
-/// follower of etcd has passed on to a leader that died is answered after seconds only, and whoever waits for that finds no new leader.
+/// The timeout of an attempt. Each writer has a different one between the minimum and the maximum. Without
+/// it, a request that an etcd follower forwarded to the dead leader would block its writer for seconds.
 const ATTEMPT_MIN: Duration = Duration::from_millis(50);
 const ATTEMPT_STEP: Duration = Duration::from_millis(10);
 
-/// Until something is wrong.
+/// The timeout for the whole failover.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Writers at work; dropped, they end.
+/// Running writers. Dropping this stops them.
 #[derive(Debug)]
 pub(super) struct Writers {
     _tasks: JoinSet<()>,
@@ -32,11 +32,11 @@ pub(super) struct Writers {
     progress: watch::Receiver<Progress>,
 }
 
-/// What was acknowledged.
+/// The acknowledged writes.
 #[derive(Clone, Copy, Debug, Default)]
 struct Progress {
     acknowledged: u64,
-    /// The first write that began after the kill, at another member than the one that was killed: when it was acknowledged.
+    /// When the first write was acknowledged that began after the kill, at a surviving member.
     first: Option<Instant>,
 }
 
@@ -47,7 +47,7 @@ struct Seen {
 }
 
 impl Writers {
-    /// So many writers, all of them at the leader.
+    /// Starts `count` writers, all connected to the leader.
     pub(super) fn start(endpoints: &Endpoints, leader: usize, count: usize) -> Self {
         let (sender, progress) = watch::channel(Progress::default());
         let seen = Arc::new(Seen { killed: Mutex::new(None), progress: sender });
@@ -59,23 +59,23 @@ impl Writers {
         Self { _tasks: tasks, seen, progress }
     }
 
-    /// Waits until so many writes are acknowledged.
+    /// Waits until `count` writes are acknowledged.
     pub(super) async fn acknowledged(&mut self, count: u64) -> Result<(), String> {
         let done = self.progress.wait_for(|progress| progress.acknowledged >= count);
         match timeout(PATIENCE, done).await {
             Ok(Ok(_)) => Ok(()),
-            _ => Err(format!("no {count} writes were acknowledged within {PATIENCE:?}")),
+            _ => Err(format!("fewer than {count} writes were acknowledged within {PATIENCE:?}")),
         }
     }
 
-    /// To be called just before the kill; when that was.
+    /// Must be called just before the kill. Returns the current time.
     pub(super) fn killing(&self, member: usize) -> Instant {
         let now = Instant::now();
         *self.seen.killed.lock().unwrap_or_else(PoisonError::into_inner) = Some((member, now));
         now
     }
 
-    /// Waits for the first acknowledged write after the kill: when it came.
+    /// Waits for the first acknowledged write after the kill, and returns its time.
     pub(super) async fn first_after(&mut self) -> Result<Instant, String> {
         let first = self.progress.wait_for(|progress| progress.first.is_some());
         let first = timeout(PATIENCE, first).await;
@@ -86,8 +86,8 @@ impl Writers {
     }
 }
 
-/// After an error, the next member is tried; or the one that this one names as leader, unless that one was gone a moment ago: whoever has
-/// not noticed yet still names it.
+/// After an error, tries the leader that the error names, or else the next member. A leader that has just
+/// failed is skipped, because members name it until they detect the failure.
 async fn write(endpoints: Endpoints, leader: usize, mut keys: Keys, attempt: Duration, seen: Arc<Seen>) {
     let (mut member, mut gone) = (leader, None);
     loop {

@@ -1,4 +1,5 @@
-//! A backup: everything that has come is written and flushed at once, and acknowledged by one number.
+//! A backup of the floor. It writes and fsyncs everything that has arrived, and acknowledges it with one
+//! number.
 
 use super::{Log, Map};
 use std::{
@@ -33,7 +34,7 @@ pub(super) fn run(listen: SocketAddr, mut log: Log) -> io::Result<()> {
     }
 }
 
-/// How many bytes of batches that are all there, and how many batches.
+/// Returns the total length and the number of the complete batches.
 fn complete(input: &[u8]) -> (usize, u64) {
     let (mut bytes, mut batches) = (0, 0);
     while let Some((length, rest)) = input[bytes..].split_first_chunk::<4>() {

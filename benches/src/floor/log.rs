@@ -1,4 +1,4 @@
-//! A log file: it grows, or it lies over zeros that were written before.
+//! The floor's log file, which either grows or overwrites preallocated zeros.
 
 use std::{
     fs::File,
@@ -6,13 +6,13 @@ use std::{
     path::Path,
 };
 
-/// A multiple of what a second of writes takes: how often it is begun again does not matter.
+/// Several seconds' worth of writes, so that wrapping around has no measurable cost.
 const ZERO_FILLED_BYTES: usize = 64 << 20;
 
 #[derive(Debug)]
 pub(super) struct Log {
     file: File,
-    /// Of a file of zeros: what is left of it.
+    /// The space that is left in a zero-filled file.
     room: Option<usize>,
 }
 

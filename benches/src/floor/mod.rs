@@ -1,8 +1,10 @@
-//! The durable floor: a primary and two backups that do what every replicated, durable store must do, and nothing else.
+//! The durable floor: a baseline with a primary and two backups that do only what every durable replicated
+//! store must do.
 //!
-//! A batch of writes goes to both backups and to three logs, is flushed, and is acknowledged when two of the three have flushed it;
-//! then it is applied to a map and its clients are answered. There is no view, no number checked, no session, no checksum, no recovery:
-//! what the floor forgets here, a store needs. It is one thread for the sockets and one for the log in the primary, one thread in a backup.
+//! The primary sends a batch of writes to both backups, and all three write and fsync it. Once two have done
+//! so, it is applied to a map and the clients are answered. There are no views, sequence checks, sessions,
+//! checksums or recovery, all of which a real store needs. The primary has one thread for sockets and one for
+//! the log. A backup has one thread.
 
 mod backup;
 mod log;
@@ -14,22 +16,22 @@ use std::{collections::HashMap, net::SocketAddr, path::PathBuf};
 /// One process of the floor.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
-    /// Where it listens: the primary for clients, a backup for the primary.
+    /// The listen address: for clients on the primary, and for the primary on a backup.
     #[arg(long)]
     listen: SocketAddr,
-    /// Where the backups listen: makes this the primary.
+    /// The addresses of the backups. Giving them makes this process the primary.
     #[arg(long)]
     backup: Vec<SocketAddr>,
     #[arg(long)]
     log: PathBuf,
-    /// The log is written over a file of zeros, again and again, instead of growing.
+    /// Overwrite a zero-filled file in a circle, instead of appending to the log.
     #[arg(long)]
     zero_filled: bool,
 }
 
 pub(crate) fn run(options: &Options) -> Result<(), String> {
     let log = Log::create(&options.log, options.zero_filled);
-    let log = log.map_err(|error| format!("the log {}: {error}", options.log.display()))?;
+    let log = log.map_err(|error| format!("cannot open the log {}: {error}", options.log.display()))?;
     let ended = match options.backup.as_slice() {
         [] => backup::run(options.listen, log),
         backups => primary::run(options.listen, backups, log),
@@ -37,7 +39,7 @@ pub(crate) fn run(options: &Options) -> Result<(), String> {
     ended.map_err(|error| format!("{}: {error}", options.listen))
 }
 
-/// What the writes of a batch come to: a map, at all three.
+/// The state that all three processes apply the writes to.
 #[derive(Debug, Default)]
 struct Map(HashMap<Vec<u8>, Vec<u8>>);
 
@@ -55,7 +57,7 @@ impl Map {
     }
 }
 
-/// One write, as it stands in a batch, in a log and on the wire.
+/// Appends one write in the encoding of batches, logs and messages.
 fn push_entry(batch: &mut Vec<u8>, key: &[u8], value: &[u8]) {
     batch.extend_from_slice(&(key.len() as u16).to_le_bytes());
     batch.extend_from_slice(&(value.len() as u16).to_le_bytes());

@@ -1,4 +1,4 @@
-//! The primary: one loop over its sockets. A turn of it reads all clients that wrote, and what they wrote is one batch.
+//! The floor's primary: one loop over all sockets. The writes that one iteration reads form a batch.
 
 use super::{Log, Map, push_entry};
 use mio::{
@@ -24,14 +24,14 @@ const FIRST_BACKUP: usize = 2;
 const FIRST_CLIENT: usize = 16;
 const READ_BYTES: usize = 64 << 10;
 
-/// A socket, what was read of it and not understood yet, and what could not be written yet.
+/// A socket, with its unparsed input and unsent output.
 struct Connection {
     stream: TcpStream,
     input: Vec<u8>,
     output: Vec<u8>,
 }
 
-/// A batch under way: its length and entries, and who waits for it, once for each write.
+/// A batch in flight: its length and entries, and the client of each write.
 struct Batch {
     number: u64,
     bytes: Arc<Vec<u8>>,
@@ -51,10 +51,10 @@ struct Primary {
     flusher: Flusher,
 }
 
-/// The log has a thread of its own, which writes and flushes all that has gathered; but a write that comes alone is flushed by the loop
-/// itself, since waking a thread costs more than it gains then.
+/// A dedicated thread writes and fsyncs the queued batches. The loop fsyncs a single write itself, because
+/// waking the thread would cost more than it saves.
 struct Flusher {
-    /// What a thread and a loop write by turns, never at once: the loop writes when the thread has nothing.
+    /// The loop uses this only while the thread is idle.
     log: Arc<Mutex<Log>>,
     flushed: Arc<AtomicU64>,
     batches: mpsc::Sender<(u64, Arc<Vec<u8>>)>,
@@ -98,7 +98,7 @@ pub(super) fn run(listen: SocketAddr, backups: &[SocketAddr], log: Log) -> io::R
     }
 }
 
-/// A backup may still be at work on its file of zeros.
+/// Retries, because a backup may still be zero-filling its log.
 fn connect(backup: SocketAddr) -> io::Result<std::net::TcpStream> {
     let begun = Instant::now();
     loop {
@@ -126,7 +126,7 @@ impl Primary {
     fn backup(&mut self, number: usize, buffer: &mut [u8]) -> io::Result<()> {
         let backup = &mut self.backups[number];
         if !backup.receive(buffer)? {
-            return Err(io::Error::other("a backup is gone"));
+            return Err(io::Error::other("a backup has disconnected"));
         }
         while let Some((stored, rest)) = backup.input.split_first_chunk::<8>() {
             self.stored[number] = u64::from_le_bytes(*stored);
@@ -137,7 +137,7 @@ impl Primary {
 
     fn client(&mut self, number: usize, buffer: &mut [u8]) -> io::Result<()> {
         let client = &mut self.clients[number];
-        // A client that left has nobody to answer to; its place stays empty.
+        // If a client has disconnected, its slot stays empty.
         let _ = client.receive(buffer);
         let mut taken = 0;
         while let Some((length, key, value)) = set(&client.input[taken..]) {
@@ -158,7 +158,7 @@ impl Primary {
         Ok(())
     }
 
-    /// First to the backups, then to the own log.
+    /// Sends the batch to the backups first, then writes it to the local log.
     fn begin_batch(&mut self) -> io::Result<()> {
         self.batches += 1;
         let mut bytes = Vec::with_capacity(4 + self.entries.len());
@@ -182,7 +182,7 @@ impl Primary {
         Ok(())
     }
 
-    /// What two of the three have flushed is applied, and its clients are answered.
+    /// Applies the batches that two processes have fsynced, and answers their clients.
     fn answer(&mut self) {
         let mut flushed = self.stored.clone();
         flushed.push(self.flusher.flushed.load(Ordering::Acquire));
@@ -211,7 +211,7 @@ impl Flusher {
         let (its_log, its_flushed) = (log.clone(), flushed.clone());
         thread::spawn(move || {
             let ended = flush_batches(&arrived, &its_log, &its_flushed, &waker);
-            eprintln!("the log: {ended:?}");
+            eprintln!("the log thread stopped: {ended:?}");
             std::process::exit(1);
         });
         Self { log, flushed, batches }
@@ -264,7 +264,8 @@ impl Connection {
         Ok(Self { stream, input: Vec::new(), output: Vec::new() })
     }
 
-    /// Reads what there is; whether the other side is still there. A read that does not fill the buffer emptied the socket.
+    /// Reads the available input, and returns whether the connection is still open. A short read means that
+    /// the socket is drained.
     fn receive(&mut self, buffer: &mut [u8]) -> io::Result<bool> {
         loop {
             match self.stream.read(buffer) {
@@ -293,7 +294,8 @@ impl Connection {
     }
 }
 
-/// The first request, if it is all there: its length, key and value. The only command is `SET key value`, and nobody sends another.
+/// Returns the length, key and value of the first request, if it is complete. The only command is
+/// `SET key value`.
 fn set(input: &[u8]) -> Option<(usize, &[u8], &[u8])> {
     let mut at = line(input, 0)?.1;
     let mut words = [&input[..0]; 3];
@@ -305,7 +307,7 @@ fn set(input: &[u8]) -> Option<(usize, &[u8], &[u8])> {
     (at <= input.len()).then_some((at, words[1], words[2]))
 }
 
-/// The number of a line such as `$16`, and where the next line begins.
+/// Parses a line such as `$16`, and returns its number and the start of the next line.
 fn line(input: &[u8], at: usize) -> Option<(usize, usize)> {
     let length = input.get(at..)?.iter().position(|byte| *byte == b'\n')?;
     let digits = input.get(at + 1..at + length - 1)?;

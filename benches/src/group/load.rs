@@ -1,4 +1,4 @@
-//! Clients in a closed loop, measured in windows: the load goes on between them.
+//! A continuous closed-loop load that is measured in time windows.
 
 use super::{Put, Table, said};
 use bytes::Bytes;
@@ -22,10 +22,10 @@ pub(crate) struct Work {
     pub(crate) value_bytes: usize,
 }
 
-/// By name, as in results.
+/// Figures by their names in the results.
 pub(crate) type Figures = BTreeMap<String, f64>;
 
-/// Clients that write until they are stopped. Dropped, they are stopped too.
+/// Clients that write until they are stopped or dropped.
 pub(crate) struct Load {
     clients: JoinSet<Result<(), String>>,
     shared: Arc<Shared>,
@@ -42,7 +42,8 @@ struct Shared {
 }
 
 impl Load {
-    /// Starts a task for each of the clients, which may be clones of one: each sends its next operation when the one before is answered.
+    /// Starts a task per client. The clients may be clones. Each sends its next operation when the previous
+    /// one is answered.
     pub(crate) fn start(
         clients: impl IntoIterator<Item = Client<Table>>,
         work: Work,
@@ -50,7 +51,7 @@ impl Load {
         Self::paced(clients, work, Duration::ZERO)
     }
 
-    /// The same with so much time between the reply and the next operation.
+    /// Like `start`, with a pause between a reply and the next operation.
     pub(crate) fn paced(
         clients: impl IntoIterator<Item = Client<Table>>,
         work: Work,
@@ -73,7 +74,7 @@ impl Load {
         self.done.iter().map(|count| count.load(Ordering::Relaxed)).sum()
     }
 
-    /// What is done in the time that `while_it_takes` takes.
+    /// Measures the load until `while_it_takes` completes.
     pub(crate) async fn measure<T>(
         &mut self,
         while_it_takes: impl Future<Output = Result<T, String>>,
@@ -103,7 +104,7 @@ impl Load {
         Ok((result, figures.map(|(name, value)| (name.to_owned(), value)).into()))
     }
 
-    /// The same for so long.
+    /// Measures the load for a fixed time.
     pub(crate) async fn measure_for(&mut self, time: Duration) -> Result<Figures, String> {
         let slept = async {
             tokio::time::sleep(time).await;
@@ -112,10 +113,10 @@ impl Load {
         self.measure(slept).await.map(|((), figures)| figures)
     }
 
-    /// Waits until so many operations were done in all.
+    /// Waits until the total number of operations reaches `operations`.
     ///
     /// # Errors
-    /// Those of the clients: then it would wait in vain.
+    /// A client failed.
     pub(crate) async fn reach(&mut self, operations: u64) -> Result<(), String> {
         while self.done() < operations {
             tokio::select! {
@@ -127,7 +128,7 @@ impl Load {
         Ok(())
     }
 
-    /// Lets each client finish what it has begun.
+    /// Stops the clients once their operations in flight are answered.
     pub(crate) async fn stop(mut self) -> Result<(), String> {
         self.shared.over.store(true, Ordering::Relaxed);
         while let Some(ended) = self.clients.join_next().await {
@@ -137,7 +138,7 @@ impl Load {
     }
 }
 
-/// One reading of the clock an operation: the end of one is the beginning of the next.
+/// Reads the clock once per operation: the end of one is the start of the next.
 async fn write(
     client: Client<Table>,
     work: Work,
@@ -166,7 +167,7 @@ async fn write(
         let now = shared.window.load(Ordering::Relaxed);
         if now != window && now.is_multiple_of(2) {
             let fresh = histogram()?;
-            // Nobody listens any more when the load is dropped.
+            // The receiver is gone once the load is dropped.
             let _ = shared.latencies.send(std::mem::replace(&mut latencies, fresh));
         }
         window = now;
@@ -179,7 +180,8 @@ async fn write(
     Ok(())
 }
 
-/// Of nanoseconds, up to a minute, to one in a hundred: small, for a thousand of them must not fill the caches.
+/// Creates a histogram of nanoseconds, up to a minute with 1 % precision. It is small, so that a thousand of
+/// them do not fill the CPU caches.
 fn histogram() -> Result<Histogram<u32>, String> {
     Histogram::new_with_bounds(8, 60_000_000_000, 2).map_err(said)
 }

@@ -1,4 +1,4 @@
-//! Many groups of three on three nodes.
+//! Many three-replica groups on three nodes.
 
 use super::{Put, Table, said};
 use bytes::Bytes;
@@ -11,7 +11,7 @@ pub(crate) struct Groups {
 }
 
 impl Groups {
-    /// Starts so many; `state` says what the replicas of each begin with.
+    /// Starts the groups. `state` creates the initial state of each replica.
     pub(crate) async fn start(
         groups: u64,
         mut config: Config,
@@ -40,7 +40,7 @@ impl Groups {
         Ok(Self { clients, _nodes: nodes })
     }
 
-    /// One of each group, at its primary.
+    /// Returns one client per group, at its primary.
     pub(crate) fn clients(&self) -> &[Client<Table>] {
         &self.clients
     }

@@ -1,4 +1,4 @@
-//! This project's groups, all replicas in this process, and clients that put load on them.
+//! Helpers for benchmarks that run this project's replicas and clients in one process.
 
 mod load;
 mod many;
@@ -11,8 +11,7 @@ pub(crate) use table::{Put, Table};
 use std::time::Duration;
 use vsr_actor::{Config, vsr_core::Limits};
 
-/// A configuration that suits a state of so many bytes: a snapshot, which has all of it, is taken when about as much was written, not
-/// sooner. The rest is as it comes.
+/// Returns the default configuration, with a snapshot interval of about the size of the state.
 pub(crate) fn config_for(keys: u64, value_bytes: usize) -> Config {
     let mut config = Config::default();
     let usual = Limits::default();
@@ -23,7 +22,7 @@ pub(crate) fn config_for(keys: u64, value_bytes: usize) -> Config {
     config
 }
 
-/// Lets the log hold so much behind a snapshot, and as much as it may have to beyond.
+/// Configures how much log is kept behind a snapshot, and raises the log's limits to match.
 pub(crate) fn keep_in_log(config: &mut Config, ops: u64, bytes: u64) {
     let limits = &mut config.limits;
     (limits.log_keep_ops, limits.log_keep_bytes) = (ops, bytes);
@@ -31,7 +30,7 @@ pub(crate) fn keep_in_log(config: &mut Config, ops: u64, bytes: u64) {
     limits.log_bytes_max = limits.log_bytes_max.max(bytes + 4 * limits.snapshot_interval_bytes);
 }
 
-/// A number of seconds that was asked for.
+/// Converts a command-line value in seconds.
 pub(crate) fn seconds(number: f64) -> Result<Duration, String> {
     Duration::try_from_secs_f64(number).map_err(|error| format!("{number} s: {error}"))
 }
@@ -47,5 +46,5 @@ pub(crate) fn resident_mib() -> Result<f64, String> {
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
     let kib = line.and_then(|line| line.split_whitespace().next()?.parse::<f64>().ok());
     kib.map(|kib| kib / 1024.0)
-        .ok_or_else(|| "this system does not tell how much memory is resident".to_owned())
+        .ok_or_else(|| "cannot read the resident memory on this system".to_owned())
 }

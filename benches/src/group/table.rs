@@ -1,4 +1,5 @@
-//! What is replicated: values under numbers, as a user with a large state would keep them.
+//! The benchmarked state machine: values by number, in copy-on-write shards, as an application with a large
+//! state would store them.
 
 use bytes::{Buf, Bytes};
 use std::{
@@ -8,14 +9,14 @@ use std::{
 };
 use vsr_actor::{Commit, Frozen, Payload, PayloadError, Snapshot, StateMachine};
 
-/// Writes a value. Encoded without serde: a large value is copied, not walked through.
+/// Writes a value. It is encoded without serde, so that a large value is copied in one step.
 #[derive(Clone, Debug)]
 pub(crate) struct Put {
     pub(crate) key: u64,
     pub(crate) value: Bytes,
 }
 
-/// Of an encoded operation: keys are padded, to be as long as those of the other benches.
+/// The length of an encoded key, padded to match the other benchmarks.
 pub(super) const KEY_BYTES: usize = 16;
 
 impl Payload for Put {
@@ -27,14 +28,14 @@ impl Payload for Put {
 
     fn decode(mut from: Bytes) -> Result<Self, PayloadError> {
         if from.len() < KEY_BYTES {
-            return Err(PayloadError { wanted: "Put", why: format!("{} bytes are no key", from.len()) });
+            return Err(PayloadError { wanted: "Put", why: format!("{} bytes are too few for a key", from.len()) });
         }
         let key = from.get_u128_le() as u64;
         Ok(Self { key, value: from })
     }
 }
 
-/// Shards that a snapshot shares with the state: what is written to while it is being taken is copied, a shard at a time.
+/// Shards that a snapshot shares with the state. A write during a snapshot copies one shard.
 #[derive(Debug)]
 pub(crate) struct Table {
     shards: Vec<Arc<Shard>>,
@@ -43,22 +44,22 @@ pub(crate) struct Table {
 
 type Shard = BTreeMap<u64, Arc<[u8]>>;
 
-/// Keys of a shard, about: few, for a shard is copied to change one.
+/// The approximate number of keys per shard. It is small, because a write may copy the shard.
 const SHARD_KEYS: u64 = 64;
 
 impl Table {
-    /// An empty one that is made for so many keys.
+    /// Creates an empty table that is sized for `keys` keys.
     pub(crate) fn for_keys(keys: u64) -> Self {
         let shards = (0..keys.div_ceil(SHARD_KEYS).max(1)).map(|_| Arc::default()).collect();
         Self { shards, puts: 0 }
     }
 
-    /// One that has values under so many keys already.
+    /// Creates a table with `keys` values.
     pub(crate) fn filled(keys: u64, value_bytes: usize) -> Self {
         let mut table = Self::for_keys(keys);
         let value = vec![7; value_bytes];
         for key in 0..keys {
-            // Each of its own: shared values would be no state of that size.
+            // Each value is a separate allocation, so that the state has its real size.
             table.insert(key, &value);
         }
         table

@@ -1,4 +1,4 @@
-//! Does an operation cost more as there is more of something? Each point is a process of its own.
+//! Measures how the cost of an operation changes with scale. Each point runs in a separate process.
 
 pub(crate) mod once;
 
@@ -9,22 +9,22 @@ use vsr_benches::results::{Machine, Measured, Results, median, spread};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
-    /// How often everything is measured.
+    /// Number of rounds.
     #[arg(long, default_value_t = 3)]
     rounds: usize,
-    /// How long each point is measured, after a warm-up of half a second.
+    /// Duration of each measurement, after a warm-up of 0.5 s.
     #[arg(long, default_value_t = 1.0)]
     seconds: f64,
-    /// What grows.
+    /// The dimensions to vary.
     #[arg(long, value_delimiter = ',', value_enum, default_values_t = Axis::ALL)]
     axes: Vec<Axis>,
-    /// Worker threads of the runtime.
+    /// Numbers of worker threads.
     #[arg(long, value_delimiter = ',', default_values_t = [1, 2])]
     workers: Vec<usize>,
-    /// Clients with one operation under way each.
+    /// Number of clients, each with one operation in flight.
     #[arg(long, default_value_t = 256)]
     clients: usize,
-    /// Where the figures go, as JSON.
+    /// Write the results to this file as JSON.
     #[arg(long)]
     json: Option<PathBuf>,
 }
@@ -33,7 +33,7 @@ pub(crate) fn run(options: &Options) -> Result<(), String> {
     let machine = Machine::this();
     println!("{machine}");
     println!(
-        "one process, in memory; {} clients, closed loop, {} s each, {} rounds; else three replicas, one group, 16 384 keys, 64-byte values",
+        "one process, in memory; {} clients, closed loop, {} s each, {} rounds; unless varied: three replicas, one group, 16 384 keys, 64-byte values",
         options.clients, options.seconds, options.rounds
     );
     let mut measured = Vec::new();
@@ -71,7 +71,7 @@ fn result(point: &Point, options: &Options, round: usize, figures: Figures) -> M
     }
 }
 
-/// Medians, and throughput as a part of that at the first point.
+/// Prints the medians, and the throughput relative to the first point.
 fn table(measured: &[Measured], axis: Axis, workers: &[usize]) {
     println!("\n{}", axis.what());
     for workers in workers {

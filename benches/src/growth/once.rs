@@ -1,4 +1,4 @@
-//! One point, once.
+//! Measures one point of the `growth` benchmark once.
 
 use crate::{
     child,
@@ -7,7 +7,7 @@ use crate::{
 use std::time::Duration;
 use vsr_actor::{Client, Cluster};
 
-/// What grows, while everything else is as usual.
+/// The dimension that varies while the others keep their defaults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Axis {
     Keys,
@@ -60,15 +60,15 @@ impl Axis {
 
     pub(super) fn what(self) -> &'static str {
         match self {
-            Self::Keys => "number of keys, all there from the beginning",
-            Self::Size => "bytes of a value",
-            Self::Replicas => "replicas of the group",
-            Self::Groups => "groups of three in the process, the clients spread over them",
+            Self::Keys => "number of keys, all written in advance",
+            Self::Size => "bytes per value",
+            Self::Replicas => "replicas in the group",
+            Self::Groups => "groups of three in the process, with the clients spread over them",
             Self::Log => "operations that the log keeps behind a snapshot",
         }
     }
 
-    /// The first is what the others are compared with.
+    /// The first value is the baseline.
     pub(super) fn values(self) -> &'static [u64] {
         match self {
             Self::Keys => &[1000, 10_000, 100_000, 1_000_000],
@@ -95,8 +95,8 @@ impl Point {
 pub(crate) fn run(options: &Options) -> Result<(), String> {
     let workers = options.point.workers;
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(workers).enable_all().build();
-    let runtime = runtime.map_err(|error| format!("no runtime: {error}"))?;
-    // Spawned: what drives the load runs on a worker, like everything else.
+    let runtime = runtime.map_err(|error| format!("cannot start the runtime: {error}"))?;
+    // Spawned, so that the load generator runs on a worker like everything else.
     runtime.block_on(runtime.spawn(measure(*options))).map_err(said)?
 }
 

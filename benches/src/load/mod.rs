@@ -1,7 +1,7 @@
-//! Load: clients in a closed loop. Each sends its next request when the one before is answered.
+//! Closed-loop load for servers: each client sends its next request when the previous one is answered.
 //!
-//! It comes from one thread, because it shares the machine with the servers it measures: what it costs, they lack. What a request of
-//! it cost is measured and printed, too.
+//! The load generator uses one thread, because it shares the machine with the servers and takes CPU time from
+//! them. Its own cost per request is measured and printed too.
 
 pub(crate) mod pipelines;
 pub(crate) mod resp;
@@ -17,15 +17,16 @@ use std::{
 pub(crate) const KEYS: u64 = 16_384;
 /// Bytes of a value.
 pub(crate) const VALUE_BYTES: usize = 64;
-/// Before it is measured.
+/// The time before the measurement starts.
 const WARM_UP: Duration = Duration::from_millis(500);
 
-/// What clients ask, and for how long.
+/// The requests to send, and for how long.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Load {
     pub(crate) work: Work,
     pub(crate) clients: usize,
-    /// Connections that clients share at most; 0: each has its own. A client of a shared one does not wait for the others of it.
+    /// The maximum number of connections that the clients share, or 0 for one each. Clients on a shared
+    /// connection do not wait for each other.
     pub(crate) connections: usize,
     pub(crate) time: Duration,
 }
@@ -35,28 +36,28 @@ pub(crate) struct Load {
 pub(crate) enum Work {
     /// Writes a value of 64 bytes to one of the keys.
     Put,
-    /// Reads one of the keys, and sees all that was acknowledged before.
+    /// A linearizable read.
     Get,
-    /// The same, of a leader that trusts clocks and asks nobody.
+    /// A linearizable read from a leader that holds a lease.
     LeasedGet,
-    /// Reads one of the keys as the replica that is asked has it.
+    /// A read of the local state of the connected replica.
     StaleGet,
 }
 
-/// What a load came to.
+/// The result of a load.
 #[derive(Clone, Debug)]
 pub(crate) struct Figures {
-    /// All that were answered, those of the warm-up included.
+    /// The number of replies, including those during the warm-up.
     pub(crate) answered: u64,
     pub(crate) operations_per_second: f64,
     pub(crate) p50_ms: f64,
     pub(crate) p99_ms: f64,
-    /// What only some loads have, each with its unit in its name.
+    /// Figures that only some loads have. Each name includes the unit.
     pub(crate) more: BTreeMap<String, f64>,
 }
 
 impl Figures {
-    /// As results hold them.
+    /// Returns the figures by their names in the results.
     pub(crate) fn named(mut self) -> BTreeMap<String, f64> {
         self.more.insert("operations_per_second".to_owned(), self.operations_per_second);
         self.more.insert("p50_ms".to_owned(), self.p50_ms);
@@ -66,7 +67,7 @@ impl Figures {
 }
 
 impl Load {
-    /// How many connections there are, and which of them a client uses: its number modulo this.
+    /// Returns the number of connections. A client uses the one at its index modulo this number.
     pub(crate) fn connection_count(&self) -> usize {
         match self.connections {
             0 => self.clients,
@@ -122,7 +123,7 @@ impl Recorder {
         Ok(Self { begins, ends: begins + load.time, answered: 0, histogram })
     }
 
-    /// Takes note of an answer; whether the load goes on.
+    /// Records a reply, and returns whether the load continues.
     pub(crate) fn answered(&mut self, asked: Instant, now: Instant) -> bool {
         self.answered += 1;
         if now >= self.begins && now < self.ends {

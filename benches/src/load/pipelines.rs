@@ -26,9 +26,9 @@ struct Connection {
     output: Vec<u8>,
 }
 
-/// Lets all clients ask until the time of the load is over. Blocks.
+/// Runs the clients for the duration of the load. Blocks.
 ///
-/// Errors end the run: a server that fails under this load is not worth a figure.
+/// Any error fails the run, because the figures of a failing server are meaningless.
 pub(crate) fn run(port: u16, load: &Load) -> Result<Figures, String> {
     let wrong = |error: io::Error| format!("the Redis port {port}: {error}");
     let mut poll = Poll::new().map_err(wrong)?;
@@ -56,7 +56,7 @@ pub(crate) fn run(port: u16, load: &Load) -> Result<Figures, String> {
             polled => polled.map_err(wrong)?,
         }
         if events.is_empty() {
-            return Err(format!("no answer of the Redis port {port} for {TIMEOUT:?}"));
+            return Err(format!("no reply from the Redis port {port} for {TIMEOUT:?}"));
         }
         for event in &events {
             let connection = &mut connections[event.token().0];
@@ -93,7 +93,7 @@ impl Connection {
         self.asked.push_back(now);
     }
 
-    /// Reads what there is: a read that does not fill the buffer emptied the socket.
+    /// Reads the available input. A short read means that the socket is drained.
     fn receive(&mut self, buffer: &mut [u8]) -> io::Result<()> {
         loop {
             match self.stream.read(buffer) {
@@ -117,7 +117,7 @@ impl Connection {
         let mut taken = 0;
         while let Some(length) = reply_length(&self.input[taken..])? {
             taken += length;
-            let asked = self.asked.pop_front().ok_or("an answer to nothing")?;
+            let asked = self.asked.pop_front().ok_or("received a reply without a request")?;
             if recorder.answered(asked, now) {
                 self.ask(work, now);
             }

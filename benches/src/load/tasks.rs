@@ -1,4 +1,4 @@
-//! Load through a client library that wants a runtime: a task a client, all on one thread.
+//! Load through an async client library: one task per client, all on one thread.
 
 use super::{Figures, Keys, Load, Recorder};
 use std::{cell::RefCell, rc::Rc, time::Instant};

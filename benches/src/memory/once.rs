@@ -1,4 +1,4 @@
-//! One system, one number of clients, once: a process of its own, so that nobody inherits another's heap.
+//! Measures one system with one number of clients, in a fresh process so that it inherits no heap.
 
 use super::systems::System;
 use crate::callers::Figures;
@@ -16,7 +16,7 @@ pub struct Options {
     workers: usize,
 }
 
-/// Measures, and prints. `allocations` is how many there were in this process, if it counts them.
+/// Measures and prints the figures. `allocations` returns this process's allocation count, if it has one.
 #[must_use]
 pub fn run(options: &Options, allocations: Option<fn() -> u64>) -> ExitCode {
     match measure(options, allocations).and_then(|it| serde_json::to_string(&it).map_err(|it| it.to_string()))
@@ -36,8 +36,8 @@ fn measure(options: &Options, allocations: Option<fn() -> u64>) -> Result<Figure
     let Options { system, clients, seconds, workers } = *options;
     let time = Duration::try_from_secs_f64(seconds).map_err(|error| format!("--seconds: {error}"))?;
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(workers).enable_all().build();
-    let runtime = runtime.map_err(|error| format!("no runtime: {error}"))?;
-    // Spawned: what drives the load runs on a worker, like everything else.
+    let runtime = runtime.map_err(|error| format!("cannot start the runtime: {error}"))?;
+    // Spawned, so that the load generator runs on a worker like everything else.
     let load = runtime.block_on(runtime.spawn(system.measure(clients, time, allocations)));
     load.map_err(|error| error.to_string())?
 }

@@ -1,4 +1,4 @@
-//! A log in memory for systems that bring none: entries side by side, from an index on.
+//! An in-memory log for systems that provide none: consecutive entries from a first index.
 
 use std::{
     collections::VecDeque,
@@ -23,7 +23,7 @@ impl<E: Clone> Entries<E> {
         self.kept.back()
     }
 
-    /// Puts one in its place: after the last, or in place of what was there and all after it.
+    /// Appends an entry, or replaces the one at `index` and removes all later ones.
     pub(crate) fn put(&mut self, index: u64, entry: E) {
         if self.kept.is_empty() {
             self.first = index;

@@ -1,7 +1,8 @@
-//! What both drivers of openraft are made of: its users bring log, state and network. Log and state are in memory.
+//! The in-memory log and state that both openraft drivers share.
 //!
-//! Upstream's benchmark keeps its log in a `BTreeMap` under tokio's lock; here it is a deque under a plain one, for it is never held across
-//! a wait. The types of the two versions differ, what is kept of them does not.
+//! openraft's own benchmark keeps its log in a `BTreeMap` under a tokio lock. This one is a deque under a
+//! standard mutex, which is never held across an await. It is generic because the types of the two versions
+//! differ.
 
 mod entries;
 pub mod node;

@@ -1,4 +1,5 @@
-//! Log and state machine for openraft 0.10: entries are applied as a stream, and replies are sent from within the state machine.
+//! Log and state machine for openraft 0.10: entries are applied as a stream, and replies are sent from within
+//! the state machine.
 
 use super::{Kept, Shared, State};
 use crate::workload::{Put, Table};

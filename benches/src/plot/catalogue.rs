@@ -1,4 +1,4 @@
-//! The pictures of each benchmark.
+//! The plots of each benchmark.
 
 use super::chart::{
     Axis, Chart,

@@ -11,7 +11,7 @@ use vsr_benches::{report::Table, results::Results};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
-    /// Where the results are, and where the pictures go.
+    /// The directory that holds the results and receives the plots.
     #[arg(long, default_value = "../docs/performance")]
     directory: PathBuf,
 }
@@ -20,7 +20,7 @@ pub(crate) fn run(options: &Options) -> Result<(), String> {
     draw_all(&options.directory)
 }
 
-/// Draws all that there are results for.
+/// Draws the plots of every benchmark that has results.
 pub(crate) fn draw_all(directory: &Path) -> Result<(), String> {
     let cannot_read = |error| format!("cannot read {}: {error}", directory.display());
     let mut files: Vec<PathBuf> = fs::read_dir(directory)

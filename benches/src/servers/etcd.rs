@@ -1,4 +1,5 @@
-//! Three processes of etcd, and a client of its gRPC: writes go to the leader, over 16 connections, as its own benchmark does.
+//! Three etcd processes and a gRPC client. As in etcd's own benchmark, writes go to the leader over 16
+//! connections.
 
 use super::members::{Members, Timers, eventually};
 use crate::{
@@ -104,7 +105,7 @@ pub(super) async fn leader(endpoints: &[u16]) -> Result<usize, String> {
             return Ok(member);
         }
     }
-    Err("nobody says that it leads".into())
+    Err("no member reports that it is the leader".into())
 }
 
 /// Whether a member knows its leader, and has about all of the log.
@@ -159,7 +160,7 @@ pub(super) fn sharing(load: Load) -> Load {
     Load { connections: CONNECTIONS, ..load }
 }
 
-/// Each client has its own requests under way, on one of the connections.
+/// Each client has its own requests in flight, on one of the connections.
 pub(super) fn load(port: u16, load: Load) -> Result<Figures, String> {
     on_one_thread(async {
         let load = sharing(load);

@@ -1,4 +1,4 @@
-//! The durable floor: three processes of this program.
+//! Starts the durable floor as three processes of this binary.
 
 use super::members::Members;
 use crate::processes::{Program, flags, free_ports};

@@ -1,4 +1,4 @@
-//! A group of processes of which one is killed and started again.
+//! A group of processes in which one member can be killed and restarted.
 
 use super::{
     etcd,
@@ -65,7 +65,7 @@ impl Group {
 
     /// Which member leads, once all are there.
     pub(crate) async fn leader(&self) -> Result<usize, String> {
-        eventually("nobody leads", async || match self.kind {
+        eventually("no leader was elected", async || match self.kind {
             Kind::VsrKv => vsr_kv::primary(&self.members.admin).await,
             Kind::Etcd => etcd::leader(&self.members.ports).await,
             Kind::Openraft => openraft::leader(&self.members.ports).await,
@@ -78,8 +78,8 @@ impl Group {
         self.members.processes[member].kill().await
     }
 
-    /// Starts a member that was killed, and waits until all take part and have caught up. Of openraft all start anew: its log is in
-    /// memory, and a member that forgot its votes may not come back.
+    /// Restarts a killed member, and waits until all have caught up. For openraft it restarts all members,
+    /// because a member that forgot its votes must not rejoin.
     pub(crate) async fn restart(&mut self, member: usize) -> Result<(), String> {
         let forgetful = self.kind == Kind::Openraft;
         for other in (0..self.members.programs.len()).filter(|other| forgetful && *other != member) {
@@ -89,7 +89,7 @@ impl Group {
             self.members.processes[started] = self.members.programs[started].start()?;
         }
         for member in 0..self.members.programs.len() {
-            eventually("a member does not come back", async || match self.kind {
+            eventually("a restarted member did not become ready", async || match self.kind {
                 Kind::VsrKv => vsr_kv::ready(self.members.admin[member]).await,
                 Kind::Etcd => etcd::ready(self.members.ports[member], &self.members.ports).await,
                 Kind::Openraft => openraft::leader(&self.members.ports).await.map(|_| ()),
@@ -139,6 +139,6 @@ mod tests {
     #[test]
     fn an_error_reply_may_name_the_leader() {
         assert_eq!(named_leader("LEADER 2"), Some(2));
-        assert_eq!(named_leader("ERR nobody leads"), None);
+        assert_eq!(named_leader("ERR there is no leader"), None);
     }
 }

@@ -1,4 +1,4 @@
-//! Three processes of openraft 0.9, which are this program: log and state in memory.
+//! Starts openraft 0.9 as three processes of this binary, with the log and state in memory.
 
 use super::members::{Members, Timers, eventually};
 use crate::{
@@ -10,11 +10,11 @@ use std::path::Path;
 
 const MEMBERS: usize = 3;
 
-/// The most of an election time-out is twice the least, as in the crate's defaults (150 and 300 ms).
+/// The maximum election timeout is twice the minimum, as in the crate's defaults (150 and 300 ms).
 const SPREAD: u64 = 2;
 
-/// What a time-out that others have is to openraft. Its followers vote for nobody for as long as its most, and only then does the time-out
-/// begin that each has drawn.
+/// Whether the common timeout is openraft's minimum or maximum. Its followers refuse to vote for the maximum,
+/// and only then does their random timeout start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TimeoutIs {
     Least,
@@ -59,6 +59,6 @@ pub(super) async fn leader(endpoints: &[u16]) -> Result<usize, String> {
     said.dedup();
     match said.as_slice() {
         [Reply::Int(leader)] => usize::try_from(*leader).map_err(|error| error.to_string()),
-        _ => Err("they follow different leaders".into()),
+        _ => Err("the members disagree about the leader".into()),
     }
 }

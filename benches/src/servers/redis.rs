@@ -1,4 +1,4 @@
-//! One Redis: with an append-only file that is flushed before a write is answered, or in memory only.
+//! A single Redis, either in memory or with an append-only file that is fsynced before each reply.
 
 use super::members::Members;
 use crate::processes::{Program, flags, free_ports};

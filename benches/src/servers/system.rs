@@ -48,7 +48,7 @@ pub(crate) fn installed<'a>(
         match system {
             System::VsrKv { program } | System::VsrKvInMemory { program } if !program.is_file() => {
                 return Err(format!(
-                    "there is no {}: build it with `cargo build --profile dist -p vsr-kv`, or name it with --vsr-kv",
+                    "{} does not exist: build it with `cargo build --profile dist -p vsr-kv`, or give its path with --vsr-kv",
                     program.display()
                 ));
             }

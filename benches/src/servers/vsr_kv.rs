@@ -1,4 +1,5 @@
-//! Three processes of `vsr-kv serve`, as `docs/operations.md` starts them; or all three replicas in one process and in memory.
+//! Starts three `vsr-kv serve` processes as in `docs/operations.md`, or three in-memory replicas in one
+//! process.
 
 use super::members::{Members, Timers};
 use crate::processes::{Program, flags, free_ports};
@@ -72,7 +73,7 @@ pub(super) async fn primary(admin: &[u16]) -> Result<usize, String> {
     }
     match primaries.as_slice() {
         [primary] => Ok(*primary),
-        others => Err(format!("{} replicas say that they are the primary", others.len())),
+        others => Err(format!("{} replicas report that they are the primary", others.len())),
     }
 }
 
@@ -87,7 +88,7 @@ async fn metric(admin: u16, name: &str) -> Result<u64, String> {
     let answer = get(admin, "/metrics").await?;
     let line = answer.lines().find(|line| line.starts_with(name));
     let number = line.and_then(|line| line.rsplit(' ').next()).and_then(|number| number.parse().ok());
-    number.ok_or_else(|| format!("the metrics do not tell {name}"))
+    number.ok_or_else(|| format!("the metric {name} is missing"))
 }
 
 async fn get(admin: u16, path: &str) -> Result<String, String> {

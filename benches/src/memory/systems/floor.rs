@@ -1,5 +1,5 @@
-//! Three tasks that batch, forward, acknowledge, apply and reply. No views, no sessions, no checks, nothing survives anything: what the
-//! runtime and its channels cost by themselves.
+//! The in-memory floor: three tasks that batch, forward, acknowledge, apply and reply. It has no views,
+//! sessions, checks or fault tolerance, so it shows the cost of the runtime and its channels alone.
 
 use super::{
     DRAIN_MAX, Running,
@@ -29,7 +29,7 @@ impl From<Request> for ToPrimary {
     }
 }
 
-/// A batch is one allocation, whoever holds it.
+/// A batch is one shared allocation.
 struct Batch {
     number: u64,
     puts: Arc<[Put]>,
@@ -63,7 +63,7 @@ async fn lead(mut inbox: mpsc::UnboundedReceiver<ToPrimary>, backups: [mpsc::Unb
     let mut number = 0;
     let mut last = 0;
     loop {
-        // Where a batch had company, more is about to come: clients that were answered in the last turn may go first.
+        // After a batch of several requests, more are about to arrive, so let the answered clients run first.
         if last > 1 {
             tokio::task::yield_now().await;
         }

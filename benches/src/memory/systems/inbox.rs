@@ -1,4 +1,4 @@
-//! The way to a replica that is a task with a channel, for every system that leaves this to its user.
+//! The request channel of a replica task, for the crates that leave this to their users.
 
 use crate::workload::{Client, Put};
 use tokio::sync::{mpsc, oneshot};
@@ -10,9 +10,10 @@ pub(super) struct Request {
     pub(super) reply: oneshot::Sender<u64>,
 }
 
-/// Whether a replica that takes requests lets others go first: where several came at once, more are about to come, from the clients that
-/// were answered just now. Alone, nobody is waited for. What the floor does, a good user does for every crate whose loop is theirs to
-/// write: with 1024 clients it is worth a quarter to omnipaxos and half as much again to raft, and halves the p99 of both.
+/// Decides whether a replica yields before it drains its inbox. If several requests arrived together, the
+/// clients that were just answered are about to send more. A single request never waits. The floor does this,
+/// so every driver does too: with 1024 clients it adds 25 % to the throughput of omnipaxos and 50 % to that
+/// of raft, and halves the p99 of both.
 #[derive(Debug, Default)]
 pub(super) struct Company(bool);
 
@@ -24,7 +25,7 @@ impl Company {
         }
     }
 
-    /// Takes note of how many requests came at once. That there were none says nothing: others have written, too.
+    /// Records how many requests arrived together. Zero is ignored, because peers also send to the inbox.
     pub(super) fn came(&mut self, requests: usize) {
         if requests > 0 {
             self.0 = requests > 1;
@@ -32,7 +33,7 @@ impl Company {
     }
 }
 
-/// A client that puts requests into the inbox of the primary, as messages of whatever kind that takes.
+/// A client that sends requests to the primary's inbox, converted to its message type.
 #[derive(Debug)]
 pub(super) struct Submit<M>(pub(super) mpsc::UnboundedSender<M>);
 

@@ -1,6 +1,8 @@
-//! What is measured: each replicates the same table three times, and answers when an operation is committed and applied.
+//! The systems of the in-memory benchmark. Each replicates the same table three times, and replies once an
+//! operation is committed and applied.
 //!
-//! All are started, driven and answered in the same way: every replica is a task that drains its inbox, every reply a oneshot.
+//! All are driven in the same way: each replica is a task that drains its inbox, and each reply uses a
+//! oneshot channel.
 
 mod floor;
 mod inbox;
@@ -18,7 +20,7 @@ use crate::{
 };
 use std::{future::Future, time::Duration};
 
-/// Operations that a log may keep, in systems that have to be told to forget.
+/// The maximum log length, for systems whose log the driver must trim.
 const LOG_MAX: usize = 100_000;
 
 /// Messages that a replica takes out of its inbox at once.
@@ -83,7 +85,7 @@ impl System {
     }
 }
 
-/// A group that runs. Its tasks end when it is dropped.
+/// A running group. Dropping it stops its tasks.
 trait Running: Sized {
     type Client: Client;
 

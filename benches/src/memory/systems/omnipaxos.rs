@@ -1,10 +1,11 @@
-//! omnipaxos: a state machine that hands out messages and decided entries when it is asked.
+//! The driver for omnipaxos, a state machine that is polled for outgoing messages and decided entries.
 //!
-//! Choices: each replica is a task with the crate's own storage in memory and its defaults otherwise. A turn appends all that waited and
-//! takes in all messages, then reads what was decided, once, and hands to each peer in one piece what is for it: the crate has merged
-//! the appends of the turn by then, so that its own batches, which wait to be full, are not needed. All three replicas apply what they
-//! have decided. The leader trims the log when it has 100 000 entries, and each replica what it has applied of that. Ticks (heartbeats) come every 50 ms and half a second without one elects
-//! another leader; replica 1 is preferred, so that clients know whom to ask.
+//! Each replica is a task with the crate's in-memory storage and default settings. One iteration appends all
+//! waiting requests, handles all messages, reads the decided entries once, and sends each peer its messages
+//! together. The crate has merged the appends by then, so its own batching, which waits for full batches, is
+//! not needed. All three replicas apply the decided entries. The leader trims the log at 100 000 entries, and
+//! each replica trims what it has applied. Heartbeats come every 50 ms, and the election timeout is 500 ms.
+//! Replica 1 is the preferred leader, so that clients know where to send requests.
 
 use super::{
     DRAIN_MAX, LOG_MAX, Running,
@@ -77,14 +78,15 @@ impl Running for Group {
             tasks.spawn(async move {
                 if let Err(error) = run(host, inbox, ticks).await {
                     eprintln!("error: replica {id} of omnipaxos: {error}");
-                    // A group that has lost a replica is worth no figure, and this process measures nothing else.
+                    // The result would be meaningless without this replica, and the process measures nothing
+                    // else.
                     std::process::exit(1);
                 }
             });
             elected.extend((id == LEADER).then_some(told));
         }
         for told in elected {
-            told.await.map_err(|_| "the leader ended before it led")?;
+            told.await.map_err(|_| "the leader stopped before it was elected")?;
         }
         let leader = endpoints.into_iter().next().ok_or("no replicas")?;
         Ok(Self { leader, _tasks: tasks })
@@ -116,7 +118,7 @@ struct Host {
     applied: usize,
     /// At the leader, in the order of its log: no other replica appends.
     replies: VecDeque<oneshot::Sender<u64>>,
-    /// Who waits for this replica to lead.
+    /// Notified when this replica becomes the leader.
     elected: Option<oneshot::Sender<()>>,
 }
 
@@ -140,7 +142,7 @@ async fn run(
             match message {
                 Message::Request(Request { put, reply }) => {
                     requests += 1;
-                    host.replica.append(put).map_err(|error| format!("no append: {error:?}"))?;
+                    host.replica.append(put).map_err(|error| format!("append failed: {error:?}"))?;
                     host.replies.push_back(reply);
                 }
                 Message::Protocol(messages) => {
@@ -164,7 +166,8 @@ async fn run(
 
 impl Host {
     fn handle(&mut self, message: Protocol<Put>) -> Result<(), String> {
-        // What the leader has trimmed may have been decided by the message before: it is read while it is there.
+        // What the leader has trimmed may have been decided by the message before: it is read while it is
+        // there.
         if let Protocol::SequencePaxos(message) = &message
             && let PaxosMsg::Compaction(_) = message.msg
         {
@@ -180,7 +183,7 @@ impl Host {
         }
         for entry in self.replica.read_decided_suffix(self.applied).into_iter().flatten() {
             let LogEntry::Decided(put) = entry else {
-                return Err(format!("after entry {} comes {entry:?}", self.applied));
+                return Err(format!("unexpected entry after {}: {entry:?}", self.applied));
             };
             self.applied += 1;
             let number = self.table.put(&put);

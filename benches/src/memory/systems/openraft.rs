@@ -1,11 +1,13 @@
-//! What the drivers of both versions of openraft say in the same words of types that differ: hence a macro.
+//! The code that the drivers for both openraft versions share. It is a macro because their types differ.
 //!
-//! Choices: as in upstream's benchmark the network is a function call to the other replica's handle, a payload has up to 1024 entries,
-//! and clients call `client_write` of the leader. A snapshot every 100 000 entries, which is a copy of the table, trims the log to
-//! 10 000. Replica 0 is made leader by `initialize`; clients begin when all replicas have applied its first entry, as upstream's do. A
-//! leader is called so before: 0.10 refuses writes until a quorum has confirmed it.
+//! As in openraft's own benchmark, the network is a function call on the other replica's handle, a payload
+//! has up to 1024 entries, and clients call `client_write` on the leader. Every 100 000 entries a snapshot
+//! copies the table and trims the log to 10 000. `initialize` makes replica 0 the leader. Clients start once
+//! all replicas have applied its first entry, because 0.10 refuses writes until a quorum has confirmed the
+//! leader.
 
-/// The group, its client, and the router between its replicas: of the crate, and of the type of a replica's handle.
+/// The group, its client, and the router between its replicas: of the crate, and of the type of a replica's
+/// handle.
 macro_rules! group {
     ($openraft:ident, $replica:ty) => {
         const REPLICAS: [u64; 3] = [0, 1, 2];
@@ -19,7 +21,7 @@ macro_rules! group {
 
             async fn start() -> Result<Self, String> {
                 let config = $openraft::Config {
-                    // A replica that gets no processor for a while is not to be taken for dead.
+                    // A replica that is briefly starved of CPU time must not be considered dead.
                     election_timeout_min: 1000,
                     election_timeout_max: 2000,
                     max_payload_entries: 1024,
@@ -36,7 +38,7 @@ macro_rules! group {
                     let replica = $openraft::Raft::new(id, config.clone(), router.clone(), log, machine);
                     replicas.push(replica.await.map_err(said)?);
                 }
-                router.replicas.set(replicas.clone()).map_err(|_| "a router is filled once")?;
+                router.replicas.set(replicas.clone()).map_err(|_| "the router was already initialised")?;
                 let members = std::collections::BTreeSet::from(REPLICAS);
                 replicas[0].initialize(members).await.map_err(said)?;
                 for replica in &replicas {
@@ -87,7 +89,7 @@ macro_rules! group {
             fn replica(&self) -> Result<&$replica, std::io::Error> {
                 let found =
                     self.router.replicas.get().and_then(|replicas| replicas.get(self.target as usize));
-                found.ok_or_else(|| std::io::Error::other("it has not started yet"))
+                found.ok_or_else(|| std::io::Error::other("the replica has not started yet"))
             }
         }
     };

@@ -1,7 +1,7 @@
-//! openraft 0.10 (alpha): as the driver of 0.9, with what changed. Entries are read and applied as streams, a reply is sent from within
-//! the state machine, and replication is a stream of requests.
+//! The driver for openraft 0.10 (alpha). Unlike in 0.9, entries are read and applied as streams, the state
+//! machine sends the replies, and replication is a stream of requests.
 //!
-//! Choices: replies go through `OneshotResponder`, as in upstream's benchmark, and so does each request of a replication stream through
+//! Replies use `OneshotResponder`, as in openraft's own benchmark. Each request of a replication stream is
 //! one call, in order.
 
 use super::openraft::group;

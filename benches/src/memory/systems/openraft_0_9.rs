@@ -1,4 +1,5 @@
-//! openraft 0.9: a runtime of its own, with tasks for the core, each follower and the state machine; users bring log, state and network.
+//! The driver for openraft 0.9. The crate runs its own tasks for the core, each follower and the state
+//! machine. The user supplies the log, state and network.
 
 use super::openraft::group;
 use crate::openraft::v0_9::{Log, Machine, Types};

@@ -1,12 +1,19 @@
-//! raft (raft-rs): `RawNode`, whose user carries entries to the log, messages to peers and committed entries to the state machine.
+//! The driver for raft (raft-rs). The user of its `RawNode` stores entries, sends messages and applies
+//! committed entries.
 //!
-//! Choices: each replica is a task with the crate's `MemStorage`. A turn steps all messages and proposes all that waited, in one message
-//! as the protocol has it (`RawNode::propose` makes one for each, which costs a fifth of the throughput), then carries out all that is
-//! ready, and hands to each peer in one piece what is for it. Appends to a peer are merged (`batch_append`; without it, and with a message
-//! for each proposal, there is less than half the throughput), 1024 may be under way, of 1 MiB each; the pre-vote is off, as by default.
-//! An operation is the 80 bytes of its key and value. Nobody ticks: no message is lost here, and the first replica campaigns once. The log
-//! is compacted to 10 000 entries whenever it has 100 000: `MemStorage` frees them one by one, which with 1024 clients is what its p99
-//! shows. Compacting more often was no better with 256: what stays is moved each time, and all wait for it more often.
+//! Each replica is a task with the crate's `MemStorage`. One iteration steps all messages, proposes all
+//! waiting requests, handles everything that is ready, and sends each peer its messages together.
+//!
+//! - The proposals form one message. `RawNode::propose` creates one for each, which costs a fifth of the
+//!   throughput.
+//! - Appends to a peer are merged (`batch_append`). Without that, and with one message per proposal,
+//!   throughput falls by more than half. Up to 1024 appends of 1 MiB may be in flight.
+//! - Pre-vote is off, as by default. There are no ticks, because no message is lost and the first replica
+//!   campaigns once.
+//! - An operation is the 80 bytes of its key and value.
+//! - At 100 000 entries the log is compacted to 10 000. `MemStorage` frees entries one by one, which
+//!   dominates the p99 with 1024 clients. More frequent compaction did not help with 256 clients, because the
+//!   remaining entries are moved each time.
 
 use super::{
     DRAIN_MAX, LOG_MAX, Running,
@@ -67,12 +74,13 @@ impl Running for Group {
             tasks.spawn(async move {
                 if let Err(error) = run(host, inbox).await {
                     eprintln!("error: replica {id} of raft: {error}");
-                    // A group that has lost a replica is worth no figure, and this process measures nothing else.
+                    // The result would be meaningless without this replica, and the process measures nothing
+                    // else.
                     std::process::exit(1);
                 }
             });
         }
-        elected.await.map_err(|_| "the leader ended before it led")?;
+        elected.await.map_err(|_| "the leader stopped before it was elected")?;
         let leader = endpoints.into_iter().next().ok_or("no replicas")?;
         Ok(Self { leader, _tasks: tasks })
     }
@@ -100,7 +108,7 @@ struct Host {
     table: Table,
     /// At the leader, in the order of its log: no other replica proposes.
     replies: VecDeque<oneshot::Sender<u64>>,
-    /// Who waits for this replica to lead.
+    /// Notified when this replica becomes the leader.
     elected: Option<oneshot::Sender<()>>,
 }
 

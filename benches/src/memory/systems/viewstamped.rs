@@ -1,9 +1,10 @@
-//! The crate viewstamped-replication: a state machine that takes one message at a time and writes its answers into a mailbox.
+//! The driver for the viewstamped-replication crate, a state machine that takes one message at a time and
+//! writes its output to a mailbox.
 //!
-//! Choices: each replica is a task; it drains its inbox, and what all those messages came to goes to each peer in one piece. The crate
-//! has one Prepare and one PrepareOk an operation, and they stay that. Each client task is a client of the protocol, for a client of
-//! this crate has one request under way. No message is lost here, and nobody's timer runs. A checkpoint every 100 000 operations trims
-//! the log; the crate makes one by copying the table.
+//! Each replica is a task that drains its inbox and sends each peer the resulting messages together. The
+//! crate's one Prepare and one PrepareOk per operation are not merged. Each client task is a separate
+//! protocol client, because the crate allows one request in flight per client. No message is lost, and no
+//! timer runs. Every 100 000 operations a checkpoint copies the table and trims the log.
 
 use super::{DRAIN_MAX, LOG_MAX, Running, inbox::Company};
 use crate::workload::{self, Put, Table};
@@ -92,7 +93,7 @@ impl workload::Client for OneClient {
 struct Host {
     replica: Replica<Table>,
     endpoints: [Endpoint; REPLICAS],
-    /// Who waits for a reply.
+    /// The clients that are waiting for a reply.
     replies: HashMap<ClientIdentifier, oneshot::Sender<u64>>,
 }
 

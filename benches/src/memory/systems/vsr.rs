@@ -1,6 +1,6 @@
-//! This project, as its users meet it: default configuration, events on, one client that all tasks share. The operation is written as
-//! its 80 bytes, by hand, as whoever counts nanoseconds would: the free serde form reads an array byte by byte. The state has
-//! the free form.
+//! The driver for this project: the default configuration, events on, and one client that all tasks share.
+//! The operation has a hand-written 80-byte encoding, because serde would read its arrays byte by byte. The
+//! state uses serde.
 
 use super::Running;
 use crate::workload::{Client, Put, Table};

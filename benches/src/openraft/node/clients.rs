@@ -1,6 +1,7 @@
-//! Clients: `SET` of a 16-byte key and a 64-byte value, and `LEADER`, which tells who leads, in the form of Redis's protocol.
+//! The client port, with two commands in the Redis protocol: `SET` with a 16-byte key and a 64-byte value,
+//! and `LEADER`, which returns the leader's id.
 //!
-//! Whoever does not lead says who does, if it knows: `-LEADER 2`.
+//! A follower rejects `SET` and names the leader if it knows one: `-LEADER 2`.
 
 use super::Types;
 use crate::workload::Put;
@@ -30,7 +31,7 @@ pub(super) async fn serve(listener: TcpListener, raft: Raft<Types>) -> io::Resul
     }
 }
 
-/// One request after the other: the clients of `failover` have one under way.
+/// Handles one request at a time, because the clients of `failover` do not pipeline.
 async fn answer(mut stream: TcpStream, raft: Raft<Types>) -> io::Result<()> {
     let mut input = Vec::new();
     loop {
@@ -38,10 +39,10 @@ async fn answer(mut stream: TcpStream, raft: Raft<Types>) -> io::Result<()> {
             let answer = match words.as_slice() {
                 [b"LEADER"] => match raft.current_leader().await {
                     Some(leader) => format!(":{leader}\r\n"),
-                    None => "-ERR nobody leads\r\n".to_owned(),
+                    None => "-ERR there is no leader\r\n".to_owned(),
                 },
                 [b"SET", key, value] => set(&raft, key, value).await,
-                _ => "-ERR there are SET, of 16 bytes and 64, and LEADER\r\n".to_owned(),
+                _ => "-ERR the only commands are SET and LEADER\r\n".to_owned(),
             };
             input.drain(..taken);
             stream.write_all(answer.as_bytes()).await?;
@@ -54,9 +55,9 @@ async fn answer(mut stream: TcpStream, raft: Raft<Types>) -> io::Result<()> {
 
 async fn set(raft: &Raft<Types>, key: &[u8], value: &[u8]) -> String {
     let (Ok(key), Some((low, high))) = (key.try_into(), value.split_first_chunk()) else {
-        return "-ERR a key has 16 bytes\r\n".to_owned();
+        return "-ERR a key must have 16 bytes\r\n".to_owned();
     };
-    let Ok(high) = high.try_into() else { return "-ERR a value has 64 bytes\r\n".to_owned() };
+    let Ok(high) = high.try_into() else { return "-ERR a value must have 64 bytes\r\n".to_owned() };
     match raft.client_write(Put { key, value: (*low, high) }).await {
         Ok(_) => "+OK\r\n".to_owned(),
         Err(RaftError::APIError(ClientWriteError::ForwardToLeader(ForwardToLeader {

@@ -1,7 +1,7 @@
-//! A member of a group of openraft 0.9, as a process of its own: what `failover` kills.
+//! One member of an openraft 0.9 group, as a process that `failover` can kill.
 //!
-//! Log and state are in memory: nothing is flushed, and whoever was killed has forgotten what it promised. Such a member must not come
-//! back into its group; `failover` starts all of them anew.
+//! The log and state are in memory, so a killed member forgets its votes. It must not rejoin its group, so
+//! `failover` restarts all members.
 
 mod clients;
 mod peers;
@@ -13,20 +13,20 @@ use peers::Peers;
 use std::{collections::BTreeMap, net::SocketAddr, sync::Arc};
 use tokio::net::TcpListener;
 
-/// A member, and where it is.
+/// The id, addresses and timers of a member.
 #[derive(Debug, clap::Args)]
 pub struct Options {
     #[arg(long)]
     id: u64,
-    /// Where clients go: a few words of the Redis protocol.
+    /// The address for clients, which use a small subset of the Redis protocol.
     #[arg(long)]
     clients: SocketAddr,
-    /// Where each member listens for the others, in the order of their numbers.
+    /// The peer address of each member, in the order of their ids.
     #[arg(long)]
     peer: Vec<SocketAddr>,
     #[arg(long)]
     heartbeat_ms: u64,
-    /// Its election time-out is drawn between this and the next.
+    /// The minimum election timeout. The timeout is drawn between this and the maximum.
     #[arg(long)]
     timeout_min_ms: u64,
     #[arg(long)]
@@ -46,7 +46,7 @@ pub async fn run(options: Options) -> Result<(), String> {
     };
     let config = Arc::new(config.validate().map_err(|error| error.to_string())?);
     let all: BTreeMap<u64, SocketAddr> = (0..).zip(options.peer).collect();
-    let own = *all.get(&options.id).ok_or("this member is none of the peers")?;
+    let own = *all.get(&options.id).ok_or("this member's id is not among the peers")?;
     let peers = listen(own).await?;
     let clients = listen(options.clients).await?;
     let members = all.keys().copied().collect();

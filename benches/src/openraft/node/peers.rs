@@ -1,4 +1,4 @@
-//! The way to the other members, and from them: a connection that stays, made anew after an error.
+//! Persistent TCP connections between the members, which are reopened after an error.
 
 use super::{Types, wire, wire::Question};
 use openraft_0_9::{
@@ -33,14 +33,16 @@ pub(super) struct Peer {
     stream: Option<TcpStream>,
 }
 
-/// Why there is no answer. After the first of these openraft waits for half a second, after the second it tries again at once.
+/// Why there is no answer. After the first of these openraft waits for half a second, after the second it
+/// tries again at once.
 enum Failed {
     NoConnection(io::Error),
     Broken(io::Error),
 }
 
 impl Peer {
-    /// The stream is taken for the time of a call: one that is given up half-way leaves nobody with the rest of its answer.
+    /// Takes the stream for the duration of the call, so that a cancelled call leaves no partial reply for
+    /// the next one.
     async fn call<A: DeserializeOwned>(&mut self, question: &Question) -> Result<A, Failed> {
         let mut stream = match self.stream.take() {
             Some(stream) => stream,
@@ -63,7 +65,7 @@ impl Peer {
 }
 
 async fn connect(address: Option<SocketAddr>) -> io::Result<TcpStream> {
-    let address = address.ok_or_else(|| io::Error::other("nobody knows where it is"))?;
+    let address = address.ok_or_else(|| io::Error::other("the member has no known address"))?;
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
     Ok(stream)

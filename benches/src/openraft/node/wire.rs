@@ -1,4 +1,4 @@
-//! What members say to each other: a length of four bytes, and so many bytes of serde.
+//! The frames between members: a four-byte length, followed by a serde-encoded message.
 
 use super::Types;
 use openraft_0_9::{
