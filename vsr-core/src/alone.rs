@@ -1,4 +1,5 @@
-//! A group of one without a host: for tests of storages, which need writes as replicas make them. Only built with `inject`.
+//! A group of one replica without a host. Storage tests use it to produce realistic writes. Only built with
+//! the feature `inject`.
 
 use crate::{
     ClientId, ClusterId, Config, Effect, Entries, GroupId, Input, Now, OpNumber, Origin, Replica, ReplicaId,
@@ -8,17 +9,17 @@ use alloc::{format, sync::Arc, vec, vec::Vec};
 use bytes::Bytes;
 use core::{fmt, mem};
 
-/// A replica alone. Two of them that are asked the same write the same.
+/// A single replica. Two instances that receive the same operations produce the same writes.
 pub struct Alone {
     replica: Replica,
     effects: Vec<Effect>,
     writes: Vec<Write>,
     requests: u64,
-    /// What its state machine writes into a snapshot.
+    /// Returns the state that its state machine writes into a snapshot.
     state: Arc<dyn Fn(OpNumber) -> State>,
 }
 
-/// A snapshot is due after so many operations.
+/// The snapshot interval, in operations.
 const SNAPSHOT_EVERY: u64 = 4;
 
 impl fmt::Debug for Alone {
@@ -34,13 +35,13 @@ impl Default for Alone {
 }
 
 impl Alone {
-    /// With a text for a state.
+    /// Creates a replica whose snapshots contain a short text as their state.
     #[must_use]
     pub fn new() -> Self {
         Self::with_states(|op| format!("the state at {op}").into_bytes().into())
     }
 
-    /// With states of one's own choice.
+    /// Creates a replica whose snapshots contain the result of `state`.
     #[must_use]
     pub fn with_states(state: impl Fn(OpNumber) -> State + 'static) -> Self {
         let mut config = Config::new(ReplicaId(3), vec![ReplicaId(3)]);
@@ -66,7 +67,7 @@ impl Alone {
         self.take(Origin::Request { session, request: number, acked_below: number, checksum }, operation);
     }
 
-    /// What was written since the last time.
+    /// Takes the writes made since the last call.
     pub fn writes(&mut self) -> Vec<Write> {
         mem::take(&mut self.writes)
     }
@@ -106,7 +107,7 @@ impl Alone {
     }
 }
 
-/// A write of nothing. Its name is given when it is handed over.
+/// Returns an empty write with a default id.
 #[must_use]
 pub fn nothing() -> Write {
     Write {

@@ -6,9 +6,9 @@ use bytes::Bytes;
 /// Identifies a request of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Asked {
-    /// Its registration.
+    /// The client's registration.
     Register(ClientId),
-    /// A request of its session.
+    /// A request of the client's session.
     Request(SessionId, RequestNumber),
 }
 

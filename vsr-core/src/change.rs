@@ -1,4 +1,4 @@
-//! What an operator wants of the members of a group, and why it cannot be (rules R3 and R11).
+//! Membership changes (reconfiguration), and the reasons for refusing one (rules R3 and R11).
 
 use crate::{
     id::{EpochNumber, Incarnation, ReplicaId},
@@ -6,8 +6,10 @@ use crate::{
 };
 use alloc::{format, string::String, vec::Vec};
 
-/// How the members of a group are to change, all at once. It is made [from a membership](Membership::change), and holds for that one only:
-/// whoever decides must have seen what is so.
+/// A membership change, whose steps take effect atomically.
+///
+/// It is created [from a membership](Membership::change) and is only valid for that epoch, so it cannot
+/// overwrite a change that the caller has not seen.
 ///
 /// ```
 /// use vsr_core::{Membership, ReplicaId};
@@ -17,7 +19,7 @@ use alloc::{format, string::String, vec::Vec};
 /// # let _ = change;
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[must_use = "it is an intention, and changes nothing by itself"]
+#[must_use = "a `Change` has no effect until it is submitted to the group"]
 pub struct Change {
     from: EpochNumber,
     steps: Vec<Step>,
@@ -33,17 +35,17 @@ enum Step {
     Version(u32),
 }
 
-/// A replica that is no member, and asks to be one.
+/// A replica that is not a member and has asked to join.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Outsider {
-    /// Its name, and its storage.
+    /// Its id and incarnation.
     pub member: Member,
-    /// When it was heard last, by the clock of the replica that says so.
+    /// When it last asked, by the monotonic clock of the replica that reports it.
     pub heard: crate::id::Time,
 }
 
 impl Membership {
-    /// A change of this membership.
+    /// Creates an empty change of this membership.
     pub fn change(&self) -> Change {
         Change { from: self.epoch, steps: Vec::new() }
     }
@@ -55,40 +57,46 @@ impl Change {
         self
     }
 
-    /// Adds a replica that gets everything and has no vote; `place` is where it is reached, empty where nobody needs to know. It must have
-    /// asked for admission. One that is a member stays what it is.
+    /// Adds a learner: a replica that receives the log but does not vote.
+    ///
+    /// `place` is its address, and may be empty if the transport needs none. The replica must have asked to
+    /// join. A replica that is already a member keeps its role.
     pub fn learner(self, id: ReplicaId, place: impl Into<Place>) -> Self {
         let (place, added) = (place.into(), self.with(Step::Learner(id)));
         if place == Place::default() { added } else { added.at(id, place) }
     }
 
-    /// Gives a vote to a learner.
+    /// Promotes a learner to a voter.
     pub fn voter(self, id: ReplicaId) -> Self {
         self.with(Step::Voter(id))
     }
 
-    /// Leaves a replica out.
+    /// Removes a member.
     pub fn without(self, id: ReplicaId) -> Self {
         self.with(Step::Without(id))
     }
 
-    /// Puts `new`, a learner or one that asks for admission, into the seat of `old`. With the same id twice it is a new storage for that seat.
+    /// Replaces `old` with `new`, which is a learner or has asked to join. If both ids are equal, a new
+    /// storage replaces the old one under the same id.
     pub fn instead_of(self, old: ReplicaId, new: ReplicaId) -> Self {
         self.with(Step::InsteadOf(old, new))
     }
 
-    /// Says where a member is reached.
+    /// Sets the address of a member.
     pub fn at(self, id: ReplicaId, place: impl Into<Place>) -> Self {
         self.with(Step::At(id, place.into()))
     }
 
-    /// Puts this version of the state machine in force, or leaves a later one (rule R14). The group does that by itself as soon as all voters know a
-    /// later version, unless it [is held back](crate::Config::holds_version).
+    /// Activates this version of the state machine, unless a later one is already active (rule R14).
+    ///
+    /// The group activates a version automatically once all voters support it, unless
+    /// [`Config::holds_version`](crate::Config::holds_version) is set.
     pub fn version(self, version: u32) -> Self {
         self.with(Step::Version(version))
     }
 
-    /// Where it says that replicas are reached, for a transport that must reach them before they are members.
+    /// Returns a membership that contains only the addresses set by this change. A transport needs them to
+    /// reach new replicas before they are members.
     #[must_use]
     pub fn places(&self) -> Membership {
         let place = |step: &Step| match step {
@@ -98,14 +106,14 @@ impl Change {
         Membership { places: self.steps.iter().filter_map(place).collect(), ..Membership::default() }
     }
 
-    /// The epoch that it was made from.
+    /// Returns the epoch of the membership that this change was created from.
     #[must_use]
     pub fn from(&self) -> EpochNumber {
         self.from
     }
 
-    /// Returns whether everything that this change asks for is true of `actual`. `intended` is the result of [`apply`](Self::apply) at the time of the
-    /// proposal, and says which storages were meant.
+    /// Returns whether everything that this change asks for is true of `actual`. `intended` is the result of
+    /// [`apply`](Self::apply) at the time of the proposal, and says which storages were meant.
     #[must_use]
     pub fn holds_in(&self, intended: &Membership, actual: &Membership) -> bool {
         let has_its_seat = |id: &ReplicaId| match intended.everybody().find(|it| it.id == *id) {
@@ -121,18 +129,18 @@ impl Change {
         })
     }
 
-    /// Returns the membership that this change makes of `now`, with the epoch unchanged. It equals `now` if there is nothing to do. `outside` are the
-    /// replicas that ask to join.
+    /// Returns the membership that this change makes of `now`, with the epoch unchanged. It equals `now` if
+    /// there is nothing to do. `outside` are the replicas that ask to join.
     ///
     /// # Errors
-    /// The change does not fit these members.
+    /// Returns an error if the change cannot be applied to these members.
     pub fn apply(&self, now: &Membership, outside: &[Outsider]) -> Result<Membership, ChangeError> {
         let mut next = now.clone();
         let newcomer = |id: ReplicaId, not: Option<Incarnation>| {
             let asks = |it: &&Outsider| it.member.id == id && Some(it.member.incarnation) != not;
             outside.iter().find(asks).map(|it| it.member).ok_or(ChangeError::NotHeard { id })
         };
-        // Whoever has lost its storage asks again, in another life: the former one is of no use any more.
+        // A replica that lost its storage asks again with a new incarnation, which replaces the old one.
         let alive = |known: Member| newcomer(known.id, Some(known.incarnation)).unwrap_or(known);
         for step in &self.steps {
             let find = |list: &[Member], id: ReplicaId| list.iter().position(|it| it.id == id);
@@ -189,113 +197,114 @@ impl Change {
     }
 }
 
-/// Why members do not change, and what to do.
+/// Why a membership change was refused or did not complete.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ChangeError {
-    /// Another replica decides.
+    /// Only the primary can change the members.
     #[error("this replica is not the primary{}", primary.map_or_else(String::new, |it| format!(": ask {it}")))]
     NotPrimary {
-        /// Who is, as far as it is known.
+        /// The primary, if known.
         primary: Option<ReplicaId>,
     },
-    /// Somebody else has changed the members meanwhile.
-    #[error("the members have changed meanwhile, and the group is in epoch {}: look at them, and decide again", now.0)]
+    /// Another change has taken effect since this one was created.
+    #[error("the members have changed in the meantime, and the group is now in epoch {}: check the current members, and repeat the change if it is still needed", now.0)]
     OtherEpoch {
-        /// The epoch of the group.
+        /// The current epoch of the group.
         now: EpochNumber,
     },
-    /// The log is full, or the storage is behind: a boundary is an operation like any other (rule B12).
-    #[error("the primary's log has no room: look at its disk, and try again when it has stored a snapshot")]
+    /// The log is full or the storage is behind, so the change cannot be appended (rule B12).
+    #[error("the primary's log is full or its storage is slow: check its disk, and try again after it has stored a snapshot")]
     NoRoom,
-    /// The change before is not done.
-    #[error("another change of the members is under way: wait until it is done")]
+    /// The previous change is still in progress.
+    #[error("another membership change is in progress: wait until it is done")]
     UnderWay,
-    /// A replica that is to be a member has not asked for it.
+    /// The replica to be added has not asked to join recently.
     #[error(
-        "{id} has not asked for admission, or not lately: start it so that it joins, and look at the address that it was given"
+        "{id} has not asked for admission recently: start it as a joining replica, and check the address that it was given"
     )]
     NotHeard {
-        /// Which one.
+        /// The replica to be added.
         id: ReplicaId,
     },
-    /// A new storage is to take the seat of a replica, and there is none.
+    /// The member to be replaced is still running, and no new storage has asked to join under its id.
     #[error(
-        "{id} takes part in the group, and no new storage asks for its seat: either that was done already, or the new one is not started yet"
+        "{id} still takes part in the group, and no new storage has asked to replace it: either it was already replaced, or the replacement has not been started yet"
     )]
     InItsSeat {
-        /// Which one.
+        /// The member to be replaced.
         id: ReplicaId,
     },
-    /// A replica that is to vote does not have enough of the log.
-    #[error("{id} lacks {ops} operations: add it without a vote, and wait until it has caught up")]
+    /// A new voter lacks too much of the log.
+    #[error("{id} lacks {ops} operations: add it as a learner, and wait until it has caught up")]
     Behind {
-        /// Which one.
+        /// The new voter.
         id: ReplicaId,
-        /// How many.
+        /// The number of operations that it lacks.
         ops: u64,
     },
-    /// The group could not go on.
+    /// The group would have no quorum after the change.
     #[error(
-        "only {here} of those who would vote are here and have the log, and it takes {needed}: start the others first, or leave them out"
+        "only {here} of the resulting voters are reachable and up to date, but a quorum needs {needed}: start the others first, or remove them"
     )]
     NoQuorum {
-        /// How many are here.
+        /// The number of resulting voters that are reachable and up to date.
         here: usize,
-        /// How many it takes.
+        /// The size of the resulting quorum.
         needed: usize,
     },
-    /// Some members run a program that does not know how members change.
-    #[error("{} run a version that does not know how members change: upgrade them first", names(ids))]
+    /// Some members run a release that does not support membership changes.
+    #[error("membership changes are not supported by the release running on {}: upgrade them first", names(ids))]
     OldVersion {
-        /// Which ones.
+        /// The members to upgrade.
         ids: Vec<ReplicaId>,
     },
-    /// Some members run programs that do not know this version of the state machine.
+    /// Some members run a binary that does not support the requested version of the state machine.
     #[error(
-        "{} run a program that does not know version {version} of the state machine: upgrade them first",
+        "version {version} of the state machine is not supported by the binary running on {}: upgrade them first",
         names(ids)
     )]
     OldBuild {
-        /// Which ones.
+        /// The members to upgrade.
         ids: Vec<ReplicaId>,
-        /// The version that was asked for.
+        /// The requested version.
         version: u32,
     },
-    /// It was proposed, and what came of it was not heard in time.
-    #[error("what came of the change was not heard in time: look at the members, and decide again")]
+    /// The change was proposed, but timed out before its outcome was known.
+    #[error("the change timed out, and its outcome is unknown: check the current members, and repeat the change if it is still needed")]
     Unknown,
     /// The change was proposed, but a view change dropped it and another change took its epoch.
     #[error(
-        "the change was dropped in a failover, and another change was made instead: look at the members, and repeat it if it is still wanted"
+        "the change was dropped in a failover, and another change was made instead: check the current members, and repeat the change if it is still needed"
     )]
     Dropped,
-    /// Only a member can be replaced.
+    /// The replica to be replaced is not a member.
     #[error("{id} is not a member")]
     NotAMember {
-        /// Which one.
+        /// The replica to be replaced.
         id: ReplicaId,
     },
-    /// A replica has one seat.
+    /// The replacement is already a voter.
     #[error(
-        "{id} has a vote and a seat of its own: leave the other one out, or, if {id} has lost its storage, replace {id} by itself"
+        "{id} is already a voter, so it cannot replace another member: remove that member instead, or, if {id} has lost its storage, replace {id} with {id}"
     )]
     VotesAlready {
-        /// Which one.
+        /// The replacement.
         id: ReplicaId,
     },
-    /// Nobody would be left to vote.
-    #[error("a group needs a member that votes")]
+    /// No voter would be left.
+    #[error("a group needs at least one voter")]
     Nobody,
-    /// More members than a group can have.
+    /// The group would have more than 63 members.
     #[error("a group has at most 63 members, not {members}")]
     TooMany {
-        /// How many there would be.
+        /// The resulting number of members.
         members: usize,
     },
-    /// The change depends on members that have not answered recently. The primary has asked them, and knows within a heartbeat timeout.
+    /// The change depends on members that have not answered recently. The primary has asked them, and knows
+    /// within a heartbeat timeout.
     #[error(
-        "the change depends on {}, and the primary has no recent answer from there: try again in a moment",
+        "the primary has no recent response from {}, which the change depends on: try again in a moment",
         names(ids)
     )]
     Unconfirmed {

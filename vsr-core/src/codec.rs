@@ -19,48 +19,49 @@ use bincode::{
 use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};
 
-/// The version of the format; it changes when the meaning of any byte does. Replicas with different versions do not understand each other.
+/// The base version of the message format. A version changes whenever the meaning of any byte does.
 ///
-/// Messages that a version before changes of the members could not read are of the one behind it, [`FORMAT_VERSION_OF_CHANGES`]. There are none
-/// before the first change, and a change is proposed when everybody who is heard reads them.
+/// Each message uses the lowest version that can express it, so older releases can read it if possible.
+/// [`FORMAT_VERSION_OF_CHANGES`] only appears with the first membership change, which the primary proposes
+/// only when all reachable members support it.
 pub const FORMAT_VERSION: u8 = 4;
 
-/// The version of messages that hold a later membership than the first, or a boundary.
+/// The version of messages that belong to an epoch after the first, or that contain a reconfiguration entry.
 pub const FORMAT_VERSION_OF_CHANGES: u8 = 5;
 
-/// The version of messages that announce a membership with a [`History`](crate::History). Only seeded, restored and forced groups send them, and
-/// a replica cannot join such a group without reading one.
+/// The version of messages that announce a membership with a [`History`](crate::History). Only seeded,
+/// restored and forced groups send them, and a replica cannot join such a group without reading one.
 pub const FORMAT_VERSION_OF_HISTORIES: u8 = 6;
 
-/// Why bytes are not a message.
+/// Why bytes could not be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DecodeError {
-    /// Written by another version.
+    /// The message has an unsupported format version.
     #[error(
-        "format version {found}, but only {FORMAT_VERSION} to {FORMAT_VERSION_OF_HISTORIES} are understood here"
+        "unsupported format version {found}: this binary supports {FORMAT_VERSION} to {FORMAT_VERSION_OF_HISTORIES}"
     )]
     Version {
         /// The version found.
         found: u8,
     },
-    /// Its checksum does not fit.
-    #[error("the message was damaged on its way")]
+    /// The checksum does not match.
+    #[error("the message was damaged in transit: its checksum does not match")]
     Damaged,
-    /// Shorter than what it announces.
-    #[error("the message ends in the middle: {missing} bytes are missing")]
+    /// The input is shorter than its announced length.
+    #[error("the message is truncated: {missing} bytes are missing")]
     Short {
-        /// How many.
+        /// The number of missing bytes.
         missing: u64,
     },
-    /// Longer than what it announces.
-    #[error("{extra} bytes follow the message")]
+    /// The input is longer than its announced length.
+    #[error("{extra} unexpected bytes follow the message")]
     Long {
-        /// How many.
+        /// The number of extra bytes.
         extra: usize,
     },
-    /// Not a message.
-    #[error("not a message: {0}")]
+    /// The input is not a valid encoding.
+    #[error("malformed message: {0}")]
     Malformed(String),
 }
 
@@ -71,7 +72,7 @@ fn format() -> impl config::Config {
     config::standard().with_fixed_int_encoding().with_limit::<META_BYTES_MAX>()
 }
 
-/// A value that is not a message, for what is kept rather than sent.
+/// Encodes a value for storage, without a message header.
 pub(crate) fn encode_value<T: Serialize>(value: &T) -> Bytes {
     let mut bytes = Vec::new();
     put_value(&mut bytes, value);
@@ -97,7 +98,7 @@ impl Writer for VecWriter<'_> {
     }
 }
 
-/// The value that [`encode_value`] wrote, and nothing behind it.
+/// Decodes a value written by [`encode_value`]. Trailing bytes are an error.
 pub(crate) fn decode_value<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
     let (Bounded(value), read) =
         bincode::decode_from_slice_with_context(bytes, format(), bytes.len()).map_err(malformed)?;
@@ -116,8 +117,8 @@ fn malformed(error: BincodeError) -> DecodeError {
 
 /// Decodes a value with the length of the input, which is the context, as the limit.
 ///
-/// Bincode allocates a string at its announced length before it reads it, and only the limit stops that. The limit is a constant, so the part of it
-/// that exceeds the input is used up first.
+/// Bincode allocates a string at its announced length before it reads it, and only the limit stops that. The
+/// limit is a constant, so the part of it that exceeds the input is used up first.
 struct Bounded<T>(T);
 
 impl<T: DeserializeOwned> Decode<usize> for Bounded<T> {

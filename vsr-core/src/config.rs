@@ -1,11 +1,12 @@
-//! What a replica is told before it starts. Every bound has a name here.
+//! The configuration of a replica, including all its limits.
 
 use crate::id::{ClusterId, GroupId, ReplicaId};
 use alloc::vec::Vec;
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
-/// How one replica behaves. The same on all replicas of a group but for `replica` and `seed`.
+/// The configuration of one replica. Apart from `replica`, `joins` and the seeds, it is normally the same on
+/// all replicas of a group.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Config {
@@ -13,42 +14,48 @@ pub struct Config {
     pub cluster: ClusterId,
     /// The group this replica belongs to.
     pub group: GroupId,
-    /// This replica.
+    /// The id of this replica.
     pub replica: ReplicaId,
-    /// All replicas of the group, in an order all agree on: the primary of view v is number v mod N.
+    /// The initial members, in the same order on all replicas. The primary of view v is member v mod N.
     pub members: Vec<ReplicaId>,
-    /// This replica is new, and joins a group that exists: `members` are those that it may ask. It waits until the group has made it a member.
+    /// Makes this replica join an existing group instead of founding one. It contacts the replicas in
+    /// `members`, and waits until a membership change adds it.
     pub joins: bool,
-    /// The latest version of the state machine that this program knows: all before it are known, too (rule R14).
+    /// The highest version of the state machine that this binary supports. It must also support all earlier
+    /// versions (rule R14).
     pub version: u32,
-    /// Keeps the group from changing over to a later version by itself: it waits for a [change](crate::Change::version).
+    /// Prevents the group from activating a later version automatically. Activation then requires an explicit
+    /// [change](crate::Change::version).
     pub holds_version: bool,
-    /// How often the primary speaks, and how often what got no answer is sent again.
+    /// How often the primary sends heartbeats, and how often unanswered messages are resent.
     pub heartbeat_interval: Duration,
     /// How long a backup waits for its primary before it votes to leave the view.
     pub heartbeat_timeout: Duration,
-    /// How often the primary of a group speaks that has nothing to do, at least; backups then wait for it accordingly longer, until
-    /// somebody wants something. `None`: as often as ever.
+    /// The longest heartbeat interval of an idle group. Backups extend their timeout to match, until there is
+    /// work again. With `None`, an idle group keeps the normal interval.
     pub idle_heartbeat_interval: Option<Duration>,
-    /// Makes backups ping each other, so that [`Replica::fault_tolerance`](crate::Replica::fault_tolerance) knows their links. Default: `false`.
+    /// Makes backups ping each other, so that [`Replica::fault_tolerance`](crate::Replica::fault_tolerance)
+    /// knows their links. Default: `false`.
     pub probes_links: bool,
-    /// Bounds that are this replica's own business.
+    /// Limits that only affect this replica.
     pub limits: Limits,
-    /// Bounds that shape the replicated state (P10). They are for new groups, and equal on all their replicas: one that is formed
-    /// keeps those of its membership record.
+    /// Limits that affect the replicated state (rule P10). They must be equal on all replicas of a new group.
+    /// An existing group keeps the values that it was formed with.
     pub replicated: ReplicatedLimits,
-    /// Entropy for timer jitter, and for all that `identity_seed` is for where that is not set: different for each replica.
+    /// The random seed for timer jitter, which should differ between replicas. It also serves as
+    /// `identity_seed` if that is `None`.
     pub seed: u64,
-    /// Entropy for incarnation, boot and nonces. It must differ at each start, or a replica passes for its former self: `seed` may repeat
-    /// where this is set, and must not where it is `None`.
+    /// The random seed for the incarnation, the boot id and nonces. It must differ at every start, or the
+    /// replica can mistake old messages for answers to new requests. If it is `None`, this requirement
+    /// applies to `seed` instead.
     pub identity_seed: Option<u64>,
-    /// Rules that are switched off, to show that tests notice.
+    /// The protocol rules that are switched off, for tests.
     #[cfg(feature = "inject")]
     pub mutations: crate::mutation::Mutations,
 }
 
 impl Config {
-    /// The defaults for `replica` among `members`.
+    /// Creates a default configuration for `replica` in a group of `members`.
     #[must_use]
     pub fn new(replica: ReplicaId, members: Vec<ReplicaId>) -> Self {
         Self {
@@ -72,10 +79,10 @@ impl Config {
         }
     }
 
-    /// Checks every rule a configuration must keep.
+    /// Checks that the configuration is valid.
     ///
     /// # Errors
-    /// The first broken rule, by name and with the values that break it.
+    /// Returns the first violated constraint, with the offending values.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let n = self.members.len();
         if n == 0 || n > 63 {
@@ -111,71 +118,80 @@ impl Config {
         self.replicated.validate()
     }
 
-    /// How often the heartbeat interval may double in an idle group.
+    /// Returns how many times the heartbeat interval may double in an idle group.
     pub(crate) fn pace_max(&self) -> u8 {
         let idle = self.idle_heartbeat_interval.unwrap_or(self.heartbeat_interval);
         (0..PACE_MAX).find(|pace| self.heartbeat_interval * (1 << pace) >= idle).unwrap_or(PACE_MAX)
     }
 
-    /// The heartbeat interval after so many doublings.
+    /// Returns the heartbeat interval after `pace` doublings.
     pub(crate) fn interval_at(&self, pace: u8) -> Duration {
         let idle = self.idle_heartbeat_interval.unwrap_or(self.heartbeat_interval);
         (self.heartbeat_interval * (1 << pace)).min(idle)
     }
 }
 
-/// Bounds of one replica. Nothing it keeps grows beyond them.
+/// Limits on the memory and work of one replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct Limits {
-    /// Operations between commit-number and op-number.
+    /// The maximum number of uncommitted operations in the log (the pipeline).
     pub pipeline_ops_max: u64,
-    /// Bytes of those operations: a do-view-change carries all of them in one frame (P3).
+    /// The maximum size of the uncommitted operations, in bytes. They must fit in one message, because a view
+    /// change sends them together (rule P3).
     pub pipeline_bytes_max: usize,
-    /// Operations in one entry.
+    /// The maximum number of operations in one log entry.
     pub entry_ops_max: usize,
-    /// Bytes in one entry, unless a single operation is larger.
+    /// The maximum size of one log entry, in bytes. A larger operation gets an entry to itself.
     pub entry_bytes_max: usize,
-    /// Bytes of one operation.
+    /// The maximum size of one operation, in bytes.
     pub operation_bytes_max: usize,
-    /// Bytes of one encoded message.
+    /// The maximum size of one encoded message, in bytes.
     pub frame_bytes_max: usize,
-    /// Requests of this replica's own clients that wait at the primary for room in the pipeline.
+    /// The maximum number of requests from the primary's local clients that wait for space in the pipeline.
     pub queue_ops_max: usize,
-    /// Bytes of those requests.
+    /// The maximum size of the requests counted by `queue_ops_max`, in bytes.
     pub queue_bytes_max: usize,
-    /// Requests a backup may have forwarded and not seen committed: its credits at the primary.
+    /// The maximum number of uncommitted requests that a backup may have forwarded to the primary.
     pub forward_ops_max: usize,
-    /// Bytes of those requests.
+    /// The maximum size of the requests counted by `forward_ops_max`, in bytes.
     pub forward_bytes_max: usize,
-    /// Reads beside the log that wait here, those of backups for an index included.
+    /// The maximum number of pending reads, including the read index requests of backups.
     pub reads_max: usize,
-    /// Operations committed in one turn before the host gets a chance to look at its mailbox.
+    /// The maximum number of operations to apply in one turn, before the host can process its next inputs.
     pub turn_ops_max: u64,
-    /// A snapshot is due when this many operations were committed since the last. With this and `snapshot_interval_bytes` at their defaults
-    /// a large state is written out less often: when the operations since the last snapshot have a quarter of its bytes, or the log is
-    /// about to have half of what it may hold.
+    /// The number of committed operations between two snapshots.
+    ///
+    /// If this and `snapshot_interval_bytes` have their default values, a large state is written less often.
+    /// The replica then waits until the operations since the last snapshot reach a quarter of its size, or
+    /// until the log is almost half full.
     pub snapshot_interval_ops: u64,
-    /// A snapshot is due when operations of this many bytes were committed since the last; see `snapshot_interval_ops`.
+    /// The size of the committed operations between two snapshots, in bytes. A snapshot is due when either
+    /// this or `snapshot_interval_ops` is reached.
     pub snapshot_interval_bytes: u64,
-    /// Operations kept in the log behind a snapshot, so that a replica a little behind needs no snapshot.
+    /// The number of operations below a snapshot that stay in the log, so that a slightly lagging replica can
+    /// catch up without a snapshot.
     pub log_keep_ops: u64,
-    /// Bytes of those operations.
+    /// The maximum size of the operations counted by `log_keep_ops`, in bytes.
     pub log_keep_bytes: u64,
-    /// Operations the log may hold: a snapshot that takes long, or a replica that fetches slowly, keeps it from being trimmed. When it
-    /// is full, what others fetch is trimmed; then requests wait for the snapshot. The log of a new view is taken whole all the same, up to
-    /// twice as much; a replica that would hold more joins the view behind a snapshot, its own or that of another.
+    /// The maximum number of operations in the log.
+    ///
+    /// A slow snapshot or a slow state transfer can keep the log from being trimmed. At this limit, the
+    /// replica first trims the entries that others are still fetching, and then makes requests wait for the
+    /// snapshot. The log of a new view may be up to twice as large. Beyond that, the replica waits for a
+    /// snapshot, local or fetched, before it joins the view.
     pub log_ops_max: u64,
-    /// Bytes of those operations.
+    /// The maximum size of the operations in the log, in bytes. It is enforced like `log_ops_max`.
     pub log_bytes_max: u64,
-    /// Bytes of entries, or of a snapshot's piece, in one answer to a request for state.
+    /// The maximum size of the entries or the snapshot chunk in one state transfer message, in bytes.
     pub transfer_bytes_max: usize,
-    /// Bytes of a snapshot this replica takes from another.
+    /// The maximum size of a snapshot that this replica accepts from another, in bytes.
     pub snapshot_bytes_max: u64,
-    /// Bytes of entries sent again to one backup at one heartbeat.
+    /// The maximum size of the entries resent to one backup per heartbeat, in bytes.
     pub retransmit_bytes_max: usize,
-    /// Committed operations of which backups hear with the next proposal or heartbeat. More are worth a message of their own (rule B16).
+    /// How many operations may be committed before the primary notifies the backups immediately, instead of
+    /// with its next proposal or heartbeat (rule B16).
     pub untold_ops_max: u64,
 }
 
@@ -269,44 +285,47 @@ impl Limits {
     }
 }
 
-/// Doublings of the heartbeat interval that a backup believes in: a promise beyond that could silence the detection of failures.
+/// The most doublings of the heartbeat interval that a backup accepts, so that a primary cannot disable
+/// failure detection.
 pub(crate) const PACE_MAX: u8 = 10;
 
 const HEARTBEAT_TIMEOUT_MAX: Duration = Duration::from_secs(86_400);
 
-/// Upper bound of an encoded head with its share of the entry around it.
+/// An upper bound on the size of an encoded head, including its share of the entry's fields.
 const HEAD_BYTES: u64 = 160;
 
 fn at_most(small: &'static str, value: u64, large: &'static str, bound: u64) -> Result<(), ConfigError> {
     if value <= bound { Ok(()) } else { Err(ConfigError::Order { small, value, large, bound }) }
 }
 
-/// Bounds that shape the replicated state (P10).
+/// Limits that affect the replicated state, and are therefore equal on all replicas (rule P10).
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct ReplicatedLimits {
-    /// Sessions alive at once; one more evicts the one that was used longest ago.
+    /// The maximum number of open sessions. Opening another one evicts the least recently used.
     pub sessions_max: u32,
-    /// Requests of one session that may be unanswered at once.
+    /// The maximum number of unanswered requests in one session.
     pub window: u32,
-    /// Bytes of replies kept for one session; the oldest go first. All sessions together may keep at most 256 MiB: a snapshot has
-    /// them in one value.
+    /// The maximum size of the replies kept for one session, in bytes. The oldest are dropped first. The
+    /// total for all sessions may not exceed 256 MiB, because a snapshot stores them as one value.
     pub session_reply_bytes_max: u32,
-    /// Every so many operations the replicas compare what their state machines came to (P14).
+    /// The number of operations between two comparisons of the replicas' digests (rule P14).
     pub digest_interval_ops: u32,
-    /// How long a primary may serve reads after a quorum has confirmed it (rule G3), in milliseconds: until then no other view can start,
-    /// nor after a restart. Up to `heartbeat_timeout` less `heartbeat_interval` it is over when a dead primary is missed; `vsr-actor` takes no
-    /// more. Default: 0, no leases.
+    /// The length of a read lease, in milliseconds (rule G3). The default is 0, which disables leases.
+    ///
+    /// After a quorum has confirmed the primary, no other view can start for this long, even across restarts.
+    /// A lease of at most `heartbeat_timeout` minus `heartbeat_interval` does not delay the replacement of a
+    /// dead primary. `vsr-actor` rejects a longer one.
     pub lease_ms: u32,
-    /// Not a limit, and ignored by comparisons. It belongs to the [`Membership`](crate::Membership), which encodes it, but that struct is
-    /// exhaustive and cannot gain a field.
+    /// Not a limit, and ignored by comparisons. It belongs to the [`Membership`](crate::Membership), which
+    /// encodes it, but that struct is exhaustive and cannot gain a field.
     #[serde(skip)]
     pub(crate) history: Option<crate::history::History>,
 }
 
 impl ReplicatedLimits {
-    /// Each limit with its name.
+    /// Returns each limit with its name.
     pub(crate) fn named(&self) -> [(&'static str, u32); 5] {
         let Self { sessions_max, window, session_reply_bytes_max, digest_interval_ops, lease_ms, history: _ } =
             *self;
@@ -362,7 +381,7 @@ impl ReplicatedLimits {
                 at_most(
                     "sessions_max times session_reply_bytes_max",
                     kept,
-                    "what a snapshot carries",
+                    "the reply capacity of a snapshot",
                     256 << 20,
                 )
             }
@@ -370,52 +389,52 @@ impl ReplicatedLimits {
     }
 }
 
-/// Which rule a configuration breaks.
+/// Why a configuration is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
     /// Too few or too many members.
     #[error("a group has 1 to 63 members, not {members}")]
     MemberCount {
-        /// How many there are.
+        /// The configured number of members.
         members: usize,
     },
     /// One member is listed twice.
     #[error("{member} is listed twice among the members")]
     MemberTwice {
-        /// Which one.
+        /// The duplicate member.
         member: ReplicaId,
     },
     /// The replica is not among the members.
-    #[error("{replica} is not among the members: add it, or start it under the id that is")]
+    #[error("{replica} is not among the members: add it to the list, or start it with an id from the list")]
     NotAMember {
-        /// Which one.
+        /// The configured id of this replica.
         replica: ReplicaId,
     },
-    /// The timers do not fit together.
+    /// The heartbeat interval or timeout is out of range.
     #[error(
-        "heartbeat_interval must be positive and at most half of heartbeat_timeout, and that at most a day; they are {heartbeat_interval:?} and {heartbeat_timeout:?}"
+        "heartbeat_interval must be positive and at most half of heartbeat_timeout, which must be at most a day; they are {heartbeat_interval:?} and {heartbeat_timeout:?}"
     )]
     Timers {
-        /// As configured.
+        /// The configured interval.
         heartbeat_interval: Duration,
-        /// As configured.
+        /// The configured timeout.
         heartbeat_timeout: Duration,
     },
-    /// The interval of an idle group does not fit the usual one.
+    /// The idle heartbeat interval is out of range.
     #[error(
         "idle_heartbeat_interval must be at least heartbeat_interval and at most 1024 times that; they are {idle_heartbeat_interval:?} and {heartbeat_interval:?}"
     )]
     IdleTimer {
-        /// As configured.
+        /// The configured idle interval.
         idle_heartbeat_interval: Duration,
-        /// As configured.
+        /// The configured normal interval.
         heartbeat_interval: Duration,
     },
     /// A limit is zero.
     #[error("{limit} must be positive")]
     Zero {
-        /// Its name.
+        /// The name of the limit.
         limit: &'static str,
     },
     /// Two limits contradict each other.
@@ -427,7 +446,7 @@ pub enum ConfigError {
         value: u64,
         /// The limit that bounds it.
         large: &'static str,
-        /// The value of that.
+        /// The value of the bounding limit.
         bound: u64,
     },
 }

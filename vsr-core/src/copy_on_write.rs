@@ -9,7 +9,7 @@ use core::{
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Behaves and is written like its value. One that nobody shares costs no count of references when it changes.
+/// Compares, hashes and serializes like its value. Modifying an unshared value touches no reference count.
 #[derive(Clone)]
 pub(crate) enum CopyOnWrite<T> {
     Own(T),
@@ -17,7 +17,7 @@ pub(crate) enum CopyOnWrite<T> {
 }
 
 impl<T: Clone + Default> CopyOnWrite<T> {
-    /// The value as it is now, without a copy.
+    /// Returns a shared handle to the current value, without copying it.
     pub(crate) fn share(&mut self) -> Self {
         let shared = match mem::replace(self, Self::Own(T::default())) {
             Self::Own(value) => Arc::new(value),
@@ -27,7 +27,7 @@ impl<T: Clone + Default> CopyOnWrite<T> {
         Self::Lent(shared)
     }
 
-    /// The value, to be changed.
+    /// Returns the value for modification, copying it first if it is shared.
     pub(crate) fn change(&mut self) -> &mut T {
         if matches!(self, Self::Lent(_))
             && let Self::Lent(value) = mem::replace(self, Self::Own(T::default()))

@@ -1,4 +1,4 @@
-//! What a replica asks of its host, to be carried out in order.
+//! The outputs of a replica, which its host must perform in order.
 
 use crate::{
     answer::{Answer, Asked, Refusal},
@@ -14,97 +14,103 @@ use alloc::{boxed::Box, sync::Arc};
 use core::ops::Range;
 use smallvec::SmallVec;
 
-/// One thing to do.
+/// An action that the host must perform for a replica.
 #[derive(Clone, Debug)]
 pub enum Effect {
-    /// Give it to the transport; it may be lost, doubled, delayed.
+    /// Send a message. The transport may lose, duplicate, delay or reorder it.
     Send {
-        /// To whom.
+        /// The receiver.
         to: ReplicaId,
-        /// What.
+        /// The message.
         message: Message,
     },
-    /// Make it durable, whole or not at all, in order; then say [`Persisted`](crate::Input::Persisted).
+    /// Make the write durable, atomically and after all earlier writes. Then report it with
+    /// [`Input::Persisted`](crate::Input::Persisted).
     Append(Write),
-    /// Apply operations of `entry` to the state machine, and hand each reply to [`applied`](crate::Replica::applied)
-    /// before the next input.
+    /// Apply operations of `entry` to the state machine, and pass each reply to
+    /// [`applied`](crate::Replica::applied) before the next input.
     Commit {
-        /// The entry.
+        /// The committed entry.
         entry: Entry,
-        /// Which of its operations: those in between are not for the state machine.
+        /// The indices of the operations to apply. Operations that no range covers, such as registrations and
+        /// duplicates, are not for the state machine.
         range: Range<usize>,
     },
-    /// Answer a client of this replica, if it still waits here.
+    /// Answer a client of this replica, if it is still waiting.
     Answer {
-        /// Which request.
+        /// The request being answered.
         of: Asked,
-        /// What to tell it.
+        /// The answer.
         answer: Answer,
     },
-    /// Run a read now, on the state as it is at this effect.
+    /// Run a read on the state as it is after all preceding effects.
     Read {
-        /// Which.
+        /// The read to run.
         id: ReadId,
-        /// The op that the state reflects.
+        /// The last operation that the state reflects.
         at: OpNumber,
     },
-    /// A read was not run, and will not be. It may be tried again, here or elsewhere.
+    /// Report that a read was refused. The client may retry it at any replica.
     ReadRefused {
-        /// Which.
+        /// The refused read.
         id: ReadId,
-        /// Why.
+        /// Why it was refused.
         reason: Refusal,
     },
-    /// Freeze the state machine's state, all commits before this effect included, and none after it. Write it out at leisure, and
-    /// hand it in as [`SnapshotTaken`](crate::Input::SnapshotTaken): commits go on meanwhile, until the log has no room. There is
-    /// one at a time, but for one that an [`InstallSnapshot`](Self::InstallSnapshot) made useless: what comes of that is ignored.
+    /// Freeze the state as it is after all preceding effects, write it out in the background, and report the
+    /// result with [`Input::SnapshotTaken`](crate::Input::SnapshotTaken).
+    ///
+    /// Commits continue in the meantime, until the log is full. Only one snapshot is in progress at a time,
+    /// except that an [`InstallSnapshot`](Self::InstallSnapshot) makes the current one obsolete. The result
+    /// of an obsolete snapshot is ignored.
     TakeSnapshot {
-        /// The op it reflects.
+        /// The last operation that the state reflects.
         op: OpNumber,
     },
-    /// Hand in the state machine's own digest, if it has one, to [`digested`](crate::Replica::digested) before the next input: it is
-    /// compared with those of the other replicas at this op (P14).
+    /// Pass the state machine's digest, or `None`, to [`digested`](crate::Replica::digested) before the next
+    /// input. The replicas compare their digests to detect divergence (rule P14).
     TakeDigest {
-        /// The op it reflects: all commits before this effect.
+        /// The last operation that the digest reflects.
         op: OpNumber,
     },
-    /// Keep a part of a state that arrives, elsewhere and at leisure, and say [`Staged`](crate::Input::Staged). There is one at a time:
-    /// the next comes when the host has this one. Nothing of it needs to survive a crash.
+    /// Store a chunk of an incoming snapshot in the background, and report the result with
+    /// [`Input::Staged`](crate::Input::Staged). The next chunk only follows after that. Staged chunks need
+    /// not survive a crash.
     Stage(Box<StagePart>),
-    /// What was staged so far is of no use any more, and what still comes of it is ignored.
+    /// Discard the staged chunks. The result of a pending [`Stage`](Self::Stage) is ignored.
     Unstage,
-    /// Replace the state machine's state. Requests of this replica's clients that it covers are answered by
-    /// [`lookup`](crate::Replica::lookup).
+    /// Replace the state machine's state with the snapshot. Use [`lookup`](crate::Replica::lookup) to answer
+    /// the pending requests that the snapshot covers.
     InstallSnapshot(Arc<Snapshot>),
-    /// Tell whoever listens.
+    /// Report an event to logs, metrics or other observers.
     Observe(Event),
-    /// This replica must not go on. The last effect there is.
+    /// Stop the replica. No effect follows this one.
     Stop(StopReason),
 }
 
-/// What must become durable together: all of it, or nothing.
+/// Changes to the storage that must become durable atomically.
 #[derive(Clone, Debug)]
 pub struct Write {
-    /// Its name.
+    /// The id to report in [`Input::Persisted`](crate::Input::Persisted).
     pub id: WriteId,
-    /// The record, if it changed: seldom.
+    /// The new record, if it has changed.
     pub record: Option<Box<Record>>,
-    /// Snapshot, entries and commit-number that the storage held are void: a log that was lost is replaced by this write. From
-    /// then on the storage is [`Intact`](crate::LogState::Intact) again.
+    /// Discards the stored snapshot, entries and commit-number, because this write replaces a lost log.
+    /// Afterwards the storage is [`Intact`](crate::LogState::Intact) again.
     pub reset: bool,
-    /// A snapshot that replaces the one before.
+    /// A snapshot that replaces the previous one.
     pub snapshot: Option<Arc<Snapshot>>,
-    /// Entries above this op are void.
+    /// Discards the entries above this op-number.
     pub truncate_above: Option<OpNumber>,
-    /// New entries; they follow what is left.
+    /// The entries to append, after any truncation.
     pub entries: Entries,
-    /// Entries up to this op are not needed any more.
+    /// Allows the storage to delete the entries up to this op-number.
     pub trim_through: Option<OpNumber>,
-    /// The commit-number known now, at most the last entry's op.
+    /// The current commit-number, which is never above the end of the log.
     pub commit: OpNumber,
 }
 
-/// Entries of a write, to be used like a vector of them. Most writes have one: that takes no memory of its own.
+/// The entries of a write. Most writes have a single entry, which is stored without an allocation.
 pub type Entries = SmallVec<[Entry; 1]>;
 
 #[cfg(test)]
@@ -112,8 +118,8 @@ mod tests {
     use super::*;
     use crate::input::Input;
 
-    /// They are moved from buffer to buffer in every turn. Up to 128 bytes that is a few instructions, above it a call; so what
-    /// is large and rare is boxed.
+    /// They are moved from buffer to buffer in every turn. Up to 128 bytes that is a few instructions, above
+    /// it a call; so what is large and rare is boxed.
     #[test]
     fn what_every_turn_moves_is_small() {
         assert!(size_of::<Message>() <= 112 && size_of::<Input>() <= 128 && size_of::<Effect>() <= 128);

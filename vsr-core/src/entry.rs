@@ -1,4 +1,5 @@
-//! An entry of the log: a run of operations, atomic in log, acknowledgement, hash and transfer (P18).
+//! A log entry: a batch of operations that is appended, acknowledged, hashed and transferred as a unit (rule
+//! P18).
 
 use crate::{
     codec::decode_value,
@@ -13,7 +14,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
-/// One link of the log. Shared: a clone costs a reference count.
+/// A log entry: a batch of operations, linked to the previous entry by its hash. Cloning only increments a
+/// reference count.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Entry(Arc<Link>);
@@ -30,8 +32,8 @@ struct Link {
     proven: Proven,
 }
 
-/// Whether the run is known to be well formed and the hash to be that of the rest, because this process made them. It says nothing about
-/// what the entry is, and does not travel with it: what was decoded is not proven.
+/// Whether this process built the entry, so that its run and hash need no check. The flag is not encoded, and
+/// comparisons ignore it.
 #[derive(Clone, Copy, Debug, Default)]
 struct Proven(bool);
 
@@ -44,7 +46,8 @@ impl PartialEq for Proven {
 impl Eq for Proven {}
 
 impl Entry {
-    /// Links `run` to the entry whose hash is `parent`. Operation i of the run has op-number `first + i` and time `timestamp + i`.
+    /// Links `run` to the entry whose hash is `parent`. Operation i of the run has op-number `first + i` and
+    /// time `timestamp + i`.
     pub(crate) fn new(first: OpNumber, view: ViewNumber, timestamp: u64, parent: Hash, run: Run) -> Self {
         let (hash, proven) = (Hash::default(), Proven(run.is_well_formed()));
         let mut link = Link { first, view, timestamp, parent, hash, run, proven };
@@ -52,51 +55,52 @@ impl Entry {
         Self(Arc::new(link))
     }
 
-    /// Op-number of its first operation.
+    /// Returns the op-number of the first operation.
     #[must_use]
     pub fn first(&self) -> OpNumber {
         self.0.first
     }
 
-    /// Op-number of its last operation.
+    /// Returns the op-number of the last operation.
     #[must_use]
     #[inline]
     pub fn last(&self) -> OpNumber {
         OpNumber(self.0.first.0 + self.0.run.len() as u64 - 1)
     }
 
-    /// The view in which it was proposed; inheriting it into later views changes nothing (P13).
+    /// Returns the view in which the entry was proposed. It stays the same when later views inherit the entry
+    /// (rule P13).
     #[must_use]
     pub fn view(&self) -> ViewNumber {
         self.0.view
     }
 
-    /// Time of its last operation, in nanoseconds since 1970: see [`ReplicatedTime`](crate::ReplicatedTime).
+    /// Returns the [replicated time](crate::ReplicatedTime) of the last operation, in nanoseconds since 1970.
     #[must_use]
     #[inline]
     pub fn last_timestamp(&self) -> u64 {
         self.timestamp(self.len() - 1)
     }
 
-    /// Time of the operation at `index`.
+    /// Returns the replicated time of the operation at `index`.
     #[must_use]
     pub fn timestamp(&self, index: usize) -> u64 {
         self.0.timestamp.saturating_add(index as u64)
     }
 
-    /// Hash of the entry before this one.
+    /// Returns the hash of the previous entry.
     #[must_use]
     pub fn parent(&self) -> Hash {
         self.0.parent
     }
 
-    /// Hash of this entry and all before it.
+    /// Returns the hash of this entry, which also covers all earlier entries.
     #[must_use]
     pub fn hash(&self) -> Hash {
         self.0.hash
     }
 
-    /// How many operations it holds; at least one.
+    /// Returns the number of operations, which is at least one.
     #[must_use]
     #[expect(clippy::len_without_is_empty, reason = "an entry is never empty")]
     pub fn len(&self) -> usize {
@@ -109,7 +113,7 @@ impl Entry {
         Arc::strong_count(&self.0) == 1
     }
 
-    /// Bytes of all its operations.
+    /// Returns the total size of the operations, in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.0.run.body().len()
@@ -121,54 +125,55 @@ impl Entry {
         run.len() * size_of::<Head>() + size_of_val(run.traces())
     }
 
-    /// Op-number of the operation at `index`.
+    /// Returns the op-number of the operation at `index`.
     #[must_use]
     #[inline]
     pub fn op(&self, index: usize) -> OpNumber {
         OpNumber(self.0.first.0 + index as u64)
     }
 
-    /// Where the operation at `index` comes from.
+    /// Returns the origin of the operation at `index`.
     #[must_use]
     #[inline]
     pub fn origin(&self, index: usize) -> Origin {
         self.0.run.origin(index)
     }
 
-    /// The bytes of the operation at `index`.
+    /// Returns the bytes of the operation at `index`.
     #[must_use]
     pub fn operation(&self, index: usize) -> Bytes {
         self.0.run.operation(index)
     }
 
-    /// The trace that the operation at `index` belongs to: for whoever watches, never for the state machine.
+    /// Returns the trace context of the operation at `index`. It is meant for observers, and must not affect
+    /// the state machine.
     #[must_use]
     pub fn trace(&self, index: usize) -> Option<TraceContext> {
         self.0.run.trace(index)
     }
 
-    /// Whether it is a boundary: the one operation that ends an epoch (rule R1).
+    /// Returns whether this is a reconfiguration entry, which ends an epoch (rule R1).
     #[must_use]
     #[inline]
     pub fn is_boundary(&self) -> bool {
         self.len() == 1 && matches!(self.origin(0), Origin::Change)
     }
 
-    /// The membership that it decides, if it is a boundary.
+    /// Returns the next membership if this is a reconfiguration entry.
     #[must_use]
     pub fn decides(&self) -> Option<Membership> {
         let next: Membership = self.is_boundary().then(|| decode_value(&self.operation(0)).ok())??;
         Some(Membership { since: self.last(), since_hash: self.hash(), ..next })
     }
 
-    /// The operations.
+    /// Returns the operations.
     #[must_use]
     pub fn run(&self) -> &Run {
         &self.0.run
     }
 
-    /// Whether the entry is what its hash says: asked of every entry that comes from outside. One that this process has made and
-    /// shares is not hashed again.
+    /// Returns whether the entry is well formed and matches its hash. Every received or restored entry is
+    /// checked this way. An entry that this process built is not hashed again.
     #[must_use]
     pub fn is_intact(&self) -> bool {
         let link = &*self.0;
@@ -182,7 +187,7 @@ impl Entry {
         self.0.run.trailing_len()
     }
 
-    /// Gives a freshly decoded entry its body.
+    /// Attaches the body to a freshly decoded entry.
     pub(crate) fn attach(&mut self, body: Bytes) {
         let link = Arc::make_mut(&mut self.0);
         link.run.attach(body);
@@ -190,7 +195,7 @@ impl Entry {
     }
 }
 
-/// Its hash stands for all that is in it.
+/// The entry's hash already covers all its contents.
 impl core::hash::Hash for Entry {
     fn hash<H: core::hash::Hasher>(&self, state: &mut H) {
         self.0.hash.hash(state);
@@ -242,8 +247,8 @@ fn head_fields(head: &Head) -> [u8; 44] {
     fields
 }
 
-/// Hashes many small fields as one text. They are put side by side first, for the hasher likes large pieces; a text that fits as a
-/// whole needs no hasher with a memory.
+/// Hashes many small fields as one byte string. It buffers them, because the hasher is faster on large
+/// inputs. An input that fits the buffer is hashed in one call, without a streaming hasher.
 struct FieldHasher {
     hasher: Option<Xxh3>,
     bytes: [u8; Self::BYTES],
@@ -271,7 +276,7 @@ impl FieldHasher {
         self.len = 0;
     }
 
-    /// The hash of all fields and what follows them.
+    /// Returns the hash of all fields followed by `body`.
     fn finish(&mut self, body: &[u8]) -> u128 {
         if self.hasher.is_none()
             && let Some(rest) = self.bytes[self.len..].get_mut(..body.len())

@@ -1,4 +1,4 @@
-//! What happened, as data: one variant for each thing worth telling, one reason for each message dropped.
+//! The events that a replica reports, and the reasons for dropping a message.
 
 use crate::{
     answer::{Asked, Refusal},
@@ -9,157 +9,161 @@ use crate::{
 use core::time::Duration;
 use serde::Serialize;
 
-/// Something that happened in a replica. Steps come with every message, turn or operation, and are told while the replica
-/// [is observed](crate::Replica::set_observed).
+/// Something that happened in a replica.
+///
+/// Variants marked as *step events* occur for every message, turn or operation. They are only reported while
+/// the replica [is observed](crate::Replica::set_observed).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the fields are named after what they hold; each variant is documented")]
 pub enum Event {
-    /// This replica is bound to a membership.
+    /// This replica has bound itself to the initial membership.
     Bound,
-    /// All members are bound to the same membership: the group exists.
+    /// All members are bound to the same membership, so the group is formed.
     Formed,
-    /// The members have changed: with the operation at `since` an epoch began, and this replica is in it.
+    /// This replica entered a new epoch, which began with the operation at `since`.
     EpochEntered { epoch: EpochNumber, since: OpNumber },
-    /// A quorum of its members has entered the epoch: whoever it left out is not needed any more.
+    /// A quorum has entered the epoch, so the members that it removed are no longer needed.
     EpochFormed { epoch: EpochNumber },
-    /// A replica that is no member asks to be one.
+    /// A replica that is not a member asked to join.
     Outside { replica: ReplicaId },
-    /// This primary has given its role to another replica, which leads the view that comes.
+    /// This primary handed its role to another replica, which will lead `view`.
     HandedOver { to: ReplicaId, view: ViewNumber },
     /// The status changed.
     StatusChanged { from: StatusName, to: StatusName },
-    /// A higher view was entered.
+    /// This replica entered a higher view.
     ViewEntered { from: ViewNumber, to: ViewNumber },
     /// This replica is in a view that has started.
     ViewStarted { view: ViewNumber, primary: ReplicaId, start_op: OpNumber },
     /// This replica became primary.
     LeadershipStarted { view: ViewNumber },
-    /// This replica is primary no more.
+    /// This replica is no longer the primary.
     LeadershipStopped { view: ViewNumber },
-    /// Nothing was heard of the primary.
+    /// The primary timed out.
     PrimaryTimedOut { view: ViewNumber, timeout: Duration },
-    /// This replica votes to leave the view.
+    /// This replica voted to leave the view.
     VoteCast { view: ViewNumber },
-    /// The primary was heard again.
+    /// This replica withdrew its vote, usually because the primary is reachable again.
     VoteCancelled { view: ViewNumber },
-    /// Another replica votes to leave the view.
+    /// Another replica voted to leave the view.
     VoteReceived { from: ReplicaId, view: ViewNumber, votes: usize },
-    /// This primary hears too few backups, or leaves, and votes itself out.
+    /// This primary stepped down: it reaches too few backups, its storage is stalled, or it is shutting down.
     Abdicated { view: ViewNumber },
-    /// The log was sent to the primary of a view to come.
+    /// This replica sent its log for a view change.
     DoViewChangeSent { to: ReplicaId, view: ViewNumber, log_view: ViewNumber, op: OpNumber, commit: OpNumber },
-    /// The log stays here for now: the primary of an earlier view may hold a lease.
+    /// This replica is withholding its log, because the primary of an earlier view may still hold a lease.
     LogWithheld { view: ViewNumber },
-    /// A log was received by the primary of a view to come.
+    /// This replica, as the next primary, received another replica's log.
     DoViewChangeReceived { from: ReplicaId, log_view: ViewNumber, op: OpNumber, commit: OpNumber },
     /// The log for the new view was chosen.
     LogChosen { view: ViewNumber, of: ReplicaId, log_view: ViewNumber, op: OpNumber, commit: OpNumber },
-    /// The new view was announced.
+    /// This primary announced its new view to a backup.
     StartViewSent { to: ReplicaId, op: OpNumber },
-    /// A new view was announced.
+    /// This replica received the announcement of a new view.
     StartViewReceived { from: ReplicaId, view: ViewNumber, op: OpNumber },
-    /// An entry was added to the log. A step.
+    /// An entry was appended to the log. A step event.
     Appended { first: OpNumber, last: OpNumber },
     /// Uncommitted entries were replaced by those of another view.
     Truncated { above: OpNumber, until: OpNumber },
-    /// An entry was proposed. A step.
+    /// This primary proposed an entry. A step event.
     PrepareSent { first: OpNumber, last: OpNumber, commit: OpNumber },
-    /// An entry was proposed to this replica. A step.
+    /// This backup received a proposal. A step event.
     PrepareReceived { from: ReplicaId, first: OpNumber, last: OpNumber, commit: OpNumber },
-    /// Entries were sent again to a backup that has not acknowledged them.
+    /// Entries were resent to a backup that had not acknowledged them.
     Retransmitted { to: ReplicaId, after: OpNumber },
-    /// An acknowledgement was sent. A step.
+    /// An acknowledgement was sent. A step event.
     PrepareOkSent { to: ReplicaId, op: OpNumber },
-    /// An acknowledgement was counted. A step.
+    /// An acknowledgement was counted. A step event.
     PrepareOkReceived { from: ReplicaId, op: OpNumber },
-    /// Enough replicas have the log up to here. A step.
+    /// A quorum has the log up to `op`. A step event.
     QuorumReached { op: OpNumber },
-    /// The commit-number was sent: as a heartbeat, or because a backup's client waits for it. A step.
+    /// The commit-number was sent, as a heartbeat or as an early notification. A step event.
     CommitSent { commit: OpNumber, heartbeat: bool },
-    /// The commit-number was received; a fresh one is a sign of life. A step.
+    /// The commit-number was received. Only a `fresh` message shows that the primary is alive. A step event.
     CommitReceived { from: ReplicaId, commit: OpNumber, fresh: bool },
-    /// More is known to be committed. A step.
+    /// The commit-number advanced. A step event.
     CommitAdvanced { from: OpNumber, to: OpNumber },
-    /// State was asked for.
+    /// This replica requested a state transfer.
     GetStateSent { to: ReplicaId, view: ViewNumber, after: OpNumber },
-    /// Another replica asked for state.
+    /// Another replica requested a state transfer.
     GetStateReceived { from: ReplicaId, view: ViewNumber, after: OpNumber },
-    /// State was sent.
+    /// Entries were sent in a state transfer.
     NewStateSent { to: ReplicaId, after: OpNumber, op: OpNumber },
-    /// State was received and used.
+    /// Entries were received and accepted in a state transfer.
     NewStateReceived { from: ReplicaId, after: OpNumber, op: OpNumber },
-    /// A piece of a snapshot was sent: what begins at `offset`.
+    /// The snapshot chunk that begins at `offset` was sent.
     PieceSent { to: ReplicaId, op: OpNumber, offset: u64 },
-    /// A piece of a snapshot was received and kept: `held` of `bytes` bytes are here now.
+    /// A snapshot chunk was received and stored. The replica now has `held` of `bytes` bytes.
     PieceReceived { from: ReplicaId, op: OpNumber, held: u64, bytes: u64 },
-    /// The pieces of a snapshot are thrown away: they do not make what they were said to be.
+    /// A received snapshot failed its checks and was discarded.
     PiecesDiscarded { from: ReplicaId, op: OpNumber, reason: Ignored },
-    /// What had arrived of a snapshot could not be kept. It is fetched anew.
+    /// A snapshot chunk could not be stored. The snapshot will be fetched again.
     StagingFailed { op: OpNumber, reason: BlobError },
-    /// The staged log of a newer view took the place of the own one (P4).
+    /// This replica adopted the log of a newer view (rule P4).
     ViewInstalled { view: ViewNumber, op: OpNumber },
-    /// The primary of the view says that this replica has acknowledged its log up to here, and its storage does not have it: the storage was
-    /// rolled back.
+    /// The storage was rolled back: according to the primary, this replica acknowledged the log up to `op`,
+    /// but it no longer has those entries.
     RolledBack { view: ViewNumber, op: OpNumber },
-    /// The log was lost; the others are asked for it, until enough of them answer. A round ends with a time-out.
+    /// This replica has lost its log and began a round of recovery. If the round times out, another begins.
     RecoveryStarted { view: ViewNumber },
     /// Another replica has lost its log.
     RecoveryReceived { from: ReplicaId, view: ViewNumber },
-    /// A replica that could answer did.
+    /// Another replica answered the recovery request.
     RecoveryResponseReceived { from: ReplicaId, view: ViewNumber, op: Option<OpNumber> },
-    /// Enough replicas answered: this view's log is needed, at least up to here.
+    /// Enough replicas answered. Recovery needs the log of `view`, at least up to `op`.
     RecoveryTargetKnown { view: ViewNumber, op: OpNumber },
-    /// The log is back.
+    /// This replica has recovered its log.
     Recovered { view: ViewNumber, op: OpNumber },
-    /// Too many replicas have lost their logs at once; the group cannot go on.
+    /// Too many replicas have lost their logs at the same time, so the group cannot continue.
     MemoryLossProven { replicas: usize },
-    /// A snapshot took the place of the own state.
+    /// A snapshot from another replica replaced the local state.
     SnapshotInstalled { op: OpNumber },
     /// A snapshot was taken.
     SnapshotTaken { op: OpNumber, bytes: u64 },
-    /// A snapshot could not be written out. It is tried again.
+    /// A snapshot could not be written. It will be retried.
     SnapshotFailed { op: OpNumber, reason: BlobError },
-    /// A snapshot was due while the last was not durable yet, or while the next epoch begins, and is left out.
+    /// A snapshot was skipped, because the previous one was not durable yet or a new epoch was starting.
     SnapshotSkipped { op: OpNumber },
-    /// The log's beginning was given up.
+    /// The start of the log was trimmed.
     Trimmed { through: OpNumber },
     /// A session was opened.
     SessionRegistered { client: ClientId, session: SessionId },
-    /// A session had to go.
+    /// A session was evicted to make space for a new one.
     SessionEvicted { session: SessionId },
-    /// A request was found to be executed already. A step.
+    /// A request had already been executed. A step event.
     Duplicate { of: Asked },
-    /// A request that came too early waits for those before it. A step.
+    /// A request arrived out of order and waits for its predecessors. A step event.
     Held { of: Asked },
-    /// Requests were passed to the primary. A step.
+    /// Requests were forwarded to the primary. A step event.
     Forwarded { to: ReplicaId, requests: usize },
-    /// A request was not taken.
+    /// A request was refused.
     Refused { of: Asked, reason: Refusal },
-    /// One question was asked for some reads: a probe by the primary, a read index by a backup. A step.
+    /// A primary sent a probe, or a backup asked for a read index, for a batch of reads. A step event.
     ReadsAsked { round: u64, reads: usize },
-    /// Reads were served, or told what to reflect, under a lease. A step.
+    /// Reads were confirmed under a lease. A step event.
     ReadsLeased { reads: usize },
-    /// A backup is still in this primary's view. A step.
+    /// A backup confirmed that it is still in this primary's view. A step event.
     ProbeOkReceived { from: ReplicaId, round: u64 },
-    /// The primary said what a backup's reads must reflect. A step.
+    /// This backup received the op-number that its reads must reflect. A step event.
     ReadIndexReceived { from: ReplicaId, round: u64, index: OpNumber },
-    /// A read was not served.
+    /// A read was refused.
     ReadRefused { reason: Refusal },
-    /// A client used one number for two operations.
+    /// A client used one request number for two different operations.
     Conflict { of: Asked },
-    /// Another replica's state machine came to something else, and no quorum says who is right (P14). It happened between
-    /// these ops.
+    /// Another replica's state machine diverged from this one between `after` and `until`, and no quorum
+    /// contradicts this replica (rule P14).
     DigestsDiffer { from: ReplicaId, after: OpNumber, until: OpNumber },
-    /// The clock of this primary is ahead of replicated time by so much, which does not jump: it goes a little faster until they meet.
+    /// This primary's wall clock is ahead of replicated time. Replicated time runs 1% faster until they
+    /// match.
     ClockAhead { by: Duration },
-    /// The clock of this primary is behind replicated time by so much, which does not go back: it goes a little slower until they meet.
+    /// This primary's wall clock is behind replicated time. Replicated time runs 1% slower until they match.
     ClockBehind { by: Duration },
-    /// The first operation since this primary was started: replicated time took over what its clock says of the standstill before.
+    /// Replicated time jumped forward to the wall clock at the first operation after a start or a sleep, to
+    /// account for the group's downtime.
     TimeSkipped { by: Duration },
-    /// Another replica is there: this one hears it, or the primary does.
+    /// Another replica became reachable, directly or according to the primary.
     PeerUp { peer: ReplicaId },
-    /// Another replica was not heard within a time-out.
+    /// Another replica has been unreachable for a timeout.
     PeerDown { peer: ReplicaId },
     /// A message was dropped.
     Ignored { from: ReplicaId, message: MessageName, reason: Ignored },
@@ -169,18 +173,18 @@ pub enum Event {
     PredecessorHeard { peer: ReplicaId },
 }
 
-/// The name of a status.
+/// The protocol status of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 pub enum StatusName {
     /// The group is not formed yet.
     Bootstrapping,
-    /// In a view that has started.
+    /// The replica is in a view that has started.
     Normal,
-    /// Between views.
+    /// The replica is in a view change.
     ViewChange,
-    /// Without a log: it takes part in nothing until it has one again.
+    /// The replica has lost its log, and does not take part until it has recovered it.
     Recovering,
-    /// Fenced off.
+    /// The protocol has stopped the replica: see [`StopReason`](crate::StopReason).
     Stopped,
 }
 
@@ -188,58 +192,58 @@ pub enum StatusName {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Ignored {
-    /// From another cluster.
+    /// The sender belongs to another cluster.
     OtherCluster,
-    /// From another group.
+    /// The sender belongs to another group.
     OtherGroup,
-    /// From another epoch.
+    /// The sender is in another epoch.
     OtherEpoch(EpochNumber),
     /// The sender is not a member, or is this replica.
     NotAMember,
-    /// The sender, or this replica, has no vote.
+    /// The sender or this replica is not a voter.
     NoVote,
-    /// The sender's storage is not the one the group knows.
+    /// The sender's incarnation is not the one in the membership.
     OtherIncarnation,
-    /// The view is beyond all bounds (rule A5).
+    /// The view number is out of range (rule A5).
     ViewTooHigh,
     /// The group is not formed yet.
     Bootstrapping,
-    /// Nothing left to agree on.
+    /// The message contains no newer membership.
     AlreadyFormed,
-    /// This replica has no log, and no say, until it has recovered (rule F8).
+    /// This replica or the sender is recovering its log (rule F8).
     Recovering,
-    /// Only a replica in a view that has started could answer.
+    /// Only a replica in a view that has started can answer the message.
     NotNormal,
-    /// Only the primary of the view may say this (rule A2).
+    /// Only the primary of the view may send the message (rule A2).
     NotFromPrimary,
-    /// Only the primary can use this.
+    /// Only the primary can handle the message.
     NotPrimary,
-    /// From a view that is over.
+    /// The message belongs to an earlier view.
     OldView,
-    /// From a view that this replica does not know to have started.
+    /// The message belongs to a view that has not started at this replica.
     NewerView,
-    /// The view has started here.
+    /// The view has already started at this replica.
     AlreadyStarted,
-    /// Nothing may be said before the own view is durable.
+    /// This replica cannot respond until its view is durable.
     NotDurable,
-    /// Damaged, or contradicts itself.
+    /// The message is damaged or inconsistent.
     Malformed,
-    /// Does not follow from the own log (P13).
+    /// The message does not match the hash chain of the local log (rule P13).
     ChainBroken,
-    /// An acknowledgement of something this primary did not propose, or not ask.
+    /// The message acknowledges an entry or a probe that this primary did not send.
     UnknownOp,
-    /// The answer to a question that is not asked any more (P5).
+    /// The message answers a request that is no longer pending (rule P5).
     StaleNonce,
-    /// Sent by a replica that may not serve it (P5).
+    /// The sender is not in a state to serve this log (rule P5).
     NotServable,
-    /// Nothing new in it.
+    /// The message contains nothing new.
     NothingNew,
-    /// A piece of another snapshot than the one that is arriving.
+    /// The chunk belongs to a different snapshot than the one being received.
     OtherSnapshot,
-    /// A snapshot of another membership.
+    /// The snapshot belongs to another membership.
     OtherMembership,
-    /// An operation larger than this replica takes.
+    /// The operation or snapshot exceeds this replica's size limit.
     TooLarge,
-    /// There is no room for it.
+    /// The log, the request queue or the read queue is full.
     Full,
 }

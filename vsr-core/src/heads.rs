@@ -6,23 +6,23 @@ use serde::{Deserialize, Serialize};
 /// Where an operation comes from, which determines the effect of committing it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Origin {
-    /// Opens a session for a client (P6). Carries no bytes; the state machine never sees it.
+    /// Opens a session for a client (rule P6). It has no bytes, and the state machine never sees it.
     Register {
-        /// Drawn by the client. A client id with a live session gets that session again.
+        /// The client's random id. If the client already has a session, it gets that session again.
         client: ClientId,
     },
     /// A request of a session.
     Request {
         /// The session it belongs to.
         session: SessionId,
-        /// Its place in the session: executed after every lower number and never twice.
+        /// Its number in the session. It is executed after all lower numbers, and at most once.
         request: RequestNumber,
-        /// The client has the replies of all lower numbers: they need not be kept.
+        /// The client has received the replies to all lower numbers, so they need not be kept.
         acked_below: RequestNumber,
-        /// [`checksum`](crate::checksum) of the operation: one number, one operation.
+        /// The [`checksum`](crate::checksum) of the operation, which detects a reused request number.
         checksum: u64,
     },
-    /// Replicated time moves on because the state machine asked for it (P16).
+    /// Advances replicated time, at the state machine's request (rule P16).
     Tick,
     /// A reconfiguration: the operation is the next [`Membership`](crate::Membership), and the last one of
     /// its epoch (rule R1). The state machine never sees it.

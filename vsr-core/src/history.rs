@@ -8,7 +8,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 /// How many ancestors a history can name.
 const ANCESTORS: usize = 5;
 
-/// The random identity of a group that began with a seed, a restore or a force, and the predecessor that it replaces.
+/// The random identity of a group that began with a seed, a restore or a force, and the predecessor that it
+/// replaces.
 ///
 /// It stays the same through all later membership changes. A group that was founded by its members has none,
 /// because their random incarnations already identify it. [`Membership::history`](crate::Membership::history)
@@ -17,7 +18,8 @@ const ANCESTORS: usize = 5;
 pub struct History {
     /// Two halves, so that the alignment does not enlarge the errors that contain limits.
     id: [u32; 2],
-    /// Tags of the ids of earlier histories, nearest first, then of incarnations in the founded group. Unused entries are 0.
+    /// Tags of the ids of earlier histories, nearest first, then of incarnations in the founded group. Unused
+    /// entries are 0.
     ancestors: [u32; ANCESTORS],
 }
 
@@ -54,7 +56,8 @@ impl History {
         u64::from(self.id[0]) << 32 | u64::from(self.id[1])
     }
 
-    /// Returns `true` for a forced group, which replaces the group it was made from, and `false` for a seeded or restored one.
+    /// Returns `true` for a forced group, which replaces the group it was made from, and `false` for a seeded
+    /// or restored one.
     #[must_use]
     pub fn has_predecessor(self) -> bool {
         self.ancestors[0] != 0

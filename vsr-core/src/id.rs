@@ -1,4 +1,4 @@
-//! Numbers with types: what the paper counts, and who the messages are from.
+//! Typed numbers: the protocol's counters, identifiers and clock readings.
 
 use core::fmt;
 use serde::{Deserialize, Serialize};
@@ -19,59 +19,62 @@ macro_rules! number {
 }
 
 number!(
-    /// The place of one operation in the log. The first operation is 1; 0 is "nothing yet".
+    /// The position of an operation in the log. The first operation is 1, and 0 means none.
     OpNumber(u64), "op"
 );
 number!(
-    /// The place of one request in its session. The first request is 1.
+    /// The position of a request in its session. The first request is 1.
     RequestNumber(u64), "#"
 );
 number!(
-    /// Counts the memberships of a group: each begins with the operation that decided it, and a group that never changed its members is in
-    /// epoch 0.
+    /// The number of a membership. A group starts in epoch 0, and each reconfiguration begins a new epoch.
     EpochNumber(u64), "e"
 );
 number!(
-    /// The name of a replica, which is no address. Another machine may take it over; its storage has another [`Incarnation`], which is never
-    /// reused (rule R11).
+    /// The id of a replica, independent of its address. Another machine may take over the id, but its storage
+    /// then has a new [`Incarnation`] (rule R11).
     ReplicaId(u32), "R"
 );
 number!(
-    /// A cluster: groups of one cluster may share transports, replicas of different clusters never talk.
+    /// The id of a cluster. Groups in one cluster may share a transport. Replicas drop messages from other
+    /// clusters.
     ClusterId(u64), "cluster-"
 );
 number!(
-    /// One replicated actor among those that share a cluster.
+    /// The id of a group, that is, of one replicated state machine in a cluster.
     GroupId(u64), "group-"
 );
 number!(
-    /// One life of a replica's storage: drawn when it is formatted, so that a wiped replica is a stranger.
+    /// The random id of a replica's storage, drawn when the storage is first used. It distinguishes a wiped
+    /// replica from the original.
     Incarnation(u64), "i"
 );
 number!(
-    /// Drawn by a client for one session; a new session draws a new one.
+    /// A random id that a client draws for each new session.
     ClientId(u128), "c"
 );
 number!(
-    /// Binds the answers of a state transfer to the question.
+    /// A random number that matches responses to their request.
     Nonce(u64), "n"
 );
 number!(
-    /// Names a read at one replica: given by its host, never used twice.
+    /// The id of a read at one replica. The host assigns it, and must not reuse it.
     ReadId(u64), "read-"
 );
 number!(
-    /// Hash of an entry and, through its parent, of the whole log up to it.
+    /// The hash of an entry. It includes the parent's hash, so it covers the whole log up to that entry.
     Hash(u128), "h"
 );
 
-/// A view: the period during which one replica is primary. The upper half is the epoch, so that a view of a later epoch is a later view; the
-/// lower half counts the views of the epoch (rule R3).
+/// The number of a view, the period during which one replica is primary.
+///
+/// The upper 32 bits are the epoch, so every view of a later epoch is a later view. The lower 32 bits count
+/// the views within the epoch (rule R3).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ViewNumber(pub u64);
 
-/// `v3` in epoch 0, `e1v3` in epoch 1.
+/// Formats as `v3` in epoch 0, and as `e1v3` in epoch 1.
 impl fmt::Display for ViewNumber {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.epoch() {
@@ -82,36 +85,37 @@ impl fmt::Display for ViewNumber {
 }
 
 impl ViewNumber {
-    /// Views from here on are refused, whoever names them (rule A5).
+    /// The exclusive upper bound of view numbers. Messages with this view or a higher one are dropped (rule
+    /// A5).
     pub const MAX: Self = Self(1 << 62);
 
-    /// No epoch has more views than this.
+    /// The maximum number of views in one epoch.
     const IN_EPOCH_MAX: u32 = 1 << 31;
 
-    /// The view that an epoch begins with.
+    /// Returns the first view of `epoch`.
     #[must_use]
     pub fn first_of(epoch: EpochNumber) -> Self {
         Self(epoch.0 << 32)
     }
 
-    /// The epoch it belongs to.
+    /// Returns the epoch of this view.
     #[must_use]
     pub fn epoch(self) -> EpochNumber {
         EpochNumber(self.0 >> 32)
     }
 
-    /// How many views of its epoch came before it.
+    /// Returns the number of this view within its epoch, starting at 0.
     #[must_use]
     pub fn in_epoch(self) -> u32 {
         self.0 as u32
     }
 
-    /// Whether somebody may name it (rule A5).
+    /// Returns whether a message may carry this view (rule A5).
     pub(crate) fn is_within_bounds(self) -> bool {
         self < Self::MAX && self.in_epoch() < Self::IN_EPOCH_MAX
     }
 
-    /// The view after this one, in the same epoch.
+    /// Returns the next view in the same epoch.
     #[must_use]
     pub fn next(self) -> Self {
         Self(self.0 + 1)
@@ -119,19 +123,19 @@ impl ViewNumber {
 }
 
 impl OpNumber {
-    /// The operation after this one.
+    /// Returns the next op-number.
     #[must_use]
     pub fn next(self) -> Self {
         Self(self.0 + 1)
     }
 }
 
-/// An established session: a dense slot, and the op-number of the registration that filled it.
+/// The id of an open session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SessionId {
-    /// Index into the session table.
+    /// The index in the session table. Slots are reused after an eviction.
     pub slot: u32,
-    /// Op-number of the registration: an evicted session's number never comes back (rule H7).
+    /// The op-number of the registration, which is never reused (rule H7).
     pub number: OpNumber,
 }
 
@@ -141,16 +145,17 @@ impl fmt::Display for SessionId {
     }
 }
 
-/// Names a write: writes of one boot are numbered from 1 and done in order, so one number says how far they are (P11).
+/// The id of a write. Writes complete in order, so reporting one also reports all earlier writes of the same
+/// boot (rule P11).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct WriteId {
-    /// Drawn afresh at every start: an answer that belongs to an earlier start is dropped.
+    /// A random id of this start of the replica. Completions from an earlier start are ignored.
     pub boot: u64,
-    /// 1, 2, 3, … within the boot.
+    /// The number of the write within the boot, starting at 1.
     pub sequence: u64,
 }
 
-/// Names a part of a snapshot's state that is on its way to where the host keeps it; counts up from each start of the replica.
+/// The id of a snapshot chunk that the host is staging. It counts up from each start of the replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StageId(pub u64);
 
@@ -160,18 +165,20 @@ pub struct StageId(pub u64);
 pub struct Time(pub u64);
 
 impl Time {
-    /// This instant plus `duration`.
+    /// Returns this instant plus `duration`, saturating on overflow.
     #[must_use]
     pub fn after(self, duration: core::time::Duration) -> Self {
         Self(self.0.saturating_add(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)))
     }
 }
 
-/// The clocks of the host, read once for a step (P16), after its inputs were received: leases rely on that (rule G3).
+/// A reading of the host's clocks (rule P16). The host must take it after receiving the inputs of the step,
+/// because leases rely on that order (rule G3).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Now {
-    /// Drives timers.
+    /// The monotonic time, which drives timers.
     pub monotonic: Time,
-    /// The time of day in nanoseconds since 1970, as it is now: people set clocks. Replicated time follows that of the primary (rule B8).
+    /// The wall-clock time in nanoseconds since 1970, which may jump. Replicated time follows the primary's
+    /// wall clock (rule B8).
     pub unix: u64,
 }

@@ -1,4 +1,4 @@
-//! What can happen to a replica.
+//! The inputs of a replica, and the stored data that it starts from.
 
 use crate::{
     entry::Entry,
@@ -11,89 +11,97 @@ use crate::{
 };
 use alloc::{sync::Arc, vec::Vec};
 
-/// One thing that happened, in the order in which the host heard of it.
+/// An input for a replica. The host passes inputs in the order in which it received them.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// A message from a replica. It may be old, doubled, damaged or a lie.
+    /// A message from another replica. It may be stale, duplicated or damaged.
     Message(Message),
-    /// A request of a client of this replica.
+    /// A request from a client of this replica.
     Request(Request),
-    /// A client of this replica wants to read the state beside the log; answered by [`Effect::Read`](crate::Effect::Read) or
-    /// [`Effect::ReadRefused`](crate::Effect::ReadRefused), unless the replica stops before.
+    /// A read that bypasses the log. The replica responds with [`Effect::Read`](crate::Effect::Read) or
+    /// [`Effect::ReadRefused`](crate::Effect::ReadRefused), unless it stops first.
     Read {
-        /// Its name.
+        /// The id that the response will carry.
         id: ReadId,
-        /// What the read must reflect.
+        /// The consistency that the read requires.
         kind: ReadKind,
     },
-    /// Writes are done: this one and all before it (P11).
+    /// This write and all earlier ones are durable (rule P11).
     Persisted(WriteId),
-    /// [`deadline`](crate::Replica::deadline) has passed.
+    /// The [`deadline`](crate::Replica::deadline) has passed.
     Timer,
-    /// The state machine's answer to [`TakeSnapshot`](crate::Effect::TakeSnapshot), any time later.
+    /// The result of [`Effect::TakeSnapshot`](crate::Effect::TakeSnapshot), which may arrive at any later
+    /// time.
     SnapshotTaken {
-        /// As in the effect.
+        /// The op-number from the effect.
         op: OpNumber,
-        /// What the state machine wrote; or why there is no room for it. Then the log goes on until it has none either, and the state is
-        /// frozen again after a while.
+        /// The written state, or the error. After an error the replica retries later, and the log keeps
+        /// growing until it is full.
         state: Result<State, BlobError>,
     },
-    /// The host's answer to [`Stage`](crate::Effect::Stage), any time later.
+    /// The result of [`Effect::Stage`](crate::Effect::Stage), which may arrive at any later time.
     Staged {
-        /// As in the effect.
+        /// The id from the effect.
         id: StageId,
-        /// What came of it. After a failure nothing is staged.
+        /// The result. After an error, all staged chunks count as discarded.
         result: Result<Staged, BlobError>,
     },
-    /// The state machine wants replicated time to reach this (nanoseconds since 1970), or nothing (P16).
+    /// Sets the replicated time of the state machine's next tick, in nanoseconds since 1970. `None` cancels
+    /// the tick (rule P16).
     NextTick(Option<u64>),
-    /// The host is about to stop this replica: hand the view over (P2).
+    /// The host is about to stop this replica. A primary hands over its role (rule P2).
     Leave,
 }
 
-/// What came of a part of a state.
+/// The result of staging a snapshot chunk.
 #[derive(Clone, Debug)]
 pub enum Staged {
-    /// It is there; more is to come.
+    /// The chunk is stored, and more will follow.
     Part,
-    /// It was the last one, and this is the state. Its digest is that of the bytes that came: the protocol compares it (rule D6).
+    /// The last chunk is stored, and this is the complete state. Its digest must be computed from the
+    /// received bytes, because the protocol uses it to verify the snapshot (rule D6).
     Whole(State),
 }
 
-/// What a read must reflect.
+/// The consistency that a read requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ReadKind {
-    /// Every operation that any client had an answer to when the read came (rule G2; at a backup G4).
+    /// The read reflects every operation that was answered before the read arrived (rules G2 and G4).
     Linearizable,
-    /// The same, as long as clocks keep time (rule G3): a primary that holds a lease asks nobody.
+    /// Like `Linearizable`, but relies on bounded clock drift: a primary that holds a lease does not contact
+    /// the backups (rule G3).
     Leased,
-    /// The operation at this op and all before it: whatever the replica knows of the others.
+    /// The read reflects at least this operation and all earlier ones. No other replica is contacted.
     After(OpNumber),
 }
 
-/// What a replica's storage held when it was opened.
+/// The contents of a replica's storage when it was opened.
 #[derive(Clone, Debug, Default)]
 pub struct Restored {
-    /// Nothing, if the storage was never used.
+    /// The record, or `None` if the storage was never used.
     pub record: Option<Record>,
     /// The latest snapshot.
     pub snapshot: Option<Arc<Snapshot>>,
-    /// The log; it may begin before the snapshot's op, not after the one that follows it.
+    /// The log. It may overlap the snapshot, but must not leave a gap after it.
     pub entries: Vec<Entry>,
-    /// The largest commit-number that was stored (P3).
+    /// The highest stored commit-number (rule P3).
     pub commit: OpNumber,
     /// Whether the log can be trusted.
     pub log: LogState,
 }
 
-/// What became of the log, the snapshot and the commit-number while the replica was down. The record is durable in any case.
+/// Whether the log, the snapshot and the commit-number survived while the replica was down. The record must
+/// always survive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LogState {
-    /// Everything that was reported as persisted is there.
+    /// Everything that was reported as persisted is present.
     #[default]
     Intact,
-    /// Some of it may be missing: it was held in memory (VIEW-DURABLE), or a part that may have been acknowledged is damaged
-    /// (rule F5). Snapshot, entries and commit-number are not looked at, and the replica gets everything from the others. The
-    /// storage says so at every start until a write with [`reset`](crate::Write::reset) is durable.
+    /// Some data may be missing: it was only in memory, or a part that may have been acknowledged is damaged
+    /// (rule F5).
+    ///
+    /// The replica ignores the snapshot, the entries and the commit-number, and recovers them from the other
+    /// replicas. The storage must report this at every start until a write with
+    /// [`reset`](crate::Write::reset) is durable.
     Lost,
 }

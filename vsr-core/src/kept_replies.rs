@@ -1,18 +1,18 @@
-//! The replies that a session keeps, one behind the other: those of a batch are stored and forgotten at once.
+//! The replies that a session keeps. They share one buffer, so a batch is stored and dropped in one step.
 
 use alloc::collections::VecDeque;
 use bytes::Bytes;
 use core::hash::{Hash, Hasher};
 use serde::{Deserialize, Serialize};
 
-/// A session that keeps nothing any more gives up memory beyond this.
+/// The buffer capacity that a session retains when it keeps no replies.
 const SPARE_BYTES_MAX: usize = 4096;
 
-/// Requests, oldest first. Replies come in in that order.
+/// A session's requests, oldest first. Their replies arrive in the same order.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct KeptReplies {
     requests: VecDeque<Slot>,
-    /// So many of the first requests are not pending.
+    /// The number of leading requests that have a reply.
     answered: usize,
     /// Their replies. Never has more capacity than the session may keep.
     bytes: VecDeque<u8>,
@@ -23,22 +23,22 @@ pub(crate) struct KeptReplies {
 #[derive(Clone, Copy, Debug)]
 struct Slot {
     checksum: u64,
-    /// The position behind its reply, once it is answered.
+    /// The position at which its reply ends, once it is answered.
     end: u32,
     is_gone: bool,
 }
 
-/// A request as it is written and compared.
+/// A request in the form that is serialized and compared.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Kept {
     pub(crate) checksum: u64,
     pub(crate) reply: Stored,
 }
 
-/// What is there of a reply.
+/// The state of a reply.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) enum Stored {
-    /// The host owes it.
+    /// The host has not supplied the reply yet.
     Pending,
     Here(Bytes),
     /// Too large to be kept.
@@ -46,7 +46,7 @@ pub(crate) enum Stored {
 }
 
 impl KeptReplies {
-    /// The reverse of [`list`](Self::list). Nothing, if that cannot have made it.
+    /// The inverse of [`list`](Self::list). Returns `None` if `list` could not have produced the input.
     pub(crate) fn from_list(list: &[Kept]) -> Option<Self> {
         let mut kept = Self::default();
         kept.begin(list.iter().map(|it| it.checksum));
@@ -97,7 +97,7 @@ impl KeptReplies {
         self.bytes.len()
     }
 
-    /// Those of the replies to the first `count` requests, which are answered.
+    /// Returns the size of the replies to the first `count` requests, which must be answered.
     fn bytes_before(&self, count: usize) -> usize {
         count.checked_sub(1).map_or(0, |last| self.requests[last].end.wrapping_sub(self.start) as usize)
     }
@@ -135,9 +135,10 @@ impl KeptReplies {
         }
     }
 
-    /// Answers the first pending request. The oldest ones go, until at most `bytes_max` are kept.
+    /// Stores the reply to the first pending request. Drops the oldest replies until at most `bytes_max`
+    /// bytes remain.
     pub(crate) fn store(&mut self, reply: &[u8], bytes_max: usize) {
-        // It alone is given up, not all the others for its sake.
+        // An oversized reply is dropped, instead of evicting all the others.
         let is_gone = reply.len() > bytes_max;
         if !is_gone {
             while self.bytes.len() > bytes_max - reply.len() {
@@ -148,7 +149,8 @@ impl KeptReplies {
         self.answer(is_gone);
     }
 
-    /// [`store`](Self::store) for replies that lie one behind the other, unless some would not be kept whole or make others go.
+    /// Like [`store`](Self::store) for concatenated replies. Returns `false` and stores nothing unless all
+    /// fit without an eviction.
     pub(crate) fn store_all(&mut self, replies: &[u8], ends: &[usize], bytes_max: usize) -> bool {
         if self.bytes.len() + replies.len() > bytes_max {
             return false;
@@ -171,7 +173,7 @@ impl KeptReplies {
         self.bytes.extend(bytes);
     }
 
-    /// The first pending request has the bytes that were appended since the last one.
+    /// Marks the first pending request as answered by the bytes appended since the previous reply.
     fn answer(&mut self, is_gone: bool) {
         let end = self.end();
         let request = &mut self.requests[self.answered];

@@ -1,44 +1,53 @@
-//! Viewstamped Replication as a deterministic state machine: no clock, no sockets, no threads, no disk.
+//! Viewstamped Replication as a deterministic, sans-IO state machine: no clock, sockets, threads or disk.
 //!
-//! This crate decides; its host acts. The host owns one [`Replica`], a mailbox, a timer, a storage and a transport, and does this:
+//! A [`Replica`] makes all protocol decisions, and its *host* does all I/O. The host provides a mailbox, a
+//! timer, a storage and a transport. The crate `vsr-actor` is such a host for tokio. A host runs the
+//! following loop, and one iteration of it is called a *turn*:
 //!
-//! 1. **Open.** Read what the storage holds into [`Restored`] and call [`Replica::start`] with a seed that was never used before.
-//!    A storage that cannot vouch for its log says so ([`LogState::Lost`]); the record it must always keep.
-//! 2. **Take in.** For each thing that happened call [`Replica::step`]: a message, a request of a client, the timer, a write that
-//!    is done. Many at a time go through [`Replica::step_all`].
-//! 3. **End the turn.** When the mailbox is empty, or enough was taken, call [`Replica::end_turn`]. The requests of the turn become
-//!    one entry of the log, the acknowledgements one message, the writes one write.
-//! 4. **Carry out** the [`Effect`]s in their order:
-//!    - `Send`: give the message to the transport. It may be lost, doubled, delayed or reordered; never wait for it.
-//!    - `Append`: make the [`Write`] durable, whole or not at all, after all writes before it. When it is, and not a moment before,
-//!      say [`Input::Persisted`]. No message exists that would have had to wait for it: whatever depends on a write is born when
-//!      the write is reported. A host cannot get this wrong by sending too early, and may batch writes as it likes. One whose writes are all
-//!      durable before it goes on to the next effect need not report them: see [`Replica::set_writes_at_once`].
-//!    - `Commit`: apply the operations, and hand each reply to [`Replica::applied`] at once. If that took as long as a heartbeat interval,
-//!      say so with [`Replica::was_held`]: every replica is busy with that operation, and none is dead.
-//!    - `Answer`: tell a client that waits at this replica.
-//!    - `TakeDigest`: hand in the state's digest, if there is one, to [`Replica::digested`] at once.
-//!    - `Read`: run a client's read on the state as it is between these effects; `ReadRefused`: tell the client to try again.
-//!    - `TakeSnapshot`: freeze the state machine's state, write it out elsewhere, and say [`Input::SnapshotTaken`] when that is done. A
-//!      host with threads also takes the [`Replica::protocol_part`] there, and hands the whole snapshot to [`Replica::snapshot_written`].
-//!    - `Stage`: keep a part of a state that arrives, elsewhere, and say [`Input::Staged`] when that is done; `Unstage`: forget it.
+//! 1. **Start.** Read the storage into [`Restored`], and call [`Replica::start`] with a seed that was never
+//!    used before. A storage that may have lost part of its log reports [`LogState::Lost`]. It must always
+//!    keep the [`Record`].
+//! 2. **Pass inputs.** Call [`Replica::step`] for each message, client request, expired timer and completed
+//!    write. [`Replica::step_all`] is faster for many inputs.
+//! 3. **End the turn.** Call [`Replica::end_turn`] when the mailbox is empty, or after enough inputs. The
+//!    turn's requests become one log entry, its acknowledgements one message, and its changes one write.
+//! 4. **Perform** the [`Effect`]s in order:
+//!    - `Send`: pass the message to the transport without waiting. It may be lost, duplicated, delayed or
+//!      reordered.
+//!    - `Append`: make the [`Write`] durable, atomically and after all earlier writes. Report
+//!      [`Input::Persisted`] only when it is durable, which on a disk means after fsync. The replica creates
+//!      the messages that depend on a write only after that report, so the host never has to hold back a
+//!      message, and may batch writes freely. If every write is durable at once, see
+//!      [`Replica::set_writes_at_once`].
+//!    - `Commit`: apply the operations, and pass each reply to [`Replica::applied`] immediately. If that took
+//!      a heartbeat interval or longer, call [`Replica::was_held`], so that a slow operation is not mistaken
+//!      for a dead primary.
+//!    - `Answer`: answer a client that is waiting at this replica.
+//!    - `TakeDigest`: pass the state's digest, if there is one, to [`Replica::digested`] immediately.
+//!    - `Read`: run a client's read on the current state. `ReadRefused`: let the client retry.
+//!    - `TakeSnapshot`: freeze the state, write it out in the background, and then report
+//!      [`Input::SnapshotTaken`]. A host with threads can also encode the [`Replica::protocol_part`] in the
+//!      background, and pass the complete snapshot to [`Replica::snapshot_written`].
+//!    - `Stage`: store a chunk of an incoming snapshot, and then report [`Input::Staged`]. `Unstage`: discard
+//!      the stored chunks.
 //!    - `InstallSnapshot`: replace the state machine's state.
-//!    - `Observe`: tell whoever listens. It is never needed for correctness.
-//!    - `Stop`: this replica is finished; the reason says what to do.
-//! 5. **Repeat** 3 and 4 while there are effects, then wait for the mailbox or for [`Replica::deadline`], and say [`Input::Timer`]
-//!    when it has passed.
+//!    - `Observe`: log or count the event. Correctness never depends on this.
+//!    - `Stop`: stop the replica. The reason explains what to do.
+//! 5. **Repeat** steps 3 and 4 until there are no more effects. Then wait for the next input, or report
+//!    [`Input::Timer`] when [`Replica::deadline`] has passed.
 //!
-//! After a crash the host begins again at 1 with what was durable. `end_turn` may be called at any time; not calling it delays
-//! what the turn would have sent and breaks nothing.
+//! After a crash, the host begins again at step 1 with the durable data. It may call `end_turn` at any time.
+//! Calling it late delays the turn's messages, but is safe.
 //!
-//! A host of three replicas that count, in one loop: its network is a queue, its storage forgets everything, and time passes when nothing
-//! else happens.
+//! This example hosts three replicas of a counter in one loop. Its network is a queue, its storage discards
+//! all writes, and time only advances when there is nothing else to do.
 //!
 //! ```
 //! use bytes::Bytes;
 //! use std::collections::VecDeque;
 //! use vsr_core::{
-//!     Answer, ClientId, Config, Effect, Input, Message, Now, Origin, Replica, ReplicaId, Request, RequestNumber, Restored, Time,
+//!     Answer, ClientId, Config, Effect, Input, Message, Now, Origin, Replica, ReplicaId, Request,
+//!     RequestNumber, Restored, Time,
 //! };
 //!
 //! let ids = [0, 1, 2].map(ReplicaId);
@@ -48,7 +57,7 @@
 //! let mut effects = vec![Vec::new(); 3];
 //! for id in ids {
 //!     let mut config = Config::new(id, ids.to_vec());
-//!     config.seed = u64::from(id.0) + 1; // fresh entropy, in earnest
+//!     config.seed = u64::from(id.0) + 1; // a real host draws a fresh random seed
 //!     let index = id.0 as usize;
 //!     replicas.push(Replica::start(now, config, Restored::default(), &mut effects[index])?);
 //! }
@@ -58,7 +67,7 @@
 //! let add = Bytes::copy_from_slice(&5_u64.to_le_bytes());
 //!
 //! while sums != [5; 3] {
-//!     // 2. Take in what happened; if nothing did, the next timer.
+//!     // 2. Pass the next input. If there is none, advance to the next timer.
 //!     if let Some((index, input)) = inbox.pop_front() {
 //!         replicas[index].step(now, input, &mut effects[index]);
 //!     } else {
@@ -70,7 +79,7 @@
 //!         }
 //!     }
 //!     for index in 0..3 {
-//!         // 3. End the turn, and 4. carry out the effects, until there are none.
+//!         // 3. End the turn, and 4. perform the effects, until there are none.
 //!         loop {
 //!             replicas[index].end_turn(now, &mut effects[index]);
 //!             if effects[index].is_empty() {
@@ -90,7 +99,7 @@
 //!                             let op = vsr_core::OpNumber(entry.first().0 + place as u64);
 //!                             replicas[index].applied(op, &sums[index].to_le_bytes());
 //!                             if index == 0 {
-//!                                 replies.push(sums[0]); // the host knows who waits at it
+//!                                 replies.push(sums[0]); // a real host sends this to its client
 //!                             }
 //!                         }
 //!                     }
@@ -99,11 +108,13 @@
 //!                         let origin = Origin::Request { session, request, acked_below: request, checksum };
 //!                         inbox.push_back((0, Input::Request(Request::new(origin, add.clone()))));
 //!                     }
-//!                     // The group has not formed yet: ask again.
-//!                     Effect::Answer { answer: Answer::Refused(_), .. } => inbox.push_back((0, Input::Request(register.clone()))),
+//!                     // The group is not formed yet, so retry.
+//!                     Effect::Answer { answer: Answer::Refused(_), .. } => {
+//!                         inbox.push_back((0, Input::Request(register.clone())));
+//!                     }
 //!                     Effect::TakeDigest { op } => replicas[index].digested(op, None),
 //!                     Effect::Stop(reason) => panic!("{reason}"),
-//!                     _ => {} // no reads and no snapshots here; observing is never needed
+//!                     _ => {} // this example has no reads or snapshots, and ignores events
 //!                 }
 //!             }
 //!         }
@@ -113,8 +124,12 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! Deliberately absent: types of operations (they are bytes here; types begin at the state machine), logging and metrics (there are
-//! [`Event`]s), and everything that could differ between two runs with the same inputs.
+//! Operations are plain bytes in this crate, and their types belong to the host. There is no logging and
+//! there are no metrics: the host derives them from [`Event`]s. Two runs with the same inputs produce the
+//! same effects.
+//!
+//! References such as "rule P6" point to `docs/rules.md` in the repository. `docs/protocol.md` describes the
+//! protocol as a whole.
 #![no_std]
 #![deny(missing_docs)]
 

@@ -1,4 +1,4 @@
-//! The entries held in memory: a chain without gaps, from `base` to `op`.
+//! The in-memory log: a hash chain of entries without gaps, from `base` to `op`.
 
 use crate::{
     entry::Entry,
@@ -26,27 +26,28 @@ impl Point {
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Log {
     base: Point,
-    /// Where the last entry ends, or `base`: asked for many times a turn.
+    /// The end of the last entry, or `base`. It is cached because each turn reads it many times.
     end: Point,
     entries: VecDeque<Entry>,
     bytes: u64,
     discarded: PendingDrop,
 }
 
-/// Entries that are not in the log any more, and not freed yet: to free a million takes longer than a primary may be silent.
+/// Entries that were removed from the log but not freed yet. Freeing a million at once would block the
+/// primary for longer than a heartbeat timeout.
 #[derive(Clone, Debug, Default)]
 struct PendingDrop(VecDeque<Entry>);
 
-/// They decide nothing.
+/// These entries do not affect the replica's behaviour.
 impl hash::Hash for PendingDrop {
     fn hash<H: Hasher>(&self, _: &mut H) {}
 }
 
-/// So many entries are freed in one turn.
+/// The number of removed entries that are freed per turn.
 const FREED_PER_TURN: usize = 4096;
-/// So few are freed at once.
+/// Up to this many trimmed entries are freed immediately.
 const FEW: usize = 64;
-/// What is acknowledged and committed is nearly always among so many of the last entries.
+/// Acknowledgements and commits nearly always refer to one of this many latest entries.
 const RECENT: usize = 4;
 
 impl Log {
@@ -54,14 +55,14 @@ impl Log {
         Self { base, end: base, entries: VecDeque::new(), bytes: 0, discarded: PendingDrop::default() }
     }
 
-    /// Begins anew at `base`, without any entry.
+    /// Empties the log and restarts it at `base`.
     pub(crate) fn restart(&mut self, base: Point) {
         let Self { entries, mut discarded, .. } = core::mem::take(self);
         discarded.0.extend(entries);
         *self = Self { discarded, ..Self::starting_at(base) };
     }
 
-    /// Frees some of what was given up; to be called in each turn.
+    /// Frees some of the removed entries. Called once per turn.
     pub(crate) fn free_some(&mut self) {
         let PendingDrop(entries) = &mut self.discarded;
         if entries.is_empty() {
@@ -73,7 +74,7 @@ impl Log {
         }
     }
 
-    /// What is left of a log above `base`, whether it belongs there or not.
+    /// Returns the entries above `base`, without checking that they follow it.
     #[cfg(feature = "inject")]
     pub(crate) fn rebased(mut self, base: Point) -> Self {
         self.trim_through(base.op);
@@ -114,7 +115,8 @@ impl Log {
         (entry.last() == op).then(|| Point::end_of(entry))
     }
 
-    /// Whether an entry ends at `op`, or the log begins there. Where most is committed that is the last entry but one.
+    /// Whether an entry ends at `op`, or the log begins there. Where most is committed that is the last entry
+    /// but one.
     pub(crate) fn ends_at(&self, op: OpNumber) -> bool {
         self.entries.back().is_some_and(|last| last.first() == op.next()) || self.point_at(op).is_some()
     }
@@ -129,7 +131,7 @@ impl Log {
         self.entries.get(self.index_of(op)?)
     }
 
-    /// Whether the last entry is a boundary (rule R1).
+    /// Whether the last entry is a reconfiguration entry (rule R1).
     pub(crate) fn ends_with_boundary(&self) -> bool {
         self.entries.back().is_some_and(Entry::is_boundary)
     }
@@ -147,7 +149,8 @@ impl Log {
         self.entries.range(start..)
     }
 
-    /// The entries above the point at `after`, while they end at or below `until` and fit in `bytes_max` (one always does).
+    /// The entries above the point at `after`, while they end at or below `until` and fit in `bytes_max` (one
+    /// always does).
     pub(crate) fn suffix(&self, after: Point, until: OpNumber, bytes_max: usize) -> Suffix {
         let mut bytes = 0;
         let entries = self.entries_after(after.op).take_while(|entry| {
@@ -181,7 +184,7 @@ impl Log {
         let count = self.entries.partition_point(|entry| entry.last() <= op);
         let Some(last) = count.checked_sub(1) else { return };
         self.base = Point::end_of(&self.entries[last]);
-        // The shorter part is counted: each look at an old entry waits for memory.
+        // Sums the shorter part, because reading an old entry is a cache miss.
         let bytes = |part| self.entries.range(part).map(|entry| entry.bytes() as u64).sum::<u64>();
         let all = self.entries.len();
         self.bytes = if count <= all / 2 { self.bytes - bytes(0..count) } else { bytes(count..all) };
@@ -195,7 +198,7 @@ impl Log {
         self.end = self.entries.back().map_or(self.base, Point::end_of);
     }
 
-    /// The highest point to trim through so that `ops` operations or `bytes` bytes below `op` stay.
+    /// Returns the highest trim point that keeps up to `ops` operations and `bytes` bytes below `op`.
     pub(crate) fn trim_point(&self, op: OpNumber, ops: u64, bytes: u64) -> OpNumber {
         let mut kept_bytes = 0;
         let Some(end) = self.index_of(op) else { return self.base.op };
@@ -214,10 +217,11 @@ impl Log {
         if op <= self.base.op || op > end {
             return None;
         }
-        // Every entry holds at least one operation: that leaves few places near the ends of the log, where most are looked for.
+        // Every entry has at least one operation. That narrows the range near the ends of the log, where most
+        // lookups are.
         let mut low = self.entries.len().saturating_sub((end.0 - op.0) as usize + 1);
         let mut high = (self.entries.len() - 1).min((op.0 - self.base.op.0 - 1) as usize);
-        // Entries of many operations leave more places, and each look at an old one waits for memory.
+        // Large entries leave a wider range, so try the recent ones first to avoid cache misses.
         if let Some(recent) = high.checked_sub(RECENT).filter(|at| *at > low && self.entries[*at].last() < op)
         {
             low = recent + 1;

@@ -1,4 +1,4 @@
-//! Who the replicas of a group are, and what of that survives a crash.
+//! The membership of a group, and the record: the metadata that a replica keeps across crashes.
 
 use crate::{
     config::ReplicatedLimits,
@@ -13,42 +13,42 @@ use serde::{
     ser::SerializeStruct,
 };
 
-/// One replica of a group: its name, and which life of its storage belongs to the group.
+/// A member of a group: a replica id, and the storage that holds that id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Member {
-    /// Its name.
+    /// The id of the replica.
     pub id: ReplicaId,
-    /// The life of its storage that was formatted; any other is a stranger (P12).
+    /// The incarnation of its storage. A storage with any other incarnation is not this member (rule P12).
     pub incarnation: Incarnation,
 }
 
-/// Who belongs to a group during one epoch.
+/// The members of a group during one epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Membership {
-    /// Counts the memberships of the group. Until members change for the first time it is 0.
+    /// The epoch, which is 0 until the first reconfiguration.
     pub epoch: EpochNumber,
-    /// Those who vote, in the order that gives each view its primary.
+    /// The voters, in the order that determines the primary of each view.
     pub members: Vec<Member>,
-    /// Bounds that shape the replicated state.
+    /// The limits that affect the replicated state.
     pub limits: ReplicatedLimits,
-    /// Those who get everything and count for nothing.
+    /// The learners, which receive the log but count towards no quorum.
     pub learners: Vec<Member>,
-    /// The operation that decided this membership, the last of the epoch before.
+    /// The op-number of the reconfiguration entry that created this membership and ended the previous epoch.
     pub since: OpNumber,
-    /// The hash there: the number alone does not say what is at it (rule R6).
+    /// The hash of that entry, because the op-number alone does not identify it (rule R6).
     pub since_hash: Hash,
-    /// Where members are reached, as far as somebody has said so. Nothing the protocol reads.
+    /// The addresses of the members, where known. They are meant for transports and clients.
     pub places: Vec<(ReplicaId, Place)>,
-    /// The version of the state machine that is in force in this epoch (rule R14).
+    /// The active version of the state machine in this epoch (rule R14).
     pub version: u32,
 }
 
-/// Where a replica is reached: text for transports and clients.
+/// The addresses of a replica, as text that transports and clients interpret.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Place {
-    /// By other replicas.
+    /// The address for other replicas.
     pub replicas: String,
-    /// By clients.
+    /// The address for clients.
     pub clients: String,
 }
 
@@ -65,31 +65,31 @@ impl From<String> for Place {
 }
 
 impl Membership {
-    /// Returns the identity of a group that began with a seed, a restore or a force. Returns `None` for a founded group, and for one that a release
-    /// without histories created.
+    /// Returns the identity of a group that began with a seed, a restore or a force. Returns `None` for a
+    /// founded group, and for one that a release without histories created.
     #[must_use]
     pub fn history(&self) -> Option<History> {
         self.limits.history
     }
 
-    /// All who belong to the group: voters, then learners.
+    /// Returns all members: first the voters, then the learners.
     pub fn everybody(&self) -> impl Iterator<Item = Member> + '_ {
         self.members.iter().chain(&self.learners).copied()
     }
 
-    /// Whether the member at a place, learners behind voters, has this incarnation.
+    /// Returns whether the member at index `place` has this incarnation. Learners follow the voters.
     pub(crate) fn is_at(&self, place: usize, incarnation: Incarnation) -> bool {
         let learner = || self.learners.get(place - self.members.len());
         self.members.get(place).or_else(learner).is_some_and(|it| it.incarnation == incarnation)
     }
 
-    /// Whether this life of a replica belongs to the group.
+    /// Returns whether a voter or learner has this id and incarnation.
     #[must_use]
     pub fn lists(&self, member: Member) -> bool {
         self.everybody().any(|it| it == member)
     }
 
-    /// Where a member is reached, if anybody has said so.
+    /// Returns the addresses of a member, if known.
     #[must_use]
     pub fn place(&self, id: ReplicaId) -> Option<&Place> {
         self.places.iter().find(|(of, _)| *of == id).map(|(_, place)| place)
@@ -113,11 +113,12 @@ impl Membership {
     }
 }
 
-/// The fields of a membership, by their order. Epoch 0 has the first three, as it had before there were others.
+/// The encoded fields, in order. Epoch 0 has only the first three, so that older releases can read it.
 const FIELDS: [&str; 9] =
     ["epoch", "members", "limits", "learners", "since", "since_hash", "places", "version", "history"];
 
-/// Set in the encoded epoch if a history follows the other fields. Without a history the encoding is that of earlier releases.
+/// Set in the encoded epoch if a history follows the other fields. Without a history the encoding is that of
+/// earlier releases.
 const HAS_HISTORY: u64 = 1 << 32;
 
 impl Serialize for Membership {
@@ -162,7 +163,7 @@ impl<'de> Visitor<'de> for Fields {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut from: A) -> Result<Membership, A::Error> {
         fn next<'de, T: Deserialize<'de>, A: SeqAccess<'de>>(from: &mut A) -> Result<T, A::Error> {
-            from.next_element()?.ok_or_else(|| A::Error::custom("a membership has more fields"))
+            from.next_element()?.ok_or_else(|| A::Error::custom("a field of the membership is missing"))
         }
         let mut it = Membership {
             epoch: next(&mut from)?,
@@ -184,7 +185,7 @@ impl<'de> Visitor<'de> for Fields {
         checked(it)
     }
 
-    /// Formats that name their fields.
+    /// Used by formats with named fields.
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Membership, A::Error> {
         #[derive(Deserialize)]
         struct Named {
@@ -215,7 +216,8 @@ impl<'de> Visitor<'de> for Fields {
     }
 }
 
-/// Refuses a history in the first epoch. The encoding of that epoch has no room for one, so it would be lost when the membership is stored.
+/// Refuses a history in the first epoch. The encoding of that epoch has no room for one, so it would be lost
+/// when the membership is stored.
 fn checked<E: serde::de::Error>(membership: Membership) -> Result<Membership, E> {
     if membership.epoch == EpochNumber(0) && membership.history().is_some() {
         return Err(E::custom("a membership of the first epoch cannot have a history"));
@@ -223,32 +225,34 @@ fn checked<E: serde::de::Error>(membership: Membership) -> Result<Membership, E>
     Ok(membership)
 }
 
-/// The record every replica keeps beside its log: who it is, and which views it promised.
+/// The durable metadata that a replica keeps in addition to its log: its identity, its membership, and the
+/// views that it has promised.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Record {
-    /// Cluster the storage was formatted for.
+    /// The cluster that the storage belongs to.
     pub cluster: ClusterId,
-    /// Group it was formatted for.
+    /// The group that the storage belongs to.
     pub group: GroupId,
-    /// Replica it was formatted for.
+    /// The replica that the storage belongs to.
     pub replica: ReplicaId,
-    /// Drawn when the storage was first used; other replicas know this one by it.
+    /// The random id of the storage, drawn when it was first used.
     pub incarnation: Incarnation,
-    /// The membership this replica is bound to: once set it never changes within an epoch.
+    /// The membership that this replica is bound to. Once set, it never changes within an epoch.
     pub membership: Option<Membership>,
-    /// Whether all members were seen to be bound to it: before that there are no votes. In a later epoch it is false where the group has
-    /// removed this replica, and does without it: for good (rule R7).
+    /// In epoch 0, whether all members are known to be bound to the membership. The replica does not vote
+    /// before that. In a later epoch, `false` means that the replica was permanently removed (rule R7).
     pub formed: bool,
-    /// The highest view promised.
+    /// The highest view that this replica has entered. It has promised not to take part in earlier ones.
     pub view: ViewNumber,
     /// The latest view whose log was installed.
     pub log_view: ViewNumber,
-    /// The op at which that view started.
+    /// The op-number at which `log_view` started.
     pub start_op: OpNumber,
 }
 
 impl Record {
-    /// Whether the group does without this replica, for good (rule R7): nobody relies on anything else that it says.
+    /// Returns whether the group has permanently removed this replica (rule R7). The group then relies on
+    /// nothing else in the record.
     #[must_use]
     pub fn is_removed(&self) -> bool {
         !self.formed && self.membership.as_ref().is_some_and(|it| it.epoch > EpochNumber(0))

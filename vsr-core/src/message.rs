@@ -1,6 +1,7 @@
-//! What replicas say to each other. The names are the paper's.
+//! The messages between replicas, named as in the paper.
 //!
-//! A change of any variant or field changes the bytes, and needs new versions in `codec.rs`: both above the highest.
+//! Changing any variant or field changes the encoding, and requires new format versions in `codec.rs`, above
+//! the highest existing one.
 
 use crate::{
     entry::Entry,
@@ -14,31 +15,31 @@ use crate::{
 use alloc::{boxed::Box, vec::Vec};
 use serde::{Deserialize, Serialize};
 
-/// A message between replicas: who speaks, in which view, and what. Cheap to clone.
+/// A message between replicas. Cloning is cheap.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {
-    /// Cluster of the sender; another cluster's messages are dropped.
+    /// The sender's cluster. Messages from another cluster are dropped.
     pub cluster: ClusterId,
-    /// Group of the sender.
+    /// The sender's group.
     pub group: GroupId,
-    /// Configuration the sender is in.
+    /// The sender's epoch.
     pub epoch: EpochNumber,
-    /// View of the sender: durable before the message exists (rule F1).
+    /// The sender's view, which is durable before the message is created (rule F1).
     pub view: ViewNumber,
     /// The sender.
     pub from: ReplicaId,
-    /// Which life of the sender's storage speaks (P12).
+    /// The incarnation of the sender's storage (rule P12).
     pub incarnation: Incarnation,
-    /// What it says.
+    /// The contents.
     pub body: Body,
 }
 
-/// What a message says. The view it says it in is the message's.
+/// The contents of a message. "The view" below means [`Message::view`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Body {
-    /// "I exist; this is the group as I know it" (P12).
+    /// Announces the sender, and the newest membership that it knows (rule P12).
     Bootstrap(Box<Bootstrap>),
-    /// A backup passes its clients' requests to the primary. Never passed on again.
+    /// Forwards the requests of a backup's clients to the primary. They are never forwarded twice.
     Request(Run),
     /// The primary proposes an entry.
     Prepare {
@@ -46,198 +47,205 @@ pub enum Body {
         entry: Entry,
         /// The primary's commit-number; never above the entry.
         commit: OpNumber,
-        /// Counts what the primary broadcast in this view: an old one is no sign of life.
+        /// Numbers the primary's broadcasts in this view. Only a new number shows that the primary is alive.
         beat: u64,
     },
-    /// "My log equals the primary's up to `op`, and is durable."
+    /// Acknowledges that the sender's log is durable and equals the primary's up to `op`.
     PrepareOk {
-        /// Cumulative; 0 is a legal answer to a heartbeat.
+        /// The last acknowledged operation. It is 0 in response to a heartbeat if the log is empty.
         op: OpNumber,
-        /// Hash of the entry that ends at `op`.
+        /// The hash of the entry that ends at `op`.
         hash: Hash,
     },
-    /// The primary is alive, and this much is committed.
+    /// The primary's heartbeat, which also carries its commit-number.
     Commit {
         /// The primary's commit-number.
         commit: OpNumber,
-        /// As in prepare.
+        /// The number of the broadcast, as in `Prepare`.
         beat: u64,
-        /// The next one comes within the heartbeat interval times two to the power of this: an idle group speaks less often.
+        /// The next heartbeat is due within 2^`pace` heartbeat intervals. It is above 0 only in an idle
+        /// group.
         pace: u8,
-        /// Whom the primary hears: bit i is the member at place i.
+        /// The members that the primary can reach. Bit i stands for the member at index i.
         heard: u64,
     },
-    /// "I am in this view, and want out" (P2). Changes nothing at its sender.
+    /// Votes to leave the view (rule P2). Sending it does not change the sender's view.
     StartViewChange,
-    /// To the primary of the view: the sender's log.
+    /// Sends the sender's log to the primary of the new view.
     DoViewChange(Box<DoViewChange>),
-    /// The view has started with this log.
+    /// Announces that the view has started, and with which log.
     StartView(Box<StartView>),
-    /// Asks for what follows `after` in the log of `view`.
+    /// Requests the entries after `after` in the log of `view`.
     GetState {
-        /// The view asked for; may be above the asker's own, and promises nothing.
+        /// The requested view. It may be higher than the sender's, and implies no promise.
         view: ViewNumber,
-        /// What the asker has.
+        /// The last operation that the sender has.
         after: OpNumber,
-        /// Its hash there.
+        /// The sender's hash at `after`.
         hash: Hash,
-        /// Comes back with the answer.
+        /// Returned in the response.
         nonce: Nonce,
-        /// The asker has the beginning of a snapshot, and wants the rest.
+        /// The part of a snapshot that the sender already has, if it needs the rest.
         held: Option<Box<Held>>,
     },
-    /// The answer.
+    /// The response to `GetState`.
     NewState(Box<NewState>),
-    /// What the sender's state machine came to, to be compared (P14).
+    /// The latest digests of the sender's state machine, for comparison (rule P14).
     Digests(Vec<Digest>),
-    /// "I lost my log; the view is the highest I have promised" (rule F8).
+    /// Reports that the sender has lost its log. The view is the highest that it has promised (rule F8).
     Recovery {
-        /// Comes back with the answers; a new one for each round.
+        /// Returned in the responses. Each round has a new nonce.
         nonce: Nonce,
-        /// Drawn at the sender's start: tells one loss from another.
+        /// The random id of the sender's current start, which distinguishes one loss from another.
         boot: u64,
     },
-    /// What the receiver of a recovery can do for its sender.
+    /// The response to `Recovery`.
     RecoveryResponse(Box<RecoveryResponse>),
-    /// The primary asks who is still in its view: reads wait for it (rule G2).
+    /// Asks whether a backup is still in the primary's view, to confirm pending reads (rule G2).
     Probe {
-        /// Counts the rounds of reads.
+        /// The number of the round of reads.
         id: u64,
     },
-    /// "I am normal in your view." Speaks for earlier probes, too.
+    /// Confirms that the sender is a backup in the view. It also answers all earlier probes.
     ProbeOk {
-        /// The probe.
+        /// The id of the probe.
         id: u64,
     },
-    /// A backup asks what its reads must reflect (rule G4).
+    /// Asks the primary which operation a backup's reads must reflect (rule G4).
     ReadIndex {
-        /// Of the asker's boot.
+        /// Identifies the sender's current start.
         nonce: Nonce,
-        /// Counts its rounds of reads.
+        /// The number of the sender's round of reads.
         id: u64,
-        /// Its readers trust clocks (rule G3).
+        /// Whether the primary may answer under its lease (rule G3).
         leased: bool,
     },
-    /// The answer. Serves the asker's earlier rounds, too.
+    /// The response to `ReadIndex`. It also answers the backup's earlier rounds.
     ReadIndexOk {
-        /// From the question.
+        /// The nonce from the request.
         nonce: Nonce,
-        /// From the question.
+        /// The id from the request.
         id: u64,
-        /// Committed, and no less than any op that a client was answered for before the question.
+        /// A committed op-number, at least as high as that of any operation answered before the request.
         index: OpNumber,
     },
-    /// "I want something, or do not know when you speak next": the primary goes back to its usual pace, and so do all who wait for it.
+    /// Returns an idle group to the normal heartbeat interval. A backup sends it when it has work, or does
+    /// not know when the next heartbeat is due.
     Wake,
 }
 
-/// What an unformatted group agrees on.
+/// The sender's knowledge of the membership. It is used to form a group, to ask to join one, and to announce
+/// a new epoch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bootstrap {
-    /// The membership the sender is bound to, if it is.
+    /// The newest membership that the sender knows, or `None` if it is not bound to one.
     pub membership: Option<Membership>,
-    /// Whether the sender's group is formed: it has voted, or may have.
+    /// Whether the group is formed or, in a later epoch, whether a quorum has entered that epoch.
     pub formed: bool,
 }
 
-/// A sender's log, as far as it may be uncommitted.
+/// The part of the sender's log that may be uncommitted.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct DoViewChange {
     /// The latest view whose log the sender installed: the paper's v'.
     pub log_view: ViewNumber,
-    /// Time of the last operation the sender knows.
+    /// The replicated time of the last operation in the sender's log.
     pub timestamp: u64,
-    /// Everything above the sender's commit-number.
+    /// All entries above the sender's commit-number.
     pub suffix: Suffix,
 }
 
-/// The log a view starts with, from the primary's commit-number on.
+/// The log that a view starts with.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StartView {
-    /// The op at which the view started (P4).
+    /// The op-number at which the view started (rule P4).
     pub start_op: OpNumber,
     /// The primary's commit-number.
     pub commit: OpNumber,
-    /// Everything above `suffix.base`.
+    /// The entries above `suffix.base`, as many as fit in one message.
     pub suffix: Suffix,
 }
 
-/// A piece of a log.
+/// One response in a state transfer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewState {
-    /// The view that was asked for.
+    /// The view whose log is being transferred.
     pub view: ViewNumber,
-    /// From the request.
+    /// The nonce from the request.
     pub nonce: Nonce,
-    /// Whether the sender is normal in exactly that view; otherwise it sends only what is committed (P5).
+    /// Whether the sender is in normal operation in exactly that view. Otherwise it sends only committed
+    /// entries (rule P5).
     pub normal: bool,
-    /// The op at which that view started, if `normal`.
+    /// The op-number at which that view started, if `normal` is set.
     pub start_op: OpNumber,
     /// The sender's commit-number.
     pub commit: OpNumber,
-    /// What was asked for, or as much of it as one answer holds.
+    /// The requested data, or as much of it as fits in one message.
     pub part: Part,
 }
 
-/// What an answer to a request for state brings.
+/// The data in a state transfer response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Part {
-    /// A piece of a snapshot, in place of entries the sender no longer has.
+    /// A snapshot chunk, sent if the sender has trimmed the requested entries.
     Snapshot(Piece),
-    /// What follows.
+    /// The requested entries.
     Entries(Suffix),
 }
 
-/// What a replica's state machine came to at an op.
+/// A digest of a replica's state machine after one operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Digest {
-    /// The op; the same ones on all replicas.
+    /// The op-number. All replicas take digests at the same op-numbers.
     pub op: OpNumber,
-    /// Over all replies up to it.
+    /// The digest of all replies up to `op`.
     pub replies: u64,
-    /// Over the state, where the state machine can tell.
+    /// The digest of the state, if the state machine provides one.
     pub state: Option<u128>,
 }
 
-/// An answer to a replica that lost its log.
+/// A response to a replica that has lost its log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoveryResponse {
-    /// From the question.
+    /// The nonce from the request.
     pub nonce: Nonce,
-    /// What the sender is.
+    /// The sender's role.
     pub standing: Standing,
 }
 
-/// What the sender of a recovery response is, in the message's view.
+/// The role of the sender of a recovery response, in the message's view.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Standing {
     /// The primary of a started view.
     Primary {
-        /// Its op-number: everything the recovering replica can have acknowledged in this view is at or below it.
+        /// The primary's op-number. The recovering replica cannot have acknowledged anything higher in this
+        /// view.
         op: OpNumber,
     },
     /// A backup that has installed the log of the view.
     Backup,
-    /// It lost its log as well.
+    /// A replica that has also lost its log.
     Recovering {
-        /// Drawn at its start.
+        /// The random id of its current start.
         boot: u64,
-        /// Whom else it has heard recovering, and in which boot.
+        /// The other replicas that it knows to be recovering, each with its boot id.
         heard: Vec<(ReplicaId, u64)>,
     },
 }
 
 impl Message {
-    /// Whether all of it is in memory. What is not is a piece of a snapshot whose state lies elsewhere.
+    /// Returns whether the whole message is in memory. Only a snapshot chunk can still be on disk.
     #[must_use]
     pub fn is_loaded(&self) -> bool {
         self.body.piece().is_none_or(|piece| piece.bytes.is_here())
     }
 
-    /// Reads what is not in memory. May take as long as a disk takes: not on the replica's task.
+    /// Reads a snapshot chunk into memory. This may block on the disk, so do not call it on the replica's
+    /// task.
     ///
     /// # Errors
-    /// When it cannot be read. The message is best dropped: the protocol repairs that.
+    /// Returns an error if the chunk cannot be read. Drop the message in that case, and the receiver will ask
+    /// again.
     pub fn load(&mut self) -> Result<(), BlobError> {
         self.body.piece_mut().map_or(Ok(()), |piece| piece.bytes.load())
     }
@@ -264,7 +272,7 @@ impl Body {
         }
     }
 
-    /// What only voters say to each other (rule R5).
+    /// Returns whether only voters exchange this message (rule R5).
     pub(crate) fn is_for_voters(&self) -> bool {
         matches!(
             self,
@@ -277,7 +285,7 @@ impl Body {
         )
     }
 
-    /// Its name, for transcripts, traces and metrics.
+    /// Returns the name of the message, for transcripts, traces and metrics.
     #[must_use]
     pub fn name(&self) -> MessageName {
         match self {

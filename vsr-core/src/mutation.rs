@@ -1,5 +1,5 @@
-//! Protocol rules that tests can switch off at run time, to prove that the rule is needed and its test alive.
-//! Without the feature `inject` the question is answered at compile time.
+//! Protocol rules that tests can switch off at run time, to prove that each rule is needed and that a test
+//! covers it. Without the feature `inject`, the checks are removed at compile time.
 
 macro_rules! switches {
     ($(#[$meta:meta])* enum $type:ident; $($(#[$doc:meta])* $name:ident = $text:literal,)*) => {
@@ -10,10 +10,10 @@ macro_rules! switches {
         #[cfg(feature = "inject")]
         #[allow(deprecated, reason = "the lists include deprecated switches")]
         impl $type {
-            /// All of them.
+            /// All variants.
             pub const ALL: &[Self] = &[$(Self::$name,)*];
 
-            /// Its name in scenarios and reports.
+            /// Returns the name used in scenarios and reports.
             #[must_use]
             pub fn name(self) -> &'static str {
                 match self { $(Self::$name => $text,)* }
@@ -23,19 +23,21 @@ macro_rules! switches {
 }
 
 switches! {
-    /// A rule that can be switched off, named by what is done without it. Programs may match on this list, so it is closed: new switches go
-    /// into [`RuleSwitch`].
+    /// A deliberate violation of one protocol rule, named after the faulty behaviour.
+    ///
+    /// Each description starts with the id of the rule. Programs may match on this enum, so it gains no
+    /// variants: new ones go into [`RuleSwitch`].
     #[cfg_attr(not(feature = "inject"), expect(unreachable_pub, dead_code, reason = "public and complete only with the feature"))]
     enum Mutation;
     /// B3: append a prepare of a higher view.
     AcceptHigherPrepare = "accept-higher-prepare",
-    /// A1: take messages of other clusters, groups and epochs.
+    /// A1: accept messages from other clusters, groups and epochs.
     AcceptStrangers = "accept-strangers",
-    /// A2: take from anybody what only the primary may say.
+    /// A2: accept the primary's messages from any replica.
     AcceptFromAnybody = "accept-from-anybody",
-    /// A5: follow into any view.
+    /// A5: accept view numbers that are out of range.
     AcceptAnyView = "accept-any-view",
-    /// B3: take no notice of a newer view's broadcasts.
+    /// B3: ignore the broadcasts of a newer view.
     IgnoreNewerView = "ignore-newer-view",
     /// C6: choose the new view's log by op-number, whatever its log view.
     ChooseByOp = "choose-by-op",
@@ -53,123 +55,123 @@ switches! {
     AckAcrossViews = "ack-across-views",
     /// P13: count acknowledgements of another log.
     AckWithoutHash = "ack-without-hash",
-    /// B14: wait no longer for the primary of an idle group than for any other.
+    /// B14: do not extend the timeout in an idle group.
     ExpectTheUsualPace = "expect-the-usual-pace",
-    /// B14: believe whatever a heartbeat promises.
+    /// B14: accept any heartbeat interval that the primary announces.
     BelieveAnyPromise = "believe-any-promise",
-    /// B14: promise the interval that begins, not the longer one behind it.
+    /// B14: announce the current interval instead of the longer next one.
     PromiseTooLittle = "promise-too-little",
-    /// B14: wait as long as was promised, whatever is wanted meanwhile.
+    /// B14: keep the extended timeout although there is work.
     WaitAsPromised = "wait-as-promised",
-    /// B14: keep it to oneself that something is wanted.
+    /// B14: do not send `Wake` when there is work.
     WakeNobody = "wake-nobody",
-    /// B14: stay quiet while somebody wants to leave the view.
+    /// B14: keep the idle interval although a replica has voted to leave the view.
     SleepThroughVotes = "sleep-through-votes",
-    /// B14, B15: stay quiet though a backup has not answered, and call it gone.
+    /// B14, B15: keep the idle interval although a backup has not answered, and report it as down.
     QuietThoughUnanswered = "quiet-though-unanswered",
-    /// B15: take everybody who was ever heard to be there.
+    /// B15: never mark a member as down.
     NeverMissAnybody = "never-miss-anybody",
-    /// B15: keep from the backups who is heard.
+    /// B15: do not report the reachable members to the backups.
     TellOfNobody = "tell-of-nobody",
-    /// A6: half of an even group decides.
+    /// A6: treat half of an even group as a quorum.
     HalfIsAQuorum = "half-is-a-quorum",
-    /// C6: start a view with half of the logs of an even group, though the others have theirs.
+    /// C6: start a view with half of the logs of an even group, although no log is lost.
     WaitForNoLog = "wait-for-no-log",
-    /// C6: start no view without the logs of a majority, even of an even group.
+    /// C6: require the logs of a majority even if half of an even group has lost them.
     WantMoreLogs = "want-more-logs",
-    /// C7: look for what the chosen log begins with only where it is known to be committed.
+    /// C7: do not complete the chosen log from the other logs received.
     IgnoreOtherLogs = "ignore-other-logs",
-    /// C17: as the next primary, wait in silence for the logs of the others.
+    /// C17: as the next primary, do not call for the missing logs.
     LeadInSecret = "lead-in-secret",
-    /// C17: take whoever asks for the state of the view for one that follows, though no answer gets there.
+    /// C17: count a backup as reachable although its state requests make no progress.
     CountWhoLeaves = "count-who-leaves",
-    /// C18: give up a view that nobody else could lead either.
+    /// C18: step down although no other replica could lead.
     AbdicateForNobody = "abdicate-for-nobody",
-    /// C18: never lead a view again that was given up, whoever is still in it.
+    /// C18: never resume after stepping down.
     AbdicateForGood = "abdicate-for-good",
-    /// C18: leave a view though the storage stands still.
+    /// C18: leave a view although the storage hangs.
     LeaveWithoutStorage = "leave-without-storage",
-    /// A6: a quorum of those who were heard of lately.
+    /// A6: compute the quorum from the reachable replicas.
     QuorumOfConnected = "quorum-of-connected",
     /// B5: commit only what this view proposed.
     CommitOwnViewOnly = "commit-own-view-only",
     /// P18: commit a part of an entry.
     CommitInsideEntry = "commit-inside-entry",
-    /// B6: execute only the newest of what was committed.
+    /// B6: execute only the newest committed entry.
     SkipUnapplied = "skip-unapplied",
-    /// B1: take what an earlier view has logged for new requests.
+    /// B1: propose requests again that an earlier view has logged.
     ProposeLoggedAgain = "propose-logged-again",
     /// B2: append beyond a gap.
     AppendOverGap = "append-over-gap",
-    /// B2: do not acknowledge again what is already there.
+    /// B2: do not acknowledge a duplicate.
     AckOnce = "ack-once",
-    /// B8: take the time from the own clock alone.
+    /// B8: take the time from the local wall clock alone.
     TimeGoesBack = "time-goes-back",
-    /// B8: take no notice of the times in the logs that were not chosen.
+    /// B8: ignore the timestamps of the logs that were not chosen.
     ForgetTimeOfLogs = "forget-time-of-logs",
-    /// B8: behind a clock that was ahead, let replicated time stand still until the own clock is there.
+    /// B8: after a clock that was ahead, stop replicated time until the local clock catches up.
     TimeStandsStill = "time-stands-still",
-    /// B8: jump to whatever the own clock shows, if that is later.
+    /// B8: jump to the local wall clock whenever it is ahead.
     FollowAnyClock = "follow-any-clock",
-    /// B8: go on from the last operation, however long the group has stood still.
+    /// B8: ignore the group's downtime.
     ForgetStandstill = "forget-standstill",
     /// P16: propose no ticks.
     NoTicks = "no-ticks",
-    /// P13: stop when a message does not fit the own log.
+    /// P13: stop when a message does not match the local log.
     StopAtBrokenChain = "stop-at-broken-chain",
-    /// B12: propose without bounds.
+    /// B12: ignore the limits of the pipeline.
     UnboundedPipeline = "unbounded-pipeline",
-    /// B12: let requests wait without bounds.
+    /// B12: ignore the limits of the request queue.
     UnboundedQueue = "unbounded-queue",
-    /// B7: take a smaller commit-number over.
+    /// B7: adopt a lower commit-number.
     LowerCommit = "lower-commit",
-    /// B6: advance the commit-number over what is not in the log of this view.
+    /// B6: commit entries that are not in the log of this view.
     CommitOwnSuffix = "commit-own-suffix",
     /// C8: install a start-view of an older view.
     AcceptOldStartView = "accept-old-start-view",
-    /// C8: keep the own log where the new view's is shorter.
+    /// C8: keep the local log if the new view's is shorter.
     KeepLongerLog = "keep-longer-log",
     /// C5: append what the old view proposes during a view change.
     AppendInViewChange = "append-in-view-change",
-    /// C6: call a view through which this replica only passed the view of its log.
+    /// C6: raise the log view without installing that view's log.
     LogViewWithoutLog = "log-view-without-log",
-    /// E3: choose among the logs that follow the own one without a gap.
+    /// E3: choose only among the logs that connect to the local one.
     ChooseWhatJoins = "choose-what-joins",
     /// C7: announce a view that is not durable.
     StartViewBeforePersisted = "start-view-before-persisted",
     /// D2: drop the uncommitted log when asking for state.
     TruncateWhenAsking = "truncate-when-asking",
-    /// D2: be in the new view before its log arrived.
+    /// D2: enter the new view before its log has arrived.
     EagerView = "eager-view",
-    /// D3: acknowledge what is staged, as if it were the own log.
+    /// D3: acknowledge staged entries as if they were in the log.
     AckStaged = "ack-staged",
     /// D3: cast no vote while entries are missing.
     NoVoteInTransfer = "no-vote-in-transfer",
     /// P4: install a newer view from a part of its log.
     InstallPartialView = "install-partial-view",
-    /// D2: go on with a transfer of a view that is over.
+    /// D2: continue the transfer of a view that has ended.
     KeepStaleTransfer = "keep-stale-transfer",
-    /// D7: answer a question about another log with this one.
+    /// D7: answer a state request although its hash does not match.
     AnswerAnyHash = "answer-any-hash",
-    /// P4: pieces of a log are no sign of life.
+    /// P4: do not count progress in a transfer as a heartbeat.
     TransferIsNoLife = "transfer-is-no-life",
-    /// P4: a request for state is no answer to a heartbeat.
+    /// P4: do not count a state request as an answer to a heartbeat.
     AskingIsNoAnswer = "asking-is-no-answer",
-    /// C18: repeat a vote although the storage has stopped since.
+    /// C18: repeat a vote although the storage has since hung.
     KeepVainVote = "keep-vain-vote",
-    /// C17: say nothing while the log of a view is written. Its primary would not know that somebody follows.
+    /// C17: do not notify the primary while writing the log of its view.
     RequestIsNoLife = "request-is-no-life",
-    /// C17: fetch the log of a view from another without telling its primary.
+    /// C17: do not notify the primary while fetching its log from another replica.
     FetchInSilence = "fetch-in-silence",
-    /// F8: ask for a lost log from the first member on in each round.
+    /// F8: in each recovery round, start asking at the first member.
     AskFromTheFirst = "ask-from-the-first",
-    /// P5: fetch in each view what was fetched in the one before.
+    /// P5: discard the fetched entries when the view changes.
     FetchFromTheStart = "fetch-from-the-start",
-    /// P5: draw a nonce for each question.
+    /// P5: draw a new nonce for each request.
     NonceEachRequest = "nonce-each-request",
-    /// P5: ask again at each message that tells of the view.
+    /// P5: ask again for each message from the newer view.
     FetchPerMessage = "fetch-per-message",
-    /// P5: stage what a replica of another view calls committed.
+    /// P5: stage committed entries from a replica in another view.
     StageOtherViews = "stage-other-views",
     /// H1: remember a request when it is appended, not when it is committed.
     SessionAtAppend = "session-at-append",
@@ -179,75 +181,75 @@ switches! {
     AdmitGaps = "admit-gaps",
     /// P6: admit requests beyond the window.
     ExceedWindow = "exceed-window",
-    /// P6, H1: answer another operation under a used number like the first.
+    /// P6, H1: treat a different operation under a used number as a duplicate.
     AnswerConflicts = "answer-conflicts",
-    /// P7: call every unknown session evicted.
+    /// P7: report every unknown session as evicted.
     EvictUnknownSessions = "evict-unknown-sessions",
-    /// H7: take the session that now has the slot for the one that had it.
+    /// H7: confuse a session with the one that now has its slot.
     AnySessionInSlot = "any-session-in-slot",
     /// H9: forget the trace of a request that is forwarded.
     ForgetTrace = "forget-trace",
-    /// P8: refuse what was forwarded.
+    /// P8: refuse forwarded requests when the view ends.
     RefuseForwarded = "refuse-forwarded",
     /// P10: work with replicas that have other replicated limits.
     IgnoreLimits = "ignore-limits",
-    /// P11: take the answer to a write of an earlier boot for one of this.
+    /// P11: accept the completion of a write from an earlier boot.
     PersistedOfAnyBoot = "persisted-of-any-boot",
-    /// F1: take the view of the last entry for the view of the log.
+    /// F1: derive the log view from the last entry.
     LogViewOfLastEntry = "log-view-of-last-entry",
     /// F3: start without the log.
     ForgetLog = "forget-log",
-    /// F3: leave the end of a longer log in the storage.
+    /// F3: leave truncated entries in the storage.
     LeaveOldTail = "leave-old-tail",
     /// P3: forget the commit-number in a crash.
     ForgetCommitNumber = "forget-commit-number",
-    /// D2 of the design, F1: acknowledge before the entry is durable.
+    /// F1: acknowledge before the entry is durable.
     AckBeforePersisted = "ack-before-persisted",
-    /// F1: say what follows from a write before it, where the storage writes at once.
+    /// F1: emit the effects of a write before the write, if the storage writes at once.
     WriteLast = "write-last",
-    /// F1: count the own vote before the entry is durable.
+    /// F1: count the primary's own log before the entry is durable.
     OwnVoteBeforePersisted = "own-vote-before-persisted",
     /// F1: send do-view-change before view and log are durable.
     DoViewChangeBeforePersisted = "do-view-change-before-persisted",
-    /// P12: vote before all members were seen to be unformatted.
+    /// P12: vote before the group is formed.
     SkipBootstrap = "skip-bootstrap",
-    /// C10: a restarted primary goes on in its view.
+    /// C10: resume a view as its primary after a restart.
     PrimaryResumes = "primary-resumes",
-    /// B11: send nothing twice.
+    /// B11: never resend entries.
     NoRetransmission = "no-retransmission",
-    /// B2, D1: do not ask for what is missing.
+    /// B2, D1: do not fetch missing entries.
     NoStateTransfer = "no-state-transfer",
     /// C1: send votes once.
     SendVotesOnce = "send-votes-once",
-    /// C1: send the own log once.
+    /// C1: send the log only once.
     SendDoViewChangeOnce = "send-do-view-change-once",
-    /// B11: take old heartbeats for signs of life.
+    /// B11: treat old heartbeats as signs of life.
     StaleHeartbeatCounts = "stale-heartbeat-counts",
-    /// C1: wait for ever in a view change.
+    /// C1: never time out in a view change.
     NoViewChangeTimeout = "no-view-change-timeout",
-    /// C16: wait longer for the primary, too, by chance.
+    /// C16: add jitter to the first timeout too.
     JitterAtOnce = "jitter-at-once",
-    /// C2, C15: take no notice of votes and logs for a higher view.
+    /// C2, C15: ignore votes and logs for a higher view.
     IgnoreHigherVotes = "ignore-higher-votes",
-    /// P2: leave the view without the others.
+    /// P2: leave the view without a quorum of votes.
     EnterViewAlone = "enter-view-alone",
-    /// P2: votes stand for ever.
+    /// P2: never let votes expire.
     VotesNeverExpire = "votes-never-expire",
-    /// P2: the own vote stands although the primary is heard.
+    /// P2: keep a vote although the primary is reachable again.
     KeepOwnVote = "keep-own-vote",
-    /// P2: do not follow a primary that wants out.
+    /// P2: do not join the vote of a primary that steps down.
     NoHandOver = "no-hand-over",
     /// P2: do not answer heartbeats.
     NoHeartbeatAnswer = "no-heartbeat-answer",
-    /// P2: a replica that is left behind is not told.
+    /// P2: do not answer a replica in an older view.
     NoStartViewAnswer = "no-start-view-answer",
-    /// B11: heartbeats without a commit-number.
+    /// B11: send heartbeats without the commit-number.
     HeartbeatWithoutCommit = "heartbeat-without-commit",
-    /// C11: a primary that hears nobody goes on.
+    /// C11: never step down.
     NoAbdication = "no-abdication",
-    /// P14: compare nothing.
+    /// P14: send no digests.
     KeepDigestsSecret = "keep-digests-secret",
-    /// P14: stop for one replica that says something else.
+    /// P14: stop as soon as one replica has a different digest.
     StopForOneDigest = "stop-for-one-digest",
     /// P14, E1: leave the digest out of snapshots.
     DigestNotInSnapshot = "digest-not-in-snapshot",
@@ -261,85 +263,86 @@ switches! {
     /// Has no effect.
     #[deprecated(note = "backups no longer defer applying")]
     DeferInFullLog = "defer-in-full-log",
-    /// P17: forward more than the primary has room for.
+    /// P17: forward more than the primary has capacity for.
     ForwardWithoutCredit = "forward-without-credit",
     /// B9: pass a forwarded request on again.
     ForwardForwarded = "forward-forwarded",
-    /// F8: rejoin with nothing where the log was lost.
+    /// F8: rejoin with an empty log after losing it.
     RejoinWithoutLog = "rejoin-without-log",
-    /// F8: take the log of any primary that answers, whatever views others are in, and name no view when asking.
+    /// F8: recover from any primary that answers, and ignore the view in recovery requests.
     RecoverFromAnyPrimary = "recover-from-any-primary",
     /// F8: ask with the same nonce after every crash.
     ReuseNonce = "reuse-nonce",
-    /// F1, F9, F10: forget the view in a crash, with the log or without.
+    /// F1, F9, F10: forget the view in a crash.
     ForgetView = "forget-view",
-    /// F8: install a recovered log before it reaches what the primary had.
+    /// F8: install a recovered log before it reaches the primary's op-number.
     RecoverTooLittle = "recover-too-little",
-    /// F8: count a replica that recovers itself as one that answers.
+    /// F8: count the response of a replica that is itself recovering.
     CountRecovering = "count-recovering",
     /// F8: vote while the log is lost.
     VoteWhileRecovering = "vote-while-recovering",
     /// F8: answer a recovery in a view whose log is not installed.
     AnswerBetweenViews = "answer-between-views",
-    /// F8: never begin the recovery anew.
+    /// F8: never start a new round of recovery.
     NoRecoveryRetry = "no-recovery-retry",
-    /// F11: take a replica that already gets its log for one that waits for answers.
+    /// F11: count a replica that is already fetching its log as lost.
     CountFetching = "count-fetching",
     /// P2: stay in a view that a recovering replica has promised to leave.
     IgnoreRecoveryView = "ignore-recovery-view",
     /// C13: wait for a primary that has lost its log.
     WaitForLostPrimary = "wait-for-lost-primary",
-    /// F11: take all that were recovering within one round for recovering at one moment.
+    /// F11: conclude from a single round that too many logs are lost.
     StopAfterOneRound = "stop-after-one-round",
-    /// P13: join a view that started without what is committed here.
+    /// P13: join a view that lacks locally committed entries.
     JoinViewThatLacks = "join-view-that-lacks",
-    /// C2: start a view whose log was completed with what a later view has committed.
+    /// C2: complete the chosen log with entries that a later view has committed.
     LeadLateView = "lead-late-view",
-    /// R6: take what has come of a later view's log for that of an older one.
+    /// R6: use entries fetched for a later view in the log of an older one.
     FetchFirstViewAgain = "fetch-first-view-again",
-    /// D6: give a log of another epoch up while the host keeps a part of it.
+    /// D6: abort the transfer of another epoch's log while the host is storing a chunk.
     GiveUpBusyHost = "give-up-busy-host",
-    /// F13: take no notice when the primary says that more was acknowledged than the log holds.
+    /// F13: ignore the primary's reminder of acknowledged entries.
     IgnoreReminder = "ignore-reminder",
-    /// F13: recover a log that was rolled back in the view of a record that was, too.
+    /// F13: trust the view in the record after a rollback.
     TrustOldRecord = "trust-old-record",
     /// G2: serve a read without asking a quorum.
     ReadWithoutQuorum = "read-without-quorum",
-    /// G2: forget that the log a view started with may be answered for.
+    /// G2: serve a read without waiting for the log that the view started with.
     ReadWithoutFloor = "read-without-floor",
     /// G2: count the answer to an earlier probe for a later read.
     CountEarlierProbe = "count-earlier-probe",
     /// G2: answer the probe of a view that was left, and count that.
     ProbeAcrossViews = "probe-across-views",
-    /// G2: serve what was asked in a view that is over.
+    /// G2: serve unconfirmed reads after their view has ended.
     ReadSurvivesView = "read-survives-view",
-    /// G3: send the log to a later view while a primary relies on this replica.
+    /// G3: send the log to a later view during a granted lease.
     BreakLease = "break-lease",
-    /// G3: forget in a crash that a primary relies on this replica.
+    /// G3: forget a granted lease in a crash.
     ForgetLease = "forget-lease",
-    /// G3: count a lease from the answers, not from the question.
+    /// G3: count a lease from the responses instead of from the probe.
     LeaseFromAnswer = "lease-from-answer",
-    /// G3: give up a view whose logs a lease withholds.
+    /// G3: let a view time out while a lease withholds its logs.
     HurryUnderLease = "hurry-under-lease",
-    /// G3: leave no room for clocks that differ.
+    /// G3: allow no margin for clock drift.
     LeaseToTheEnd = "lease-to-the-end",
     /// G3: serve under a lease before the log that the view started with is known to be committed.
     LeaseWithoutFloor = "lease-without-floor",
-    /// G3: count the own log for a view to lead while another primary relies on this replica.
+    /// G3: use the local log to lead a new view during a granted lease.
     LeadWhileBound = "lead-while-bound",
-    /// G3: send the log to a replica that was left behind while a primary relies on this one.
+    /// G3: send the log to a replica in an older view during a granted lease.
     AnswerWhileBound = "answer-while-bound",
-    /// G3: take the primary of the view that was promised last for the primary of the log's view, after a crash.
+    /// G3: after a crash, exempt the primary of the promised view from the lease, instead of the primary of
+    /// the log view.
     ExemptPrimaryToBe = "exempt-primary-to-be",
     /// F1, G3: answer a probe before the log of the view is durable.
     ProbeBeforePersisted = "probe-before-persisted",
     /// G4: serve at a backup before the primary's index is applied there.
     ReadBeforeIndex = "read-before-index",
-    /// G4: take the answer to a question of an earlier boot.
+    /// G4: accept a read index that an earlier boot asked for.
     ReadIndexAcrossBoots = "read-index-across-boots",
-    /// G4: serve a read after an op before that op.
+    /// G4: serve a read before the operation that it waits for.
     ReadAfterTooEarly = "read-after-too-early",
-    /// G5: refuse reads because others wait for an op that nobody knows.
+    /// G5: refuse reads because the queue is full of reads that wait for unknown operations.
     ReadsKeepTheirPlace = "reads-keep-their-place",
     /// E1: trim the log when a snapshot begins, not when it is durable.
     TrimBeforeDurable = "trim-before-durable",
@@ -347,100 +350,101 @@ switches! {
     SnapshotWithoutSessions = "snapshot-without-sessions",
     /// E4: do not execute again what was committed before a restart.
     SuppressReplay = "suppress-replay",
-    /// E1, D6: install a snapshot before all of its pieces are here.
+    /// E1, D6: install a snapshot before all its chunks have arrived.
     InstallPartialSnapshot = "install-partial-snapshot",
-    /// D6: put pieces of different snapshots together.
+    /// D6: combine chunks of different snapshots.
     MixSnapshots = "mix-snapshots",
-    /// D6: install a snapshot without a look at its digest.
+    /// D6: install a snapshot without checking its digest.
     SkipSnapshotDigest = "skip-snapshot-digest",
-    /// D6: install a snapshot below the own commit-number.
+    /// D6: install a snapshot below the local commit-number.
     SnapshotLowersCommit = "snapshot-lowers-commit",
-    /// D6: keep the own log above a snapshot, whatever it follows.
+    /// D6: keep the local log above an installed snapshot without checking that it follows it.
     KeepUnprovenLog = "keep-unproven-log",
-    /// E2: keep nothing of the log for those who are a little behind.
+    /// E2: keep no entries below a snapshot.
     KeepNoTail = "keep-no-tail",
-    /// E2: trim a snapshot's log, and forget the snapshot, while somebody fetches it.
+    /// E2: drop a snapshot and its log while another replica is fetching them.
     TrimWhatIsFetched = "trim-what-is-fetched",
-    /// D6: hand the host another part while one is under way.
+    /// D6: pass the host a chunk while it is still storing another.
     StageTwoAtOnce = "stage-two-at-once",
-    /// D6: take what comes of a part that was given up for what comes of the one under way.
+    /// D6: accept the result of an abandoned chunk for the current one.
     StagedOfAnyName = "staged-of-any-name",
-    /// D6: go on behind a part that could not be kept.
+    /// D6: continue after a chunk that could not be stored.
     KeepFailedStage = "keep-failed-stage",
-    /// E1: take no other snapshot when one could not be written out.
+    /// E1: never retry a failed snapshot.
     SnapshotFailsForGood = "snapshot-fails-for-good",
-    /// B12: add to a log that cannot be trimmed because a snapshot does not get done.
+    /// B12: keep appending to a full log while its snapshot is stuck.
     GrowWithoutBound = "grow-without-bound",
-    /// B12: let a log of few operations be as large as it likes.
+    /// B12: ignore the log's limit in bytes.
     BoundByOpsAlone = "bound-by-ops-alone",
-    /// B12: take a view's log, however much is held already.
+    /// B12: accept a view's log regardless of the log's limits.
     JoinWithoutRoom = "join-without-room",
-    /// B12: without room for a view's log ask for more of it all the same, and for no snapshot.
+    /// B12: keep asking for entries instead of a snapshot although the log is full.
     AskForLogWithoutRoom = "ask-for-log-without-room",
-    /// R1: propose requests behind a boundary.
+    /// R1: propose requests after a reconfiguration entry.
     ProposeBehindBoundary = "propose-behind-boundary",
-    /// R1: refuse what waits behind a boundary.
+    /// R1: refuse the requests that wait for a reconfiguration.
     RefuseWaiting = "refuse-waiting",
-    /// R2: enter the epoch when the boundary is executed, not when it is committed.
+    /// R2: enter the epoch when the reconfiguration entry is applied, not when it is committed.
     EnterWhenApplied = "enter-when-applied",
-    /// R3: take the view along into the next epoch.
+    /// R3: keep the view number in the next epoch.
     KeepView = "keep-view",
-    /// R4: let a snapshot below the boundary name the members behind it.
+    /// R4: put the new membership in a snapshot below the reconfiguration entry.
     SnapshotNamesNext = "snapshot-names-next",
-    /// R5: take a storage for that of the member whose name it has.
+    /// R5: identify a member by its id alone.
     MemberById = "member-by-id",
     /// R5: count acknowledgements of learners.
     LearnersCount = "learners-count",
-    /// R6: take whatever is at the boundary's op for the boundary.
+    /// R6: identify the reconfiguration entry by its op-number alone.
     BoundaryByNumber = "boundary-by-number",
     /// R6: enter an epoch without the log that it begins with.
     EnterWithoutLog = "enter-without-log",
     /// R6: ask for the log of an epoch once.
     AskOnce = "ask-once",
-    /// R6: let who has no vote wait for its primary.
+    /// R6: let a learner wait indefinitely for its primary.
     LearnersWait = "learners-wait",
-    /// R6: give away what follows the boundary as if it were final.
+    /// R6: serve the entries after the reconfiguration entry as if they were final.
     CarryBeyondBoundary = "carry-beyond-boundary",
-    /// R6: keep it to oneself that the sender's epoch is over.
+    /// R6: do not answer a sender in an older epoch.
     SilentToOlder = "silent-to-older",
     /// R6: answer each message of an older epoch.
     NewsForEachMessage = "news-for-each-message",
-    /// R7: stop when the boundary is committed that removes this replica.
+    /// R7: stop as soon as this replica's removal is committed.
     StopWhenCommitted = "stop-when-committed",
-    /// R9: keep what was granted to a primary of the epoch before.
+    /// R9: keep a lease granted in the previous epoch.
     KeepLease = "keep-lease",
-    /// R9: be bound by a lease although its holder has left the view.
+    /// R9: keep a granted lease although its holder has left the view.
     BoundAfterHandOver = "bound-after-hand-over",
-    /// R11: propose members that nobody has heard, or that lack the log.
+    /// R11: propose voters that are unreachable or lack the log.
     AnyNewcomers = "any-newcomers",
-    /// R12: tell only the successor that it is to lead.
+    /// R12: announce a handover only to the successor.
     HandOverInSecret = "hand-over-in-secret",
-    /// R12: leave without a successor, so that the next in order leads, whatever it lacks.
+    /// R12: shut down without a handover, so that the next replica leads even if it lags.
     LeaveToAnybody = "leave-to-anybody",
-    /// R10: a forced group keeps the life of its replica.
+    /// R10: a forced group keeps the incarnation of its replica.
     ForceSameLife = "force-same-life",
-    /// R10: a forced group goes on with the next op-number.
+    /// R10: a forced group continues with the next op-number.
     ForceSameOps = "force-same-ops",
     /// R10: a forced group takes the next epoch.
     ForceNextEpoch = "force-next-epoch",
-    /// R10: a group that is made of a copy belongs to the cluster of the original.
+    /// R10: a group created from a copy stays in the cluster of the original.
     ForceSameCluster = "force-same-cluster",
-    /// R14: change over to a version of the state machine without asking who knows it.
+    /// R14: activate a version of the state machine without checking that the members support it.
     AssumeVersion = "assume-version",
-    /// R14: execute operations of a version that the program does not know.
+    /// R14: execute operations of a version that the binary does not support.
     RunAnyVersion = "run-any-version",
     /// R14: execute operations of a new group before its version is decided.
     BeginWithoutVersion = "begin-without-version",
-    /// R14: change over although somebody holds that back.
+    /// R14: activate a version although a member holds it back.
     IgnoreHold = "ignore-hold",
-    /// R13: wait for a first primary that was given up in the epoch before.
+    /// R13: wait for a first primary whose view was abandoned in the previous epoch.
     WaitForGivenUp = "wait-for-given-up",
-    /// R13: give up the first primary if anybody's boundary was inherited.
+    /// R13: vote against the first primary whenever the reconfiguration entry was inherited, whichever
+    /// replica proposed it.
     VoteAtAnyInherited = "vote-at-any-inherited",
 }
 
 switches! {
-    /// More rules that can be switched off, named by what is done without them. Unlike [`Mutation`], this list may grow.
+    /// More deliberate violations of protocol rules. Unlike [`Mutation`], this enum may gain variants.
     #[cfg_attr(not(feature = "inject"), expect(unreachable_pub, reason = "public only with the feature"))]
     #[non_exhaustive]
     enum RuleSwitch;
@@ -448,7 +452,7 @@ switches! {
     OrderHistoriesByEpoch = "order-histories-by-epoch",
     /// R10: a forced group does not name its predecessor.
     ForceWithoutPredecessor = "force-without-predecessor",
-    /// R15: a sole voter keeps serving while it hears a rival.
+    /// R15: a sole voter keeps serving although it knows of a rival.
     ServeBesideRival = "serve-beside-rival",
     /// R15: a new history does not contact the other replicas in its configuration.
     StartInSecret = "start-in-secret",
@@ -485,13 +489,13 @@ pub struct Mutations([u64; (Mutation::ALL.len() + RuleSwitch::ALL.len()).div_cei
 
 #[cfg(feature = "inject")]
 impl Mutations {
-    /// Switches one rule off.
+    /// Returns these mutations with `mutation` added.
     #[must_use]
     pub fn with(self, mutation: Mutation) -> Self {
         self.with_bit(mutation as usize)
     }
 
-    /// Switches one rule off.
+    /// Returns these mutations with `switch` added.
     #[must_use]
     pub fn with_switch(self, switch: RuleSwitch) -> Self {
         self.with_bit(Mutation::ALL.len() + switch as usize)

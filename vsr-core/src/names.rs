@@ -1,4 +1,4 @@
-//! Names of what has many variants, for metrics and counts.
+//! The variant names of large enums, for use in metrics.
 
 use crate::{
     answer::{Answer, Refusal},
@@ -13,14 +13,14 @@ macro_rules! named {
             /// The names of all variants.
             pub const NAMES: &'static [&'static str] = &[$(stringify!($variant)),*];
 
-            /// The place of its variant in [`NAMES`](Self::NAMES).
+            /// Returns the index of this variant in [`NAMES`](Self::NAMES).
             #[must_use]
             pub const fn index(&self) -> usize {
                 enum Index { $($variant),* }
                 match self { $(Self::$variant { .. } => Index::$variant as usize),* }
             }
 
-            /// The name of its variant.
+            /// Returns the name of this variant.
             #[must_use]
             pub const fn name(&self) -> &'static str {
                 Self::NAMES[self.index()]

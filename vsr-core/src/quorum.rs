@@ -1,4 +1,4 @@
-//! Sets of replicas. A vote is a member of a set: heard twice, it counts once (rule A3).
+//! Quorum sizes and sets of replicas. Votes are counted as sets, so a duplicate counts once (rule A3).
 
 /// Replicas by their position in the membership.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -18,14 +18,14 @@ impl ReplicaSet {
     }
 }
 
-/// How many replicas must have an operation before it is committed, must want out of a view before it is left, and must confirm a read.
-/// From the configuration, never from who is connected (rule A6).
+/// Returns how many replicas are needed to commit, to leave a view, or to confirm a read. It depends on the
+/// membership, never on which replicas are connected (rule A6).
 pub(crate) fn quorum(replicas: usize) -> usize {
     replicas / 2 + 1
 }
 
-/// How many replicas are enough to have one in common with every quorum: so many logs hold, together, all that is committed. Half of an even
-/// group, which is less than a quorum.
+/// Returns the smallest number of replicas that intersects every quorum. Their logs together contain every
+/// committed operation. In an even group this is half, which is less than a quorum.
 pub(crate) fn logs_needed(replicas: usize) -> usize {
     replicas - quorum(replicas) + 1
 }

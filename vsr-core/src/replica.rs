@@ -1,4 +1,4 @@
-//! The replica: the only thing that changes, its start, and the calls that take inputs.
+//! The [`Replica`] type: its state, its start, and the methods that take inputs.
 
 mod applied;
 mod bootstrap;
@@ -101,9 +101,10 @@ use view_change::{ViewChange, Votes};
 
 /// One replica of a group.
 ///
-/// The host calls [`step`](Self::step) for everything that happens, [`end_turn`](Self::end_turn) when its mailbox is empty or it has
-/// had enough, carries the effects out in their order, and hands the replies of committed operations to
-/// [`applied`](Self::applied) before the next input. The same calls with the same arguments give the same effects, to the byte.
+/// The host calls [`step`](Self::step) for each input, and [`end_turn`](Self::end_turn) after a batch of
+/// inputs. It performs the effects in order, and passes the replies of committed operations to
+/// [`applied`](Self::applied) before the next input. The same sequence of calls always produces identical
+/// effects. The [crate documentation](crate) describes the loop in full.
 #[derive(Clone, Debug)]
 pub struct Replica {
     config: Config,
@@ -114,7 +115,8 @@ pub struct Replica {
     view: ViewNumber,
     /// The latest view whose log was installed: the paper's v'.
     log_view: ViewNumber,
-    /// The `log_view` of a log that was lost before this start. The record keeps it until there is a log again, because a record never falls back.
+    /// The `log_view` of a log that was lost before this start. The record keeps it until there is a log
+    /// again, because a record never falls back.
     lost_log_view: ViewNumber,
     /// The op at which `log_view` started.
     start_op: OpNumber,
@@ -124,32 +126,35 @@ pub struct Replica {
     commits: Commits,
     digests: Digests,
     gossip: Gossip,
-    /// The operation behind which each version of the state machine is in force, as far as operations were handed out since the start (rule R14).
+    /// Each version of the state machine since the start, with the operation after which it became active
+    /// (rule R14).
     versions: Vec<(OpNumber, u32)>,
-    /// The boundary was committed in this step: at its end the next epoch begins.
+    /// The reconfiguration entry was committed in this step, so the next epoch begins when the step ends.
     ends_epoch: bool,
     sessions: Sessions,
     /// The latest durable snapshot.
     snapshot: Option<Arc<Snapshot>>,
-    /// Who wants to leave `view`.
+    /// The votes to leave `view`.
     votes: Votes,
     peers: Peers,
     links: Links,
-    /// Replicas of other histories that were heard recently.
+    /// Replicas of other histories that sent a message recently.
     foreign_replicas: Vec<ForeignReplica>,
     following: Following,
     transfer: Option<Transfer>,
-    /// Who was asked last in the transfers that were given up: a round of recovery is over before all were asked, and the next one goes on from there.
+    /// The last replica asked in an aborted transfer. A recovery round can end before all were asked, so the
+    /// next one continues from there.
     asked_last: Option<ReplicaId>,
-    /// What a transfer that was given up had brought and is committed: the next one goes on from there (P5).
+    /// The committed entries that an aborted transfer had fetched. The next transfer reuses them (rule P5).
     fetched: Suffix,
-    /// The latest view of whose log something has come. What is kept of it is not of an older one's log (P5).
+    /// The latest view from which entries were fetched. They must not be used for an older view's log (rule
+    /// P5).
     fetched_view: ViewNumber,
-    /// A snapshot that arrives in pieces: it is committed, so it outlives the transfer it was asked for in.
+    /// The snapshot being received. It is committed, so it outlives the transfer that requested it.
     incoming: Option<Incoming>,
-    /// The last part of it that was handed to the host.
+    /// The id of the last chunk passed to the host.
     staged: StageId,
-    /// One that is whole, and waits for what follows it.
+    /// A complete snapshot that waits for the entries after it.
     arrived: Option<Arrived>,
     served: Served,
     durability: Durability,
@@ -157,25 +162,25 @@ pub struct Replica {
     reads: Reads,
     timers: Timers,
     time: ReplicatedTime,
-    /// When replicated time should move on (P16).
+    /// The replicated time of the next tick (rule P16).
     next_tick: Option<u64>,
     leaving: bool,
-    /// Somebody hears of every step.
+    /// Whether step events are reported.
     observed: bool,
     /// See [`set_writes_at_once`](Self::set_writes_at_once).
     writes_at_once: bool,
     rng: Rng,
-    /// Draws what must differ at each start; `rng` does where there is none.
+    /// Generates the values that must differ at each start. `rng` is used if this is `None`.
     identities: Option<Rng>,
     now: Now,
-    /// The host's buffer, for the length of a call.
+    /// The host's effect buffer, borrowed for the duration of a call.
     out: Vec<Effect>,
-    /// What the log once held, for the mutation that remembers it.
+    /// The requests that were ever appended. Only used by `Mutation::SessionAtAppend`.
     #[cfg(feature = "inject")]
     appended: alloc::collections::BTreeMap<SessionId, RequestNumber>,
 }
 
-/// Status and role, with what each needs.
+/// The status and role, with the state that each needs.
 #[derive(Clone, Debug, Hash)]
 enum Mode {
     Bootstrapping(Bootstrapping),
@@ -187,10 +192,12 @@ enum Mode {
 }
 
 impl Replica {
-    /// Starts a replica from what its storage holds (rule F3). The effects are those of its first moment; end the turn after them.
+    /// Starts a replica from the contents of its storage (rule F3), and appends its first effects to
+    /// `effects`. Call [`end_turn`](Self::end_turn) afterwards.
     ///
     /// # Errors
-    /// When configuration and storage do not fit each other, or the storage does not fit itself. Nothing was sent or written.
+    /// Returns an error if the configuration is invalid or does not match the storage, or if the storage is
+    /// inconsistent. Nothing has been sent or written in that case.
     pub fn start(
         now: Now,
         mut config: Config,
@@ -203,7 +210,7 @@ impl Replica {
         let mut rng = Rng::new(config.seed);
         let mut identities = config.identity_seed.map(Rng::new);
         let boot = identities.as_mut().unwrap_or(&mut rng).next();
-        // What is left of a log that was lost is no log.
+        // The remainder of a lost log cannot be trusted.
         let rolled_back = rollback::is_rolled_back(&restored);
         let lost = restored.log == LogState::Lost || rolled_back;
         let restored =
@@ -226,7 +233,7 @@ impl Replica {
         let roles = Roles::take(&mut config, record.membership.as_ref(), record.incarnation);
         let base = restored.snapshot.as_ref().map_or(Point::default(), |snapshot| snapshot.point());
         let log = restore_log(base, restored.entries)?;
-        // Whoever is in an epoch has committed what it began with.
+        // A replica in an epoch has committed the entry that began it.
         let since = record.membership.as_ref().map_or(OpNumber(0), |it| it.since);
         let commit = restored.commit.max(base.op).max(if lost { OpNumber(0) } else { since });
         if commit > log.op() {
@@ -310,7 +317,7 @@ impl Replica {
         if let Some(snapshot) = replica.snapshot.clone() {
             replica.out.push(Effect::InstallSnapshot(snapshot));
         }
-        // It may have granted a lease just before it went down, unless it led the view: nobody grants one to himself.
+        // It may have granted a lease just before it went down, unless it was the primary.
         let by_view = replica.mutated(Mutation::ExemptPrimaryToBe);
         let led = log_view
             .is_some_and(|view| replica.primary_of(if by_view { replica.view } else { view }) == roles.me);
@@ -328,18 +335,19 @@ impl Replica {
         Ok(replica)
     }
 
-    /// Takes in one thing that happened.
+    /// Processes one input, and appends the resulting effects to `effects`.
     ///
     /// # Panics
-    /// When an invariant of the protocol is broken, or a reply is missing: see [`applied`](Self::applied).
+    /// Panics if a protocol invariant is violated, or if a reply or digest is still due: see
+    /// [`applied`](Self::applied).
     pub fn step(&mut self, now: Now, input: Input, effects: &mut Vec<Effect>) {
         self.within(now, effects, |replica| replica.on_input(input));
     }
 
-    /// [`step`](Self::step) for each of `inputs`, in their order: cheaper where there are many at a time.
+    /// Like calling [`step`](Self::step) for each of `inputs` in order, but faster.
     ///
     /// # Panics
-    /// As [`step`](Self::step).
+    /// Panics in the same cases as [`step`](Self::step).
     pub fn step_all(&mut self, now: Now, inputs: impl IntoIterator<Item = Input>, effects: &mut Vec<Effect>) {
         self.within(now, effects, |replica| {
             for input in inputs {
@@ -352,10 +360,11 @@ impl Replica {
         });
     }
 
-    /// [`step`](Self::step) with [`Input::Request`] for each of `requests`, in their order: cheaper where several of one session follow each other.
+    /// Like calling [`step`](Self::step) with [`Input::Request`] for each of `requests` in order, but faster
+    /// for consecutive requests of one session.
     ///
     /// # Panics
-    /// As [`step`](Self::step).
+    /// Panics in the same cases as [`step`](Self::step).
     pub fn step_requests(&mut self, now: Now, requests: &[Request], effects: &mut Vec<Effect>) {
         self.within(now, effects, |replica| replica.on_requests(requests));
     }
@@ -363,33 +372,36 @@ impl Replica {
     /// Calls [`step_requests`](Self::step_requests) with the requests of `run`.
     ///
     /// # Panics
-    /// As [`step`](Self::step), and when `run` was deserialized and its heads do not fit its body.
+    /// Panics in the same cases as [`step`](Self::step), and if the heads of a deserialized `run` do not
+    /// match its body.
     #[deprecated(note = "use `step_requests`")]
     pub fn step_run(&mut self, now: Now, run: Run, effects: &mut Vec<Effect>) {
         self.step_requests(now, &run.requests().collect::<Vec<_>>(), effects);
     }
 
-    /// How many client requests it has room for now. The rest is best left in the mailbox.
+    /// Returns how many more client requests the replica can accept now. The host should leave any others in
+    /// its mailbox.
     #[must_use]
     #[inline]
     pub fn room(&self) -> usize {
         match &self.mode {
             Mode::Primary(primary) => primary.queue.room(self.roles.me, &self.config.limits),
             Mode::Backup(_) => self.credits.room(&self.config.limits),
-            // They are refused at once.
+            // These requests are refused immediately.
             Mode::Bootstrapping(_) | Mode::ViewChange(_) | Mode::Recovering(_) | Mode::Stopped => {
                 self.config.limits.forward_ops_max
             }
         }
     }
 
-    /// What the session table knows of a request; `checksum` is that of its operation.
+    /// Looks up a request in the session table. `checksum` is the checksum of its operation.
     #[must_use]
     pub fn lookup(&self, session: SessionId, request: RequestNumber, checksum: u64) -> Lookup {
         self.sessions.lookup(session, request, checksum)
     }
 
-    /// What the session table answers for a request; `checksum` is that of its operation. Nothing: no commit up to now has decided it.
+    /// Returns the session table's answer to a request, or `None` if its outcome is not decided yet.
+    /// `checksum` is the checksum of its operation.
     #[must_use]
     pub fn answer_for(&self, session: SessionId, request: RequestNumber, checksum: u64) -> Option<Answer> {
         match self.sessions.lookup(session, request, checksum) {
@@ -403,19 +415,19 @@ impl Replica {
         }
     }
 
-    /// The live session of a client.
+    /// Returns the open session of a client, if it has one.
     #[must_use]
     pub fn session_of(&self, client: ClientId) -> Option<SessionId> {
         self.sessions.of_client(client)
     }
 
-    /// The session table.
+    /// Returns the session table.
     #[must_use]
     pub fn sessions(&self) -> &Sessions {
         &self.sessions
     }
 
-    /// Hash of the log up to `op`, if an entry that is still held ends there.
+    /// Returns the hash of the log up to `op`, or `None` if no entry ends there or it was trimmed.
     #[must_use]
     pub fn hash_at(&self, op: OpNumber) -> Option<Hash> {
         self.log.hash_at(op)
@@ -453,7 +465,7 @@ impl Replica {
         }
     }
 
-    /// Continues where the record says (rule F3). A primary never resumes its view (rule C10).
+    /// Resumes from the state in the record (rule F3). A primary never resumes its view (rule C10).
     fn rejoin(&mut self) {
         let primary = self.primary_of(self.view);
         if self.view > self.log_view {
@@ -491,12 +503,12 @@ impl Replica {
         self.out.push(Effect::Answer { of, answer });
     }
 
-    /// Those who vote.
+    /// Returns the number of voters.
     fn replicas(&self) -> usize {
         self.roles.voters
     }
 
-    /// Everybody that has a place here.
+    /// Returns the number of members, plus one if this replica is not a member.
     fn places(&self) -> usize {
         self.config.members.len()
     }
@@ -525,7 +537,7 @@ impl Replica {
     }
 
     fn primary_of(&self, view: ViewNumber) -> usize {
-        // Who joins may know nobody yet.
+        // A joining replica may know no voters yet.
         view.in_epoch() as usize % self.replicas().max(1)
     }
 

@@ -1,4 +1,4 @@
-//! Numbers that look random and come from the seed.
+//! A deterministic pseudo-random number generator.
 
 /// SplitMix64.
 #[derive(Clone, Debug)]

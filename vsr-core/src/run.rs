@@ -1,4 +1,4 @@
-//! A run of operations: heads that say where each came from, and one buffer with all their bytes.
+//! A run: a batch of operations, stored as one head for each and a single buffer with all their bytes.
 
 use crate::{
     heads::{Consecutive, Head, Origin},
@@ -9,41 +9,41 @@ use bytes::Bytes;
 use core::{fmt::Write as _, ops::Range};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
-/// The checksum that binds an operation to its request number.
+/// Returns the checksum of an operation, which detects a request number that is reused for another operation.
 #[must_use]
 pub fn checksum(operation: &[u8]) -> u64 {
     xxhash_rust::xxh3::xxh3_64(operation)
 }
 
-/// An operation on its way into the log.
+/// An operation that is submitted to the log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Request {
-    /// Who wants it.
+    /// Where the operation comes from.
     pub origin: Origin,
-    /// What the state machine will be given.
+    /// The bytes to pass to the state machine.
     pub operation: Bytes,
-    /// The trace of its caller, if there is one: most requests have none, so it takes little room.
+    /// The caller's trace context, if any. It is behind a pointer because most requests have none.
     pub trace: Option<Arc<TraceContext>>,
 }
 
 impl Request {
-    /// A request that belongs to no trace.
+    /// Creates a request without a trace context.
     #[must_use]
     pub fn new(origin: Origin, operation: Bytes) -> Self {
         Self { origin, operation, trace: None }
     }
 }
 
-/// Operations side by side. Their bytes travel behind the message, outside of the codec.
+/// A batch of operations. In a message, their bytes follow the encoded fields and bypass the codec.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Run {
     heads: Vec<Head>,
-    /// Of those operations that belong to a trace: most do not, and without any this is one byte of a message.
+    /// The trace contexts. Most runs have none, which takes one byte to encode.
     traces: Option<Box<Traces>>,
     body: Bytes,
 }
 
-/// Traces of some operations of a run, each with the place of its operation, in order.
+/// The trace contexts of a run, each with the index of its operation, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 struct Traces(Vec<(u32, TraceContext)>);
@@ -83,20 +83,21 @@ impl Run {
         Self::new(body.into(), operations)
     }
 
-    /// Operations without traces. Nothing if there are none, or if the ends in `heads` do not divide `body`.
+    /// Creates a run without trace contexts. Returns `None` if `heads` is empty, or if its offsets do not
+    /// partition `body`.
     #[must_use]
     pub fn from_parts(heads: Vec<Head>, body: Bytes) -> Option<Self> {
         Some(Self { heads, traces: None, body }).filter(Self::is_well_formed)
     }
 
-    /// How many operations.
+    /// Returns the number of operations.
     #[must_use]
     #[inline]
     pub fn len(&self) -> usize {
         self.heads.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether the run has no operations.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
@@ -108,36 +109,37 @@ impl Run {
         &self.heads
     }
 
-    /// Where the operation at `index` comes from.
+    /// Returns the origin of the operation at `index`.
     #[must_use]
     #[inline]
     pub fn origin(&self, index: usize) -> Origin {
         self.heads[index].origin
     }
 
-    /// The first operations of `range`, as far as they are requests of one session whose numbers follow each other. Nothing if it begins with no request.
+    /// Returns the longest prefix of `range` that consists of consecutive requests of one session. Returns
+    /// `None` if `range` does not start with a request.
     ///
     /// # Panics
-    /// When the run ends before `range` does.
+    /// Panics if `range` is out of bounds.
     #[must_use]
     #[inline]
     pub fn consecutive(&self, range: Range<usize>) -> Option<Consecutive<'_>> {
         Consecutive::prefix_of(&self.heads[range])
     }
 
-    /// The bytes of all operations, one after the other.
+    /// Returns the concatenated bytes of all operations.
     #[must_use]
     pub fn body(&self) -> &Bytes {
         &self.body
     }
 
-    /// The bytes of the operation at `index`: a slice of the shared body, not a copy.
+    /// Returns the bytes of the operation at `index`, without copying them.
     #[must_use]
     pub fn operation(&self, index: usize) -> Bytes {
         self.body.slice(self.part(index))
     }
 
-    /// Where in the body the bytes of the operation at `index` are.
+    /// Returns the byte range of the operation at `index` within the body.
     #[must_use]
     #[inline]
     pub fn part(&self, index: usize) -> Range<usize> {
@@ -145,7 +147,7 @@ impl Run {
         start..self.heads[index].end as usize
     }
 
-    /// The trace that the operation at `index` belongs to.
+    /// Returns the trace context of the operation at `index`.
     #[must_use]
     pub fn trace(&self, index: usize) -> Option<TraceContext> {
         let traces = self.traces();
@@ -153,13 +155,13 @@ impl Run {
         found.ok().map(|found| traces[found].1)
     }
 
-    /// All traces, each with the place of its operation.
+    /// Returns all trace contexts, each with the index of its operation.
     #[must_use]
     pub fn traces(&self) -> &[(u32, TraceContext)] {
         self.traces.as_ref().map_or(&[], |traces| &traces.0)
     }
 
-    /// The operations, in order.
+    /// Returns the operations as requests, in order.
     pub fn requests(&self) -> impl Iterator<Item = Request> + '_ {
         (0..self.len()).map(|i| Request {
             origin: self.origin(i),
@@ -168,7 +170,7 @@ impl Run {
         })
     }
 
-    /// Whether heads and body fit together; what came from outside is asked before it is used.
+    /// Returns whether the heads match the body. Every received run is checked before use.
     pub(crate) fn is_well_formed(&self) -> bool {
         !self.is_empty()
             && self.heads.is_sorted_by_key(|head| head.end)
@@ -176,7 +178,7 @@ impl Run {
             && self.traces.as_ref().is_none_or(|traces| traces.is_well_formed(self.len()))
     }
 
-    /// What the codec must put behind (or find behind) the message.
+    /// Returns the length of the body that follows the encoded message.
     pub(crate) fn trailing_len(&self) -> usize {
         self.heads.last().map_or(0, |last| last.end as usize)
     }
@@ -186,7 +188,7 @@ impl Run {
     }
 }
 
-/// Collects operations until they are a run.
+/// Collects operations into a run.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct RunBuilder {
     heads: Vec<Head>,
@@ -211,14 +213,15 @@ impl RunBuilder {
         self.body.len()
     }
 
-    /// What was collected; the next run begins.
+    /// Returns the collected run, and resets the builder.
     pub(crate) fn finish(&mut self) -> Run {
         let Self { heads, traces, body } = core::mem::take(self);
         Run { heads, traces, body: body.into() }
     }
 }
 
-/// In a binary format the body is left out: it travels raw behind the message. People get it as hexadecimal text.
+/// Binary formats omit the body, which follows the message as raw bytes. Text formats encode it as
+/// hexadecimal.
 impl Serialize for Run {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if serializer.is_human_readable() {

@@ -1,4 +1,5 @@
-//! The exactly-once table: sessions are windows of requests in order (rules P6, P7 and P9).
+//! The session table, which ensures that a session's requests are executed in order and at most once (rules
+//! P6, P7 and P9).
 
 use crate::{
     config::ReplicatedLimits,
@@ -13,11 +14,11 @@ use bytes::Bytes;
 use core::ops::Range;
 use serde::{Deserialize, Serialize};
 
-/// All sessions. Replicated: it changes with the log and with nothing else (rule H3).
+/// The session table. It is replicated state: only committed operations change it (rule H3).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Sessions {
     limits: ReplicatedLimits,
-    /// Dense: a slot is filled once, and then only used again. Each is shared with a snapshot that is being written.
+    /// A slot is never emptied, only reused. Each session is shared with the snapshot being written, if any.
     slots: Vec<CopyOnWrite<Session>>,
 }
 
@@ -46,27 +47,27 @@ struct Written {
     kept_bytes: u64,
 }
 
-/// What the table knows of a request.
+/// The state of a request in the session table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Lookup {
     /// The table has no such session.
     NoSession,
-    /// Not executed yet.
+    /// The request has not been executed yet.
     New,
-    /// Being executed.
+    /// The request is being executed.
     Pending,
-    /// Executed, and this was the reply.
+    /// The request was executed, and this was its reply.
     Reply(Bytes),
-    /// Executed; the reply is not kept any more.
+    /// The request was executed, but its reply is no longer kept.
     Gone,
-    /// Executed with another operation under the same number.
+    /// A different operation was executed under the same request number.
     Conflict,
 }
 
 /// What committing a request means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Begin {
-    /// The state machine is asked.
+    /// The state machine must execute it.
     Execute,
     /// It was executed before (rule H5).
     Duplicate,
@@ -87,25 +88,25 @@ impl Sessions {
         Self { limits, slots: Vec::new() }
     }
 
-    /// The table as it is now. It costs a step for each session, whatever replies they keep: a session is copied when it changes while
-    /// the other table is there.
+    /// Returns a copy-on-write clone. The cost depends on the number of sessions, not on the size of their
+    /// replies.
     pub(crate) fn share(&mut self) -> Self {
         Self { limits: self.limits, slots: self.slots.iter_mut().map(CopyOnWrite::share).collect() }
     }
 
-    /// How many sessions are open.
+    /// Returns the number of open sessions.
     #[must_use]
     pub fn len(&self) -> usize {
         self.slots.len()
     }
 
-    /// Whether none is open.
+    /// Returns whether no session is open.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.slots.is_empty()
     }
 
-    /// What is known of a request; `checksum` is that of the operation the asker means.
+    /// Looks up a request. `checksum` is the checksum of its operation.
     #[must_use]
     pub fn lookup(&self, session: SessionId, request: RequestNumber, checksum: u64) -> Lookup {
         let Some(found) = self.get(session) else { return Lookup::NoSession };
@@ -131,7 +132,8 @@ impl Sessions {
         self.get(session).map(|found| found.last)
     }
 
-    /// Commits a registration: the client's live session, a free slot, or the slot of the session unused for longest.
+    /// Commits a registration: the client's live session, a free slot, or the slot of the session unused for
+    /// longest.
     pub(crate) fn register(&mut self, client: ClientId, op: OpNumber) -> Registered {
         if let Some(session) = self.of_client(client) {
             return Registered { session, fresh: false, evicted: None };
@@ -172,12 +174,12 @@ impl Sessions {
         Begin::Execute
     }
 
-    /// [`begin`](Self::begin) for the first operations of `range`, from op `first` on, as far as they are the next requests of one session: all of those are
-    /// to be executed. How many they are.
+    /// Calls [`begin`](Self::begin) for the leading operations of `range` that are the next requests of one
+    /// session, and returns their count. `first` is the op-number of the first. All of them must be executed.
     pub(crate) fn begin_consecutive(&mut self, run: &Run, range: Range<usize>, first: OpNumber) -> usize {
         let window = u64::from(self.limits.window);
         let Origin::Request { session, request, .. } = run.origin(range.start) else { return 0 };
-        // Before the rest is looked at: who comes for each of many duplicates would look at it each time.
+        // Checked before scanning the range, or a long run of duplicates would take quadratic time.
         let Some(found) = self.get_mut(session).filter(|it| request.0 == it.last.0 + 1) else { return 0 };
         let Some(requests) = run.consecutive(range) else { return 0 };
         let count = requests.len();
@@ -185,7 +187,7 @@ impl Sessions {
         let kept = kept_max(found.last, requests.acked_below, window);
         found.kept.keep(kept.saturating_sub(count));
         found.kept.begin(requests.checksums());
-        // Those that later ones among them have acknowledged.
+        // Drops the replies that later requests in this run have acknowledged.
         found.kept.keep(kept);
         found.last_op = OpNumber(first.0 + count as u64 - 1);
         count
@@ -199,8 +201,9 @@ impl Sessions {
         }
     }
 
-    /// [`finish`](Self::finish) for the operations from `start` on, which were begun in a row and whose `replies` have these `ends`. False, and nothing is
-    /// stored, unless all are of one session and are kept beside what it has.
+    /// Calls [`finish`](Self::finish) for the consecutive operations from `start` on, whose `replies` end at
+    /// `ends`. Returns `false` and stores nothing unless all belong to one session and fit without an
+    /// eviction.
     pub(crate) fn finish_consecutive(
         &mut self,
         run: &Run,
@@ -210,7 +213,7 @@ impl Sessions {
     ) -> bool {
         let bytes_max = self.limits.session_reply_bytes_max as usize;
         let Origin::Request { session: id, request: first, .. } = run.origin(start) else { return false };
-        // A session's requests are begun without a gap: there is no room for others in between.
+        // A session's requests have no gaps, so matching ends leave no space for other operations.
         let (last, expected) = (run.origin(start + ends.len() - 1), (id, first.0 + ends.len() as u64 - 1));
         matches!(last, Origin::Request { session, request, .. } if (session, request.0) == expected)
             && self
@@ -218,7 +221,7 @@ impl Sessions {
                 .is_some_and(|it| it.owes_first(first) && it.kept.store_all(replies, ends, bytes_max))
     }
 
-    /// The session that is meant; for the mutation that does not ask who it is: `anybody` who has the slot now.
+    /// Returns `session`. With `anybody`, which a mutation sets, returns the session that now has its slot.
     pub(crate) fn meant(&self, session: SessionId, anybody: bool) -> SessionId {
         let taken = anybody && (session.slot as usize) < self.slots.len();
         if taken { self.id_of(session.slot as usize) } else { session }
@@ -245,7 +248,7 @@ impl Sessions {
         (found.number == session.number).then_some(found)
     }
 
-    /// Whether a table from outside is one that this code could have made with these limits, all replies up to `op` being in.
+    /// Returns whether a decoded table is valid for these limits, with all replies up to `op` present.
     pub(crate) fn is_well_formed(&self, limits: ReplicatedLimits, op: OpNumber) -> bool {
         let fine = |session: &CopyOnWrite<Session>| {
             session.kept.pending() == 0
@@ -305,7 +308,7 @@ impl TryFrom<Written> for Session {
             number,
             last,
             last_op,
-            kept: kept.ok_or("the replies of a session do not add up")?,
+            kept: kept.ok_or("the stored replies of a session are inconsistent")?,
         })
     }
 }

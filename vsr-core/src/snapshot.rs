@@ -1,4 +1,5 @@
-//! Everything at one op: membership, sessions, state, place in the chain (rule E1). Flat, so that it can be sent in pieces.
+//! Snapshots: the membership, the sessions, the state and the log hash at one op-number (rule E1). A snapshot
+//! is a flat byte string, so it can be sent in chunks.
 
 use crate::{
     codec,
@@ -14,7 +15,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
-/// The replicated state after one operation. What the protocol keeps comes first, then what the state machine wrote.
+/// The replicated state after one operation. It consists of the *protocol part* (membership and sessions),
+/// followed by the state that the state machine wrote.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Snapshot {
     header: SnapshotHeader,
@@ -22,82 +24,83 @@ pub struct Snapshot {
     state: State,
 }
 
-/// Which snapshot: two with the same digest are the same to the byte, whoever wrote them.
+/// Identifies a snapshot. Two snapshots with the same digest are identical, whichever replica wrote them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SnapshotHeader {
-    /// The last operation in it: the end of an entry.
+    /// The last operation in the snapshot, which is the end of an entry.
     pub op: OpNumber,
-    /// The hash there.
+    /// The log hash at `op`.
     pub hash: Hash,
-    /// Time of that operation.
+    /// The replicated time of that operation.
     pub timestamp: u64,
-    /// Bytes of what the protocol keeps.
+    /// The size of the protocol part, in bytes.
     pub protocol_bytes: u64,
-    /// Bytes of what the state machine wrote.
+    /// The size of the state, in bytes.
     pub state_bytes: u64,
-    /// Of all that.
+    /// The digest of the other fields and of both parts.
     pub digest: u128,
 }
 
-/// What the protocol itself keeps in a snapshot.
+/// The decoded protocol part of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Replicated {
-    /// Whose snapshot it is, the lives of their storages included.
+    /// The membership at the snapshot's op-number.
     pub(crate) membership: Membership,
     /// The session table, replies included (rule H6).
     pub(crate) sessions: Sessions,
-    /// Over the replies of all operations up to there (P14).
+    /// The digest of all replies up to the snapshot's op-number (rule P14).
     pub(crate) replies: u64,
 }
 
-/// What the protocol adds to a snapshot that is being written: shared with the replica, so that it costs next to nothing until somebody
-/// encodes it.
+/// The protocol part of a snapshot, before it is encoded. It shares its data with the replica, so creating it
+/// is cheap.
 ///
-/// It may be much: all replies that the sessions keep, up to 256 MiB. A host with threads takes it from
-/// [`protocol_part`](crate::Replica::protocol_part) and puts it together with the state where it writes that out.
+/// Encoding it can be slow, because it contains up to 256 MiB of replies. A host with threads takes it from
+/// [`protocol_part`](crate::Replica::protocol_part), and combines it with the state in the background.
 #[derive(Clone, Debug, Hash)]
 pub struct ProtocolPart {
     at: Point,
     replicated: Replicated,
 }
 
-/// Part of a snapshot, on its way to a replica that lacks it.
+/// A chunk of a snapshot, sent in a state transfer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Piece {
-    /// Of which snapshot.
+    /// The snapshot that the chunk belongs to.
     pub header: SnapshotHeader,
-    /// Where it begins.
+    /// The offset of the chunk in the snapshot.
     pub offset: u64,
-    /// What it holds; at least one byte.
+    /// The data, at least one byte.
     pub bytes: Trailing,
 }
 
-/// How much of a snapshot somebody has.
+/// The part of a snapshot that a replica has already received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Held {
-    /// The snapshot's op.
+    /// The snapshot's op-number.
     pub op: OpNumber,
     /// The snapshot's digest.
     pub digest: u128,
-    /// So many bytes from its beginning.
+    /// The number of bytes received, counted from the start.
     pub offset: u64,
 }
 
-/// Part of a state that arrives, for the host to keep where a state has room.
+/// A chunk of an incoming state, which the host must store: see [`Effect::Stage`](crate::Effect::Stage).
 #[derive(Clone, Debug)]
 pub struct StagePart {
-    /// Its name.
+    /// The id to report in [`Input::Staged`](crate::Input::Staged).
     pub id: StageId,
-    /// Of which snapshot.
+    /// The snapshot that the chunk belongs to.
     pub header: SnapshotHeader,
-    /// Where in the state it begins: where the last part ended, or at 0, and then whatever was staged before is of no use any more.
+    /// The offset of the chunk in the state. It is either the end of the previous chunk, or 0, which discards
+    /// all earlier chunks.
     pub offset: u64,
-    /// What it holds; at least one byte.
+    /// The data, at least one byte.
     pub bytes: Trailing,
 }
 
 impl StagePart {
-    /// Whether the state is whole with it.
+    /// Returns whether this chunk completes the state.
     #[must_use]
     pub fn is_last(&self) -> bool {
         self.offset + self.bytes.len() == self.header.state_bytes
@@ -105,7 +108,7 @@ impl StagePart {
 }
 
 impl SnapshotHeader {
-    /// Bytes in all.
+    /// Returns the total size of the snapshot, in bytes.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.protocol_bytes.saturating_add(self.state_bytes)
@@ -137,8 +140,8 @@ impl Snapshot {
         Self { header, protocol, state }
     }
 
-    /// Puts a snapshot together from what a storage kept or pieces brought. `None` if these parts are not what the header says; of the
-    /// state only length and digest are looked at.
+    /// Assembles a snapshot from stored or received parts. Returns `None` if they do not match the header.
+    /// The state is not read: only its length and digest are checked.
     #[must_use]
     pub fn assemble(header: SnapshotHeader, protocol: Bytes, state: State) -> Option<Self> {
         let sizes = (protocol.len() as u64, state.len());
@@ -147,49 +150,49 @@ impl Snapshot {
         whole.then_some(Self { header, protocol, state })
     }
 
-    /// What a replica without rule D6 would take.
+    /// Assembles a snapshot without the checks of rule D6.
     #[cfg(feature = "inject")]
     pub(crate) fn unchecked(header: SnapshotHeader, protocol: Bytes, state: State) -> Self {
         Self { header, protocol, state }
     }
 
-    /// What tells it from others.
+    /// Returns the header.
     #[must_use]
     pub fn header(&self) -> &SnapshotHeader {
         &self.header
     }
 
-    /// The last operation in it.
+    /// Returns the op-number of the last operation in the snapshot.
     #[must_use]
     pub fn op(&self) -> OpNumber {
         self.header.op
     }
 
-    /// The hash there.
+    /// Returns the log hash at that operation.
     #[must_use]
     pub fn hash(&self) -> Hash {
         self.header.hash
     }
 
-    /// What the protocol keeps, encoded.
+    /// Returns the encoded protocol part.
     #[must_use]
     pub fn protocol(&self) -> &Bytes {
         &self.protocol
     }
 
-    /// What the state machine wrote.
+    /// Returns the state that the state machine wrote.
     #[must_use]
     pub fn state(&self) -> &State {
         &self.state
     }
 
-    /// The session table in it, if it can be read.
+    /// Returns the session table, or `None` if the protocol part cannot be decoded.
     #[must_use]
     pub fn sessions(&self) -> Option<Sessions> {
         self.replicated().map(|replicated| replicated.sessions)
     }
 
-    /// Who belonged to the group at its op, if that can be read.
+    /// Returns the membership at the snapshot's op-number, or `None` if the protocol part cannot be decoded.
     #[must_use]
     pub fn membership(&self) -> Option<Membership> {
         self.replicated().map(|replicated| replicated.membership)
@@ -200,14 +203,15 @@ impl Snapshot {
         Point { op, hash, timestamp }
     }
 
-    /// What the protocol keeps, if that is what it must be: a checksum says nothing about who computed it.
+    /// Decodes and validates the protocol part. A matching checksum does not prove that the contents are
+    /// valid.
     pub(crate) fn replicated(&self) -> Option<Replicated> {
         let replicated: Replicated = codec::decode_value(&self.protocol).ok()?;
         let limits = replicated.membership.limits;
         replicated.sessions.is_well_formed(limits, self.header.op).then_some(replicated)
     }
 
-    /// What follows `offset`, at most `bytes_max` bytes. No piece reaches from one part into the other.
+    /// Returns the chunk at `offset`, at most `bytes_max` bytes long. A chunk never spans both parts.
     pub(crate) fn piece(&self, offset: u64, bytes_max: usize) -> Piece {
         let bytes = match offset.checked_sub(self.header.protocol_bytes) {
             None => slice(&self.protocol, offset, bytes_max).into(),
@@ -222,13 +226,14 @@ impl ProtocolPart {
         Self { at, replicated }
     }
 
-    /// The op of the snapshot.
+    /// Returns the op-number of the snapshot.
     #[must_use]
     pub fn op(&self) -> OpNumber {
         self.at.op
     }
 
-    /// The snapshot, whose state is this one. Takes as long as it takes to encode all replies and to hash them.
+    /// Combines this part with `state` into a snapshot. This encodes and hashes all kept replies, which can
+    /// be slow.
     #[must_use]
     pub fn with(self, state: State) -> Snapshot {
         Snapshot::new(self.at, self.replicated.encode(), state)
@@ -241,7 +246,7 @@ impl Replicated {
     }
 }
 
-/// A snapshot that is here, with what the protocol reads in it.
+/// A completely received snapshot, with its decoded protocol part.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Arrived {
     pub(crate) snapshot: Arc<Snapshot>,

@@ -1,4 +1,5 @@
-//! What a state machine wrote: bytes that may be too many for memory, so they are known by their digest and read in parts.
+//! The serialized state of a state machine. It may be larger than memory, so it is identified by its digest
+//! and read in chunks.
 
 use alloc::{string::String, sync::Arc, vec::Vec};
 use bytes::Bytes;
@@ -9,45 +10,46 @@ use core::{
 };
 use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
-/// Bytes that may lie elsewhere than in memory, in a file above all, and that never change.
+/// Immutable bytes that need not be in memory, typically a file.
 ///
-/// Reading may take as long as a disk takes: it is done by whoever encodes a message, writes a snapshot out or restores it, never on a
-/// replica's task. It ends with the last reference; whoever keeps the bytes then may give up their room.
+/// Reading may block on a disk, so it never happens on a replica's task. The host reads a blob when it
+/// encodes a message, or writes or restores a snapshot. An implementation may free the underlying storage
+/// when it is dropped.
 pub trait Blob: Any + fmt::Debug + Send + Sync {
-    /// How many bytes there are.
+    /// Returns the length in bytes.
     fn len(&self) -> u64;
 
-    /// Whether there are none.
+    /// Returns whether the blob is empty.
     fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// What begins at `offset`: `bytes_max` bytes, fewer only where the blob ends.
+    /// Reads `bytes_max` bytes at `offset`, or fewer at the end of the blob.
     ///
     /// # Errors
-    /// When they cannot be read.
+    /// Returns an error if the bytes cannot be read.
     fn read(&self, offset: u64, bytes_max: usize) -> Result<Bytes, BlobError>;
 }
 
-/// Bytes that cannot be read or kept, and why.
+/// An error from reading or storing a [`Blob`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct BlobError(String);
 
 impl BlobError {
-    /// Says in words what is wrong.
+    /// Creates an error with the given message.
     pub fn new(what: impl Into<String>) -> Self {
         Self(what.into())
     }
 
-    /// Its words.
+    /// Returns the message.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }
 }
 
-/// In memory: a read is a slice, not a copy.
+/// An in-memory blob. Reads return slices, not copies.
 impl Blob for Bytes {
     fn len(&self) -> u64 {
         self.as_ref().len() as u64
@@ -58,21 +60,22 @@ impl Blob for Bytes {
     }
 }
 
-/// What begins at `offset`, at most `bytes_max` bytes.
+/// Returns up to `bytes_max` bytes at `offset`.
 pub(crate) fn slice(bytes: &Bytes, offset: u64, bytes_max: usize) -> Bytes {
     let start = usize::try_from(offset).unwrap_or(usize::MAX).min(bytes.len());
     let end = start.saturating_add(bytes_max).min(bytes.len());
     bytes.slice(start..end)
 }
 
-/// What a state machine wrote, with a digest of it. Two with the same length and digest are the same.
+/// The serialized state of a state machine, with its digest. States with the same length and digest are
+/// equal.
 #[derive(Clone, Debug)]
 pub struct State {
     blob: Arc<dyn Blob>,
     digest: u128,
 }
 
-/// Computes the digest of a [`State`] while its bytes pass.
+/// Computes the digest of a [`State`] incrementally.
 ///
 /// ```
 /// use std::sync::Arc;
@@ -88,18 +91,18 @@ pub struct State {
 pub struct StateDigest(Xxh3);
 
 impl StateDigest {
-    /// Of no bytes.
+    /// Creates a digest of no bytes.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// These bytes follow.
+    /// Adds `bytes` to the digest.
     pub fn update(&mut self, bytes: &[u8]) {
         self.0.update(bytes);
     }
 
-    /// The digest of all bytes so far.
+    /// Returns the digest of all bytes added so far.
     #[must_use]
     pub fn finish(&self) -> u128 {
         self.0.digest128()
@@ -113,40 +116,40 @@ impl fmt::Debug for StateDigest {
 }
 
 impl State {
-    /// The bytes of `blob`, whose [`StateDigest`] is `digest`.
+    /// Creates a state from `blob`. `digest` must be the [`StateDigest`] of its bytes.
     #[must_use]
     pub fn new(blob: Arc<dyn Blob>, digest: u128) -> Self {
         Self { blob, digest }
     }
 
-    /// How many bytes there are.
+    /// Returns the length in bytes.
     #[must_use]
     pub fn len(&self) -> u64 {
         self.blob.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether the state is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.blob.is_empty()
     }
 
-    /// The digest of all of them.
+    /// Returns the digest.
     #[must_use]
     pub fn digest(&self) -> u128 {
         self.digest
     }
 
-    /// Where they are: a storage knows its own by their type.
+    /// Returns the underlying blob. A storage can downcast it to recognize its own blobs.
     #[must_use]
     pub fn blob(&self) -> &Arc<dyn Blob> {
         &self.blob
     }
 
-    /// What begins at `offset`: `bytes_max` bytes, fewer only at the end. May take as long as a disk takes.
+    /// Reads `bytes_max` bytes at `offset`, or fewer at the end. This may block on a disk.
     ///
     /// # Errors
-    /// When they cannot be read, or there are fewer than there were.
+    /// Returns an error if the bytes cannot be read, or if the blob returns the wrong number of bytes.
     pub fn read(&self, offset: u64, bytes_max: usize) -> Result<Bytes, BlobError> {
         let bytes = self.blob.read(offset, bytes_max)?;
         let expected = self.len().saturating_sub(offset).min(bytes_max as u64);
@@ -154,13 +157,13 @@ impl State {
             Ok(bytes)
         } else {
             let got = bytes.len();
-            Err(BlobError(alloc::format!("{got} bytes at {offset} where {expected} are expected")))
+            Err(BlobError(alloc::format!("read {got} bytes at offset {offset}, but expected {expected}")))
         }
     }
 }
 
 impl State {
-    /// The same without an error, if they are in memory: then nobody has to wait for them.
+    /// Like `read`, but never blocks. Returns `None` if the state is not in memory.
     pub(crate) fn in_memory(&self, offset: u64, bytes_max: usize) -> Option<Bytes> {
         let bytes = (&*self.blob as &dyn Any).downcast_ref::<Bytes>()?;
         Some(slice(bytes, offset, bytes_max))
@@ -181,7 +184,8 @@ impl Hash for State {
     }
 }
 
-/// In memory. Costs a pass over the bytes: not on the replica's task if they are many.
+/// Creates an in-memory state. This hashes all bytes, so do not call it on the replica's task for a large
+/// state.
 impl From<Bytes> for State {
     fn from(bytes: Bytes) -> Self {
         Self { digest: xxh3_128(&bytes), blob: Arc::new(bytes) }

@@ -1,4 +1,4 @@
-//! Why a replica stops, or does not start.
+//! The reasons for a replica to stop, or to refuse to start.
 
 use crate::{
     config::{ConfigError, ReplicatedLimits},
@@ -10,99 +10,100 @@ use alloc::{
     vec::Vec,
 };
 
-/// Why a running replica fenced itself off.
+/// Why a running replica stopped itself.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StopReason {
-    /// A log that was proven to be the group's contradicts what this replica has committed.
+    /// The group's log contradicts an operation that this replica has committed.
     #[error(
-        "{op} is committed here, and the group's log has something else there: this replica's storage was changed, or the protocol is broken; keep its data for examination"
+        "the operation committed at {op} differs from the group's log: this replica's storage was changed, or the protocol has a bug; keep its data for examination"
     )]
     Divergence {
-        /// Where they part.
+        /// An op-number at which the logs differ.
         op: OpNumber,
     },
-    /// The group knows another life of this replica's storage (P12).
+    /// The group knows this replica under another incarnation (rule P12).
     #[error(
-        "{peer} belongs to a group in which {replica} has {expected}, but this storage is {found}: the storage of {replica} was wiped or replaced; restore it as it was at its end, if it is somewhere, or let an empty storage join and replace the former one"
+        "{peer} knows {replica} as incarnation {expected}, but this storage is {found}: the storage of {replica} was wiped or replaced; restore it if its latest contents still exist, or let an empty storage join and replace it"
     )]
     StrangeIncarnation {
-        /// Who said so.
+        /// The replica that reported it.
         peer: ReplicaId,
         /// This replica.
         replica: ReplicaId,
-        /// What the group knows.
+        /// The incarnation in the group's membership.
         expected: Incarnation,
-        /// What this storage says.
+        /// The incarnation of this storage.
         found: Incarnation,
     },
-    /// The group has removed this replica, and does without it (rule R7).
+    /// The group has removed this replica (rule R7).
     #[error(
-        "the group has removed {replica}, in epoch {}: this storage is not needed any more; an empty one may join the group under any id",
+        "the group has removed {replica} in epoch {}: this storage is no longer needed; an empty storage may join the group under any id",
         epoch.0
     )]
     Removed {
         /// This replica.
         replica: ReplicaId,
-        /// The epoch in which it is no member.
+        /// The epoch in which it is no longer a member.
         epoch: EpochNumber,
     },
-    /// The group runs a version of the state machine that this program does not know (rule R14).
+    /// The group runs a version of the state machine that this binary does not support (rule R14).
     #[error(
-        "the group runs version {version} of the state machine, and this program knows {known}: start one that knows it, on the same storage"
+        "the group runs version {version} of the state machine, but this binary only supports up to {known}: start a newer binary on the same storage"
     )]
     OldBuild {
-        /// The version in force.
+        /// The active version.
         version: u32,
-        /// The latest that this program knows.
+        /// The highest version that this binary supports.
         known: u32,
     },
-    /// Another replica is bound to another membership.
+    /// Another replica is bound to a different initial membership.
     #[error(
-        "{peer} is bound to another membership than this replica: one of the members was wiped while the group was being formed, or is configured with other members; nothing was committed, so wipe all members and start again"
+        "{peer} and this replica disagree about the initial membership: a member was wiped while the group was being formed, or is configured with different members; nothing was committed, so wipe all members and start again"
     )]
     BootstrapConflict {
-        /// Who.
+        /// The other replica.
         peer: ReplicaId,
     },
-    /// A quorum's state machines came to something else (P14).
+    /// This replica's replies or state differ from those of a quorum (rule P14).
     #[error(
-        "the state machine is not deterministic: from an operation after {after} up to {until} a quorum of the other replicas has other replies, or another state, than this one; look for clocks, randomness, the order of a hash map, or different binaries"
+        "the state machine is not deterministic: at an operation after {after} up to {until}, the replies or the state of this replica diverged from those of a quorum; look for clocks, randomness, the order of a hash map, or different binaries"
     )]
     NotDeterministic {
-        /// Up to here they were seen to agree.
+        /// The last op-number at which the digests were seen to match.
         after: OpNumber,
-        /// The first op at which they were seen to differ.
+        /// The first op-number at which the digests were seen to differ.
         until: OpNumber,
     },
-    /// More replicas lost their logs at the same time than the others can make up for (rule F11).
+    /// Too many replicas lost their logs at the same time for any of them to recover (rule F11).
     #[error(
-        "{} lost their logs at the same time, and a lost log comes back only with the help of {needed} other replicas, of {replicas} in all: the group cannot go on; save the state of a replica that still runs, then wipe all of them and begin a new group from it",
+        "{} lost their logs at the same time, and recovering a log needs {needed} other replicas out of {replicas}: the group cannot continue; save the state of a replica that is still running, then wipe all replicas and create a new group from that state",
         names(recovering)
     )]
     MemoryLost {
-        /// Who is without a log, this replica among them.
+        /// The replicas without a log, including this one.
         recovering: Vec<ReplicaId>,
-        /// How many other replicas recovery needs.
+        /// The number of other replicas that recovery needs.
         needed: usize,
-        /// How many replicas the group has.
+        /// The number of voters in the group.
         replicas: usize,
     },
-    /// Another replica is configured with other replicated limits (P10).
+    /// Another replica is configured with different replicated limits (rule P10).
     #[error(
         "{peer} was configured with {}, this replica with {}: make them equal",
         unlike(theirs, ours),
         unlike(ours, theirs)
     )]
     LimitsDiffer {
-        /// Who.
+        /// The other replica.
         peer: ReplicaId,
-        /// What it has.
+        /// The other replica's limits.
         theirs: ReplicatedLimits,
-        /// What is configured here.
+        /// This replica's limits.
         ours: ReplicatedLimits,
     },
-    /// The storage continued a history that its group has left, because it was emptied or rolled back (rule R16).
+    /// The storage continued a history that its group has left, because it was emptied or rolled back (rule
+    /// R16).
     #[error("{}", forked(*replica, *epoch))]
     Forked {
         /// This replica.
@@ -124,7 +125,7 @@ fn names(replicas: &[ReplicaId]) -> String {
     replicas.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// The limits in which the first differ from the second, by their names.
+/// Lists the limits in which `limits` differs from `others`, with their values in `limits`.
 fn unlike(limits: &ReplicatedLimits, others: &ReplicatedLimits) -> String {
     let differing = limits.named().into_iter().zip(others.named()).filter(|(one, other)| one != other);
     differing.map(|((name, value), _)| format!("{name} {value}")).collect::<Vec<_>>().join(", ")
@@ -134,76 +135,78 @@ fn unlike(limits: &ReplicatedLimits, others: &ReplicatedLimits) -> String {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
-    /// The configuration breaks a rule.
+    /// The configuration is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// The storage belongs to somebody else.
+    /// The storage belongs to another replica, group or cluster.
     #[error(
-        "the storage belongs to {found_replica} of {found_group} in {found_cluster}, but {replica} of {group} in {cluster} was started on it: give each replica the storage that is its own, or the id and cluster of this one"
+        "the storage belongs to {found_replica} of {found_group} in {found_cluster}, but {replica} of {group} in {cluster} was started on it: start each replica on its own storage, or correct the configured id, group and cluster"
     )]
     OtherReplica {
-        /// What the storage says.
+        /// The cluster in the storage.
         found_cluster: ClusterId,
-        /// What the storage says.
+        /// The group in the storage.
         found_group: GroupId,
-        /// What the storage says.
+        /// The replica in the storage.
         found_replica: ReplicaId,
-        /// As configured.
+        /// The configured cluster.
         cluster: ClusterId,
-        /// As configured.
+        /// The configured group.
         group: GroupId,
-        /// As configured.
+        /// The configured replica.
         replica: ReplicaId,
     },
-    /// The storage's group has other members.
+    /// The configured members differ from the stored ones. Only checked until the first reconfiguration.
     #[error(
-        "the storage's group has other members, or the same in another order, than the configuration: members are fixed for the life of a group, only their addresses may change"
+        "the storage's group has other members than the configuration, or lists them in another order: configure the original members again, and use a membership change to add or remove members"
     )]
     OtherMembers,
-    /// The storage's group has other replicated limits. Not returned: the limits of the storage hold.
+    /// The configured replicated limits differ from the stored ones. This is never returned, because the
+    /// stored limits take precedence.
     #[error(
-        "the group was formed with {}, but {} is configured: these limits cannot change, so configure the first ones again",
+        "the group was formed with {}, but {} is configured: these limits cannot change, so configure the original values again",
         unlike(stored, configured),
         unlike(configured, stored)
     )]
     OtherLimits {
-        /// What the storage says.
+        /// The stored limits.
         stored: ReplicatedLimits,
-        /// What is configured.
+        /// The configured limits.
         configured: ReplicatedLimits,
     },
     /// The group has removed this replica (rule R7).
     #[error(
-        "the storage belongs to {replica}, which its group has removed in epoch {}: it is not needed any more; an empty one may join the group under any id",
+        "the storage belongs to {replica}, which its group has removed in epoch {}: it is no longer needed; an empty storage may join the group under any id",
         epoch.0
     )]
     Removed {
         /// The replica.
         replica: ReplicaId,
-        /// The epoch in which it is no member.
+        /// The epoch in which it is no longer a member.
         epoch: EpochNumber,
     },
-    /// The group runs a version of the state machine that this program does not know (rule R14).
+    /// The group runs a version of the state machine that this binary does not support (rule R14).
     #[error(
-        "the storage's group runs version {version} of the state machine, and this program knows {known}: start one that knows it"
+        "the storage's group runs version {version} of the state machine, but this binary only supports up to {known}: start a newer binary"
     )]
     OldBuild {
-        /// The version in force.
+        /// The active version.
         version: u32,
-        /// The latest that this program knows.
+        /// The highest version that this binary supports.
         known: u32,
     },
-    /// What the storage holds does not fit together.
+    /// The contents of the storage are inconsistent.
     #[error(
-        "the storage does not fit together at {at}: {what}; keep a copy for examination, and restore what was there before"
+        "the storage is inconsistent at {at}: {what}; keep a copy for examination, then undo any change to the storage, or replace this replica"
     )]
     Broken {
-        /// Where.
+        /// The op-number at which the inconsistency was found.
         at: OpNumber,
-        /// How.
+        /// A description of the inconsistency.
         what: &'static str,
     },
-    /// The storage continued a history that its group has left, because it was emptied or rolled back (rule R16).
+    /// The storage continued a history that its group has left, because it was emptied or rolled back (rule
+    /// R16).
     #[error("{}", forked(*replica, *epoch))]
     Forked {
         /// This replica.

@@ -10,11 +10,11 @@ use serde::{Deserialize, Serialize};
 /// Entries that follow a point of a log without a gap.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Suffix {
-    /// The op before the first entry.
+    /// The op-number before the first entry.
     pub base: OpNumber,
-    /// The hash there.
+    /// The log hash at `base`.
     pub base_hash: Hash,
-    /// In order.
+    /// The entries, in order.
     pub entries: Vec<Entry>,
 }
 
@@ -25,7 +25,7 @@ impl Suffix {
         self.entries.last().map_or(self.base, Entry::last)
     }
 
-    /// The hash there.
+    /// Returns the hash of the last entry, or `base_hash` if there are no entries.
     #[must_use]
     pub fn hash(&self) -> Hash {
         self.entries.last().map_or(self.base_hash, Entry::hash)

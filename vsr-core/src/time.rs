@@ -1,4 +1,4 @@
-//! Replicated time: how it goes on from the last operation, by the clocks of the primary (rule B8).
+//! Replicated time, which advances from the last operation according to the primary's clocks (rule B8).
 
 use crate::id::{Now, Time};
 use serde::Serialize;
@@ -6,64 +6,67 @@ use serde::Serialize;
 /// Nanoseconds in a day.
 const DAY: u64 = 24 * 3600 * 1_000_000_000;
 
-/// It gains or loses at most this part on a steady clock: one in so many.
+/// Replicated time deviates from the monotonic clock by at most one part in this many.
 const SLEW: u64 = 100;
 
-/// A group that starts again has stood still for at most so long; what a clock shows beyond that is taken for a mistake.
+/// The longest plausible downtime of a group. A larger jump of the wall clock is treated as an error.
 const STANDSTILL_MAX: u64 = 366 * DAY;
 
-/// 2025-01-01. No clock that was right has shown less to this program.
+/// 2025-01-01. An earlier time must have come from a wrong clock.
 const EARLIEST: u64 = 20_089 * DAY;
 
-/// Replicated time as one replica knows it: what it was when, and with that what it is now.
+/// One replica's knowledge of replicated time, the time that the primary assigns to operations.
 ///
-/// It is the time of day as long as that moves like a steady clock. When the two part, because a clock was set or another replica's clock
-/// leads, replicated time neither jumps nor stands still: it goes on a hundredth faster or slower until they meet again.
+/// Replicated time equals the wall clock while that advances steadily. They can diverge when a clock is set,
+/// or when a replica with a different clock becomes primary. Replicated time then runs 1% faster or slower
+/// until they match again, instead of jumping or standing still.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct ReplicatedTime {
-    /// It was this, in nanoseconds since 1970, …
+    /// The last known value, in nanoseconds since 1970.
     last: u64,
-    /// … when the own monotonic clock showed this.
+    /// The local monotonic time at which it had that value.
     at: Time,
-    /// An operation was proposed or received since the replica started. Before that nobody knows how long the group has stood still.
+    /// Whether an operation was proposed or received since the replica started. Until then, the group's
+    /// downtime is unknown.
     followed: bool,
 }
 
 impl ReplicatedTime {
-    /// Of a replica that starts now, with a log that ends at `last`.
+    /// Creates the time of a replica that starts at `at`, with a log whose last timestamp is `last`.
     pub(crate) fn restored(last: u64, at: Time) -> Self {
         Self { last, at, followed: false }
     }
 
-    /// An operation was proposed right now with this time.
+    /// Records an operation that was just proposed with this timestamp.
     pub(crate) fn follow(&mut self, timestamp: u64, at: Time) {
         *self = Self { last: timestamp, at, followed: true };
     }
 
-    /// This replica cannot know whether the group went on.
+    /// Records that this replica cannot know whether the group kept running.
     pub(crate) fn lose_track(&mut self) {
         self.followed = false;
     }
 
-    /// An operation was proposed with this time, and nobody knows when.
+    /// Records an operation that was proposed with this timestamp at an unknown moment.
     pub(crate) fn learn(&mut self, timestamp: u64, at: Time) {
         if timestamp > self.steady(at) {
             (self.last, self.at) = (timestamp, at);
         }
     }
 
-    /// Whether this replica has seen an operation proposed since it started: else [`at`](Self::at) is a guess.
+    /// Returns whether this replica has seen a proposal since it started. If not, [`at`](Self::at) is only an
+    /// estimate.
     #[must_use]
     pub fn is_followed(&self) -> bool {
         self.followed
     }
 
-    /// The same for who knows that the group did not stand still.
+    /// Returns a copy that assumes that the group had no downtime.
     pub(crate) fn running(self) -> Self {
         Self { followed: true, ..self }
     }
 
-    /// What an operation would be given that is proposed now, in nanoseconds since 1970.
+    /// Returns the timestamp that an operation proposed now would get, in nanoseconds since 1970.
     #[must_use]
     pub fn at(&self, now: Now) -> u64 {
         let (steady, slack) = (self.steady(now.monotonic), self.slack(now.monotonic));
@@ -73,7 +76,8 @@ impl ReplicatedTime {
         now.unix.clamp(steady - slack, steady.saturating_add(slack))
     }
 
-    /// How far it jumps ahead if an operation is proposed now: only once, behind a standstill.
+    /// Returns how far the time would jump if an operation were proposed now. It jumps only once, after
+    /// downtime.
     pub(crate) fn skipped(&self, now: Now) -> Option<u64> {
         let steady = self.steady(now.monotonic);
         let ahead = now.unix.checked_sub(steady)?;
@@ -81,7 +85,7 @@ impl ReplicatedTime {
         (!self.followed && plausible).then_some(ahead)
     }
 
-    /// How long by the monotonic clock until it reaches `time`, if nobody sets a clock.
+    /// Returns the monotonic nanoseconds until replicated time reaches `time`, unless a clock is set.
     pub(crate) fn until(&self, time: u64, now: Now) -> u64 {
         let left = time.saturating_sub(self.at(now));
         let (steady, slack) = (self.steady(now.monotonic), self.slack(now.monotonic));

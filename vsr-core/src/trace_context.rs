@@ -1,4 +1,4 @@
-//! Which trace of its caller a request belongs to: carried along, never looked at.
+//! The trace context of a request. The protocol carries it, but never acts on it.
 
 use core::{
     fmt,
@@ -7,10 +7,12 @@ use core::{
 };
 use serde::{Deserialize, Serialize};
 
-/// The caller's span, in the sense of the W3C recommendation "Trace Context": whoever works for a request says in its traces on
-/// whose behalf. It is part of the entry, and no part of the operation: a state machine never sees it.
+/// The caller's span, as defined by the W3C Trace Context recommendation.
 ///
-/// As text it is the value of a `traceparent` header.
+/// It lets every replica link its work on a request to the caller's trace. It is stored in the log entry, but
+/// the state machine never sees it.
+///
+/// Its text form is the value of a `traceparent` header.
 ///
 /// ```
 /// use vsr_core::TraceContext;
@@ -22,42 +24,43 @@ use serde::{Deserialize, Serialize};
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TraceContext {
-    // Zero is no id there; so an absent context takes no room of its own here.
+    // Zero is not a valid id, so `Option<TraceContext>` needs no extra space.
     trace_id: NonZeroU128,
     span_id: NonZeroU64,
     flags: u8,
 }
 
 impl TraceContext {
-    /// The flag that says: the caller keeps this trace.
+    /// The flag that indicates that the caller records this trace.
     pub const SAMPLED: u8 = 1;
 
-    /// The span `span_id` of the trace `trace_id`. `None` if one of them is zero, which means "no trace" in the recommendation.
+    /// Creates the context of span `span_id` in trace `trace_id`. Returns `None` if either id is zero, which
+    /// the recommendation defines as invalid.
     #[must_use]
     pub fn new(trace_id: u128, span_id: u64, flags: u8) -> Option<Self> {
         let (trace_id, span_id) = (NonZeroU128::new(trace_id)?, NonZeroU64::new(span_id)?);
         Some(Self { trace_id, span_id, flags })
     }
 
-    /// The whole trace; never zero.
+    /// Returns the trace id, which is never zero.
     #[must_use]
     pub fn trace_id(self) -> u128 {
         self.trace_id.get()
     }
 
-    /// The caller's span in it; never zero.
+    /// Returns the id of the caller's span, which is never zero.
     #[must_use]
     pub fn span_id(self) -> u64 {
         self.span_id.get()
     }
 
-    /// All flags, unknown ones included.
+    /// Returns all flags, including unknown ones.
     #[must_use]
     pub fn flags(self) -> u8 {
         self.flags
     }
 
-    /// Whether the caller keeps this trace.
+    /// Returns whether the caller records this trace.
     #[must_use]
     pub fn is_sampled(self) -> bool {
         self.flags & Self::SAMPLED != 0
@@ -70,10 +73,10 @@ impl fmt::Display for TraceContext {
     }
 }
 
-/// A text that is no `traceparent` of version 0.
+/// The error for text that is not a valid `traceparent` of version 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "not a traceparent: 00-, 32 and 16 lower-case hexadecimal digits that are not all zero, 2 digits of flags"
+    "not a traceparent: expected 00-<trace id>-<span id>-<flags> with 32, 16 and 2 lower-case hexadecimal digits, and ids that are not zero"
 )]
 pub struct TraceContextError;
 

@@ -1,4 +1,4 @@
-//! Bytes that a message carries behind it, or still refers to.
+//! Payload bytes that follow an encoded message, and may still be on disk.
 
 use crate::{
     run::{from_hex, to_hex},
@@ -8,10 +8,10 @@ use alloc::string::String;
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _, ser::Error as _};
 
-/// Bytes of which a binary format encodes only the length: they travel raw behind the message.
+/// Payload bytes that follow an encoded message. Binary formats encode only their length.
 ///
-/// Those of a [`State`] that is not in memory are only referred to, until somebody who may wait for a disk
-/// [loads](crate::Message::load) or [reads](Self::read) them.
+/// For a [`State`] that is not in memory, this is only a reference until it is [loaded](crate::Message::load)
+/// or [read](Self::read). Both may block on a disk.
 #[derive(Clone, Debug)]
 pub struct Trailing {
     source: Source,
@@ -25,7 +25,7 @@ enum Source {
 }
 
 impl Trailing {
-    /// What begins at `offset` of `state`, at most `bytes_max` bytes.
+    /// Refers to up to `bytes_max` bytes at `offset` in `state`.
     pub(crate) fn of(state: &State, offset: u64, bytes_max: usize) -> Self {
         if let Some(bytes) = state.in_memory(offset, bytes_max) {
             return bytes.into();
@@ -34,22 +34,22 @@ impl Trailing {
         Self { source: Source::In { state: state.clone(), offset }, len }
     }
 
-    /// How many bytes there are.
+    /// Returns the length in bytes.
     #[must_use]
     pub fn len(&self) -> u64 {
         self.len
     }
 
-    /// Whether there are none.
+    /// Returns whether there are no bytes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// The bytes themselves. May take as long as a disk takes, if they are not [here](Self::is_here).
+    /// Returns the bytes. This may block on a disk unless they are [in memory](Self::is_here).
     ///
     /// # Errors
-    /// When they cannot be read.
+    /// Returns an error if the bytes cannot be read.
     pub fn read(&self) -> Result<Bytes, BlobError> {
         match &self.source {
             Source::Here(bytes) => Ok(bytes.clone()),
@@ -57,13 +57,13 @@ impl Trailing {
         }
     }
 
-    /// Whether they are in memory.
+    /// Returns whether the bytes are in memory.
     #[must_use]
     pub fn is_here(&self) -> bool {
         matches!(self.source, Source::Here(_))
     }
 
-    /// Those that are in memory.
+    /// Returns the bytes if they are in memory, and an empty slice otherwise.
     pub(crate) fn here(&self) -> &[u8] {
         match &self.source {
             Source::Here(bytes) => bytes,
@@ -97,7 +97,7 @@ impl From<Bytes> for Trailing {
     }
 }
 
-/// The same bytes, or the same error of reading them.
+/// Values are equal if they have the same bytes, or fail with the same read error.
 impl PartialEq for Trailing {
     fn eq(&self, other: &Self) -> bool {
         self.len == other.len && self.read() == other.read()
@@ -120,7 +120,7 @@ impl<'de> Deserialize<'de> for Trailing {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         if deserializer.is_human_readable() {
             let text = String::deserialize(deserializer)?;
-            from_hex(&text).map(Self::from).ok_or_else(|| D::Error::custom("a piece is not hexadecimal"))
+            from_hex(&text).map(Self::from).ok_or_else(|| D::Error::custom("a snapshot chunk is not hexadecimal"))
         } else {
             Ok(Self { source: Source::Here(Bytes::new()), len: u64::deserialize(deserializer)? })
         }

@@ -1,14 +1,16 @@
-//! The host hands in the replies to what was committed: they go into the session table and the digest.
+//! Takes the replies to committed operations from the host, and adds them to the session table and the
+//! digest.
 
 use super::{Replica, commits::Owed};
 use crate::{heads::Origin, id::OpNumber, mutation::Mutation};
 use core::mem::replace;
 
 impl Replica {
-    /// Hands in the reply to a committed operation, in the order of the commits, before the next input (P9).
+    /// Supplies the reply to a committed operation. The host must supply all replies in commit order, before
+    /// the next input (rule P9).
     ///
     /// # Panics
-    /// When `op` is not the operation whose reply is due.
+    /// Panics if `op` is not the next operation that needs a reply.
     pub fn applied(&mut self, op: OpNumber, reply: &[u8]) {
         let anybody = self.mutated(Mutation::AnySessionInSlot);
         let Self { commits, digests, sessions, .. } = self;
@@ -20,10 +22,12 @@ impl Replica {
         commits.note_replies(1);
     }
 
-    /// [`applied`](Self::applied) for several operations of one [`Commit`](crate::Effect::Commit), in their order.
+    /// Calls [`applied`](Self::applied) for consecutive operations of one [`Commit`](crate::Effect::Commit),
+    /// starting at `first`.
     ///
     /// # Panics
-    /// When `first` is not the operation whose reply is due, or there are more replies than that effect has operations left.
+    /// Panics if `first` is not the next operation that needs a reply, or if there are more replies than the
+    /// effect has operations left.
     pub fn applied_all<'a>(&mut self, first: OpNumber, replies: impl IntoIterator<Item = &'a [u8]>) {
         let mut ops = first.0..first.0 + self.commits.owed_from(first).range.len() as u64;
         for reply in replies {
@@ -36,7 +40,8 @@ impl Replica {
     /// concatenated, and `ends` the offset at which each one ends.
     ///
     /// # Panics
-    /// As that does, and when `ends` fall or pass the end of `replies`.
+    /// Panics in the same cases as [`applied_all`](Self::applied_all), and if the offsets in `ends` decrease
+    /// or exceed the length of `replies`.
     pub fn applied_packed(&mut self, first: OpNumber, replies: &[u8], ends: &[usize]) {
         let Some(end) = ends.last() else { return };
         let replies = &replies[..*end];

@@ -1,8 +1,13 @@
-//! Forming the group (P12): identity, then membership, then votes; each durable before the next.
+//! Forms a new group in three stages, each durable before the next (rule P12).
 //!
-//! A replica draws its incarnation once and makes it durable before it speaks. When it knows all incarnations it binds itself to
-//! them, for good. When all members are bound to the same membership the group is formed. So a replica that was wiped at any
-//! moment finds the others bound to its former incarnation, and cannot take part in a second beginning.
+//! A replica draws its incarnation, and stores it before sending anything. Once it knows all incarnations, it
+//! permanently binds itself to them. The group is formed when all members are bound to the same membership. A
+//! replica that is wiped at any point therefore finds the others bound to its old incarnation, and cannot
+//! help to form a second group.
+//!
+//! A formed replica proves that all members were bound, so a bound replica may follow it without waiting for
+//! the rest. If members are wiped while the group forms, their memberships can conflict. The replicas then
+//! stop with `BootstrapConflict`, before anything is committed.
 
 use super::{Mode, Replica, durability::Formation, normal::Backup};
 use crate::{
@@ -18,9 +23,9 @@ use alloc::{vec, vec::Vec};
 
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Bootstrapping {
-    /// The incarnations heard of.
+    /// The incarnation of each member, once known.
     seen: Vec<Option<Incarnation>>,
-    /// Who is bound to the same membership as this replica.
+    /// The members that are bound to the same membership as this replica.
     bound: ReplicaSet,
 }
 
@@ -42,7 +47,7 @@ impl Replica {
         }
     }
 
-    /// Says what this replica knows; repeated until the group is formed.
+    /// Broadcasts this replica's stage. Repeated until the group is formed.
     pub(super) fn send_bootstrap(&mut self) {
         self.gossip_to_all();
     }
@@ -64,7 +69,7 @@ impl Replica {
         if let Mode::Bootstrapping(bootstrapping) = &mut self.mode {
             bootstrapping.seen[from] = Some(incarnation);
         }
-        // Whoever knows less is told at once; nobody answers an answer that says as much as this replica knows.
+        // Only a sender that is behind gets an immediate reply, so replies never loop.
         let behind = body.membership.is_none();
         match (&self.membership, body.membership) {
             (Some(ours), Some(theirs)) if *ours != theirs => {
@@ -91,7 +96,7 @@ impl Replica {
         Ok(())
     }
 
-    /// A stage may have become durable: that is worth telling everybody.
+    /// Announces a stage that has just become durable, and tries the next one.
     pub(super) fn continue_bootstrap(&mut self, before: Formation) {
         if self.durability.formation() > before {
             self.send_bootstrap();
@@ -99,9 +104,10 @@ impl Replica {
         self.advance_bootstrap();
     }
 
-    /// Takes the next stage when the one before is durable and the others agree. Says nothing: others are told when it is durable.
+    /// Enters the next stage once the previous one is durable and the others agree. It is announced only when
+    /// it is durable too.
     fn advance_bootstrap(&mut self) {
-        // Who joins a group waits for its members.
+        // A joining replica does not form a group: it waits to be added.
         let Mode::Bootstrapping(bootstrapping) = &self.mode else { return };
         if self.config.joins {
             return;
@@ -137,7 +143,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Binds this replica to a membership; it never takes another.
+    /// Binds this replica to a membership, unless it is already bound.
     fn bind(&mut self, incarnations: &[Incarnation]) {
         if self.membership.is_some() {
             return;
@@ -160,7 +166,7 @@ impl Replica {
         }
     }
 
-    /// View 0 starts with an empty log everywhere, so nobody has to announce it.
+    /// View 0 starts with an empty log on every replica, so it needs no `StartView`.
     fn begin(&mut self) {
         self.observe(Event::Formed);
         self.gossip.version += 1;

@@ -1,6 +1,12 @@
 //! The checks that keep a membership change from stopping the group (rule R11).
 //!
-//! They only count what a member has itself sent within the last timeout. The grace period that keeps a primary from abdicating is no evidence.
+//! The primary changes the voters only if a quorum of the new ones has answered within the last timeout,
+//! needs no snapshot, and lacks at most `pipeline_ops_max` operations and `pipeline_bytes_max` bytes. If the
+//! primary leaves, one of them must also reach a quorum of the others.
+//!
+//! The checks only count messages that a member has actually sent, not the grace period that keeps a new
+//! primary from stepping down. After a view change or an idle period, the primary may have no recent answers.
+//! It then asks for them, and refuses with `Unconfirmed` in the meantime.
 
 use super::{Mode, Replica};
 use crate::{
@@ -14,19 +20,22 @@ use crate::{
 };
 use alloc::vec::Vec;
 
-/// What the primary knows about whether a member runs.
+/// What the primary knows about whether a member is running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Presence {
     /// It has answered within a timeout, and since the primary last asked for a confirmation.
     Here,
-    /// It has not, but the primary has not asked for a whole timeout either: the view or the question is new, or the group was idle.
+    /// It has not answered, but has had less than a timeout to do so: the view or the request is new, or the
+    /// group was idle.
     Unconfirmed,
     Gone,
 }
 
 impl Replica {
-    /// Asks all members for a sign of life, and makes [`change`](Self::change) count only those that have answered. Call it once before the first
-    /// attempt at a change: otherwise a voter that died less than a heartbeat timeout ago still counts as present. It has no effect on a backup.
+    /// Sends a heartbeat to all members, and makes [`change`](Self::change) count only those that answer it.
+    ///
+    /// Call this once before the first attempt at a change. Otherwise a voter that died less than a heartbeat
+    /// timeout ago still counts as present. It has no effect on a backup.
     pub fn confirm_members(&mut self, now: Now, effects: &mut Vec<Effect>) {
         self.within(now, effects, |replica| {
             let is_primary = replica.is_primary();
@@ -55,7 +64,8 @@ impl Replica {
         }
     }
 
-    /// Refuses to admit a replica that has not asked since the last confirmation. It may have been killed, and another started in its place.
+    /// Refuses to admit a replica that has not asked since the last confirmation. It may have been killed,
+    /// and another started in its place.
     pub(super) fn check_applicants(
         &self,
         now: &Membership,
@@ -69,7 +79,8 @@ impl Replica {
         silent.map_or(Ok(next), |it| Err(ChangeError::NotHeard { id: it.member.id }))
     }
 
-    /// Checks that the next voters can serve at once. If that depends on members whose presence is unconfirmed, the primary asks them.
+    /// Checks that the next voters can serve at once. If that depends on members whose presence is
+    /// unconfirmed, the primary asks them.
     pub(super) fn check_next_voters(
         &mut self,
         now: &Membership,
@@ -88,7 +99,8 @@ impl Replica {
         if result.is_err() && !ids.is_empty() { Err(ChangeError::Unconfirmed { ids }) } else { result }
     }
 
-    /// A quorum of the next voters must be here with nearly the whole log. A voter without it may only take the seat of one that is gone.
+    /// A quorum of the next voters must be reachable and nearly up to date. A lagging new voter may only
+    /// replace one that is gone.
     fn check_quorum(&self, now: &Membership, next: &Membership) -> Result<(), ChangeError> {
         let place_of = |it: &Member| now.everybody().position(|known| known == *it);
         let ready = |it: &Member| {
@@ -129,7 +141,8 @@ impl Replica {
         Err(ChangeError::MissingLink { from: self.id_of(here[0]), to: self.id_of(other) })
     }
 
-    /// Whether a member lacks no more than one pipeline of committed operations, by count and by bytes, and needs no snapshot.
+    /// Whether a member lacks no more than one pipeline of committed operations, by count and by bytes, and
+    /// needs no snapshot.
     fn has_caught_up(&self, place: usize) -> bool {
         let Mode::Primary(primary) = &self.mode else { return false };
         let (acked, limits) = (primary.progress[place].acked, &self.config.limits);

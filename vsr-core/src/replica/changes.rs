@@ -1,4 +1,5 @@
-//! When the members may change, and who proposes it (rules R3 and R11).
+//! Proposes reconfigurations (rules R3 and R11). The safety checks are in
+//! [`change_guards`](super::change_guards).
 
 use super::{
     Mode, Replica,
@@ -19,18 +20,23 @@ use crate::{
 };
 use alloc::vec::Vec;
 
-/// For this many timeouts an answer proves that a member's release supports membership changes. An operator needs time to repeat the command.
+/// For this many timeouts an answer proves that a member's release supports membership changes. An operator
+/// needs time to repeat the command.
 const KNOWS_EPOCHS_TIMEOUTS: u32 = 10;
 
 impl Replica {
-    /// Proposes other members. The epoch in which the change is true: that of now, if it is so already. It is done when a quorum is in that epoch;
-    /// until then it may still fail, as any operation may that is not committed.
+    /// Proposes a membership change, and returns the epoch in which it will hold. That is the current epoch
+    /// if there is nothing to change.
     ///
-    /// A group that never changed its members may have replicas of earlier programs, so the first call asks, and answers
-    /// [`OldVersion`](ChangeError::OldVersion). Call it again after a heartbeat interval: who is still named then does not know epochs.
+    /// The change is complete once a quorum has entered that epoch. Until it is committed, it can be lost
+    /// like any other operation.
+    ///
+    /// A group that has never changed its members may contain replicas of older releases. The first call
+    /// therefore asks the members, and returns [`OldVersion`](ChangeError::OldVersion). Call it again after a
+    /// heartbeat interval: any replica that is still listed does not support membership changes.
     ///
     /// # Errors
-    /// Why it was not proposed, and what to do.
+    /// Returns the reason if the change was not proposed.
     pub fn change(
         &mut self,
         now: Now,
@@ -63,7 +69,7 @@ impl Replica {
             if self.others().any(|place| self.id_of(place) == id && self.presence(place) == Presence::Here) {
                 return Err(ChangeError::InItsSeat { id });
             }
-            // It may not know where to ask.
+            // The new replica may not know which members to ask.
             let gossip = self.gossip_body();
             self.send_to(id, gossip);
         }
@@ -94,14 +100,15 @@ impl Replica {
         Ok(epoch)
     }
 
-    /// How many operations each of the other members lacks, as far as it is heard. Only the primary knows.
+    /// Returns how many operations each reachable member lacks. The result is empty unless this replica is
+    /// the primary.
     #[must_use]
     pub fn behind(&self) -> Vec<(ReplicaId, u64)> {
         let behind = |place| Some((self.id_of(place), self.lack_of(place)?));
         if self.is_primary() { self.others().filter_map(behind).collect() } else { Vec::new() }
     }
 
-    /// How many operations a member lacks, if it is here.
+    /// Returns how many operations a member lacks, or `None` if it is unreachable.
     pub(super) fn lack_of(&self, place: usize) -> Option<u64> {
         let op = self.log.op();
         if place == self.roles.me {
@@ -111,8 +118,8 @@ impl Replica {
         self.is_awaited(place).then(|| op.0.saturating_sub(primary.progress[place].acked.0))
     }
 
-    /// Orders the voters so that the proposer leads the next epoch (rule R3). If it leaves, the first voter passes the role on to the second
-    /// (rule R17), so the second is the one with most of the log.
+    /// Orders the voters so that the proposer leads the next epoch (rule R3). If it leaves, the first voter
+    /// passes the role on to the second (rule R17), so the second is the one with most of the log.
     fn put_first(&self, next: &mut Membership) {
         let Some(now) = &self.membership else { return };
         let lack = |it: &crate::Member| {
@@ -129,8 +136,8 @@ impl Replica {
         next.members.splice(..0, first.into_iter().chain([leader]));
     }
 
-    /// Members of earlier programs would not understand the boundary. Whoever is heard must have said that it does; who is down and old is
-    /// brought along when it was upgraded.
+    /// Older releases cannot read a reconfiguration entry, so every reachable member must have confirmed its
+    /// support. An old member that is down catches up after its upgrade.
     fn check_versions(&mut self) -> Result<(), ChangeError> {
         if self.epoch() > EpochNumber(0) {
             return Ok(());
@@ -145,7 +152,7 @@ impl Replica {
         if ids.is_empty() { Ok(()) } else { Err(ChangeError::OldVersion { ids }) }
     }
 
-    /// Another replica asks what this one knows, epochs and versions of the state machine (rule R14), or says it.
+    /// Handles a request for this replica's version, or the response to one (rule R14).
     pub(super) fn on_version_message(
         &mut self,
         from: usize,
@@ -164,7 +171,8 @@ impl Replica {
     }
 }
 
-/// Programs that do not know what it asks have nothing to answer: no log reaches so far.
+/// Builds a version request or response. Older releases do not answer it, because no log reaches that
+/// op-number.
 pub(super) fn version_message(view: ViewNumber, build: Hash, nonce: Nonce) -> Body {
     Body::GetState { view, after: OpNumber(u64::MAX), hash: build, nonce, held: None }
 }

@@ -1,4 +1,14 @@
-//! From committed to applied: each operation goes to the state machine once, in order (rule B8, P9).
+//! Passes each committed operation to the state machine once, in order (rules B8 and P9), and schedules
+//! snapshots.
+//!
+//! A snapshot is due at the end of the entry that completes `snapshot_interval_ops` or
+//! `snapshot_interval_bytes`, counted from the last one that was due. All replicas therefore choose the same
+//! op-numbers. It is skipped if the previous snapshot is not durable yet, or while a new epoch starts. With
+//! the default intervals, it is also skipped while the operations since the last snapshot are less than a
+//! quarter of its size, provided that another interval leaves the log at most half full.
+//!
+//! The host freezes the state and writes it in the background. The session table is shared with the snapshot,
+//! not copied. A failed snapshot is retried when the next one is due, or after ten heartbeat timeouts.
 
 use super::Replica;
 use crate::{
@@ -18,51 +28,53 @@ use crate::{
 use alloc::{boxed::Box, collections::VecDeque, sync::Arc};
 use core::{ops::Range, time::Duration};
 
-/// A snapshot that could not be written out is tried again after so many heartbeat time-outs: each attempt may fill a disk.
+/// A failed snapshot is retried after this many heartbeat timeouts. The delay is long because each attempt
+/// may fill the disk.
 const SNAPSHOT_RETRY_TIMEOUTS: u32 = 10;
 
-/// Snapshots write at most so many times the bytes of the operations between them, as long as the log has room for those.
+/// Snapshots write at most this multiple of the operation bytes between them, as long as the log has
+/// capacity.
 const SNAPSHOT_MULTIPLE: u64 = 4;
 
-/// How far commits went, and what the host owes for them.
+/// The progress of applying committed operations.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Commits {
-    /// Given to the host up to here.
+    /// The last operation passed to the host.
     emitted: OpNumber,
-    /// The host has handed in all replies up to here.
+    /// The last operation up to which the host has supplied all replies.
     applied: OpNumber,
-    /// What the host was given and owes replies for, in order.
+    /// The operations that still need replies, in order.
     owed: VecDeque<Owed>,
-    /// The last op at which a snapshot was due. The same on all replicas, for they count from the same ops.
+    /// The last op-number at which a snapshot was due. It is the same on all replicas.
     last_due: OpNumber,
     bytes_since_due: u64,
-    /// Of the operations since the last snapshot that was taken.
+    /// The size of the operations since the last snapshot that was taken.
     bytes_since_snapshot: u64,
     /// The snapshot that the host is writing.
     writing: Option<Writing>,
 }
 
-/// A snapshot under way.
+/// A snapshot in progress.
 #[derive(Clone, Debug, Hash)]
 struct Writing {
     at: Point,
     protocol: Protocol,
 }
 
-/// Where the protocol's part of a snapshot under way is.
+/// The state of the protocol part of a snapshot in progress.
 #[derive(Clone, Debug, Hash)]
 enum Protocol {
-    /// The replies of the turn that froze the state are not in.
+    /// The replies of the turn that froze the state are still missing.
     Awaited,
-    /// As it was at the snapshot's op, not encoded yet.
+    /// Captured at the snapshot's op-number, but not encoded yet.
     Here(Box<ProtocolPart>),
-    /// The host encodes it.
+    /// The host is encoding it.
     Lent,
-    /// The host has put it together with the state.
+    /// The host has combined it with the state.
     Done(Arc<Snapshot>),
 }
 
-/// Operations of an entry whose replies are not in.
+/// Operations of one entry that still need replies.
 #[derive(Clone, Debug, Hash)]
 pub(super) struct Owed {
     pub(super) entry: Entry,
@@ -90,12 +102,12 @@ impl Commits {
         self.applied
     }
 
-    /// Whether the host owes a snapshot.
+    /// Whether the host is writing a snapshot.
     pub(crate) fn is_writing(&self) -> bool {
         self.writing.is_some()
     }
 
-    /// Whether the state is frozen for a snapshot, and the session table not put aside yet.
+    /// Whether the state is frozen for a snapshot, but the session table is not captured yet.
     pub(crate) fn awaits_sessions(&self) -> bool {
         matches!(self.writing, Some(Writing { protocol: Protocol::Awaited, .. }))
     }
@@ -104,13 +116,13 @@ impl Commits {
         !self.owed.is_empty()
     }
 
-    /// What replies are owed for next, which must be those of the operations from `first` on.
+    /// Returns the next operations that need replies, which must start at `first`.
     pub(super) fn owed_from(&self, first: OpNumber) -> &Owed {
         let owed = self.owed.front().filter(|owed| owed.next() == first);
         owed.expect("replies are handed in once, in the order of the commits")
     }
 
-    /// Notes that so many more replies are in.
+    /// Records that this many more replies have arrived.
     pub(super) fn note_replies(&mut self, replies: usize) {
         let Some(owed) = self.owed.front_mut() else { return };
         owed.range.start += replies;
@@ -132,7 +144,7 @@ impl Owed {
 }
 
 impl Replica {
-    /// Gives what is committed to the host, up to a snapshot and a bound a turn.
+    /// Passes committed operations to the host. Stops at a snapshot, or at the limit for one turn.
     pub(super) fn commit_operations(&mut self) {
         self.log.free_some();
         let mut room = self.config.limits.turn_ops_max;
@@ -160,12 +172,12 @@ impl Replica {
     fn commit_entry(&mut self, entry: &Entry) {
         let interval = u64::from(self.config.replicated.digest_interval_ops);
         let mut digest_at = entry.first().0.next_multiple_of(interval);
-        // Where the operations begin that the host was not given yet.
+        // The first operation that has not been passed to the host.
         let mut begin = 0;
         let (count, mut done) = (entry.len(), 0);
         while done < count {
             let next = entry.op(done);
-            // Credits are given back one by one.
+            // Credits are returned one at a time, which rules out the fast path.
             let consecutive = if done + 1 == count || self.credits.are_used() {
                 0
             } else {
@@ -196,7 +208,7 @@ impl Replica {
         }
     }
 
-    /// Changes the session table (rule H3). Whether the state machine is to be asked.
+    /// Updates the session table (rule H3). Returns whether the state machine must execute the operation.
     fn commit_operation(&mut self, op: OpNumber, timestamp: u64, origin: Origin) -> bool {
         match origin {
             Origin::Change => {
@@ -246,8 +258,8 @@ impl Replica {
         }
     }
 
-    /// Snapshots are due at ops that the log alone decides, so that replicas can be compared there. One that comes while the last is
-    /// not durable yet, or that would write too much, is left out. True: the state is frozen here, and the turn's commits end.
+    /// Starts a snapshot if one is due and need not be skipped. Returns `true` if the state is now frozen,
+    /// which ends the turn's commits.
     fn take_snapshot_if_due(&mut self, entry: &Entry) -> bool {
         let limits = &self.config.limits;
         let ops = entry.last().0 - self.commits.last_due.0;
@@ -273,9 +285,9 @@ impl Replica {
         true
     }
 
-    /// Whether a snapshot would write more than [`SNAPSHOT_MULTIPLE`] times what the log has since the last one. An interval that somebody
-    /// has chosen is kept to all the same; and before the log has half of what it may hold there must be a snapshot, for operations go on
-    /// while it is written.
+    /// Whether a snapshot would write more than [`SNAPSHOT_MULTIPLE`] times the bytes logged since the last
+    /// one. An explicitly configured interval always applies. A snapshot must also start before the log is
+    /// half full, because operations continue while it is written.
     fn log_is_small_relative_to_state(&self) -> bool {
         let (limits, usual) = (&self.config.limits, Limits::default());
         let is_chosen = limits.snapshot_interval_ops != usual.snapshot_interval_ops
@@ -287,8 +299,8 @@ impl Replica {
         !is_chosen && has_room && self.commits.bytes_since_snapshot.saturating_mul(SNAPSHOT_MULTIPLE) < last
     }
 
-    /// A snapshot holds the members of its own epoch. Those of the one before are not known any more once a replica has entered the next, which may
-    /// be earlier than it executes the boundary (rule R4).
+    /// A snapshot contains the membership of its own epoch. A replica forgets that membership on entering the
+    /// next epoch, which may happen before it applies the reconfiguration entry (rule R4).
     fn may_name_members(&self, op: OpNumber) -> bool {
         op >= self.since() || self.mutated(Mutation::SnapshotNamesNext)
     }
@@ -300,7 +312,7 @@ impl Replica {
         self.out.push(Effect::TakeSnapshot { op: at.op });
     }
 
-    /// The last one could not be written out, and perhaps now it can. A full log has no other to wait for.
+    /// Retries a failed or skipped snapshot. With a full log, no further one would become due.
     pub(super) fn take_snapshot_again(&mut self) {
         self.timers.snapshot_at = None;
         if !self.may_name_members(self.commits.emitted) {
@@ -311,7 +323,7 @@ impl Replica {
         let at = self.log.point_at(self.commits.emitted).filter(|at| at.op > latest);
         if let Some(at) = at.filter(|_| !self.snapshot_in_progress()) {
             self.take_snapshot(at);
-            // Nothing is committed between this effect and now.
+            // Nothing has been committed since that effect, so no replies are missing.
             self.capture_sessions();
         }
     }
@@ -321,17 +333,17 @@ impl Replica {
         self.log.op().0 - self.commits.last_due.0 >= self.config.limits.snapshot_interval_ops
     }
 
-    /// Whether a snapshot was due and could not be written out.
+    /// Whether a failed or skipped snapshot is waiting for its retry.
     pub(super) fn snapshot_is_owed(&self) -> bool {
         self.timers.snapshot_at.is_some()
     }
 
-    /// Whether a snapshot is being written out, or on its way to the storage.
+    /// Whether a snapshot is being written, or is not durable yet.
     pub(super) fn snapshot_in_progress(&self) -> bool {
         self.commits.is_writing() || self.durability.snapshot_in_flight() > OpNumber(0)
     }
 
-    /// The replies of the turn that froze the state are in: the session table is what it was there.
+    /// Captures the session table, once all replies of the turn that froze the state have arrived.
     pub(super) fn capture_sessions(&mut self) {
         let Some(Writing { at, protocol: Protocol::Awaited }) = self.commits.writing else { return };
         let Some(membership) = self.membership.clone() else { return };
@@ -348,13 +360,16 @@ impl Replica {
         }
     }
 
-    /// What the protocol adds to the snapshot at `op`, for a host that has a thread for it: to be called where
-    /// [`TakeSnapshot`](Effect::TakeSnapshot) is carried out, and costs next to nothing. The host puts it together with the state that it
-    /// has written out, and hands the whole to [`snapshot_written`](Self::snapshot_written). A host that never calls this leaves that work to the
-    /// step that takes [`SnapshotTaken`](crate::Input::SnapshotTaken) in.
+    /// Takes the protocol part of the snapshot at `op`, so that the host can encode it on another thread.
+    /// Returns `None` if that snapshot is not in progress, or its part was already taken.
+    ///
+    /// Call this while performing [`TakeSnapshot`](Effect::TakeSnapshot). It is cheap. Combine the part with
+    /// the written state, and pass the result to [`snapshot_written`](Self::snapshot_written). If the host
+    /// never calls this, the replica encodes the part itself when it receives
+    /// [`SnapshotTaken`](crate::Input::SnapshotTaken).
     ///
     /// # Panics
-    /// When replies of the commits before that effect are missing.
+    /// Panics if replies to commits before that effect are missing.
     pub fn protocol_part(&mut self, op: OpNumber) -> Option<ProtocolPart> {
         if self.commits.awaits_sessions() {
             assert!(
@@ -373,8 +388,11 @@ impl Replica {
         }
     }
 
-    /// What the protocol adds to a copy of the state as it is now, which goes elsewhere. `None` as long as this replica has no state of its group, or
-    /// is about to enter another epoch. The sessions are left out: a group that begins with the copy has its own.
+    /// Returns the protocol part for an exported copy of the current state. It has no sessions, because a
+    /// group created from the copy starts without any.
+    ///
+    /// Returns `None` if this replica has no state of its group yet, is waiting for replies, or has not yet
+    /// applied the entry that began its epoch.
     #[must_use]
     pub fn part_of_copy(&self) -> Option<ProtocolPart> {
         let op = self.commits.emitted;
@@ -386,8 +404,8 @@ impl Replica {
         Some(ProtocolPart::new(at, Replicated { membership, sessions, replies: 0 }))
     }
 
-    /// Takes the snapshot that came of a [`protocol_part`](Self::protocol_part); [`SnapshotTaken`](crate::Input::SnapshotTaken) with the
-    /// same state follows. One that is not wanted any more is forgotten.
+    /// Supplies the snapshot that was built from a [`protocol_part`](Self::protocol_part). Follow it with
+    /// [`SnapshotTaken`](crate::Input::SnapshotTaken) for the same state. An obsolete snapshot is ignored.
     pub fn snapshot_written(&mut self, snapshot: Arc<Snapshot>) {
         if let Some(writing) = &mut self.commits.writing
             && matches!(writing.protocol, Protocol::Lent)
@@ -404,7 +422,7 @@ impl Replica {
             Protocol::Here(part) => Ok(Arc::new(part.with(state))),
             Protocol::Done(snapshot) if *snapshot.state() == state => Ok(snapshot),
             Protocol::Awaited | Protocol::Lent | Protocol::Done(_) => {
-                Err(BlobError::new("the host has not put the snapshot together"))
+                Err(BlobError::new("the host did not pass the assembled snapshot to `snapshot_written`"))
             }
         });
         match snapshot {
@@ -422,7 +440,7 @@ impl Replica {
         }
     }
 
-    /// More is known to be committed; never less (rule B7).
+    /// Raises the commit-number. It never decreases (rule B7).
     pub(super) fn set_commit(&mut self, to: OpNumber) {
         if to < self.commit && self.mutated(Mutation::LowerCommit) {
             let to = to.max(self.log.base());
@@ -442,7 +460,7 @@ impl Replica {
         }
     }
 
-    /// Goes on from a snapshot instead of what was applied so far.
+    /// Replaces the applied state with a received snapshot.
     pub(super) fn resume_from(&mut self, arrived: Arrived) {
         let Arrived { snapshot, replicated } = arrived;
         self.activate_version(snapshot.op(), replicated.membership.version);
@@ -468,7 +486,7 @@ mod tests {
         replica.step(Now::default(), Input::Request(Request::new(origin, operation)), effects);
     }
 
-    /// Ends turns with a storage that writes at once. What was committed.
+    /// Ends turns with a storage that writes at once, and returns what was committed.
     fn settle(replica: &mut Replica, effects: &mut Vec<Effect>) -> Option<Entry> {
         loop {
             replica.end_turn(Now::default(), effects);

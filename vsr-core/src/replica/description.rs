@@ -1,7 +1,9 @@
-//! Messages in which hosts exchange a description of their state machine's types. The protocol never reads them.
+//! Messages in which hosts exchange a description of their state machine's types. The protocol never reads
+//! them.
 //!
-//! They are a `GetState` and a `NewState` with a reserved nonce, so every transport carries them. A host that does not know them passes them
-//! to its replica, which ignores a description and answers a request with its log.
+//! They are a `GetState` and a `NewState` with a reserved nonce, so every transport carries them. A host that
+//! does not know them passes them to its replica, which ignores a description and answers a request with its
+//! log.
 
 use super::{
     Replica,
@@ -28,8 +30,8 @@ pub enum DescriptionMessage {
 }
 
 impl Message {
-    /// If this message asks for log entries or a snapshot, returns the nonce of that transfer and a request for the receiver's description.
-    /// Every replica that would answer this message also answers the request.
+    /// If this message asks for log entries or a snapshot, returns the nonce of that transfer and a request
+    /// for the receiver's description. Every replica that would answer this message also answers the request.
     #[must_use]
     pub fn description_request(&self) -> Option<(Nonce, Self)> {
         let mut request = self.clone();
@@ -38,7 +40,7 @@ impl Message {
         (RESERVED_NONCES..DESCRIPTION.0).contains(&transfer.0).then_some((transfer, request))
     }
 
-    /// Returns what this message says about descriptions, or `None` if it belongs to the protocol.
+    /// Returns this message as a description message, or `None` if it belongs to the protocol.
     #[must_use]
     #[inline]
     pub fn as_description(&self) -> Option<DescriptionMessage> {

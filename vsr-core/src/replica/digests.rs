@@ -1,6 +1,10 @@
-//! Whether the user's code is deterministic: replicas compare digests of what it answered (P14).
+//! Detects a nondeterministic state machine by comparing digests between replicas (rule P14).
 //!
-//! The digest rolls over (op, reply), so one that differs stays different: that the last few are told, now and then, is enough.
+//! The digest rolls over all op-numbers and replies, so a difference never disappears. It is therefore enough
+//! to send the latest few digests with a few heartbeats. Snapshots contain the rolling digest.
+//!
+//! With the named encoding, an upgrade may change the reply type. The host then digests each interval
+//! separately and tags the result with its reply type, and only digests with the same tag are compared.
 
 use super::{Mode, Replica};
 use crate::{
@@ -13,13 +17,14 @@ use crate::{
 use alloc::{collections::VecDeque, vec, vec::Vec};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// Digests that are remembered, told and compared.
+/// The number of digests that are kept, sent and compared.
 const KEPT_MAX: usize = 32;
 
-/// How often the newest digest is told: messages get lost.
+/// How many times the newest digest is sent, because messages can be lost.
 const TELLINGS: u8 = 3;
 
-/// Set in the op of a digest that has a [`ReplyDigest`], so that earlier releases never compare it with their rolling digest.
+/// Set in the op of a digest that has a [`ReplyDigest`], so that earlier releases never compare it with their
+/// rolling digest.
 const OF_INTERVAL: u64 = 1 << 63;
 
 /// A host's own digest of the replies since the previous [`TakeDigest`](crate::Effect::TakeDigest).
@@ -27,7 +32,8 @@ const OF_INTERVAL: u64 = 1 << 63;
 pub struct ReplyDigest(u64);
 
 impl ReplyDigest {
-    /// Creates a digest that is only compared with those of the same `schema`, which identifies the encoding of the replies.
+    /// Creates a digest that is only compared with those of the same `schema`, which identifies the encoding
+    /// of the replies.
     #[must_use]
     pub fn new(schema: u32, digest: u32) -> Self {
         Self(u64::from(schema) << 32 | u64::from(digest))
@@ -41,13 +47,13 @@ fn taken_at(digest: &Digest) -> OpNumber {
 
 #[derive(Clone, Debug)]
 pub(crate) struct Digests {
-    /// Over the replies of all operations so far.
+    /// The digest of all replies so far.
     rolling: u64,
-    /// The host owes the state's digest at these ops.
+    /// The op-numbers at which the host still has to supply a digest.
     due: VecDeque<OpNumber>,
-    /// The newest, in order of their ops.
+    /// The newest local digests, in order.
     own: VecDeque<Digest>,
-    /// What each replica told last, in order of the ops.
+    /// The latest digests received from each replica, in order.
     peers: Vec<Peer>,
     sends_left: u8,
 }
@@ -57,7 +63,7 @@ struct Peer {
     told: Vec<Digest>,
     /// The highest op at which it was seen to agree.
     agreed: OpNumber,
-    /// Nobody wants to hear of the same difference twice.
+    /// Whether the current difference was already reported.
     alarmed: bool,
 }
 
@@ -76,17 +82,18 @@ impl Digests {
         }
     }
 
-    /// What the host owes to the one before, which was of other members.
+    /// Carries over the digests that the host still has to supply when the membership changes.
     pub(crate) fn owing(self, before: &Self) -> Self {
         Self { due: before.due.clone(), ..self }
     }
 
-    /// The digest over all replies so far: part of every snapshot, or who installs one would differ from then on.
+    /// Returns the digest of all replies so far. Snapshots include it, or a replica that installs one would
+    /// differ from then on.
     pub(crate) fn rolling(&self) -> u64 {
         self.rolling
     }
 
-    /// Goes on from a snapshot.
+    /// Continues from the digest in a snapshot.
     pub(crate) fn resume(&mut self, rolling: u64) {
         self.rolling = rolling;
         self.own.clear();
@@ -96,7 +103,7 @@ impl Digests {
         self.rolling = rolled(self.rolling, op.0, reply);
     }
 
-    /// The same from op `first` on.
+    /// Calls `roll` for consecutive operations, starting at `first`.
     pub(crate) fn roll_all<'a>(&mut self, first: OpNumber, replies: impl Iterator<Item = &'a [u8]>) {
         self.rolling = replies.zip(first.0..).fold(self.rolling, |it, (reply, op)| rolled(it, op, reply));
     }
@@ -105,7 +112,7 @@ impl Digests {
         self.due.push_back(op);
     }
 
-    /// Whether somebody may not have heard of the newest.
+    /// Whether the newest digest still has to be sent.
     pub(crate) fn are_unsent(&self) -> bool {
         self.sends_left > 0
     }
@@ -124,7 +131,8 @@ impl Digests {
         self.sends_left = TELLINGS;
     }
 
-    /// Who agrees with whom at an op of this replica: how many say something else together, at most, and who differs.
+    /// Returns the size of the largest set of voters that agree on a digest other than `own`, and all
+    /// replicas that differ from `own`.
     fn others_at(&self, own: &Digest, voters: usize) -> (usize, Vec<usize>) {
         let said: Vec<_> = self.peers.iter().map(|peer| peer.at(own)).collect();
         let differ = |found: &Option<&Digest>| found.is_some_and(|found| found != own);
@@ -146,26 +154,27 @@ impl Peer {
 }
 
 impl Replica {
-    /// Hands in the state machine's own digest, if it has one, after [`TakeDigest`](crate::Effect::TakeDigest) and before the next
-    /// input.
+    /// Supplies the state machine's digest, if it has one. The host must call this after
+    /// [`TakeDigest`](crate::Effect::TakeDigest) and before the next input.
     ///
     /// # Panics
-    /// When `op` is not the one whose digest is due.
+    /// Panics if `op` is not the next op-number that needs a digest.
     pub fn digested(&mut self, op: OpNumber, state: Option<u128>) {
         self.digests.keep(op, Some(Digest { op, replies: self.digests.rolling, state }));
     }
 
-    /// Replaces [`digested`](Self::digested) for a host whose replicas may encode equal replies differently. `replies` is `None` if the
-    /// host has not applied the whole interval, because it restored a snapshot. A host calls only one of the two methods.
+    /// Replaces [`digested`](Self::digested) for a host whose replicas may encode equal replies differently.
+    /// `replies` is `None` if the host has not applied the whole interval, because it restored a snapshot. A
+    /// host calls only one of the two methods.
     ///
     /// # Panics
-    /// When `op` is not the one whose digest is due.
+    /// Panics if `op` is not the next op-number that needs a digest.
     pub fn digested_with_replies(&mut self, op: OpNumber, state: Option<u128>, replies: Option<ReplyDigest>) {
         let digest = |ReplyDigest(replies)| Digest { op: OpNumber(op.0 | OF_INTERVAL), replies, state };
         self.digests.keep(op, replies.map(digest));
     }
 
-    /// Tells the others, while there is something they may not have heard.
+    /// Broadcasts the latest digests, unless they have been sent often enough.
     pub(super) fn send_digests(&mut self) {
         let may_speak = self.durability.view() >= self.view
             && self.is_member()
@@ -187,7 +196,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Where a quorum says something else this replica is the one whose state cannot be trusted; where it does not, nobody knows.
+    /// Stops this replica if a quorum contradicts it. Other differences are only reported, because either
+    /// side may be wrong.
     fn compare_digests(&mut self) {
         if matches!(self.mode, Mode::Stopped) {
             return;

@@ -1,4 +1,10 @@
-//! What is on its way to the storage, and what has arrived there. What must wait for the storage asks here (rule F1).
+//! Tracks which writes are pending and which are durable, and trims the log. Every action that must wait for
+//! the storage checks here (rule F1).
+//!
+//! The log is trimmed when a snapshot becomes durable. It keeps `log_keep_ops` operations (at most
+//! `log_keep_bytes`) below the snapshot, and the entries that other replicas are fetching. Above
+//! `log_ops_max` or `log_bytes_max` it drops the latter. If it is still too large, nothing is appended until
+//! the next snapshot is durable.
 
 use super::{Mode, Replica, rollback::NO_LOG};
 use crate::{
@@ -13,14 +19,14 @@ use crate::{
 use alloc::{boxed::Box, collections::VecDeque, sync::Arc};
 use core::hash::{Hash, Hasher};
 
-/// How far the group is formed.
+/// The stage of forming the group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Formation {
     /// Nothing is durable.
     Unknown,
-    /// The incarnation is.
+    /// The incarnation is durable.
     Known,
-    /// The membership is.
+    /// The membership is durable.
     Bound,
     /// All members are bound.
     Formed,
@@ -32,7 +38,7 @@ pub(crate) struct Durability {
     sequence: u64,
     durable: Durable,
     in_flight: VecDeque<InFlight>,
-    /// What the next write will hold.
+    /// The contents of the next write.
     dirty: Dirty,
     formation: Formation,
 }
@@ -42,9 +48,9 @@ pub(crate) struct Durability {
 pub(super) struct Durable {
     formation: Formation,
     view: ViewNumber,
-    /// None where the log was lost: then nothing that the storage holds is a log.
+    /// `None` if the log was lost, so that no stored entry can be trusted.
     log_view: Option<ViewNumber>,
-    /// The log as it is now is durable up to here.
+    /// The last durable operation of the current log.
     op: OpNumber,
 }
 
@@ -84,17 +90,17 @@ impl Durability {
         Self { boot, sequence: 0, durable, in_flight: VecDeque::new(), dirty: Dirty::default(), formation }
     }
 
-    /// Names this start of the replica.
+    /// Returns the random id of this start of the replica.
     pub(crate) fn boot(&self) -> u64 {
         self.boot
     }
 
-    /// How far the group is formed, durably.
+    /// Returns the durable stage.
     pub(crate) fn formation(&self) -> Formation {
         self.durable.formation
     }
 
-    /// How far it will be when all writes are done.
+    /// Returns the stage that will be durable when all writes are done.
     pub(crate) fn wanted_formation(&self) -> Formation {
         self.formation
     }
@@ -104,12 +110,12 @@ impl Durability {
         self.dirty.record = true;
     }
 
-    /// The highest view that may be named.
+    /// Returns the durable view, the highest that a message may carry.
     pub(crate) fn view(&self) -> ViewNumber {
         self.durable.view
     }
 
-    /// The view whose log the durable log is; none while there is no log.
+    /// Returns the view of the durable log, or `None` if there is no log.
     pub(crate) fn log_view(&self) -> Option<ViewNumber> {
         self.durable.log_view
     }
@@ -119,7 +125,7 @@ impl Durability {
         self.durable.op
     }
 
-    /// Since when the oldest write is under way.
+    /// Returns when the oldest pending write began.
     pub(crate) fn waiting_since(&self) -> Option<Time> {
         self.in_flight.front().map(|write| write.since)
     }
@@ -138,12 +144,12 @@ impl Durability {
         self.dirty.record = true;
     }
 
-    /// The log that was lost is about to be replaced: with the next write nothing of it is left.
+    /// Makes the next write discard the remainder of the lost log.
     pub(crate) fn reset(&mut self) {
         self.dirty.reset = true;
     }
 
-    /// What the storage holds is not the log of any view.
+    /// Marks the stored log as belonging to no view.
     pub(crate) fn disown_log(&mut self) {
         self.durable.log_view = None;
         self.in_flight.iter_mut().for_each(|write| write.state.log_view = None);
@@ -182,7 +188,7 @@ impl Durability {
     }
 }
 
-/// Numbers and times of writes are left out: states that differ in nothing else behave alike.
+/// Ignores the numbers and times of writes, which do not affect behaviour.
 impl Hash for Durability {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let Self { boot: _, sequence: _, durable, in_flight, dirty, formation } = self;
@@ -198,14 +204,15 @@ impl Hash for InFlight {
 }
 
 impl Replica {
-    /// One write for all that changed since the last.
+    /// Emits one write with all changes since the previous one.
     pub(super) fn flush(&mut self) {
         if let Some(write) = self.begin_write() {
             self.durability.in_flight.push_back(write);
         }
     }
 
-    /// The same for a host whose writes are [durable at once](Self::set_writes_at_once). What was durable before, if anything has changed.
+    /// Like `flush`, for a host whose writes are [durable at once](Self::set_writes_at_once). Returns the
+    /// previous durable state if anything was written.
     pub(super) fn flush_at_once(&mut self) -> Option<Durable> {
         let write = self.begin_write()?;
         let before = self.durability.durable;
@@ -246,7 +253,8 @@ impl Replica {
         Some(write)
     }
 
-    /// P11: a watermark. What waited for it happens now.
+    /// Marks this write and all earlier ones as durable (rule P11), and runs the actions that waited for
+    /// them.
     pub(super) fn on_persisted(&mut self, write: WriteId) {
         if write.boot != self.durability.boot && !self.mutated(Mutation::PersistedOfAnyBoot) {
             return;
@@ -270,7 +278,7 @@ impl Replica {
         }
     }
 
-    /// More is durable than `before`.
+    /// Runs the actions that waited for the storage to advance beyond `before`.
     pub(super) fn on_durable(&mut self, before: Durable) {
         let Durable { op: before, formation, view, .. } = before;
         let durable = self.durability.durable.op;
@@ -279,7 +287,7 @@ impl Replica {
         }
         let may_speak = view < self.view && self.durability.view() >= self.view;
         if may_speak && self.votes.has(self.roles.me) && matches!(self.mode, Mode::Backup(_)) {
-            // It gave up the primary before its view was durable (rule R13).
+            // The replica voted before its view was durable, so the vote is still unsent (rule R13).
             self.send_vote_again();
         }
         match &mut self.mode {
@@ -297,14 +305,15 @@ impl Replica {
         let op = snapshot.op();
         self.snapshot = Some(snapshot);
         self.trim_behind(op);
-        // Boundaries that passed meanwhile were left out. A full log does not wait for the next one: more would be let in until then.
+        // Snapshots that became due in the meantime were skipped. A full log takes one now, or it would grow
+        // until the next is due.
         if self.log_is_oversized() && !self.snapshot_will_come() {
             self.timers.snapshot_at = Some(self.now.monotonic);
         }
     }
 
-    /// What a replica a little behind may ask for stays (rule E2), and what somebody is fetching, as long as the log has room for it:
-    /// a slow replica never makes the others wait.
+    /// Keeps a tail for slightly lagging replicas (rule E2). Entries that are being fetched stay only while
+    /// the log has capacity, so a slow replica never blocks the others.
     pub(super) fn trim_behind(&mut self, snapshot: OpNumber) {
         let limits = &self.config.limits;
         let kept = self.log.trim_point(snapshot, limits.log_keep_ops, limits.log_keep_bytes);
@@ -331,7 +340,7 @@ impl Replica {
         self.log.op().0 - self.log.base().0 > limits.log_ops_max || too_large
     }
 
-    /// Whether nothing may be added: the storage is slow, or a snapshot does not get done and the log cannot be trimmed.
+    /// Whether appending must wait, because the storage is slow or the full log waits for a snapshot.
     pub(super) fn has_no_room(&mut self) -> bool {
         if self.storage_is_behind() {
             return true;
@@ -342,7 +351,7 @@ impl Replica {
         if let Some(snapshot) = &self.snapshot {
             self.trim_behind(snapshot.op());
         }
-        // Only a snapshot frees the log. What leads to the next one is let in, and nothing that comes after it.
+        // Only a snapshot frees the log, so appending continues until one is certain to come.
         self.log_is_oversized() && self.snapshot_will_come()
     }
 
@@ -365,7 +374,7 @@ impl Replica {
             || self.durability.bytes_in_flight() >= limits.pipeline_bytes_max
     }
 
-    /// What this replica counts as its own durable log when it votes.
+    /// Returns how much of its own log the primary counts towards a quorum.
     pub(super) fn own_acknowledgement(&self) -> OpNumber {
         if self.mutated(Mutation::OwnVoteBeforePersisted) { self.log.op() } else { self.durability.op() }
     }

@@ -1,8 +1,17 @@
-//! From one epoch to the next (rules R1–R5, R8, R9 and R13).
+//! The transition from one epoch to the next (rules R1–R5, R8, R9 and R13).
 //!
-//! The members are decided by an operation in the log, the *boundary*: the last one of its epoch, committed by the voters of that epoch like any
-//! other. Whoever commits it is in the next epoch from that moment, in its first view, with a log that ends there. So nobody votes for that view,
-//! and nothing that takes effect is ever taken back.
+//! The next membership is a log entry, which the code calls the *boundary*. It is the last entry of its
+//! epoch, and that epoch's voters commit it like any other. A replica that commits it immediately enters the
+//! first view of the next epoch, with a log that ends at the boundary. That view needs no votes, and no
+//! effect of a change is ever undone. Requests that arrive in the meantime wait.
+//!
+//! The proposer leads the first view. Any other first voter, or a proposer that has restarted, passes the
+//! role on with an immediate view change, because its storage may have been rolled back from a time when it
+//! led that view (rule R17). If it has also been out of contact, it withholds its log for two timeouts, so
+//! that the other voters can start a view from their logs alone.
+//!
+//! A replica that left the proposer's view before the boundary was committed votes immediately, instead of
+//! waiting for the same primary to time out again (rule R13).
 
 use super::{
     Mode, Replica, digests::Digests, durability::Formation, links::Links, peers::Peers, view_change::Votes,
@@ -18,22 +27,24 @@ use crate::{
 };
 use alloc::vec::Vec;
 
-/// For this many timeouts a first voter that may have been rolled back withholds its log: one for the others to miss it, one for their view change.
+/// For this many timeouts a first voter that may have been rolled back withholds its log: one for the others
+/// to time out, and one for their view change.
 const SUSPECT_TIMEOUTS: u32 = 2;
 
-/// Who votes, who learns and who this replica is, by their indices in the list of members.
+/// The roles, as indices into the list of members.
 #[derive(Clone, Copy, Debug, Hash)]
 pub(crate) struct Roles {
-    /// The first ones vote.
+    /// The number of voters, which come first.
     pub(super) voters: usize,
-    /// These belong to the group: voters, then learners.
+    /// The number of members: voters, then learners.
     pub(super) members: usize,
-    /// This replica. The last one, behind all members, if it is none.
+    /// The index of this replica. If it is not a member, it follows all members.
     pub(super) me: usize,
 }
 
 impl Roles {
-    /// Writes the members' names into the configuration. Once members have changed, the record knows them and the configuration does not.
+    /// Computes the roles, and copies the member ids into the configuration. After a reconfiguration, only
+    /// the record knows the members.
     pub(super) fn take(
         config: &mut Config,
         membership: Option<&Membership>,
@@ -63,13 +74,13 @@ impl Roles {
 }
 
 impl Replica {
-    /// Who belongs to the group, as far as this replica is in its newest epoch. `None`: it is in no group yet.
+    /// Returns the membership of this replica's current epoch, or `None` if it is not in a group yet.
     #[must_use]
     pub fn membership(&self) -> Option<&Membership> {
         self.membership.as_ref()
     }
 
-    /// The epoch this replica is in.
+    /// Returns the epoch that this replica is in.
     #[must_use]
     pub fn epoch(&self) -> EpochNumber {
         self.membership.as_ref().map_or(EpochNumber(0), |membership| membership.epoch)
@@ -96,7 +107,7 @@ impl Replica {
             && !self.mutated(Mutation::ProposeBehindBoundary)
     }
 
-    /// The boundary is committed here (rule R2): before anybody hears of that, this replica is in the next epoch.
+    /// Enters the next epoch after committing the boundary, before any message reveals that commit (rule R2).
     pub(super) fn enter_next_epoch(&mut self) {
         self.ends_epoch = false;
         let boundary = self.log.newest().find(|entry| entry.is_boundary() && entry.last() <= self.commit);
@@ -109,7 +120,8 @@ impl Replica {
         self.gossip.due = true;
     }
 
-    /// Whether this replica ends instead of entering an epoch: its program does not know the version of the state machine there (rule R14).
+    /// Stops this replica if its binary does not support the state machine version of `next` (rule R14).
+    /// Returns whether it stopped.
     pub(super) fn stops_at(&mut self, next: &Membership) -> bool {
         let (version, known) = (next.version, self.config.version);
         let own = Member { id: self.config.replica, incarnation: self.incarnation };
@@ -120,7 +132,8 @@ impl Replica {
         stops
     }
 
-    /// Is in `view` of an epoch, which started at `start_op`; the log is that of the view. One write holds all of it (rule R4).
+    /// Enters `view` of a new epoch. The local log must already be that view's, which started at `start_op`.
+    /// All changes go into one write (rule R4).
     pub(super) fn enter_epoch(&mut self, next: Membership, view: ViewNumber, start_op: OpNumber) {
         assert!(view > self.view, "views only grow");
         if self.stops_at(&next) {
@@ -142,7 +155,8 @@ impl Replica {
         (self.view, self.log_view, self.start_op) = (view, view, start_op);
         self.ends_epoch = false;
         self.transfer = None;
-        // What was granted to a primary of the epoch before ends with it: only who holds that, or a later view, can commit the boundary (rule R9).
+        // A lease granted in the previous epoch ends here, because only its holder or a later view can commit
+        // the boundary (rule R9).
         self.timers.bound_until = if self.mutated(Mutation::KeepLease) { bound_until } else { Time(0) };
         self.timers.attempts = 0;
         if self.durability.wanted_formation() < Formation::Formed {
@@ -150,7 +164,7 @@ impl Replica {
         }
         self.durability.record_changed();
         if self.primary_of(view) == self.roles.me && view.in_epoch() > 0 {
-            // It has led this view, and does not know any more: nobody leads a view twice (rule C10).
+            // This replica has led the view and forgotten it. No replica may lead a view twice (rule C10).
             self.skip_own_view(true);
         } else if self.primary_of(view) == self.roles.me && !proposed {
             self.skip_own_view(was_away);
@@ -167,11 +181,13 @@ impl Replica {
         }
     }
 
-    /// A replica that enters an epoch in a view of its own passes the role on, because its storage may have been rolled back from a time when it led this view (rule R17). Only having
-    /// proposed the boundary since the last start rules that out.
+    /// A replica that enters an epoch in a view of its own passes the role on, because its storage may have
+    /// been rolled back from a time when it led this view (rule R17). Only having proposed the boundary since
+    /// the last start rules that out.
     fn skip_own_view(&mut self, was_away: bool) {
         if was_away && self.replicas() > 2 && !self.switched_off(RuleSwitch::OfferSuspectLog) {
-            // After a rollback its log would displace one that has what it lost. So the other voters get time to start a view without it.
+            // After a rollback its log would displace one that has what it lost. So the other voters get time
+            // to start a view without it.
             self.timers.bound_until =
                 self.now.monotonic.after(self.config.heartbeat_timeout * SUSPECT_TIMEOUTS);
         }
@@ -180,8 +196,8 @@ impl Replica {
         self.call_all_voters();
     }
 
-    /// Whether the epoch begins with a primary that this replica has given up: it proposed the boundary in a view that is over here. Nobody waits
-    /// for it a second time (rule R13).
+    /// Whether the first primary of `next` proposed the boundary in a view that this replica has already
+    /// left. The replica then does not wait for it again (rule R13).
     fn first_primary_was_left(&self, next: &Membership) -> bool {
         let follows = next.epoch.0 == self.epoch().0 + 1 && self.membership.is_some();
         let proposed_in = self.log.entry_with(next.since).map(Entry::view);
@@ -192,7 +208,7 @@ impl Replica {
         votes && left.is_some_and(|view| any || is_first(view)) && !self.mutated(Mutation::WaitForGivenUp)
     }
 
-    /// Places shift with the members, so whatever is kept by place begins anew.
+    /// Adopts the new membership. Member indices shift, so all state that is kept by index is reset.
     fn follow_members(&mut self, next: Membership) {
         let before = self.membership.as_ref().filter(|it| it.epoch.0 + 1 == next.epoch.0);
         let is_gone = |id: &ReplicaId| next.everybody().all(|it| it.id != *id);
@@ -210,8 +226,8 @@ impl Replica {
         self.gossip.entered(self.epoch());
     }
 
-    /// What was proposed is committed here once a quorum has it, and a quorum has entered the epoch once it has acknowledged the boundary:
-    /// whoever was left out is free (rule R7).
+    /// Marks the epoch as formed once a quorum has acknowledged the boundary. Removed replicas may then stop
+    /// (rule R7).
     pub(super) fn note_entered(&mut self) {
         let (since, quorum) = (self.since(), self.quorum());
         let Mode::Primary(primary) = &self.mode else { return };

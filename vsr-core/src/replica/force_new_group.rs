@@ -1,8 +1,8 @@
-//! Starts a new history from what one replica has left: a force, a restore or a seed (rule R10).
+//! Starts a new history from one replica's data: a force, a restore or a seed (rule R10).
 //!
-//! The host executes the log to its end, and the resulting state is the first snapshot of a new group of one. That group gets a random
-//! [`History`]. It reuses no op-number that the old group may have given out, and forgets all sessions, because the old group may have answered
-//! requests that this replica never saw.
+//! The host executes the log to its end, and the resulting state is the first snapshot of a new group of one.
+//! That group gets a random [`History`]. It reuses no op-number that the old group may have given out, and
+//! forgets all sessions, because the old group may have answered requests that this replica never saw.
 
 use super::restored::{restore_log, restore_replicated};
 use crate::{
@@ -25,16 +25,18 @@ use alloc::{boxed::Box, sync::Arc, vec, vec::IntoIter, vec::Vec};
 use core::ops::Range;
 use xxhash_rust::xxh3::xxh3_128;
 
-/// A forced group skips this many epochs, so that its views are above any that its predecessor may have reached.
+/// A forced group skips this many epochs, so that its views are above any that its predecessor may have
+/// reached.
 const EPOCHS_LEFT_OUT: u64 = 1 << 16;
 
-/// So many op-numbers are left out. What a session is called, and what a reader waits for, never means something else.
+/// A new history skips this many op-numbers, so that it reuses no session id and no op-number that a reader
+/// may wait for.
 const OPS_LEFT_OUT: u64 = 1 << 40;
 
-/// What one replica has left of its group.
+/// The surviving data of one replica, from which a new group can be created.
 ///
-/// The state machine takes over the [snapshot](Self::snapshot), if there is one, and executes every [run](Self::next_run). Then
-/// [`found`](Self::found) gives the first write of a new storage.
+/// Restore the state machine from the [snapshot](Self::snapshot), if there is one, and apply every
+/// [run](Self::next_run). Then [`found`](Self::found) returns the first write for a new storage.
 #[derive(Clone, Debug)]
 pub struct Remains {
     record: Record,
@@ -42,37 +44,38 @@ pub struct Remains {
     snapshot: Option<Arc<Snapshot>>,
     sessions: Sessions,
     entries: IntoIter<Entry>,
-    /// The rest of an entry of which a part was executed.
+    /// The rest of a partly executed entry.
     rest: Option<(Entry, usize)>,
     end: Point,
-    /// That of the last run, or of the snapshot.
+    /// The state machine version of the last run, or of the snapshot.
     version: u32,
-    /// There was no group before.
+    /// Whether there was no previous group.
     is_empty: bool,
 }
 
-/// Why a group cannot be made of what a storage holds.
+/// Why a new group cannot be created from a storage.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RemainsError {
-    /// There is nothing.
-    #[error("this storage never belonged to a group: look for one that did")]
+    /// The storage never belonged to a group.
+    #[error("this storage never belonged to a group: use the storage of a member")]
     NeverUsed,
-    /// The record is there, and no log.
+    /// The storage has a record, but its log is lost.
     #[error(
-        "the log in this storage is lost or damaged: look for another replica of the group that has its log"
+        "the log in this storage is lost or damaged: use another replica of the group that still has its log"
     )]
     LogLost,
-    /// The parts do not fit together.
+    /// The contents of the storage are inconsistent.
     #[error(transparent)]
     Broken(#[from] StartError),
 }
 
 impl Remains {
-    /// What a storage holds. All of its log counts, also what was not known to be committed.
+    /// Takes the contents of a storage. The whole log is used, including entries that were not known to be
+    /// committed.
     ///
     /// # Errors
-    /// There is no log, or it is not whole.
+    /// Returns an error if the storage was never used, has lost its log, or is inconsistent.
     pub fn new(restored: Restored) -> Result<Self, RemainsError> {
         let Restored { record, snapshot, entries, log, .. } = restored;
         let record = record.ok_or(RemainsError::NeverUsed)?;
@@ -104,7 +107,8 @@ impl Remains {
         })
     }
 
-    /// Returns the starting point of a seeded group: no log and no predecessor, with the cluster, limits and version of `config`.
+    /// Returns the starting point of a seeded group: no log and no predecessor, with the cluster, limits and
+    /// version of `config`.
     #[must_use]
     pub fn empty(config: &Config) -> Self {
         let membership =
@@ -133,31 +137,32 @@ impl Remains {
         }
     }
 
-    /// Whose it is.
+    /// Returns the record of the old replica.
     #[must_use]
     pub fn record(&self) -> &Record {
         &self.record
     }
 
-    /// The state that the log goes on from.
+    /// Returns the snapshot that the log continues from, if any.
     #[must_use]
     pub fn snapshot(&self) -> Option<&Arc<Snapshot>> {
         self.snapshot.as_ref()
     }
 
-    /// The last operation in the log.
+    /// Returns the op-number of the last operation in the log.
     #[must_use]
     pub fn op(&self) -> OpNumber {
         self.end.op
     }
 
-    /// The version of the state machine that executes the last [run](Self::next_run); before the first one, that of the snapshot (rule R14).
+    /// Returns the version of the state machine that must execute the most recent [run](Self::next_run).
+    /// Before the first run, this is the snapshot's version (rule R14).
     #[must_use]
     pub fn version(&self) -> u32 {
         self.version
     }
 
-    /// The next operations that the state machine has to execute.
+    /// Returns the next operations that the state machine must apply, or `None` at the end of the log.
     pub fn next_run(&mut self) -> Option<(Entry, Range<usize>)> {
         loop {
             let (entry, from) = self.rest.take().or_else(|| Some((self.entries.next()?, 0)))?;
@@ -171,7 +176,8 @@ impl Remains {
         }
     }
 
-    /// Whether an operation is one for the state machine, as at its commit (rule H3).
+    /// Updates the session table as a commit would, and returns whether the state machine must execute the
+    /// operation (rule H3).
     fn executes(&mut self, entry: &Entry, index: usize) -> bool {
         match entry.origin(index) {
             Origin::Change => {
@@ -190,14 +196,15 @@ impl Remains {
         }
     }
 
-    /// Returns the first write of an empty storage, which makes the replica of `config` a group of one. `state` is the state after the last
-    /// [run](Self::next_run).
+    /// Returns the first write of an empty storage, which makes the replica of `config` a group of one.
+    /// `state` is the state after the last [run](Self::next_run).
     ///
-    /// If `config` names the old group's cluster, the new group is its successor: old members stop when they hear of it. The host must then wait
-    /// until any lease of the last primary is over. With another cluster the old group is not affected. `_unix` is ignored.
+    /// If `config` names the old group's cluster, the new group is its successor: old members stop when they
+    /// learn of it. The host must then wait until any lease of the last primary is over. With another cluster
+    /// the old group is not affected. `_unix` is ignored.
     ///
     /// # Panics
-    /// When operations are left that were not executed.
+    /// Panics if [`next_run`](Self::next_run) has operations left.
     #[must_use]
     pub fn found(mut self, config: &Config, _unix: u64, state: impl Into<crate::State>) -> Write {
         assert!(self.next_run().is_none(), "the state is that after all operations");
@@ -229,7 +236,8 @@ impl Remains {
         chain[16..24].copy_from_slice(&incarnation.0.to_le_bytes());
         chain[24..].copy_from_slice(&since.0.to_le_bytes());
         let since_hash = Hash(xxh3_128(&chain));
-        // A successor keeps the addresses of the old members, and sends them the news for as long as it is alone.
+        // A successor keeps the addresses of the old members, so that it can contact them while it has one
+        // voter.
         let known = former.everybody().map(|it| it.id).chain([config.replica]);
         let place = |id: ReplicaId| (id, former.place(id).cloned().unwrap_or_default());
         let mut places: Vec<_> = known.filter(|_| is_successor).map(place).collect();

@@ -1,7 +1,9 @@
-//! A primary gives its role to a replica of somebody's choice (rule R12).
+//! Hands the primary's role to a chosen replica (rule R12).
 //!
-//! It proposes nothing more until all is committed and its successor has all of it. Then it enters the next view that the successor leads, and sends
-//! its log for that view to all voters: by that they enter it at once, without votes and time-outs.
+//! The primary stops proposing until everything is committed and its successor has the whole log. It then
+//! enters the next view that the successor leads, and sends its log for that view to all voters. They enter
+//! the view immediately, without votes or timeouts. That also releases the backups from any lease, because
+//! its holder has left.
 
 use super::{Mode, Replica, nonces::WANTS_TO_LEAD};
 use crate::{
@@ -14,33 +16,37 @@ use crate::{
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-/// Why a primary keeps its role.
+/// Why the primary's role cannot be handed over.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum HandOverError {
-    /// Only the primary has something to hand over.
+    /// Only the primary can hand over its role.
     #[error("this replica is not the primary: ask {primary}")]
     NotPrimary {
-        /// Who is, or is to be.
+        /// The current or the next primary.
         primary: ReplicaId,
     },
-    /// The successor must have a vote, and answer.
-    #[error("{id} cannot lead: it has no vote, or is not heard")]
+    /// The requested successor is not a voter, or is unreachable.
+    #[error("{id} cannot become primary: it is not a voter, or is unreachable")]
     NotHere {
-        /// Which one.
+        /// The requested successor.
         id: ReplicaId,
     },
-    /// There is nobody else.
-    #[error("no other voter is heard")]
+    /// No other voter is reachable.
+    #[error("no other voter is reachable")]
     Nobody,
 }
 
 impl Replica {
-    /// Hands the primary's role to `to`, or to whoever has most of the log. It happens when all that is proposed is committed, and not at all if that
-    /// takes longer than a heartbeat time-out: the view tells. Who is to lead now. A backup that names itself asks its primary for that.
+    /// Starts a handover of the primary's role to `to`, or to the most up-to-date voter if `to` is `None`.
+    /// Returns the chosen successor.
+    ///
+    /// The handover happens once all proposals are committed. It is abandoned if that takes longer than a
+    /// heartbeat timeout, so check the view for the outcome. A backup that names itself asks its primary to
+    /// hand over.
     ///
     /// # Errors
-    /// Why it will not happen.
+    /// Returns an error if this replica is not the primary, or if no suitable successor is reachable.
     pub fn hand_over(
         &mut self,
         now: Now,
@@ -68,14 +74,15 @@ impl Replica {
             return Ok(self.config.replica);
         }
         let Mode::Primary(primary) = &self.mode else { return Err(HandOverError::Nobody) };
-        // A voter that has not answered in this view yet must acknowledge the log before it gets the role, so it cannot be a dead one.
+        // A voter that has not answered in this view yet must acknowledge the log before it gets the role, so
+        // it cannot be a dead one.
         let is_new = |place: usize| {
             primary.progress[place].heard.is_none() || self.switched_off(RuleSwitch::HandOverToSilent)
         };
         let may_lead = |place: &usize| self.is_heard(*place) || is_new(*place) && self.is_awaited(*place);
         let voters = self.other_voters().filter(may_lead);
         let meant = voters.filter(|place| to.is_none_or(|id| id == self.id_of(*place)));
-        // Of those that have the same the next in order.
+        // Among equally up-to-date voters, choose the next in view order.
         let turn = |place: usize| (place < self.roles.me, place);
         let best = meant.max_by_key(|place| (primary.progress[*place].acked, Reverse(turn(*place))));
         let Some(successor) = best else {

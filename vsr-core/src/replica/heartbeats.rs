@@ -1,15 +1,22 @@
-//! What a primary does between proposals: heartbeats, commit-numbers, what is sent again, and giving up its view (rules B11, B16, C11 and C18).
+//! The primary's periodic work: heartbeats, commit notifications, retransmission and stepping down (rules
+//! B11, B16, C11 and C18).
+//!
+//! A primary with a hung storage steps down only if a quorum of other replicas can still write. After
+//! stepping down, it resumes if no view change is possible. That is the case if enough backups still follow
+//! it to form a quorum, or if a quorum is reachable but too few have voted for four timeouts.
 
 use super::{Mode, Replica};
 use crate::{event::Event, id::OpNumber, message::Body, mutation::Mutation};
 
-/// A primary that gave up because of its storage, and whose place nobody could take, tries that again after so many time-outs.
+/// A primary that stepped down because of its storage, and then had to resume, waits this many timeouts
+/// before stepping down again.
 const WENT_ON_TIMEOUTS: u32 = 10;
-/// Whoever wants to leave, and can, has voted long before.
+/// After this many timeouts, every replica that can vote to leave has done so.
 const VAIN_TIMEOUTS: u32 = 4;
 
 impl Replica {
-    /// What a primary does at every heartbeat interval: see who answers, speak, repeat what was not acknowledged.
+    /// Runs at every heartbeat interval: checks the backups, sends a heartbeat, and resends unacknowledged
+    /// entries.
     pub(super) fn on_heartbeat(&mut self) {
         self.resume_if_no_view_change();
         self.choose_pace();
@@ -34,20 +41,20 @@ impl Replica {
         }
     }
 
-    /// A primary that could not commit anything must not keep the backups waiting (P2, C11).
+    /// A primary that cannot commit must not keep the backups waiting (rules P2 and C11).
     fn lacks_quorum(&self) -> bool {
         let Mode::Primary(primary) = &self.mode else { return false };
         primary.announced && !primary.abdicated && self.heard() < self.quorum()
     }
 
-    /// Whether a write has been under way for so long that the storage may never answer.
+    /// Whether a write has been pending for so much time that the storage may never complete it.
     pub(super) fn storage_hangs(&self) -> bool {
         let bound = || self.config.heartbeat_timeout * 2;
         self.durability.waiting_since().is_some_and(|since| self.now.monotonic >= since.after(bound()))
     }
 
-    /// Nor must one whose storage hangs: sooner or later it can propose nothing. But where the others wait for theirs as well nobody could do
-    /// better, and reads go on here.
+    /// A primary with a hung storage soon cannot propose, so it should step down. If the other storages hang
+    /// too, no replica would do better, and this one can still serve reads.
     fn storage_blocks_group(&self) -> bool {
         let Mode::Primary(primary) = &self.mode else { return false };
         let pause = self.config.heartbeat_timeout * WENT_ON_TIMEOUTS;
@@ -55,7 +62,7 @@ impl Replica {
         self.storage_hangs() && !tried && (self.others_keep_up() || self.mutated(Mutation::AbdicateForNobody))
     }
 
-    /// Whether a quorum of others has written what waits for the own storage, or what waits could not even be proposed.
+    /// Whether operations are waiting for the local storage while a quorum of other replicas keeps up.
     fn others_keep_up(&self) -> bool {
         let Mode::Primary(primary) = &self.mode else { return false };
         let next = self.durability.op().next();
@@ -67,8 +74,7 @@ impl Replica {
         primary.announced && !primary.abdicated && waits && kept >= self.quorum()
     }
 
-    /// A quorum follows still, a time-out after this primary gave up, and says so: the others can leave as little as it can lead. Or a quorum is there,
-    /// and for a long time too few of it have voted: the rest could enter no view. Then it goes on (rule C18).
+    /// Resumes leading after stepping down, if the others cannot start a new view (rule C18).
     fn resume_if_no_view_change(&mut self) {
         let (now, timeout, quorum) = (self.now.monotonic, self.config.heartbeat_timeout, self.quorum());
         let voters = self.roles.voters;
@@ -80,7 +86,7 @@ impl Replica {
             heard.is_some_and(|it| it >= primary.abdicated_at.after(timeout) && now < it.after(timeout))
         };
         let follow = (0..voters).filter(|it| follows(*it)).count();
-        // This one has voted, too.
+        // The count includes this replica's own vote.
         let here = (0..voters).filter(|it| follows(*it) || voted(*it)).count();
         let failed_attempts = now >= primary.abdicated_at.after(timeout * VAIN_TIMEOUTS) && here >= quorum;
         if primary.abdicated && !stays && (follow + 1 >= quorum || failed_attempts) {
@@ -106,7 +112,8 @@ impl Replica {
         }
     }
 
-    /// The host is about to stop this replica (P2: hand-over). Where nobody can be chosen to lead, the others find out by votes.
+    /// Prepares for shutdown (rule P2). The primary hands over its role, or steps down if there is no
+    /// successor.
     pub(super) fn on_leave(&mut self) {
         self.leaving = true;
         let leads = matches!(&self.mode, Mode::Primary(primary) if !primary.abdicated);
@@ -127,12 +134,13 @@ impl Replica {
         self.broadcast(|| Body::Commit { commit, beat, pace, heard });
     }
 
-    /// P17: a backup's client must not wait for the next heartbeat. Nor do backups that have much to apply: they do it while the primary does (rule B16).
+    /// Sends the commit-number early if a backup's client is waiting (rule P17), or if the backups have much
+    /// to apply and should do so in parallel with the primary (rule B16).
     pub(super) fn notify_commit(&mut self) {
         let Mode::Primary(primary) = &self.mode else { return };
         let untold = primary.commit_sent.min(self.commit);
         let waited_for = untold < primary.forwarded_through && !self.mutated(Mutation::NoCommitNudge);
-        // Of this view: a new primary has told nothing yet, however much the backups know.
+        // Counts only this view's operations, because a new primary has sent no commit-number yet.
         let is_large = self.commit.0.saturating_sub(untold.max(self.start_op).0)
             > self.config.limits.untold_ops_max
             && !self.mutated(Mutation::LargeCommitWaits);
@@ -144,8 +152,8 @@ impl Replica {
         }
     }
 
-    /// Rule B11: what a backup has not acknowledged within a heartbeat interval is sent again. One that is far behind asks by
-    /// itself, and one that is silent gets heartbeats alone until it answers.
+    /// Resends the entries that a backup has not acknowledged within a heartbeat interval (rule B11). A
+    /// backup that is far behind uses state transfer instead, and a silent one gets only heartbeats.
     fn retransmit(&mut self) {
         let op = self.log.op();
         let Mode::Primary(primary) = &mut self.mode else { return };

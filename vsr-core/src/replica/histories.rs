@@ -1,7 +1,16 @@
 //! What a replica does when it meets another history in its cluster (rules R10, R15 and R16).
 //!
-//! Epochs only order the memberships of one history. So a replica first finds out how a membership is related to its own, and only then compares
-//! epochs. It gives up its data only for its own history or for a successor that names it.
+//! Epochs only order the memberships of one history. So a replica first finds out how a membership is related
+//! to its own, and only then compares epochs. It gives up its data only for its own history or for a
+//! successor that names it.
+//!
+//! A successor names up to five ancestors, by 32 bits each: the ids of earlier histories, nearest first, and
+//! then incarnations of the founded group. So forcing a replica twice still stops the original members.
+//!
+//! A founded group has no history id, so that earlier releases can still read its files and messages. Two
+//! such memberships belong to the same history if they have a common member, or if the sender is a known
+//! member. Earlier releases cannot read a membership with a history, so a forced replica makes contact with a
+//! message in the old format. It also answers a member of a founded predecessor in the old format.
 
 use super::{Mode, Replica, durability::Formation};
 use crate::{
@@ -16,7 +25,8 @@ use crate::{
 };
 use alloc::{boxed::Box, vec, vec::Vec};
 
-/// A rival counts as gone after this many timeouts of silence, which outlasts a reconnect. Warnings repeat at the same interval.
+/// A rival counts as gone after this many timeouts of silence, which outlasts a reconnect. Warnings repeat at
+/// the same interval.
 const SILENT_TIMEOUTS: u32 = 10;
 
 /// The number of replicas of other histories that are remembered.
@@ -37,7 +47,7 @@ pub(super) enum Relation {
     Rival,
 }
 
-/// A replica of another history that was heard recently.
+/// A replica of another history that sent a message recently.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ForeignReplica {
     id: ReplicaId,
@@ -46,8 +56,8 @@ pub(super) struct ForeignReplica {
     reported: Time,
 }
 
-/// The replicas that the only voter of a new history contacts: the members of its predecessor, and those in its configuration. A rival or an
-/// old majority that does not list it would never make contact.
+/// The replicas that the only voter of a new history contacts: the members of its predecessor, and those in
+/// its configuration. A rival or an old majority that does not list it would never make contact.
 pub(super) fn to_contact(config: &Config, membership: Option<&Membership>) -> Vec<ReplicaId> {
     let Some(now) = membership.filter(|it| it.history().is_some() && it.members.len() == 1) else {
         return Vec::new();
@@ -73,7 +83,8 @@ impl Replica {
         }
     }
 
-    /// Founded groups, and those of earlier releases, have no history id. Incarnations are random, so one common member proves a common history.
+    /// Founded groups, and those of earlier releases, have no history id. Incarnations are random, so one
+    /// common member proves a common history.
     fn relation_without_ids(&self, ours: &Membership, theirs: &Membership, sender: Member) -> Relation {
         let is_known = |it: Member| ours.lists(it) || self.newest().is_some_and(|newest| newest.lists(it));
         // An older membership has no effect here, whatever its origin.
@@ -91,7 +102,7 @@ impl Replica {
     }
 
     pub(super) fn on_rival(&mut self, from: ReplicaId, theirs: Membership) {
-        // A founder that lost its disk founds the group again, while the original group still has a seat for it.
+        // A founder that lost its disk founds the group again, while the original group still lists its id.
         let has_seat = theirs.everybody().any(|it| it.id == self.config.replica);
         let founded_again = self.history().is_none() && has_seat && theirs.epoch > self.epoch();
         if founded_again && self.is_sole_voter() && !self.switched_off(RuleSwitch::ServeFromFork) {
@@ -107,7 +118,8 @@ impl Replica {
         }
     }
 
-    /// Makes a member of the predecessor stop. If its release cannot read the message, only the warning helps.
+    /// Makes a member of the predecessor stop. If its release cannot read the message, only the warning
+    /// helps.
     pub(super) fn on_predecessor(&mut self, from: ReplicaId, has_history: bool) {
         if self.note_foreign_replica(from, false) {
             self.observe(Event::PredecessorHeard { peer: from });
@@ -115,8 +127,8 @@ impl Replica {
         if has_history {
             self.gossip_to(from);
         } else if self.may_gossip() {
-            // It may run a release without histories, which closes the connection on a membership that has one. So it gets only the form in which
-            // that release announced a force.
+            // It may run a release without histories, which closes the connection on a membership that has
+            // one. So it gets the encoding in which that release announced a force.
             let places = vec![(from, Place::default())];
             let notice = Membership {
                 epoch: self.epoch(),
@@ -154,7 +166,8 @@ impl Replica {
         reported.is_none()
     }
 
-    /// Runs at every heartbeat interval. A suspended replica keeps asking its rivals, so that their silence means that they are gone.
+    /// Runs at every heartbeat interval. A suspended replica keeps asking its rivals, so that their silence
+    /// means that they are gone.
     pub(super) fn watch_rivals(&mut self) {
         let (now, silence) = (self.now.monotonic, self.config.heartbeat_timeout * SILENT_TIMEOUTS);
         self.foreign_replicas.retain(|it| now < it.heard.after(silence));
@@ -165,23 +178,25 @@ impl Replica {
         }
     }
 
-    /// Whether this replica refuses to serve because of a rival (rule R15). Every new history starts with one voter, so this stops a mistaken
-    /// restore, seed or force without letting it stop a group that has several voters.
+    /// Whether this replica refuses to serve because of a rival (rule R15). Every new history starts with one
+    /// voter, so this stops a mistaken restore, seed or force without letting it stop a group that has
+    /// several voters.
     pub(super) fn is_suspended(&self) -> bool {
         self.foreign_replicas.iter().any(|it| it.is_rival)
             && self.is_sole_voter()
             && !self.switched_off(RuleSwitch::ServeBesideRival)
     }
 
-    /// Whether this replica has continued an epoch that its group ended on the way to `newer` (rule R16). A sole voter takes part in every end
-    /// of its epoch, so it can only miss one if its storage was rolled back.
+    /// Whether this replica has continued an epoch that its group ended on the way to `newer` (rule R16). A
+    /// sole voter takes part in every end of its epoch, so it can only miss one if its storage was rolled
+    /// back.
     pub(super) fn has_forked_from(&self, newer: &Membership) -> bool {
         let missed_the_end = self.is_sole_voter() && !self.epoch_is_closing();
         (missed_the_end || self.commit > newer.since) && !self.switched_off(RuleSwitch::ServeFromFork)
     }
 
-    /// Stops permanently and keeps the log. The record lists this replica although it is not formed, which tells a fork from a removal at the
-    /// next start.
+    /// Stops permanently and keeps the log. The record lists this replica although it is not formed, which
+    /// tells a fork from a removal at the next start.
     pub(super) fn stop_forked(&mut self, mut theirs: Membership) {
         let (own, epoch) = (self.own(), theirs.epoch);
         if !theirs.lists(own) {

@@ -2,7 +2,12 @@
 //!
 //! Each heartbeat announces when the next one is due at the latest, and backups extend their timeout to
 //! match. The interval doubles one step at a time, and the announcement is one step ahead, so that a lost
-//! heartbeat does not cause a view change.
+//! heartbeat does not cause a view change. The interval shrinks again before a tick, so that the backups
+//! detect a dead primary before the tick is due.
+//!
+//! A backup with work sends `Wake` to all members. The heartbeat that answers it announces the normal
+//! interval even if the primary knows of no work, or the backup would send `Wake` again in an endless loop. A
+//! backup that waits for nothing sets no repeat timer, even in a busy group.
 
 use super::{Mode, Replica};
 use crate::{
@@ -14,12 +19,12 @@ use crate::{
 };
 use core::time::Duration;
 
-/// How often a primary speaks.
+/// The primary's current heartbeat rate.
 #[derive(Clone, Copy, Debug, Hash)]
 pub(crate) struct Pace {
-    /// The next heartbeat comes within the heartbeat interval times two to the power of this.
+    /// The next heartbeat is due within 2^`doublings` heartbeat intervals.
     doublings: u8,
-    /// When the group was seen to have something to do, last.
+    /// When the group last had work.
     busy_at: Time,
 }
 
@@ -30,8 +35,8 @@ impl Pace {
 }
 
 impl Replica {
-    /// At a heartbeat: when the next one comes. The growth begins one time-out after the last work: by then whatever a backup had under
-    /// way is done or given up, and every backup has heard what is committed.
+    /// Schedules the next heartbeat. The interval starts to grow one timeout after the last work. By then
+    /// every backup has finished or dropped its pending work, and knows the commit-number.
     pub(super) fn choose_pace(&mut self) {
         let idle = self.is_idle() && (self.all_answered() || self.mutated(Mutation::QuietThoughUnanswered));
         let (now, timeout, pace_max) =
@@ -68,15 +73,15 @@ impl Replica {
         self.note_work();
     }
 
-    /// For work that is over, and told, before a heartbeat could find it.
+    /// Records work that completes between two heartbeats, which would otherwise miss it.
     pub(super) fn note_work(&mut self) {
         if let Mode::Primary(primary) = &mut self.mode {
             primary.pace.busy_at = self.now.monotonic;
         }
     }
 
-    /// The promise that goes with a heartbeat: one step ahead where the next heartbeat may take that step, so that one that gets lost is
-    /// no silence.
+    /// Returns the pace that a heartbeat announces. It is one step ahead if the interval may grow next, so
+    /// that one lost heartbeat causes no timeout.
     pub(super) fn promised_pace(&self) -> u8 {
         let (Mode::Primary(primary), pace_max @ 1..) = (&self.mode, self.slowest_pace()) else { return 0 };
         let Pace { doublings, busy_at } = primary.pace;
@@ -86,7 +91,7 @@ impl Replica {
         (doublings + ahead).min(pace_max)
     }
 
-    /// Whether this primary knows of nothing that anybody waits for. A backup that lacks something says so itself.
+    /// Whether this primary knows of no pending work. A backup with pending work sends `Wake`.
     fn is_idle(&self) -> bool {
         let Mode::Primary(primary) = &self.mode else { return false };
         let op = self.log.op();
@@ -103,7 +108,7 @@ impl Replica {
             && self.durability.waiting_since().is_none()
     }
 
-    /// At the end of a turn: what came in it may be a reason to go back to the usual pace at once.
+    /// Returns to the normal interval if the turn has brought work.
     pub(super) fn resume_heartbeats_if_busy(&mut self) {
         let wakes = match &self.mode {
             Mode::Primary(primary) => primary.pace.doublings > 0 && !self.is_idle(),
@@ -122,7 +127,8 @@ impl Replica {
         }
     }
 
-    /// A primary that was silent for long begins anew to wait for answers.
+    /// Sends a heartbeat at the normal pace. After a long interval, the backups get a fresh timeout to
+    /// answer.
     fn resume_heartbeats(&mut self) {
         let now = self.now.monotonic;
         let Mode::Primary(primary) = &mut self.mode else { return };
@@ -134,7 +140,7 @@ impl Replica {
         self.broadcast_commit(true);
     }
 
-    /// Whether this backup waits for anything of which its primary may not know.
+    /// Whether this backup has pending work that its primary may not know about.
     fn has_pending_work(&self) -> bool {
         let wants = self.credits.are_used()
             || !self.reads.is_empty()
@@ -143,7 +149,7 @@ impl Replica {
         wants && !self.mutated(Mutation::WaitAsPromised)
     }
 
-    /// A primary that is gone is found within the usual time-out from now on.
+    /// Returns to the normal timeout, so that a dead primary is detected quickly.
     fn expect_normal_interval(&mut self) {
         let Mode::Backup(backup) = &mut self.mode else { return };
         backup.pace = 0;
@@ -153,7 +159,7 @@ impl Replica {
         self.timers.failure_at = self.timers.failure_at.min(promised);
     }
 
-    /// Messages get lost: asked again at each interval until the primary is heard.
+    /// Repeats `Wake` at each interval until the primary responds, because messages can be lost.
     pub(super) fn wake_again(&mut self) {
         let waking = matches!(&self.mode, Mode::Backup(backup) if backup.waking);
         if waking && self.durability.view() >= self.view {
@@ -161,7 +167,7 @@ impl Replica {
         }
     }
 
-    /// A backup that starts does not know what its primary has promised.
+    /// A restarted backup does not know which interval its primary announced.
     pub(super) fn wake_after_start(&mut self) {
         if self.config.pace_max() > 0 {
             self.expect_normal_interval();
@@ -169,7 +175,7 @@ impl Replica {
         }
     }
 
-    /// Somebody wants something, or does not know when the next heartbeat comes.
+    /// Handles `Wake`: a backup has work, or does not know when the next heartbeat is due.
     pub(super) fn on_wake(&mut self, view: ViewNumber) -> Result<(), Ignored> {
         if view < self.view {
             return Err(Ignored::OldView);
@@ -185,7 +191,8 @@ impl Replica {
         Ok(())
     }
 
-    /// What was promised in a heartbeat. No promise silences the detection of failures: it is bounded.
+    /// Records the pace that a heartbeat announced. It is capped, so that a primary cannot disable failure
+    /// detection.
     pub(super) fn note_promised_interval(&mut self, pace: u8) {
         let bound = if self.mutated(Mutation::BelieveAnyPromise) { 30 } else { PACE_MAX };
         let ignored = self.mutated(Mutation::ExpectTheUsualPace);
@@ -203,7 +210,8 @@ impl Replica {
         }
     }
 
-    /// Whether the repeat timer has anything to do. A backup that waits for nothing sleeps until its primary is overdue.
+    /// Whether the repeat timer has anything to do. A backup that waits for nothing sleeps until its primary
+    /// is overdue.
     pub(super) fn has_to_repeat(&self) -> bool {
         match &self.mode {
             Mode::Backup(backup) => {

@@ -1,13 +1,13 @@
-//! What is true after every step.
+//! The invariants that hold after every step.
 
 use super::{Mode, Replica};
 use crate::{entry::Entry, id::OpNumber};
 
 impl Replica {
-    /// Checks the invariants of a single replica; each line is one sentence. Tests and simulations call it after every step.
+    /// Checks the invariants of this replica. Tests and simulations call it after every step.
     ///
     /// # Panics
-    /// When one does not hold.
+    /// Panics if an invariant is violated.
     pub fn check_invariants(&self) {
         if matches!(self.mode, Mode::Stopped) {
             return;
@@ -65,7 +65,7 @@ impl Replica {
             let bytes_max = self.config.limits.snapshot_bytes_max;
             assert!(incoming.header().bytes() <= bytes_max, "what arrives is within its bound");
         }
-        // A boundary does not wait for room.
+        // A reconfiguration entry may exceed the pipeline limit.
         let pipeline_max = self.config.limits.pipeline_ops_max + u64::from(self.log.ends_with_boundary());
         assert!(op.0 - self.commit.0 <= pipeline_max, "the uncommitted log is within its bounds");
         self.reads.check(matches!(self.mode, Mode::Primary(_) | Mode::Backup(_)));

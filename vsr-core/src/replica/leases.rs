@@ -1,8 +1,12 @@
-//! Leases (rule G3): for a while no later view can start, so the primary serves reads without asking. The only place where clocks decide
-//! what is true, and off unless the group says how long a lease is.
+//! Read leases (rule G3). No later view can start during a lease, so the primary serves reads without a
+//! probe. This is the only place where correctness depends on clocks, and it is off unless `lease_ms` is set.
 //!
-//! Whoever answers a probe promises to send its log to no later view before a lease is over; without the logs of a quorum none starts.
-//! The replicas count from when they answer, the primary from when it asked, and it stops a tenth earlier: so much may their clocks differ.
+//! A backup that answers a probe promises not to send its log to a later view for one lease, and no view
+//! starts without the logs of a quorum. The backup may still vote, and sends its log as soon as the lease
+//! ends. The timeout of the new view only starts then.
+//!
+//! Backups count the lease from their answer. The primary counts it from the probe and ends it 10% early,
+//! which is the clock drift that leases tolerate.
 
 use super::{Mode, Replica};
 use crate::{
@@ -17,17 +21,17 @@ impl Replica {
         Duration::from_millis(self.config.replicated.lease_ms.into())
     }
 
-    /// The primary may rely on this replica for so long.
+    /// Promises the primary to withhold the log for one lease.
     pub(super) fn grant_lease(&mut self) {
         self.timers.bound_until = self.now.monotonic.after(self.lease());
     }
 
-    /// Whether a primary may still rely on this replica: then its log goes to nobody.
+    /// Whether a granted lease is still running, so that the log must be withheld.
     pub(super) fn is_bound(&self) -> bool {
         self.now.monotonic < self.timers.bound_until && !self.mutated(Mutation::BreakLease)
     }
 
-    /// It goes as soon as this replica is free.
+    /// Schedules the log to be sent as soon as the lease ends.
     pub(super) fn withhold_log(&mut self) {
         self.timers.repeat_at = self.timers.repeat_at.min(self.timers.bound_until);
         self.observe(Event::LogWithheld { view: self.view });
@@ -42,8 +46,8 @@ impl Replica {
         primary.leased_until = primary.leased_until.max(from.after(lease - margin));
     }
 
-    /// Serves those who trust clocks. All that was answered by now is committed here, once the log that the view started with is. True:
-    /// the lease is half over, and used: time to ask for the next one.
+    /// Serves the leased reads. Once the view's initial log is committed, every answered operation is
+    /// committed here. Returns `true` if the lease was used and is half over, so that it should be renewed.
     pub(super) fn read_under_lease(&mut self) -> bool {
         let (now, floor, half) = (self.now.monotonic, self.commit, self.lease() / 2);
         let Mode::Primary(primary) = &self.mode else { return false };
@@ -51,7 +55,7 @@ impl Replica {
         if now >= primary.leased_until || primary.abdicated || floor < inherited {
             return false;
         }
-        // Any question that is under way brings one.
+        // Any probe in flight already renews the lease.
         let renews = now.after(half) >= primary.leased_until && !self.reads.asks();
         let readers = self.reads.take_leased();
         if readers.is_empty() {

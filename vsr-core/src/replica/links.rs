@@ -1,10 +1,16 @@
 //! Which members can reach each other, and how many more failures the group therefore survives (rule B18).
 //!
-//! In normal operation backups only talk to the primary, so a broken link between two of them would show only when the primary fails. Each
-//! backup therefore pings the other backups about once per timeout, and sends the set that answered, its *row*, to all members.
+//! In normal operation backups only talk to the primary, so a broken link between two of them would show only
+//! when the primary fails. Each backup therefore pings the other backups about once per timeout, and sends
+//! the set that answered, its *row*, to all members. Pings follow the heartbeats, so an idle group notices a
+//! broken link later. A recovering voter answers no pings, so it does not count.
 //!
-//! Pings are the version question and answer of [`versions`](super::versions), with the row in bits that earlier releases ignore. Those releases
-//! answer pings, and send no rows.
+//! A voter can lead while it reaches a quorum. The reported figure is the largest f for which more than f
+//! voters each reach f more voters than a quorum. Whichever f voters fail, one of those is left with a
+//! quorum.
+//!
+//! Pings are the version question and answer of [`versions`](super::versions), with the row in bits that
+//! earlier releases ignore. Those releases answer pings, and send no rows.
 
 use super::{
     Replica,
@@ -28,15 +34,16 @@ const ROW_ROUNDS: u32 = 3;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct FaultTolerance {
-    /// The group keeps serving if any this many voters fail. With several missing links it may survive more.
+    /// The number of voters that may fail, in any combination, without stopping the group. With several
+    /// missing links this is a lower bound.
     pub failures: usize,
-    /// The voters that the primary does not hear.
+    /// The voters that the primary cannot reach.
     pub unreachable: Vec<ReplicaId>,
     /// Pairs of voters that both reach the primary, but are not known to reach each other.
     pub missing_links: Vec<(ReplicaId, ReplicaId)>,
 }
 
-/// Sets of members are bits by their places, so all of it starts anew in each epoch.
+/// The state of the links. Sets of members are bit sets by index, so it is reset in each epoch.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Links {
     /// The members that answered this replica's pings.
@@ -44,7 +51,8 @@ pub(crate) struct Links {
     /// The members that have not answered in this round.
     pending: u64,
     round_at: Option<Time>,
-    /// When a backup last acted on a heartbeat. Under load there are many more commit messages than heartbeats.
+    /// When a backup last acted on a heartbeat. Under load there are many more commit messages than
+    /// heartbeats.
     checked_at: Option<Time>,
     /// The rows of other members, and when they arrived.
     rows: Vec<Option<(u64, Time)>>,
@@ -68,7 +76,8 @@ fn has(set: u64, place: usize) -> bool {
 impl Replica {
     /// Returns how many more failures the group survives, and which voters and links are missing.
     ///
-    /// Returns `None` while this replica knows no primary with a quorum, and unless [`Config::probes_links`](crate::Config::probes_links) is set.
+    /// Returns `None` while this replica knows no primary with a quorum, and unless
+    /// [`Config::probes_links`](crate::Config::probes_links) is set.
     /// [`members_version`](Self::members_version) changes whenever the result does.
     #[must_use]
     pub fn fault_tolerance(&self) -> Option<&FaultTolerance> {
@@ -102,7 +111,7 @@ impl Replica {
         self.update_tolerance();
     }
 
-    /// What this replica adds to a version message.
+    /// Returns the bits that this replica adds to a version message.
     pub(super) fn own_row(&self) -> u128 {
         let is_probing = self.links.round_at.is_some();
         if is_probing { u128::from(self.links.own | HAS_ROW) << 64 } else { 0 }
@@ -139,7 +148,8 @@ impl Replica {
         (self.now.monotonic < at.after(lifetime)).then_some(row)
     }
 
-    /// Whether two members that the primary hears can reach each other. A link without evidence counts as missing.
+    /// Whether two members that the primary hears can reach each other. A link without evidence counts as
+    /// missing.
     pub(super) fn are_linked(&self, one: usize, other: usize) -> bool {
         let primary = self.primary_of(self.view);
         if one == other || one == primary || other == primary || self.switched_off(RuleSwitch::AssumeLinks) {
@@ -166,8 +176,8 @@ impl Replica {
         }
         let (up, down): (Vec<usize>, Vec<usize>) =
             (0..self.replicas()).partition(|it| *it == self.roles.me || has(self.peers.up(), *it));
-        // A voter can lead while it reaches a quorum (rule C17). If more than `failures` voters each reach `failures` more than a quorum, one of
-        // them survives with a quorum, whichever voters fail.
+        // A voter can lead while it reaches a quorum (rule C17). If more than `failures` voters each reach
+        // `failures` more than a quorum, one of them survives with a quorum, whichever voters fail.
         let reached = |one: &usize| up.iter().filter(|other| self.are_linked(*one, **other)).count();
         let reached: Vec<usize> = up.iter().map(reached).collect();
         let survives = |failures: &usize| {

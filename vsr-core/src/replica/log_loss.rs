@@ -11,29 +11,30 @@
 use crate::quorum::ReplicaSet;
 use alloc::{vec, vec::Vec};
 
-/// Others that recover as well, as far as this replica knows.
+/// The other replicas that are known to be recovering.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct RecoveringPeers {
-    /// In which boot each was last heard recovering.
+    /// The boot in which each was last seen recovering.
     boots: Vec<Option<u64>>,
     heard_in_round: ReplicaSet,
-    /// Their answers to the question of the last round.
+    /// Their responses in the previous round.
     before: Vec<Option<Report>>,
-    /// Their answers to the question of this round.
+    /// Their responses in this round.
     now: Vec<Option<Report>>,
-    /// Who can never recover, once that is proven, and for how many more rounds this replica stays.
+    /// The replicas that provably can never recover, and the number of rounds until this one stops.
     verdict: Option<(Vec<usize>, u32)>,
 }
 
-/// What a replica says that recovers itself.
+/// The response of a replica that is also recovering.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Report {
     pub(crate) boot: u64,
-    /// Whom it has heard recovering, and in which boot.
+    /// The replicas that it knows to be recovering, each with its boot.
     pub(crate) heard: Vec<(usize, u64)>,
 }
 
-/// Who knows the worst stays so long, for the others need its answers to prove it, too.
+/// After finding the proof, a replica keeps running for this many rounds, because the others need its
+/// responses for their own proof.
 const ROUNDS_FOR_THE_OTHERS: u32 = 2;
 
 impl RecoveringPeers {
@@ -47,16 +48,16 @@ impl RecoveringPeers {
         }
     }
 
-    /// Another replica was heard recovering.
+    /// Records that another replica is recovering.
     pub(crate) fn note(&mut self, peer: usize, boot: u64) {
         self.boots[peer] = Some(boot);
         self.heard_in_round.insert(peer);
     }
 
-    /// Another replica answered this round's question that it recovers itself.
+    /// Records a response in this round from a replica that is also recovering.
     pub(crate) fn report(&mut self, peer: usize, report: Report) {
         self.note(peer, report.boot);
-        // The first answer of a round counts: what it has heard, it had heard before the next round begins.
+        // Keep the first response of a round, whose contents predate the next round.
         self.now[peer].get_or_insert(report);
     }
 
@@ -64,12 +65,12 @@ impl RecoveringPeers {
         self.heard_in_round.contains(peer)
     }
 
-    /// Whom it has heard of, and in which boot.
+    /// Returns the replicas known to be recovering, each with its boot.
     pub(crate) fn heard(&self) -> impl Iterator<Item = (usize, u64)> + '_ {
         self.boots.iter().enumerate().filter_map(|(peer, boot)| Some((peer, (*boot)?)))
     }
 
-    /// All answers to the last question are in. Some: who can never recover, and it is time to stop.
+    /// Begins a new round. If it is time to stop, returns the replicas that can never recover.
     pub(crate) fn next_round(&mut self) -> Option<Vec<usize>> {
         self.heard_in_round = ReplicaSet::default();
         let replicas = self.now.len();
@@ -82,8 +83,8 @@ impl RecoveringPeers {
         None
     }
 
-    /// Looks for a set of replicas, `me` among them, none of which can recover with `needs` answers of others. Some: one was found
-    /// for the first time.
+    /// Looks for a set of replicas, including `me`, in which none can collect `needs` responses. Returns its
+    /// size when it is first found.
     pub(crate) fn judge(&mut self, me: usize, needs: usize, one_round: bool) -> Option<usize> {
         if self.verdict.is_some() {
             return None;
@@ -125,7 +126,8 @@ impl RecoveringPeers {
 mod tests {
     use super::*;
 
-    /// Reports of replicas 1 to 3 of five, each from the boot with its own number, that have heard of some others.
+    /// Reports of replicas 1 to 3 of five, each from the boot with its own number, that have heard of some
+    /// others.
     fn round(peers: &mut RecoveringPeers, reports: &[(usize, &[usize])]) {
         for (peer, heard) in reports {
             let heard = heard.iter().map(|it| (*it, *it as u64)).collect();
@@ -171,7 +173,7 @@ mod tests {
     #[test]
     fn who_may_still_count_an_old_answer_may_recover() {
         let mut peers = RecoveringPeers::new(5);
-        // Replica 1 has not heard that 2 is recovering: an answer of 2 from before may be on its way to it.
+        // Replica 1 does not know that 2 is recovering, so an earlier response from 2 may still reach it.
         let reports: &[(usize, &[usize])] = &[(1, &[0]), (2, &[0, 1])];
         round(&mut peers, reports);
         peers.next_round();

@@ -18,33 +18,34 @@ use crate::{
 use alloc::{boxed::Box, vec::Vec};
 use core::hash::{Hash, Hasher};
 
-/// So many that ask for admission are remembered.
+/// The number of replicas asking to join that are remembered.
 const OUTSIDERS_MAX: usize = 16;
 
-/// So many are told in one heartbeat interval.
+/// The maximum number of replicas that get a reply per heartbeat interval.
 const TOLD_MAX: usize = 80;
 
-/// What a replica knows of memberships beside its own.
+/// What a replica knows about memberships other than its own.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Gossip {
-    /// A newer one than the own. This replica lacks the log, or does not belong to it.
+    /// A newer membership that this replica has not entered, because it lacks the log or is not a member.
     newer: Option<Box<Membership>>,
-    /// A quorum has entered the epoch of the newest membership known here. That never becomes untrue.
+    /// Whether a quorum has entered the epoch of the newest known membership. Once true, this stays true for
+    /// that epoch.
     formed: bool,
-    /// To be told to everybody as soon as the record is durable.
+    /// Whether to broadcast the membership as soon as the record is durable.
     pub(super) due: bool,
-    /// Members of the epoch before that are none any more: they wait for the news.
+    /// The members that the last reconfiguration removed. They wait to learn that the new epoch is formed.
     pub(super) former: Vec<ReplicaId>,
     /// The replicas that a new history contacts until it has a second voter (rules R10 and R15).
     pub(super) expected: Vec<ReplicaId>,
     outside: Vec<Outsider>,
-    /// Who was told since the last heartbeat interval began.
+    /// The replicas that got a reply in this heartbeat interval.
     told: Vec<ReplicaId>,
-    /// Counts what a host may want to tell of the members.
+    /// Incremented whenever the host's view of the members should be refreshed.
     pub(super) version: u64,
-    /// What others have said of their programs. Whoever is here knows epochs.
+    /// The versions that other replicas have reported. Every replica listed here supports reconfiguration.
     pub(super) builds: Vec<Build>,
-    /// When they were asked last.
+    /// When the versions were last requested.
     pub(super) asked_at: Option<Time>,
     /// When the host last asked to confirm who is running.
     pub(super) confirmed_since: Time,
@@ -52,7 +53,7 @@ pub(crate) struct Gossip {
     pub(super) proposed: Option<LogHash>,
 }
 
-/// When somebody was heard is a matter of clocks.
+/// Ignores timestamps, which the exhaustive search does not compare.
 impl Hash for Gossip {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let Self {
@@ -75,12 +76,13 @@ impl Hash for Gossip {
 }
 
 impl Gossip {
-    /// At a start. Whether an epoch is formed is asked anew; the first one is, or else the group does not exist.
+    /// Creates the state at a start. Epoch 0 counts as formed. For a later epoch, the replica must learn that
+    /// again.
     pub(super) fn of(epoch: EpochNumber, expected: Vec<ReplicaId>) -> Self {
         Self { formed: epoch == EpochNumber(0), expected, ..Self::default() }
     }
 
-    /// The replica is in this epoch.
+    /// Records that the replica has entered this epoch.
     pub(super) fn entered(&mut self, epoch: EpochNumber) {
         self.version += 1;
         match &self.newer {
@@ -97,7 +99,7 @@ impl Gossip {
         !self.formed && self.newer.is_none()
     }
 
-    /// A quorum has entered the epoch. Whether that is news.
+    /// Records that a quorum has entered the epoch. Returns whether that is new.
     pub(super) fn forms(&mut self) -> bool {
         self.version += 1;
         !core::mem::replace(&mut self.formed, true)
@@ -122,12 +124,12 @@ impl Replica {
         Member { id: self.config.replica, incarnation: self.incarnation }
     }
 
-    /// The newest membership that this replica has heard of.
+    /// Returns the newest membership that this replica knows of.
     pub(super) fn newest(&self) -> Option<&Membership> {
         self.gossip.newer.as_deref().or(self.membership.as_ref())
     }
 
-    /// How much this replica knows: whoever knows less is told.
+    /// Returns the newest known epoch and whether it is formed. A replica replies to senders that know less.
     fn knowledge(&self) -> (Option<EpochNumber>, bool) {
         let newest = self.newest().map(|it| it.epoch);
         let formed = match newest {
@@ -137,7 +139,8 @@ impl Replica {
         (newest, formed)
     }
 
-    /// "This is the group as I know it." Who is in none asks for admission by that, whatever it has heard.
+    /// Builds the `Bootstrap` message. A replica outside any group sends no membership, which is a request to
+    /// join.
     pub(super) fn gossip_body(&self) -> Body {
         let is_told = self.membership.is_some() && self.durability.formation() >= Formation::Bound;
         let membership = self.newest().filter(|_| is_told).cloned();
@@ -145,7 +148,7 @@ impl Replica {
         Body::Bootstrap(Box::new(Bootstrap { membership, formed }))
     }
 
-    /// Whoever this replica knows of, itself left out.
+    /// Returns all other replicas that this one knows of.
     fn known_replicas(&self) -> Vec<ReplicaId> {
         let newer = self.gossip.newer.iter().flat_map(|it| it.everybody()).map(|it| it.id);
         let all =
@@ -156,7 +159,8 @@ impl Replica {
         known
     }
 
-    /// Who may have the log of a view, which may be one of the newest epoch known, and who leads it.
+    /// Returns the replicas that may have the log of `view`, and its primary. The view may belong to the
+    /// newest known epoch.
     pub(super) fn holders_of(&self, view: ViewNumber) -> (Vec<ReplicaId>, ReplicaId) {
         if view.epoch() == self.epoch() && self.is_member() {
             let all = self.config.members[..self.roles.members].to_vec();
@@ -178,7 +182,8 @@ impl Replica {
         }
     }
 
-    /// Contacts the replicas outside the group that a new history must find. A group that an earlier release forced has only its places to go by.
+    /// Contacts the replicas outside the group that a new history must find. A group that an earlier release
+    /// forced has only its places to go by.
     pub(super) fn gossip_to_previous_members(&mut self) {
         let Some(now) = self.membership.as_ref().filter(|it| it.epoch > EpochNumber(0)) else { return };
         let is_outside = |id: &ReplicaId| now.everybody().all(|it| it.id != *id);
@@ -187,14 +192,15 @@ impl Replica {
         outside.sort_unstable();
         outside.dedup();
         if now.history().is_some() {
-            // Earlier releases can read this, and a replica answers any message of another epoch with its membership.
+            // Earlier releases can read this, and a replica answers any message of another epoch with its
+            // membership.
             outside.into_iter().for_each(|id| self.send_to(id, Body::Wake));
         } else {
             outside.into_iter().for_each(|id| self.gossip_to(id));
         }
     }
 
-    /// An epoch was entered, and its record is durable: now the others may hear of it.
+    /// Announces a newly entered epoch, once its record is durable.
     pub(super) fn send_due_gossip(&mut self) {
         if self.may_gossip() {
             self.gossip.due = false;
@@ -202,7 +208,7 @@ impl Replica {
         }
     }
 
-    /// To each replica once in a heartbeat interval, however often it shows that it knows less.
+    /// Sends the membership to one replica, at most once per heartbeat interval.
     pub(super) fn gossip_to(&mut self, to: ReplicaId) {
         let asks_for_admission = self.membership.is_none() && self.config.joins;
         if self.membership.is_none() && !asks_for_admission {
@@ -234,7 +240,7 @@ impl Replica {
         }
     }
 
-    /// A message that a member of this epoch would not send.
+    /// Handles a message that does not come from a member of this epoch.
     pub(super) fn on_message_from_outside(
         &mut self,
         message: Message,
@@ -263,7 +269,8 @@ impl Replica {
                 self.give_final_log(from, view, after, hash, nonce, held.as_deref())
             }
             _ => {
-                // Whoever is in another epoch, or left out of this one, does not know what became of the group, or knows more.
+                // A sender in another epoch, or outside this one, is either behind or ahead. Exchanging
+                // memberships settles which.
                 let older = epoch < self.epoch() && self.mutated(Mutation::SilentToOlder);
                 // In epoch 0 only a sole voter answers: it may have founded a group that exists already.
                 if (epoch != self.epoch() || epoch > EpochNumber(0) || self.is_sole_voter()) && !older {
@@ -274,7 +281,7 @@ impl Replica {
         }
     }
 
-    /// Somebody says which membership is the newest it knows of.
+    /// Handles another replica's newest known membership.
     pub(super) fn on_gossip(
         &mut self,
         from: ReplicaId,
@@ -311,7 +318,7 @@ impl Replica {
         };
         let (theirs, ours) = (membership.limits, self.config.replicated);
         if self.membership.is_none() && theirs != ours && !self.mutated(Mutation::IgnoreLimits) {
-            // What it computes would differ from what the others have (P10).
+            // With different limits, this replica's state would diverge from the group's (rule P10).
             self.stop(StopReason::LimitsDiffer { peer: from, theirs, ours });
             return Ok(());
         }
@@ -326,7 +333,8 @@ impl Replica {
         Ok(())
     }
 
-    /// A replica that waits to join may hear from several histories, whose epochs cannot be compared. It follows the one that has added it.
+    /// A replica that waits to join may hear from several histories, whose epochs cannot be compared. It
+    /// follows the one that has added it.
     fn prefer_group_that_lists_it(&mut self, theirs: &Membership) -> Result<(), Ignored> {
         let Some(known) = self.gossip.newer.as_ref().filter(|_| self.membership.is_none()) else {
             return Ok(());
@@ -341,7 +349,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Remembers who asks for admission: only who was heard can be added (rule R11).
+    /// Remembers a replica that asks to join. Only such a replica can be added (rule R11).
     fn note_outsider(&mut self, member: Member) {
         if self.membership.as_ref().is_none_or(|it| it.lists(member)) {
             return;
@@ -362,26 +370,28 @@ impl Replica {
         self.observe(Event::Outside { replica: member.id });
     }
 
-    /// Changes with all that a host may want to tell of the members: who they are, whether a quorum is in their epoch, who asks to be one.
+    /// Returns a counter that changes whenever the members, the formation of their epoch, or the replicas
+    /// asking to join change.
     #[must_use]
     pub fn members_version(&self) -> u64 {
         self.gossip.version
     }
 
-    /// Whether a quorum is in this replica's epoch, as far as it has heard: then the change before it is done, and whoever it left out may be
-    /// switched off.
+    /// Returns whether a quorum is known to have entered this replica's epoch. The last reconfiguration is
+    /// then complete, and the replicas that it removed may be shut down.
     #[must_use]
     pub fn epoch_is_formed(&self) -> bool {
         self.gossip.newer.is_none() && self.knowledge().1
     }
 
-    /// Returns a membership that this replica has heard of but not entered. Its transport must be able to reach those members.
+    /// Returns a membership that this replica knows of but has not entered. Its transport must be able to
+    /// reach those members.
     #[must_use]
     pub fn newer_membership(&self) -> Option<&Membership> {
         self.gossip.newer.as_deref()
     }
 
-    /// Those who ask for admission, and were heard within the last time-outs.
+    /// Returns the replicas that have asked to join within the last four heartbeat timeouts.
     #[must_use]
     pub fn outsiders(&self) -> Vec<Outsider> {
         let timeout = self.config.heartbeat_timeout * 4;
@@ -389,7 +399,7 @@ impl Replica {
         self.gossip.outside.iter().filter(is_here).copied().collect()
     }
 
-    /// What follows from the newest membership known: nothing, its epoch, a question for its log, or the end.
+    /// Acts on the newest known membership: enters its epoch, fetches its log, stops, or does nothing.
     fn consider(&mut self, source: ReplicaId) {
         let Some(newest) = self.newest() else { return };
         let (own, epoch) = (self.own(), newest.epoch);
@@ -406,7 +416,8 @@ impl Replica {
             return self.refuse_to_found(source, epoch);
         }
         if !was_member && epoch == EpochNumber(0) && !self.mutated(Mutation::MemberById) {
-            // Wiped founders have taken this replica for one of them. Only a membership change admits a replica that joins.
+            // Wiped founders have taken this replica for one of them. Only a membership change admits a
+            // replica that joins.
             return self.gossip.forget_newer();
         }
         let Some(newer) = &self.gossip.newer else { return };
@@ -431,7 +442,8 @@ impl Replica {
         }
     }
 
-    /// A replica without a group has heard of one that it does not belong to. It waits, if it was told to join; it never founds another.
+    /// Handles a group that does not list this new replica. A joining replica keeps waiting. Any other stops
+    /// instead of founding a second group.
     fn refuse_to_found(&mut self, peer: ReplicaId, epoch: EpochNumber) {
         if self.config.joins {
             return;
@@ -439,7 +451,8 @@ impl Replica {
         let replica = self.config.replica;
         let seat = self.newest().and_then(|it| it.everybody().find(|it| it.id == replica));
         if epoch == EpochNumber(0) && !(seat.is_some() && self.gossip.formed) {
-            // The membership belongs to an unrelated group, so it is no later state of the group that this replica is founding.
+            // The membership belongs to an unrelated group, so it is no later state of the group that this
+            // replica is founding.
             return self.gossip.forget_newer();
         }
         self.stop(match seat {
@@ -450,14 +463,15 @@ impl Replica {
         });
     }
 
-    /// The group does without this replica (rule R7). The record says so, for good.
+    /// Records that the group has removed this replica, and stops permanently (rule R7).
     pub(super) fn leave_permanently(&mut self, epoch: EpochNumber) {
         let newest = self.newest().cloned().unwrap_or_default();
         self.stop_permanently(newest, StopReason::Removed { replica: self.config.replica, epoch });
     }
 
-    /// Somebody who is not in this epoch asks for the log that it begins with (rule R6). That is final, so it does not matter what this replica is
-    /// doing. Where the boundary was trimmed, the answer is the log of a later view, and whoever takes it is in that view.
+    /// Serves the log that this epoch began with to a replica outside the epoch (rule R6). That log is final,
+    /// so it can be served in any role. If the boundary was trimmed, the response is the log of a later view,
+    /// which the receiver then enters.
     fn give_final_log(
         &mut self,
         to: ReplicaId,
@@ -479,7 +493,7 @@ impl Replica {
         let first = (ViewNumber::first_of(self.epoch()), since, since);
         let own = (self.log_view, self.start_op, self.commit);
         let start = (after >= self.log.base()).then(|| self.log.point_at(after)).flatten();
-        // Who has begun with the log of a later view goes on with one.
+        // A replica that has begun to fetch a later view's log must continue with it.
         let start = start.filter(|it| it.hash == hash && after < since && wanted == first.0);
         let (of, part) = if let Some(start) = start {
             let until = if self.mutated(Mutation::CarryBeyondBoundary) { self.log.op() } else { since };
@@ -501,13 +515,13 @@ impl Replica {
         Ok(())
     }
 
-    /// The membership of an epoch whose log is here now, if it is the newest one known.
+    /// Returns the newer membership if it belongs to `epoch`.
     pub(super) fn take_newer(&mut self, epoch: EpochNumber) -> Option<Membership> {
         self.gossip.newer.as_ref().filter(|it| it.epoch == epoch).map(|it| (**it).clone())
     }
 
-    /// Whether a snapshot may be of this membership: of the own epoch it is the own one, and older ones are what the log began with. Those of a newer
-    /// epoch come with its news.
+    /// Whether a snapshot with this membership may be installed. It must be the current or the newer known
+    /// membership, or belong to an older epoch.
     pub(super) fn may_install(&self, theirs: &Membership) -> bool {
         let known = [self.gossip.newer.as_deref(), self.membership.as_ref()];
         let same = known.into_iter().flatten().any(|it| it == theirs);

@@ -1,4 +1,5 @@
-//! Messages in and out: who may speak here (rules A1, A5 and P12), and what every message says of its sender.
+//! Checks and dispatches incoming messages (rules A1, A5 and P12), and adds the sender's identity to outgoing
+//! ones.
 
 use super::{Mode, Replica, normal::HeartbeatInfo};
 use crate::{
@@ -26,7 +27,7 @@ impl Replica {
         }
     }
 
-    /// Rules A1 and A5 and P12: who may speak here at all.
+    /// Checks the sender and the view (rules A1, A5 and P12). Returns the sender's index.
     fn admit(&self, message: &Message) -> Result<usize, Ignored> {
         let anybody = self.mutated(Mutation::AcceptStrangers);
         if message.cluster != self.config.cluster && !anybody {

@@ -1,4 +1,9 @@
-//! Normal operation: prepare, prepare-ok, commit (rules B1–B13). What a primary repeats is in [`heartbeats`](super::heartbeats).
+//! Normal operation: `Prepare`, `PrepareOk` and `Commit` (rules B1–B13). The primary's periodic work is in
+//! [`heartbeats`](super::heartbeats).
+//!
+//! A backup appends a `Prepare` only in exactly that view, and only at the next op-number. It acknowledges a
+//! duplicate again, and fetches a gap by state transfer. An acknowledgement counts once per sender, and only
+//! in its own view. The commit-number never decreases, and never passes the log of the current view.
 
 use super::{Mode, Replica, idle_heartbeats::Pace, nonces::WRITING, queue::RequestQueue, reads::Probes};
 use crate::{
@@ -15,36 +20,36 @@ use core::cmp::Ordering;
 
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Primary {
-    /// The view's record and log are durable and its start was sent: only now may it propose (rule C7).
+    /// Whether the view is durable and `StartView` was sent. Only then may the primary propose (rule C7).
     pub(crate) announced: bool,
-    /// It has voted itself out, and is silent so that the backups' votes stand.
+    /// Whether it has stepped down. It then sends no heartbeats, which would cancel the backups' votes.
     pub(crate) abdicated: bool,
-    /// When it did, last.
+    /// When it last stepped down.
     pub(super) abdicated_at: Time,
-    /// When it went on after that, last: nobody else could lead then.
+    /// When it last resumed because no other replica could lead.
     pub(super) went_on_at: Option<Time>,
     /// What each replica has acknowledged in this view (rule B4).
     pub(super) progress: Vec<Progress>,
-    /// Who is silent since before this may not have been asked.
+    /// The start of the grace period in which a silent backup still counts as reachable.
     pub(super) listening_since: Time,
     /// When the last heartbeat went out.
     pub(super) beat_at: Time,
     pub(super) pace: Pace,
-    /// Who leads as soon as it has everything, unless it takes until then: nothing is proposed meanwhile (rule R12).
+    /// The successor in a handover, and the deadline. Nothing is proposed in the meantime (rule R12).
     pub(super) successor: Option<(usize, Time)>,
-    /// The log ends with a boundary: nothing is proposed behind it, and requests wait (rule R1).
+    /// Whether the log ends with a reconfiguration entry, so that requests must wait (rule R1).
     pub(super) closing: bool,
-    /// Who has confirmed the reads of this view.
+    /// The probes that the backups have answered in this view.
     pub(crate) probes: Probes,
-    /// Until then no later view starts.
+    /// The end of the lease.
     pub(super) leased_until: Time,
     /// Counts broadcasts.
     pub(super) beat: u64,
     pub(crate) queue: RequestQueue,
     pub(super) tick_in_flight: bool,
-    /// The newest op that a backup's client asked for: its commit is told at once (P17).
+    /// The newest forwarded operation. Its commit is announced immediately (rule P17).
     pub(super) forwarded_through: OpNumber,
-    /// Where the log ended at the last heartbeat: what is older and not acknowledged is taken for lost.
+    /// The end of the log at the last heartbeat. Older unacknowledged entries are presumed lost.
     pub(super) op_at_heartbeat: OpNumber,
     /// The commit-number broadcast last.
     pub(super) commit_sent: OpNumber,
@@ -52,9 +57,10 @@ pub(crate) struct Primary {
     pub(super) pipeline_bytes: usize,
     /// No operation of this view is older (rule B8).
     pub(super) timestamp_floor: u64,
-    /// What its clock was last told to be, compared with replicated time.
+    /// The last reported relation of the wall clock to replicated time.
     pub(super) clock_reported: Ordering,
-    /// Where the log of start-view begins: what every replica heard in the view change has committed.
+    /// Where the log in `StartView` begins: the lowest commit-number among the logs received in the view
+    /// change.
     pub(crate) announce_from: Point,
     #[cfg(feature = "inject")]
     pub(super) acks_counted: usize,
@@ -66,11 +72,11 @@ pub(super) struct Progress {
     pub(super) heard: Option<Time>,
     /// The primary has asked for a sign of life since `heard` (rule R11).
     pub(super) owes_answer: bool,
-    /// What its log must hold by what it has acknowledged, unless it says that it has lost it (rule F13).
+    /// How much log it must have according to its acknowledgements, unless it reports a loss (rule F13).
     pub(super) must_hold: OpNumber,
     /// When it was last reminded of that.
     pub(super) reminded: Option<Time>,
-    /// What it asked for last, and since when.
+    /// Its latest state request, and when it first sent it.
     pub(super) question: Option<(OpNumber, u64, Time)>,
 }
 
@@ -80,7 +86,7 @@ impl Progress {
     }
 }
 
-/// When it was heard is a matter of clocks.
+/// Ignores timestamps, which the exhaustive search does not compare.
 impl core::hash::Hash for Progress {
     fn hash<H: core::hash::Hasher>(&self, state: &mut H) {
         self.acked.hash(state);
@@ -89,28 +95,28 @@ impl core::hash::Hash for Progress {
 
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Backup {
-    /// The newest broadcast seen: an older one is no sign of life (rule B11).
+    /// The newest broadcast seen. An older one does not show that the primary is alive (rule B11).
     beat: u64,
     /// Answer the primary at the end of the turn.
     pub(crate) ack_due: bool,
-    /// The last broadcast that was answered by [`WRITING`], for there was nothing to acknowledge yet.
+    /// The last broadcast that was answered with [`WRITING`], because nothing could be acknowledged yet.
     excused: u64,
     /// The newest probe to answer at the end of the turn.
     pub(crate) probe: u64,
-    /// Known committed, perhaps beyond the own log.
+    /// The highest op-number known to be committed, which may be beyond the local log.
     pub(super) commit_target: OpNumber,
-    /// How long the primary may be silent: doublings of the heartbeat interval.
+    /// The heartbeat interval that the primary announced, in doublings.
     pub(super) pace: u8,
-    /// The primary was asked for its usual pace, and not heard since.
+    /// Whether this backup has sent `Wake` and received no heartbeat since.
     pub(super) waking: bool,
 }
 
-/// What a heartbeat says of the primary beside the commit-number. A proposal says that there is work: the usual pace.
+/// The contents of a heartbeat other than the commit-number. A `Prepare` implies the defaults.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct HeartbeatInfo {
-    /// The next heartbeat comes within the heartbeat interval times two to the power of this.
+    /// The next heartbeat is due within 2^`pace` heartbeat intervals.
     pub(crate) pace: u8,
-    /// Whom the primary hears, if it says so.
+    /// The members that the primary can reach, if the message includes them.
     pub(crate) heard: Option<u64>,
 }
 
@@ -120,7 +126,8 @@ impl Primary {
         self.progress.iter().map(|progress| progress.acked)
     }
 
-    /// The highest op that so many voters have acknowledged (rule R5), if that is above `known`. Replica `me` has `own`.
+    /// Returns the highest op-number that a quorum of voters has acknowledged (rule R5), or `known` if that
+    /// is higher. Replica `me` counts with `own`.
     fn acknowledged_by(
         &self,
         (quorum, voters): (usize, usize),
@@ -145,7 +152,7 @@ impl Primary {
 }
 
 impl Backup {
-    /// Of a view whose log was just installed: the primary waits for the acknowledgement of it (rule C8).
+    /// Creates a backup that has just installed a view's log, and must acknowledge it (rule C8).
     pub(crate) fn following() -> Self {
         Self { ack_due: true, ..Self::default() }
     }
@@ -193,7 +200,7 @@ impl Replica {
         })));
     }
 
-    /// Commits what a quorum has (rule B5): the own log counts as far as it is durable (rule A4).
+    /// Commits what a quorum has (rule B5). The local log counts as far as it is durable (rule A4).
     pub(super) fn advance_commit(&mut self) {
         if !matches!(&self.mode, Mode::Primary(primary) if primary.announced) {
             return;
@@ -229,8 +236,11 @@ impl Replica {
         }
     }
 
-    /// How many entries this replica has proposed as primary that no quorum has yet, as far as it has heard. A host may leave requests
-    /// where they are meanwhile: what waits becomes one entry, and many small ones cost more than a few large ones.
+    /// Returns the number of this primary's entries that a quorum has not acknowledged yet, or 0 on any other
+    /// replica.
+    ///
+    /// While this is high, a host may hold back requests so that they form one entry. A few large entries
+    /// cost less than many small ones.
     #[must_use]
     pub fn proposals_in_flight(&self) -> usize {
         let Mode::Primary(primary) = &self.mode else { return 0 };
@@ -242,7 +252,7 @@ impl Replica {
         self.log.newest().take_while(|entry| entry.last() > acknowledged).count()
     }
 
-    /// By the configuration, whoever is connected (rule A6).
+    /// The quorum depends on the membership, not on which replicas are connected (rule A6).
     fn commit_quorum(&self) -> usize {
         if self.mutated(Mutation::QuorumOfConnected) { self.heard() / 2 + 1 } else { self.quorum() }
     }
@@ -255,7 +265,7 @@ impl Replica {
         self.durability.appended(entry);
     }
 
-    /// VRR §4.1: a backup appends what follows its log in its view, and nothing else (rule B2).
+    /// Appends an entry only if it directly follows the log, in the same view (VRR §4.1, rule B2).
     pub(super) fn on_prepare(
         &mut self,
         from: usize,
@@ -279,7 +289,7 @@ impl Replica {
                 if self.mutated(Mutation::StopAtBrokenChain) {
                     self.stop(StopReason::Divergence { op: first });
                 }
-                // Nothing of what it says is about this log, its commit-number included.
+                // The message describes another log, so its commit-number is ignored too.
                 return Err(Ignored::ChainBroken);
             } else if self.has_no_room() {
                 result = Err(Ignored::Full);
@@ -300,7 +310,7 @@ impl Replica {
         result
     }
 
-    /// A heartbeat: the primary lives, and this much is committed. Answered whatever it says (P2).
+    /// Handles a heartbeat, and always answers it (rule P2).
     pub(super) fn on_commit(
         &mut self,
         from: usize,
@@ -326,14 +336,14 @@ impl Replica {
         Ok(())
     }
 
-    /// Rule A2: nobody else may say it.
+    /// Checks that the sender is the primary of `view` (rule A2).
     pub(super) fn check_primary(&self, from: usize, view: ViewNumber) -> Result<(), Ignored> {
         let fine = from == self.primary_of(view) || self.mutated(Mutation::AcceptFromAnybody);
         if fine { Ok(()) } else { Err(Ignored::NotFromPrimary) }
     }
 
-    /// What every broadcast of a primary means, whatever it holds: a sign of life, or of a view that has started (rule B3). Whether
-    /// it is news.
+    /// Handles what all of a primary's broadcasts imply: that it is alive, or that a new view has started
+    /// (rule B3). Returns whether the broadcast is new.
     fn on_primary_broadcast(
         &mut self,
         from: usize,
@@ -344,7 +354,7 @@ impl Replica {
         if view < self.view {
             return Err(Ignored::OldView);
         }
-        // Who lost its log and has no vote takes that of any view from its own on (rule R8).
+        // A learner that lost its log accepts the log of its own or any later view (rule R8).
         let between = matches!(self.mode, Mode::ViewChange(_) | Mode::Recovering(_));
         if (view > self.view || between) && !self.takes_any_view(view) {
             self.learn_of_view(view, from);
@@ -371,21 +381,22 @@ impl Replica {
         }
     }
 
-    /// Rule B6: never beyond the log installed in this view.
+    /// Advances the commit-number, but never beyond the log of this view (rule B6).
     pub(super) fn learn_commit(&mut self, commit: OpNumber) {
         let op = self.log.op();
         if let Mode::Backup(backup) = &mut self.mode {
             backup.commit_target = backup.commit_target.max(commit);
             let known = backup.commit_target.min(op);
             let is_news = known > self.commit || self.mutated(Mutation::LowerCommit);
-            // A commit-number is the end of an entry; one from beyond a gap may be inside of the last entry held.
+            // A commit-number must be the end of an entry. One from beyond a gap may fall inside the last
+            // local entry.
             if is_news && self.log.ends_at(known) {
                 self.set_commit(known);
             }
         }
     }
 
-    /// One cumulative acknowledgement a turn, for what is durable (rules B2, F1).
+    /// Sends one cumulative acknowledgement per turn, for the durable log (rules B2 and F1).
     pub(super) fn acknowledge(&mut self) {
         let (eager, is_member) = (self.mutated(Mutation::AckBeforePersisted), self.is_member());
         let Mode::Backup(backup) = &mut self.mode else { return };
@@ -394,7 +405,7 @@ impl Replica {
         }
         let (view, op) = (self.view, if eager { self.log.op() } else { self.durability.op() });
         let durable = (eager || self.durability.log_view() == Some(view)) && self.durability.view() == view;
-        // A snapshot that is being written may have taken the place of what was durable.
+        // The hash can be missing if a snapshot that is still being written has replaced the durable log.
         if durable && let Some(hash) = self.log.hash_at(op) {
             backup.ack_due = false;
             let to = self.primary_of(view);
@@ -410,7 +421,7 @@ impl Replica {
         }
     }
 
-    /// Counts for this view only, and once for each sender (rules A3, B4).
+    /// Counts an acknowledgement, for this view only and once per sender (rules A3 and B4).
     pub(super) fn on_prepare_ok(
         &mut self,
         from: usize,
@@ -433,7 +444,8 @@ impl Replica {
         }
         let found = self.log.hash_at(op);
         let now = self.now.monotonic;
-        // A backup with another log in this view cannot help to commit anything, and must not keep this primary from abdicating (rule R17).
+        // A backup with another log in this view cannot help to commit anything, and must not keep this
+        // primary from abdicating (rule R17).
         let follows =
             found == Some(hash) || op < self.log.base() || self.switched_off(RuleSwitch::OtherLogIsAlive);
         let Mode::Primary(primary) = &mut self.mode else { return Err(Ignored::NotPrimary) };
@@ -447,7 +459,7 @@ impl Replica {
         let fresh = op > primary.progress[from].acked;
         if fresh {
             primary.progress[from].acked = op;
-            // Who has no vote may come back with less: nobody relies on it.
+            // A learner may come back with a shorter log, because no quorum relies on it.
             primary.progress[from].must_hold = if from < voters { op } else { OpNumber(0) };
         }
         self.count_each_ack_if_mutated(op);

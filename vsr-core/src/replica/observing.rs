@@ -1,23 +1,28 @@
-//! What is told to those who watch: changes always, the steps of single messages and operations only while somebody asks for them.
+//! Reports events to the host. Step events, which occur for every message or operation, can be switched off.
 
 use super::Replica;
 use crate::{effect::Effect, event::Event};
 
 impl Replica {
-    /// Whether somebody hears of every step. From the start it is so; without a listener a host spares itself the events that come
-    /// with every message, turn and operation. Nothing else depends on it, and rare events are told in any case: those are left out
-    /// whose documentation says that they are steps.
+    /// Sets whether the replica reports step events, which occur for every message, turn or operation. The
+    /// default is `true`.
+    ///
+    /// A host without observers can switch them off to save their cost. Other [`Event`]s are always reported,
+    /// and the protocol is not affected.
     pub fn set_observed(&mut self, observed: bool) {
         self.observed = observed;
     }
 
-    /// Whether an [`Effect::Append`] is durable when the host goes on to the next effect, always: a log in memory, for one. Then what waits for
-    /// a write comes behind it in the same turn, and there is no [`Input::Persisted`](crate::Input::Persisted) to be said. From the start it is not so.
+    /// Declares that every [`Effect::Append`] is durable before the host performs the next effect, as with a
+    /// log in memory. The default is `false`.
+    ///
+    /// The effects that depend on a write then follow it in the same turn, and the host does not report
+    /// [`Input::Persisted`](crate::Input::Persisted).
     pub fn set_writes_at_once(&mut self, writes_at_once: bool) {
         self.writes_at_once = writes_at_once;
     }
 
-    /// Tells of a change.
+    /// Reports an event unconditionally.
     pub(super) fn observe(&mut self, event: Event) {
         self.out.push(Effect::Observe(event));
     }

@@ -1,4 +1,11 @@
-//! Who is heard: by the primary itself, by the others through it (rules B15 and C11).
+//! Tracks which members are reachable (rules B15 and C11).
+//!
+//! The primary's heartbeat lists the backups that answer it, so every replica knows about every other.
+//! Without a primary, a replica counts the members that it receives messages from. Changes are reported as
+//! `PeerUp` and `PeerDown`. No vote or commit depends on this set.
+//!
+//! The primary also counts a backup that is still fetching or writing the view's log. It stops counting one
+//! that keeps repeating the same state request, because that backup evidently receives no responses.
 
 use super::{Mode, Replica};
 use crate::{
@@ -7,14 +14,14 @@ use crate::{
     mutation::Mutation,
 };
 
-/// So long a backup may write its first log of a view.
+/// For this many timeouts, a backup that is writing a view's initial log counts as reachable.
 const WRITING_TIMEOUTS: u32 = 20;
 
-/// The members that are taken to be there, as bits by their places; this replica is none of them.
+/// The other members that count as reachable, as bit sets by index.
 #[derive(Clone, Copy, Debug, Default, Hash)]
 pub(crate) struct Peers {
     up: u64,
-    /// Heard directly since the last time-out, while there is no primary to tell who is heard.
+    /// The members that sent a message since the last timeout, while there is no primary to report them.
     heard: u64,
 }
 
@@ -24,21 +31,21 @@ impl Peers {
     }
 }
 
-/// The bit of a place.
+/// Returns the bit of a member index.
 fn bit(index: usize) -> u64 {
     1 << index
 }
 
 impl Replica {
-    /// Whether `peer` is taken to be there: heard within a time-out, by this replica or by the primary it hears. An idle group finds
-    /// out later, by as much as it is quieter.
+    /// Returns whether this replica or its primary has received a message from `peer` within a timeout. An
+    /// idle group detects a failure later, in proportion to its longer heartbeat interval.
     #[must_use]
     pub fn is_up(&self, peer: ReplicaId) -> bool {
         let index = self.config.members.iter().position(|member| *member == peer);
         index.is_some_and(|index| self.peers.up & bit(index) != 0)
     }
 
-    /// A message of a member, whatever it says. In a view that has started the primary decides who is heard.
+    /// Records a message from a member. While there is a working primary, only its reports count.
     pub(super) fn note_heard(&mut self, from: usize) {
         let direct = match &self.mode {
             Mode::Primary(_) => false,
@@ -51,7 +58,7 @@ impl Replica {
         }
     }
 
-    /// The primary lives, and may have said whom it hears.
+    /// Records that the primary is alive, and which members it reports as reachable.
     pub(super) fn note_peers_of_primary(&mut self, primary: usize, heard: Option<u64>) {
         self.peers.heard = 0;
         if let Some(heard) = heard {
@@ -61,7 +68,8 @@ impl Replica {
         self.set_up(told | bit(primary));
     }
 
-    /// Nobody tells who is heard: first the primary is gone, and when nothing has changed by the next time-out, all who were silent.
+    /// Runs when the primary times out. The first timeout marks the primary as down, and the next one marks
+    /// all silent members.
     pub(super) fn mark_silent_peers_down(&mut self) {
         let alone = self.votes.has(self.roles.me) || matches!(self.mode, Mode::Recovering(_));
         let suspects = if alone { u64::MAX } else { bit(self.primary_of(self.view)) };
@@ -70,7 +78,7 @@ impl Replica {
         self.set_up(kept);
     }
 
-    /// At a heartbeat of the primary. Who was taken to be there gets a time-out to show it.
+    /// Runs at the primary's heartbeat. Members that were reachable before get one timeout to answer.
     pub(super) fn check_peers(&mut self) {
         let heard = self.others().filter(|index| self.is_heard(*index));
         let up = heard.fold(0, |up, index| up | bit(index));
@@ -101,12 +109,12 @@ impl Replica {
         self.update_tolerance();
     }
 
-    /// What a heartbeat tells of whom the primary hears.
+    /// Returns the set of reachable members to send in a heartbeat.
     pub(super) fn heard_peers(&self) -> u64 {
         if self.mutated(Mutation::TellOfNobody) { 0 } else { self.peers.up }
     }
 
-    /// Whether a backup has answered within a time-out, or since the last heartbeat.
+    /// Whether a backup has answered within a timeout, or since the last heartbeat.
     pub(super) fn is_heard(&self, index: usize) -> bool {
         let Mode::Primary(primary) = &self.mode else { return false };
         let timeout = self.config.heartbeat_timeout;
@@ -115,7 +123,7 @@ impl Replica {
             .is_some_and(|heard| self.now.monotonic < heard.after(timeout) || heard >= primary.beat_at)
     }
 
-    /// Whether all backups that are there have answered the last heartbeat.
+    /// Whether all reachable backups have answered the last heartbeat.
     pub(super) fn all_answered(&self) -> bool {
         let Mode::Primary(primary) = &self.mode else { return false };
         let answered =
@@ -123,20 +131,20 @@ impl Replica {
         self.others().all(|index| self.peers.up & bit(index) == 0 || answered(index))
     }
 
-    /// How many replicas a primary hears, itself included. Patience with all of them begins anew when it announces its view, and when it
-    /// has been silent itself.
+    /// Returns the number of voters that the primary reaches, including itself. All get a new grace period
+    /// when it announces its view, and after it has been silent itself.
     pub(super) fn heard(&self) -> usize {
         1 + self.other_voters().filter(|index| self.is_awaited(*index)).count()
     }
 
-    /// Whether a backup is heard, or had no time yet to make itself heard.
+    /// Whether a backup is reachable, or is still within its grace period.
     pub(super) fn is_awaited(&self, index: usize) -> bool {
         let Mode::Primary(primary) = &self.mode else { return false };
         let patient = self.now.monotonic < primary.listening_since.after(self.config.heartbeat_timeout);
         patient || self.is_heard(index)
     }
 
-    /// The wait for answers begins when the view is announced, however long the storage took until then.
+    /// Restarts the grace period. It begins when the view is announced, however long the storage took before.
     pub(super) fn hear_all_now(&mut self) {
         let now = self.now.monotonic;
         if let Mode::Primary(primary) = &mut self.mode {
@@ -144,9 +152,10 @@ impl Replica {
         }
     }
 
-    /// A backup that asks for the state of its view is as good as one that answers (P4), as long as it gets on. One that asks for the same again
-    /// and again does not hear this primary, and must not keep it from giving up (rule C17). One that writes the log of the view, at offset
-    /// `u64::MAX`, does hear it, but its storage may never answer.
+    /// Counts a state request as an answer to a heartbeat, as long as the transfer makes progress (rule P4).
+    /// A backup that repeats the same request does not receive this primary's messages, and must not keep it
+    /// from stepping down (rule C17). Offset `u64::MAX` marks a backup that is writing the view's log. It
+    /// gets more time, but not unlimited time, because its storage may hang.
     pub(super) fn heard_question(&mut self, from: usize, after: OpNumber, offset: u64) {
         let (now, timeout) = (self.now.monotonic, self.config.heartbeat_timeout);
         let timeout = if offset == u64::MAX {

@@ -1,4 +1,5 @@
-//! From the queue to the log: the primary proposes what waits (rules B1, B8 and B12), and the ticks of replicated time (P16).
+//! Forms batches: the primary proposes queued requests as log entries (rules B1, B8 and B12), and proposes
+//! the ticks of replicated time (rule P16).
 
 use super::{Mode, Replica, normal::Primary};
 use crate::{
@@ -24,7 +25,8 @@ impl Primary {
 }
 
 impl Replica {
-    /// Proposes what waits, as few entries as its bounds allow; the commit-number rides on them (rules B1, B12).
+    /// Proposes the queued requests in as few entries as the limits allow. Each `Prepare` also carries the
+    /// commit-number (rules B1 and B12).
     pub(super) fn propose(&mut self) {
         self.want_tick();
         if self.config.version > 0 && self.log.op() == OpNumber(0) {
@@ -32,7 +34,7 @@ impl Replica {
         }
         while let Some(run) = self.build_run() {
             self.propose_run(run);
-            // An entry moves replicated time, by a nanosecond at least: a tick may be due with that.
+            // An entry advances replicated time by at least a nanosecond, which may make a tick due.
             self.want_tick();
         }
     }
@@ -52,7 +54,7 @@ impl Replica {
         self.broadcast(|| Body::Prepare { entry: entry.clone(), commit, beat });
     }
 
-    /// A run of the first requests in the queue, as many as pipeline, entry, log and storage have room for.
+    /// Takes as many queued requests as the entry, the pipeline, the log and the storage have capacity for.
     fn build_run(&mut self) -> Option<Run> {
         let wanted = matches!(&self.mode, Mode::Primary(primary) if primary.wants_to_propose());
         if !wanted || self.has_no_room() || self.awaits_version() {
@@ -91,7 +93,7 @@ impl Replica {
         Some(run)
     }
 
-    /// How many requests of the queue may be proposed in one entry, and how many bytes they have.
+    /// Returns the number and total size of the queued requests that fit in the next entry.
     fn room_for_run(&self) -> (usize, usize) {
         let Mode::Primary(primary) = &self.mode else { return (0, 0) };
         let (limits, no_bounds) = (&self.config.limits, self.mutated(Mutation::UnboundedPipeline));
@@ -111,13 +113,14 @@ impl Replica {
         (ops, bytes)
     }
 
-    /// The machine has slept, and the monotonic clock did not count it. Replicated time does, if the others have slept as well: the next
-    /// operation takes it from the time of day, as after a start.
+    /// Reports that the machine has slept, and that the monotonic clock did not count that time. The whole
+    /// group may have slept, so the next operation takes its time from the wall clock, as after a restart.
     pub fn on_wake_up(&mut self) {
         self.time.lose_track();
     }
 
-    /// The time of an operation that is proposed now (rule B8): that of this replica's clocks, and later than all before it.
+    /// Returns the timestamp for an operation proposed now. It follows this replica's clocks, and is later
+    /// than all earlier ones (rule B8).
     fn replicated_now(&self) -> u64 {
         let Mode::Primary(primary) = &self.mode else { return 0 };
         let floor = self.log.end().timestamp.saturating_add(1).max(primary.timestamp_floor);
@@ -138,7 +141,8 @@ impl Replica {
         if self.mutated(Mutation::ForgetStandstill) { self.time.running() } else { self.time }
     }
 
-    /// Tells once when the clock of this primary and replicated time are far apart: people set clocks, and correct them.
+    /// Reports once when this primary's wall clock is far from replicated time, so that an operator can
+    /// correct it.
     fn compare_clocks(&mut self, timestamp: u64) {
         const FAR: Duration = Duration::from_secs(10);
         let skipped = self.time.skipped(self.now).map(Duration::from_nanos);
@@ -156,7 +160,7 @@ impl Replica {
         }
     }
 
-    /// P16: replicated time moves on when the state machine asked for it.
+    /// Queues a tick if the time that the state machine asked for has come (rule P16).
     fn want_tick(&mut self) {
         let Some(at) = self.wanted_tick() else { return };
         let (me, due) = (self.roles.me, at <= self.replicated_now());
@@ -174,7 +178,7 @@ impl Replica {
         self.next_tick.filter(|_| !self.mutated(Mutation::NoTicks))
     }
 
-    /// When the host must call for the next tick's sake.
+    /// Returns the monotonic time at which the next tick is due.
     pub(super) fn tick_at(&self) -> Time {
         match (&self.mode, self.wanted_tick()) {
             (Mode::Primary(primary), Some(at)) if primary.announced && !primary.tick_in_flight => {

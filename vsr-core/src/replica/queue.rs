@@ -1,4 +1,5 @@
-//! The requests that wait at the primary: those that will be proposed, and those that came too early (rules B12 and P6).
+//! The primary's request queue: requests that are ready to be proposed, and those that arrived out of order
+//! (rules B12 and P6).
 
 use crate::{
     answer::Asked,
@@ -21,19 +22,20 @@ use bytes::{Buf, Bytes, BytesMut};
 pub(crate) struct RequestQueue {
     /// Admitted: they will be proposed in this order.
     ready: VecDeque<Ready>,
-    /// Their operations, one behind the other, as they will lie in an entry.
+    /// Their operations, concatenated as in an entry.
     operations: BytesMut,
     /// Requests that were admitted together into an empty queue, and the replica whose client sent them.
     /// Usually they become the next entry unchanged, which saves a copy. Otherwise [`unpack`](Self::unpack)
     /// moves them behind what is `ready`.
     run: Option<(Run, usize)>,
-    /// Too early: a lower number of their session is missing.
+    /// Requests that arrived before a lower number of their session.
     pub(super) held: BTreeMap<(SessionId, RequestNumber), HeldRequest>,
-    /// What each replica's clients have waiting here.
+    /// The queue usage of each replica's clients.
     waiting: Vec<Waiting>,
-    /// The highest number admitted in each session, by slot; sessions that have admitted none since the view started are missing.
+    /// The highest admitted number of each session, by slot. Sessions without a request in this view have
+    /// none.
     admitted: Vec<Option<(SessionId, RequestNumber)>>,
-    /// Clients whose registration is under way.
+    /// Clients whose registration is not committed yet.
     pub(super) registering: BTreeSet<ClientId>,
 }
 
@@ -41,10 +43,10 @@ pub(crate) struct RequestQueue {
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Ready {
     pub(crate) origin: Origin,
-    /// How long its operation is.
+    /// The length of its operation.
     pub(crate) bytes: usize,
     pub(crate) trace: Option<Arc<TraceContext>>,
-    /// The replica whose client it is.
+    /// The replica that received it from the client.
     pub(crate) from: usize,
 }
 
@@ -81,7 +83,7 @@ impl Waiting {
     }
 }
 
-/// A buffer for operations that is larger than this was needed once, and is not kept when it is empty.
+/// A larger operation buffer is freed when it becomes empty.
 const BUFFER_KEPT_MAX: usize = 64 << 10;
 
 impl RequestQueue {
@@ -97,7 +99,7 @@ impl RequestQueue {
         }
     }
 
-    /// Counts what an entry of the log holds as admitted: "table or log" (P6).
+    /// Counts a request in the log as admitted, so that a resent copy is not proposed again (rule P6).
     pub(crate) fn note_logged(&mut self, origin: Origin, sessions_max: u32) {
         match origin {
             Origin::Register { client } => {
@@ -127,7 +129,7 @@ impl RequestQueue {
         }
     }
 
-    /// Admits a request, behind all others.
+    /// Admits a request at the end of the queue.
     pub(super) fn admit(&mut self, request: &Request, from: usize) {
         self.waiting[from].add(request.operation.len());
         self.push_ready(request, from);
@@ -208,7 +210,7 @@ impl RequestQueue {
         }));
     }
 
-    /// Admits what was held because `request` was missing. The highest number that is admitted now.
+    /// Admits the requests that were held until `request` arrived. Returns the highest admitted number.
     fn admit_held(&mut self, session: SessionId, request: RequestNumber) -> RequestNumber {
         if let Some(earlier) = self.held.remove(&(session, request)) {
             self.waiting[earlier.from].remove(earlier.request.operation.len());
@@ -226,7 +228,8 @@ impl RequestQueue {
         let (ops_max, bytes_max) = if own {
             (limits.queue_ops_max, limits.queue_bytes_max)
         } else {
-            // One operation more than the credits in bytes: the last one a backup sends may pass its bound.
+            // Allow one extra operation, because the last one that a backup forwards may exceed its byte
+            // limit.
             (limits.forward_ops_max, limits.forward_bytes_max.saturating_add(limits.operation_bytes_max))
         };
         waiting.has_room(bytes, ops_max, bytes_max)
@@ -248,12 +251,13 @@ impl RequestQueue {
         Some(run)
     }
 
-    /// What was admitted, in the order in which it will be proposed. Asked after [`take_run`](Self::take_run).
+    /// Returns the admitted requests in proposal order. Call it after [`take_run`](Self::take_run).
     pub(crate) fn ready(&self) -> impl Iterator<Item = &Ready> {
         self.ready.iter()
     }
 
-    /// Takes out the first ones, which have so many bytes: their operations, and what else there is of each.
+    /// Removes the first `ops` requests, whose operations total `bytes`. Returns those operations and the
+    /// metadata of each.
     pub(crate) fn take(&mut self, ops: usize, bytes: usize) -> (Bytes, impl Iterator<Item = Ready>) {
         let Self { ready, operations, waiting, .. } = self;
         let taken = ready.drain(..ops).inspect(|ready| {
@@ -261,7 +265,7 @@ impl RequestQueue {
                 waiting[ready.from].remove(ready.bytes);
             }
         });
-        // As much as they need: an entry is kept for long, and the buffer is used again.
+        // Copy to an exact allocation, because entries live long and the buffer is reused.
         let body = Bytes::copy_from_slice(&operations[..bytes]);
         if bytes == operations.len() && operations.capacity() > BUFFER_KEPT_MAX {
             *operations = BytesMut::new();
@@ -271,7 +275,7 @@ impl RequestQueue {
         (body, taken)
     }
 
-    /// Gives up what is held since too long. Those of the replica `me` are returned.
+    /// Drops requests that were held for too long, and returns those that came from replica `me`.
     pub(super) fn expire_held(&mut self, is_too_long: impl Fn(Time) -> bool, me: usize) -> Vec<Asked> {
         let mut discarded = Vec::new();
         self.held.retain(|(session, request), held| {
@@ -287,7 +291,8 @@ impl RequestQueue {
         discarded
     }
 
-    /// A tick goes first and takes nobody's room. One at most waits: a new primary may ask again whenever it has applied a tick of an earlier view.
+    /// Queues a tick first, outside the queue limits. At most one waits, although a new primary may ask again
+    /// after applying each tick of an earlier view.
     pub(crate) fn push_tick(&mut self, from: usize) {
         if !matches!(self.ready.front(), Some(Ready { origin: Origin::Tick, .. })) {
             self.ready.push_front(Ready { origin: Origin::Tick, bytes: 0, trace: None, from });
@@ -298,7 +303,7 @@ impl RequestQueue {
         self.ready.len() + self.run.as_ref().map_or(0, |(run, _)| run.len()) + self.held.len()
     }
 
-    /// What the clients of one replica have waiting here, in their order.
+    /// Returns the queued requests of one replica's clients, in order.
     pub(super) fn requests_of(mut self, replica: usize) -> Vec<Request> {
         self.unpack();
         let mut requests = Vec::new();
@@ -313,7 +318,7 @@ impl RequestQueue {
         requests
     }
 
-    /// Where all that waits comes from, and through which replica.
+    /// Returns the origin of each queued request, and the replica that received it.
     pub(super) fn origins(&self) -> impl Iterator<Item = (Origin, usize)> {
         let ready = self.ready.iter().map(|ready| (ready.origin, ready.from));
         let run = self.run.iter().flat_map(|(run, from)| run.heads().iter().map(|head| (head.origin, *from)));

@@ -1,78 +1,80 @@
-//! Whether a replica would serve now: what a probe of a load balancer asks. No rule of the protocol looks at it.
+//! Whether a replica can serve now, as a load balancer's readiness probe would ask. The protocol itself does
+//! not use the result.
 
 use super::{Mode, Replica};
 use crate::id::{OpNumber, Time, ViewNumber};
 use serde::Serialize;
 
-/// Why a linearizable read and a write that come to a replica now would not be answered soon.
+/// Why a replica could not promptly answer a write or a linearizable read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Unready {
-    /// The group does not exist yet.
-    #[error("forming: not all members of the group were heard yet")]
+    /// The group is not formed yet.
+    #[error("forming: not all members of the group have been reached yet")]
     Forming,
-    /// It asks to join a group, and nobody has made it a member yet.
-    #[error("outside: this replica waits to be made a member of the group")]
+    /// The replica has asked to join a group, and has not been added yet.
+    #[error("outside: this replica is waiting to be added to the group")]
     Outside,
-    /// Between two views.
-    #[error("no primary: a quorum of replicas does not agree on one yet")]
+    /// A view change is in progress.
+    #[error("no primary: a quorum of replicas has not agreed on one yet")]
     NoPrimary,
-    /// A backup that has not heard its primary since it started, or for a heartbeat time-out.
-    #[error("no primary: that of the view is not heard")]
+    /// This backup has received nothing from its primary since it started, or for a heartbeat timeout.
+    #[error("no primary: the primary of the current view is unreachable")]
     PrimarySilent,
-    /// A backup whose messages do not arrive.
-    #[error("not heard: the primary gets no answers of this replica")]
+    /// This backup's messages do not reach the primary.
+    #[error("not heard: the primary does not receive this replica's messages")]
     NotHeard,
-    /// A primary that cannot commit: it hears less than a quorum, or its storage does not answer. It has given up its view.
+    /// This primary has stepped down, because it cannot reach a quorum or its storage is stalled.
     #[error(
-        "no quorum: this primary heard too few of the others, or nothing of its storage, and gave up its view"
+        "no quorum: this primary stepped down because it reached too few replicas, or its storage did not respond"
     )]
     Abdicated,
-    /// Operations that are committed are not executed here yet.
-    #[error("behind: {operations} committed operations are not executed here yet")]
+    /// The replica lags in applying committed operations.
+    #[error("behind: {operations} committed operations have not been applied here yet")]
     Behind {
-        /// How many.
+        /// The number of committed operations that it has not applied.
         operations: u64,
     },
-    /// The log was lost.
-    #[error("recovering: the log comes from the others")]
+    /// The replica has lost its log, and is recovering it.
+    #[error("recovering: this replica is fetching its log from the others")]
     Recovering,
-    /// A write to the storage takes longer than two heartbeat time-outs.
+    /// A write to the storage has been pending for two heartbeat timeouts.
     #[error("the storage does not answer")]
     StorageSilent,
-    /// It hands its view over before it ends.
+    /// The replica is shutting down.
     #[error("stopping")]
     Leaving,
-    /// The protocol fenced it off.
+    /// The protocol has stopped the replica.
     #[error("stopped")]
     Stopped,
-    /// This replica is the only voter of its group, and hears an unrelated group in the same cluster.
+    /// This replica is the only voter of its group, and receives messages from an unrelated group in the same
+    /// cluster.
     #[error(
         "rival: another group runs in this cluster after a second restore, seed or force; stop the replicas of the one you do not want"
     )]
     Rival,
 }
 
-/// A replica whose log lacks more operations that are committed is behind at once. To execute what it has it gets a time-out, for in a busy
-/// group there is always something.
+/// A replica whose log lacks more committed operations than this is behind immediately. Otherwise it gets a
+/// timeout to apply them, because a busy group always has some lag.
 const MISSING_MAX: u64 = 1000;
 
 /// How a backup keeps up with the primary of its view.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Following {
-    /// The view whose primary was heard last. None: none since the start.
+    /// The view of the last message from a primary, or `None` if there was none since the start.
     view: Option<ViewNumber>,
-    /// The primary hears this replica, as far as it said.
+    /// Whether the primary reports this replica as reachable.
     is_heard: bool,
-    /// What is to be executed, and by when: later than that the replica is behind.
+    /// The replica counts as behind if it has not applied `until` by `late_at`.
     until: OpNumber,
     late_at: Time,
 }
 
 impl Replica {
-    /// The primary of the view told how much is committed. A backup has a heartbeat time-out to execute it, as a read has to be served,
-    /// and none where it begins: what it has missed may be much.
+    /// Records the primary's commit-number. A backup has one heartbeat timeout to apply up to it, the same
+    /// limit as for a read. It gets no such allowance when it joins a view, because it may have missed a lot.
     pub(super) fn follow(&mut self) {
         let (now, applied, target) =
             (self.now.monotonic, self.commits.last_applied(), self.mode.commit_target());
@@ -85,12 +87,12 @@ impl Replica {
         }
     }
 
-    /// The primary told whom it hears.
+    /// Records whether the primary reports this replica as reachable.
     pub(super) fn note_whether_heard(&mut self, is_heard: bool) {
         self.following.is_heard = is_heard;
     }
 
-    /// Whether this replica is a backup that hears the primary of its view, and is heard by it.
+    /// Whether this replica is a backup with a working link to its primary, in both directions.
     pub(super) fn follows_a_primary(&self) -> bool {
         let Following { view, is_heard, .. } = self.following;
         matches!(self.mode, Mode::Backup(_))
@@ -99,7 +101,7 @@ impl Replica {
             && !self.votes.has(self.roles.me)
     }
 
-    /// `None`: it would serve.
+    /// Returns why the replica cannot serve, or `None` if it can.
     pub(super) fn unready(&self) -> Option<Unready> {
         let applied = self.commits.last_applied();
         let is_late = match &self.mode {
@@ -112,7 +114,7 @@ impl Replica {
             Mode::Stopped => return Some(Unready::Stopped),
             Mode::Primary(primary) if primary.abdicated => return Some(Unready::Abdicated),
             Mode::Primary(primary) if !primary.announced => return Some(Unready::NoPrimary),
-            // Reads wait for all that the view started with.
+            // Reads wait until the view's initial log is applied.
             Mode::Primary(_) => applied < self.start_op,
             Mode::Backup(_) if self.following.view != Some(self.view) || self.votes.has(self.roles.me) => {
                 return Some(Unready::PrimarySilent);

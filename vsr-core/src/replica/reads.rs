@@ -1,4 +1,13 @@
-//! Reads beside the log: at the primary (rule G2), at a backup through the primary's index (rule G4), after a given op.
+//! Reads that bypass the log: at the primary (rule G2), at a backup with a read index from the primary (rule
+//! G4), and after a given operation.
+//!
+//! The reads of one turn form a *round* and share one `Probe` or `ReadIndex`, which is repeated at the
+//! heartbeat interval. A response confirms its own round and all earlier ones. A nonce ties a read index to
+//! the boot that asked for it. A group of one needs no responses.
+//!
+//! A primary keeps reads waiting until it has announced its view. After stepping down it accepts no new ones,
+//! but a quorum can still confirm those in flight. At most `reads_max` reads wait. A turn serves up to
+//! `turn_ops_max` of them, after its commits.
 
 use super::{Mode, Replica};
 use crate::{
@@ -16,7 +25,8 @@ use alloc::{
     vec::Vec,
 };
 
-/// Rounds at once: a new one would not be answered sooner, and reads that wait for their turn share one.
+/// The maximum number of rounds in flight. More would not be answered sooner, and waiting reads share the
+/// next round.
 const ROUNDS_MAX: usize = 8;
 
 /// Reads that are not served yet.
@@ -24,20 +34,21 @@ const ROUNDS_MAX: usize = 8;
 pub(crate) struct Reads {
     /// Counts the rounds of this boot, in whatever role and view.
     last_round: u64,
-    /// In no round yet.
+    /// Reads that are not in a round yet.
     fresh: Vec<Reader>,
-    /// Asked for and not confirmed, in their order.
+    /// The rounds in flight, in order.
     rounds: VecDeque<Round>,
-    /// By the op that they must reflect: served when the state does, whatever the view is by then.
+    /// Confirmed reads, by the op-number that they must reflect. They are served once it is applied, even in
+    /// a later view.
     indexed: BTreeMap<(OpNumber, ReadId), Time>,
 }
 
-/// Reads that share one question.
+/// Reads that share one probe or read index request.
 #[derive(Clone, Debug, Hash)]
 struct Round {
     id: u64,
     asked_at: Time,
-    /// All who wait for it, or for one before it, trust clocks.
+    /// Whether all reads in this round and the earlier ones accept a lease.
     leased: bool,
     /// What the primary must have committed before it serves them. Not known to a backup.
     floor: OpNumber,
@@ -56,7 +67,7 @@ pub(super) struct Reader {
 enum ReadSource {
     /// A client of this replica.
     Own(ReadId),
-    /// A backup, for a round of its own.
+    /// A backup, on behalf of one of its rounds.
     Backup { from: usize, nonce: Nonce, id: u64 },
 }
 
@@ -69,8 +80,8 @@ impl Probes {
         Self(vec![0; replicas])
     }
 
-    /// The latest round that a quorum has confirmed. Whoever answers a probe confirms the rounds before it, too: their reads
-    /// came earlier. It says nothing of those after it.
+    /// Returns the latest round that a quorum has confirmed. A response also confirms earlier rounds, whose
+    /// reads arrived earlier, but no later ones.
     fn confirmed(&self, me: usize, quorum: usize) -> u64 {
         let mut answered = self.0.clone();
         answered[me] = u64::MAX;
@@ -89,7 +100,7 @@ impl Reads {
         self.fresh.len() + in_rounds + self.indexed.len()
     }
 
-    /// Whether a question is under way.
+    /// Whether a round is in flight.
     pub(super) fn asks(&self) -> bool {
         !self.rounds.is_empty()
     }
@@ -105,12 +116,12 @@ impl Reads {
         if settled { self.rounds.pop_front() } else { None }
     }
 
-    /// Takes out those in no round yet who trust clocks.
+    /// Takes the leased reads that are not in a round yet.
     pub(super) fn take_leased(&mut self) -> Vec<Reader> {
         self.fresh.extract_if(.., |reader| reader.leased).collect()
     }
 
-    /// Takes out what is in no round yet, or in a round that is not confirmed.
+    /// Takes all reads that are not confirmed yet.
     fn take_unconfirmed(&mut self) -> impl Iterator<Item = Reader> + use<> {
         let rounds = core::mem::take(&mut self.rounds);
         core::mem::take(&mut self.fresh).into_iter().chain(rounds.into_iter().flat_map(|round| round.readers))
@@ -154,8 +165,8 @@ impl Replica {
         }
     }
 
-    /// Whether one more read may wait. One that waits for an op that this replica has not even heard of gives up its place: it may wait for
-    /// ever, and the others are served soon.
+    /// Whether another read may wait. A full queue evicts a read that waits for an op-number unknown to this
+    /// replica, because that operation may never come.
     fn has_room_for_read(&mut self) -> bool {
         if self.reads.len() < self.config.limits.reads_max {
             return true;
@@ -174,8 +185,7 @@ impl Replica {
         true
     }
 
-    /// Asks, once for all reads that came since the last round and are not served under a lease. A primary that has not announced its view
-    /// has nobody to ask yet.
+    /// Starts a round for all new reads that no lease covers. A primary first has to announce its view.
     pub(super) fn ask_for_reads(&mut self) {
         self.confirm_rounds();
         let renews_lease = self.read_under_lease();
@@ -187,8 +197,8 @@ impl Replica {
         if !may_ask || self.reads.fresh.is_empty() && !renews_lease || self.reads.rounds.len() >= ROUNDS_MAX {
             return;
         }
-        // Every op that a client was answered for before: in this view it is committed here, in an earlier one it is in the log
-        // that this view started with.
+        // Every answered operation is either committed in this view, or in the log that the view started
+        // with.
         let inherited = if self.mutated(Mutation::ReadWithoutFloor) { OpNumber(0) } else { self.start_op };
         let floor = self.commit.max(inherited);
         self.reads.last_round += 1;
@@ -200,7 +210,7 @@ impl Replica {
         self.send_round(id);
     }
 
-    /// The primary asks those who have not answered yet whether they are still in its view; a backup asks the primary for an index.
+    /// A primary probes the voters that have not answered yet. A backup asks the primary for a read index.
     fn send_round(&mut self, id: u64) {
         if let Mode::Primary(primary) = &self.mode {
             let missing: Vec<_> = self.other_voters().filter(|to| primary.probes.0[*to] < id).collect();
@@ -212,7 +222,7 @@ impl Replica {
         }
     }
 
-    /// Tells the rounds of this boot from those of earlier ones, whose answers may still be under way.
+    /// Distinguishes this boot's rounds from earlier ones, whose responses may still be in flight.
     fn read_nonce(&self) -> Nonce {
         if self.mutated(Mutation::ReadIndexAcrossBoots) { Nonce(0) } else { Nonce(self.durability.boot()) }
     }
@@ -238,7 +248,7 @@ impl Replica {
         }
     }
 
-    /// "I am still in your view": one answer a turn, when the view and its log are durable (rule F1).
+    /// Answers the newest probe once per turn, if the view and its log are durable (rule F1).
     pub(super) fn answer_probe(&mut self) {
         let early = self.mutated(Mutation::ProbeBeforePersisted);
         let Mode::Backup(backup) = &mut self.mode else { return };
@@ -274,7 +284,7 @@ impl Replica {
         Ok(())
     }
 
-    /// A backup wants an index for its readers: they are readers of this primary like any other.
+    /// Queues a backup's request for a read index like a local read.
     pub(super) fn on_read_index(
         &mut self,
         from: usize,
@@ -301,7 +311,7 @@ impl Replica {
         Ok(())
     }
 
-    /// The index serves the round it was asked for and those before it, whose reads came earlier still.
+    /// Applies a read index to its round and to all earlier ones, whose reads arrived earlier.
     pub(super) fn on_read_index_ok(
         &mut self,
         from: usize,
@@ -326,7 +336,7 @@ impl Replica {
             return Err(Ignored::NothingNew);
         }
         self.observe_step(Event::ReadIndexReceived { from: self.id_of(from), round: id, index });
-        // Committed in this view, or the primary would not have said it: readers need not wait for the next heartbeat.
+        // The index is committed in this view, so the reads need not wait for the next heartbeat.
         self.learn_commit(index);
         if index > self.log.op() {
             self.fetch_missing(from, index);
@@ -338,7 +348,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Rule G2.3: a quorum was in this view after the reads came, and what was answered before them is committed here.
+    /// Confirms the rounds for which a quorum has answered and all previously answered operations are
+    /// committed here (rule G2.3).
     fn confirm_rounds(&mut self) {
         let Mode::Primary(primary) = &self.mode else { return };
         if self.reads.rounds.is_empty() {
@@ -365,8 +376,8 @@ impl Replica {
         }
     }
 
-    /// Serves what the state reflects now, after all commits of the turn; no more than a turn should do. A group of one needs no
-    /// answers: its round is confirmed in the turn it was asked in.
+    /// Serves the reads that the state reflects after this turn's commits, up to the limit for a turn. A
+    /// group of one confirms a round in the turn that starts it.
     pub(super) fn serve_reads(&mut self) {
         self.confirm_rounds();
         let at = self.commits.emitted();
@@ -380,7 +391,7 @@ impl Replica {
         }
     }
 
-    /// Rule G2.4: the view is over, and with it what was asked in it. An index that was given stays valid.
+    /// Refuses the unconfirmed reads when the view ends (rule G2.4). Confirmed reads stay valid.
     pub(super) fn cancel_reads(&mut self) {
         for reader in self.reads.take_unconfirmed() {
             match reader.source {
@@ -388,14 +399,14 @@ impl Replica {
                     self.give_index(reader, OpNumber(0));
                 }
                 ReadSource::Own(id) => self.refuse_read(id, Refusal::NoPrimary),
-                // It asks the next primary.
+                // The backup will ask the next primary.
                 ReadSource::Backup { .. } => {}
             }
         }
     }
 
-    /// At every heartbeat interval: gives up reads that wait for longer than a time-out, so that their clients go elsewhere, and
-    /// asks again for the others. The latest round speaks for those before it.
+    /// Runs at every heartbeat interval. Refuses reads that have waited for a timeout, so that their clients
+    /// try elsewhere. Repeats the latest round, which covers all earlier ones.
     pub(super) fn repeat_reads(&mut self) {
         let (now, timeout) = (self.now.monotonic, self.config.heartbeat_timeout);
         let late = |since: Time| now >= since.after(timeout);
@@ -409,7 +420,7 @@ impl Replica {
         self.reads.fresh.retain(&mut keep);
         self.reads.rounds.retain_mut(|round| {
             round.readers.retain(&mut keep);
-            // One without readers may bring a lease.
+            // A round without readers may still renew the lease.
             !round.readers.is_empty() || !late(round.asked_at)
         });
         self.reads.indexed.retain(|(_, id), since| {

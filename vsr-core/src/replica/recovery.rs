@@ -1,9 +1,16 @@
-//! Getting back a log that was lost (VRR §4.3, rules F8–F11): in memory when the replica crashed, or in a damaged storage.
+//! Recovers a log that was lost, because it was in memory during a crash or the storage was damaged (VRR
+//! §4.3, rules F8–F11).
 //!
-//! What the replica promised about views is durable, so the log is all it needs. It must hold whatever this replica acknowledged
-//! before the loss. The primary of a view has all that was acknowledged in it, and the log of a view has all that was committed
-//! before it. So: the log of a view not below the durable one, at least up to where its primary was *after* the loss, which is
-//! what the nonce proves. Until all of it is installed, in one write, this replica has no vote and answers nobody.
+//! The replica's view is durable, so it only needs a log that contains everything it acknowledged before the
+//! loss. The primary of a view has everything acknowledged in that view, and the view's log has everything
+//! committed earlier. The replica therefore fetches the log of a view at or above its own, at least up to the
+//! primary's op-number *after* the loss. The nonce proves that the response is that recent. Until the whole
+//! log is installed, in one write, the replica neither votes nor serves.
+//!
+//! `Recovery` is repeated at every heartbeat interval. After a timeout a new round begins with a new nonce,
+//! because the view may have ended. A replica that is itself recovering reports that, and does not count as a
+//! response. While the log is being fetched, the primary counts the state requests as answers to its
+//! heartbeats.
 
 use super::{
     Mode, Replica,
@@ -19,15 +26,15 @@ use crate::{
 };
 use alloc::{boxed::Box, vec, vec::Vec};
 
-/// A replica without a log, and what it has heard.
+/// The state of a replica that is recovering its log.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Recovering {
-    /// Drawn for this round: answers to an earlier one say nothing about now.
+    /// The nonce of this round. Responses to earlier rounds are stale.
     nonce: Nonce,
     /// The answers of this round, by sender.
     answers: Vec<Option<RecoveryAnswer>>,
     peers: RecoveringPeers,
-    /// The own log is there as far as it was committed: only what follows it is missing. Else there is nothing.
+    /// Whether the replica still has its committed entries. Otherwise its log is empty.
     pub(super) keeps_committed: bool,
     /// The record is as old as the log, and may miss views that were promised (rule F13).
     pub(super) forgot_views: bool,
@@ -44,22 +51,23 @@ impl Recovering {
         }
     }
 
-    /// Of a replica that was told while it ran.
+    /// Creates the state of a running replica that has learned of its rollback.
     pub(super) fn after_rollback(replicas: usize) -> Self {
         Self { keeps_committed: true, forgot_views: true, ..Self::new(replicas) }
     }
 }
 
-/// What a replica that can answer says.
+/// The response of a replica in normal operation.
 #[derive(Clone, Copy, Debug, Hash)]
 struct RecoveryAnswer {
     view: ViewNumber,
-    /// From the primary of the view: how far its log reaches.
+    /// The op-number, if the sender is the primary.
     op: Option<OpNumber>,
 }
 
 impl Replica {
-    /// What a replica without a log listens to. One that has no vote has promised nothing: it hears of a started view, and takes its log (rule R8).
+    /// Whether a recovering replica handles this message. A learner has promised nothing, so it may follow
+    /// any primary and fetch that view's log (rule R8).
     pub(super) fn concerns_recovery(&self, body: &Body) -> bool {
         match body {
             Body::Bootstrap(_) | Body::Recovery { .. } | Body::RecoveryResponse(_) | Body::NewState(_) => {
@@ -70,7 +78,7 @@ impl Replica {
         }
     }
 
-    /// The group is formed, and the log is lost; with `rolled_back` the record may be an old one, too.
+    /// Starts recovery. With `rolled_back`, the record may be stale too.
     pub(super) fn recover(&mut self, rolled_back: bool) {
         if self.mutated(Mutation::RejoinWithoutLog) {
             self.durability.reset();
@@ -85,12 +93,12 @@ impl Replica {
         self.begin_round();
     }
 
-    /// How many others must answer. With fewer logs left than that no view could start either.
+    /// Returns the number of responses needed. With fewer logs left, no view could start either.
     fn recovery_needs(&self) -> usize {
         logs_needed(self.replicas())
     }
 
-    /// Asks everybody anew. What was staged so far may be of a view that is over.
+    /// Starts a new round. It aborts any transfer, whose view may have ended.
     pub(super) fn begin_round(&mut self) {
         let (nonce, replicas) = (self.draw_identity(), self.replicas());
         let nonce = if self.mutated(Mutation::ReuseNonce) { 1 } else { nonce };
@@ -129,7 +137,7 @@ impl Replica {
         self.broadcast(|| Body::Recovery { nonce, boot });
     }
 
-    /// Who has no vote waits for nobody's answers.
+    /// A learner needs no responses, and fetches a log directly.
     fn ask_for_any_log(&mut self) {
         let view = self.view_to_fetch(self.view);
         let source = self.id_of(self.primary_of(view));
@@ -138,7 +146,7 @@ impl Replica {
         }
     }
 
-    /// A replica has lost its log: it gets an answer from those who are normal, whose word on their view's log counts.
+    /// Handles a recovery request. Only a replica in normal operation gives a response that counts.
     pub(super) fn on_recovery(
         &mut self,
         from: usize,
@@ -149,7 +157,7 @@ impl Replica {
         self.observe(Event::RecoveryReceived { from: self.id_of(from), view });
         if matches!(self.mode, Mode::Recovering(_)) {
             self.note_recovering_peer(from, boot);
-            // It knows which log it needs, and may get it without another answer: nobody must take it for lost.
+            // A replica that is already fetching needs no more responses, so it must not be counted as lost.
             if self.transfer.is_some() && !self.mutated(Mutation::CountFetching) {
                 return Err(Ignored::Recovering);
             }
@@ -171,7 +179,7 @@ impl Replica {
             };
             self.send(from, Body::RecoveryResponse(Box::new(RecoveryResponse { nonce, standing })));
         }
-        // The record of a primary that is not heard may be older than the view it led (rule F13).
+        // A silent primary may have been rolled back to a record older than the view that it led (rule F13).
         let waits = matches!(self.mode, Mode::ViewChange(_)) || self.votes.has(self.roles.me);
         if (view == self.view || waits) && from == self.primary_of(self.view) {
             self.leave_lost_primary(from);
@@ -179,7 +187,8 @@ impl Replica {
         if answers { Ok(()) } else { Err(Ignored::NotNormal) }
     }
 
-    /// The primary of this view has no log: it can neither start the view nor go on in it (rule C13).
+    /// Votes to leave a view whose primary has lost its log, and so can neither start nor continue it (rule
+    /// C13).
     fn leave_lost_primary(&mut self, primary: usize) {
         if !self.mutated(Mutation::WaitForLostPrimary) {
             self.leave_without(primary);
@@ -215,7 +224,7 @@ impl Replica {
         Ok(())
     }
 
-    /// With enough answers, that of the primary of their highest view among them, it is known which log is needed, and how much.
+    /// Starts fetching once there are enough responses, including one from the primary of their highest view.
     fn begin_recovery(&mut self) {
         let Mode::Recovering(recovering) = &self.mode else { return };
         let answers = || recovering.answers.iter().flatten();
@@ -242,7 +251,7 @@ impl Replica {
         }
     }
 
-    /// Another replica recovers as well. Two that wait for each other may be too many.
+    /// Records that another replica is also recovering, and checks whether too many are.
     fn on_recovering_peer(
         &mut self,
         from: usize,

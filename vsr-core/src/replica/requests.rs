@@ -1,4 +1,10 @@
-//! From a client to the queue of the primary: admission, holding, forwarding (rules P6, P7, P8 and P17).
+//! Moves requests from a client to the primary's queue: admission, reordering and forwarding (rules P6, P7,
+//! P8 and P17).
+//!
+//! A backup forwards requests in one hop, and spends a *credit* on each, so that it never sends more than the
+//! primary has capacity for. It keeps no copy of the request. The credit returns when the request is
+//! committed, when the view ends, or after a timeout. Clients resend their unanswered requests when a view
+//! starts, and use their own backoff timers only as a last resort.
 
 use super::{
     Mode, Replica,
@@ -16,7 +22,7 @@ use crate::{
 };
 use alloc::{collections::BTreeMap, vec::Vec};
 
-/// A backup's right to forward: as much as the primary is sure to have room for.
+/// A backup's forwarding credits, which match the capacity that the primary reserves for it.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Credits {
     /// Forwarded and not seen committed, with size and time.
@@ -51,11 +57,11 @@ enum Admission {
     Next,
     /// A lower number of its session is missing.
     Held,
-    /// It is under way already.
+    /// It is already queued or in the log.
     Nowhere,
 }
 
-/// What to call a request by; a tick has no name.
+/// Returns the id of a request, or `None` for a tick or a reconfiguration.
 fn asked(origin: Origin) -> Option<Asked> {
     match origin {
         Origin::Register { client } => Some(Asked::Register(client)),
@@ -121,7 +127,7 @@ impl Replica {
         }
     }
 
-    /// Requests of a backup's clients. They go no further (rule B9: one hop).
+    /// Handles requests forwarded by a backup. They are never forwarded again (rule B9).
     pub(super) fn on_forwarded(&mut self, from: usize, view: ViewNumber, run: &Run) -> Result<(), Ignored> {
         if view < self.view {
             return Err(Ignored::OldView);
@@ -146,7 +152,8 @@ impl Replica {
             if self.mutated(Mutation::ForgetTrace) {
                 request.trace = None;
             }
-            // An answer from the table is the business of the replica the client is at: it has, or will have, the same table.
+            // The client's replica answers duplicates itself, because it has or will have the same session
+            // table.
             if matches!(request.origin, Origin::Tick | Origin::Change)
                 || self.known_answer(request.origin).is_some()
             {
@@ -163,14 +170,14 @@ impl Replica {
         result
     }
 
-    /// What the session table says, which any replica may answer (P7).
+    /// Returns the answer from the session table, which any replica may give (rule P7).
     fn known_answer(&self, origin: Origin) -> Option<Answer> {
         match origin {
             Origin::Register { client } => self.sessions.of_client(client).map(Answer::Registered),
             Origin::Request { session, request, checksum, .. } => match self.sessions.last(session) {
                 None if self.mutated(Mutation::EvictUnknownSessions) => Some(Answer::Evicted),
                 Some(_) if self.mutated(Mutation::ForgetSessions) => None,
-                // New, as nearly all are.
+                // The common case: a new request.
                 Some(last) if request > last => None,
                 _ => self.answer_for(session, request, checksum),
             },
@@ -178,7 +185,8 @@ impl Replica {
         }
     }
 
-    /// Admits a request, holds it, or says why not. A request that is under way already is dropped: its commit will answer it.
+    /// Admits, holds or refuses a request. A copy of a request in flight is dropped, because the commit will
+    /// answer it.
     fn enqueue(&mut self, request: &Request, from: usize) -> Result<(), Refusal> {
         let admission = self.admission(request, from)?;
         let Mode::Primary(primary) = &mut self.mode else { return Err(Refusal::NoPrimary) };
@@ -249,7 +257,8 @@ impl Replica {
         let without_credit = self.mutated(Mutation::ForwardWithoutCredit);
         let credits = &mut self.credits;
         if credits.used.contains_key(&of) {
-            // Still to be sent, or lost: only then is another copy of use.
+            // While the view is not durable, the first copy is still unsent. Otherwise it may have been lost,
+            // so forward this one.
             if !view_is_durable {
                 return;
             }
@@ -277,7 +286,7 @@ impl Replica {
         }
     }
 
-    /// A request was committed: its credit comes back.
+    /// Releases the credit or the pending registration of a committed request.
     pub(super) fn settled(&mut self, of: Asked) {
         if let Mode::Primary(primary) = &mut self.mode {
             if let Asked::Register(client) = of {
@@ -288,7 +297,8 @@ impl Replica {
         }
     }
 
-    /// A request that was not committed within a time-out is taken for lost; its client sends it again.
+    /// Releases the credits of requests that were not committed within a timeout. Their clients will resend
+    /// them.
     pub(super) fn expire_credits(&mut self) {
         let (now, timeout) = (self.now.monotonic, self.config.heartbeat_timeout);
         let Credits { used, bytes, .. } = &mut self.credits;
@@ -301,7 +311,7 @@ impl Replica {
         });
     }
 
-    /// The view is over: whatever waited here was never proposed.
+    /// Refuses the requests that were never proposed or forwarded, because the view has ended.
     pub(super) fn drop_requests(&mut self, queue: Option<RequestQueue>) {
         let credits = core::mem::take(&mut self.credits);
         for (origin, from) in queue.iter().flat_map(RequestQueue::origins) {
@@ -320,7 +330,7 @@ impl Replica {
         }
     }
 
-    /// Takes out what the own clients wait for: the epoch ends, and the next one will need it (rule R1).
+    /// Takes the queued requests of local clients, to carry them into the next epoch (rule R1).
     pub(super) fn take_waiting(&mut self) -> Vec<Request> {
         let places = self.places();
         let Mode::Primary(primary) = &mut self.mode else { return Vec::new() };
@@ -330,7 +340,8 @@ impl Replica {
         core::mem::replace(&mut primary.queue, RequestQueue::new(places)).requests_of(self.roles.me)
     }
 
-    /// A request whose predecessors did not come within a time-out is given up: its client sends all of them again, in order.
+    /// Drops requests whose predecessors did not arrive within a timeout. The client resends all of them in
+    /// order.
     pub(super) fn expire_held(&mut self) {
         let (now, timeout, me) = (self.now.monotonic, self.config.heartbeat_timeout, self.roles.me);
         let Mode::Primary(primary) = &mut self.mode else { return };

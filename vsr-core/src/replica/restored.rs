@@ -1,4 +1,8 @@
-//! What a storage held: whether it is this replica's, and fits together (rule F3).
+//! Checks at a start that the storage belongs to this replica and is consistent (rule F3).
+//!
+//! A restarted replica begins with the highest stored commit-number, and applies everything above its
+//! snapshot again. It becomes a backup if it had installed its view's log, and otherwise continues the view
+//! change. A primary moves to the next view.
 
 use crate::{
     config::Config,
@@ -12,8 +16,8 @@ use crate::{
 };
 use alloc::vec::Vec;
 
-/// The storage must be this replica's, and its members those that are configured (P12). The limits that the group was formed with
-/// hold for its life, whatever is configured (P10).
+/// Checks that the storage belongs to this replica and has the configured members (rule P12). The stored
+/// replicated limits override the configured ones (rule P10).
 pub(super) fn check_record(config: &mut Config, record: Record) -> Result<Record, StartError> {
     if (record.cluster, record.group, record.replica) != (config.cluster, config.group, config.replica) {
         return Err(StartError::OtherReplica {
@@ -35,7 +39,7 @@ pub(super) fn check_record(config: &mut Config, record: Record) -> Result<Record
         if record.is_removed() {
             return Err(StartError::Removed { replica: record.replica, epoch });
         }
-        // Once members have changed the record knows them, and the configuration may not.
+        // After a reconfiguration, the configured members may be out of date.
         if epoch == EpochNumber(0)
             && !config.joins
             && !membership.members.iter().map(|member| member.id).eq(config.members.iter().copied())
@@ -49,12 +53,12 @@ pub(super) fn check_record(config: &mut Config, record: Record) -> Result<Record
         config.replicated = membership.limits;
     }
     if record.log_view > record.view {
-        return Err(StartError::Broken { at: record.start_op, what: "the log's view is above the view" });
+        return Err(StartError::Broken { at: record.start_op, what: "the log's view is higher than the replica's view" });
     }
     Ok(record)
 }
 
-/// A snapshot of this group, that the protocol can read (rule E1).
+/// Decodes a snapshot's protocol part, and checks that it belongs to this group (rule E1).
 pub(super) fn restore_replicated(
     snapshot: &Snapshot,
     membership: Option<&Membership>,
@@ -63,12 +67,13 @@ pub(super) fn restore_replicated(
     let replicated = snapshot.replicated().ok_or(broken("the snapshot cannot be read"))?;
     let fits = |now: &Membership| replicated.membership.epoch < now.epoch || replicated.membership == *now;
     if !membership.is_some_and(fits) {
-        return Err(broken("the snapshot is of another membership"));
+        return Err(broken("the snapshot belongs to another membership"));
     }
     Ok(replicated)
 }
 
-/// The entries of the storage as a log, from the snapshot's op or the first entry on, whichever is lower.
+/// Builds the log from the stored entries. It starts at the snapshot or at the first entry, whichever is
+/// lower.
 pub(super) fn restore_log(snapshot: Point, entries: Vec<Entry>) -> Result<Log, StartError> {
     let mut log = match entries.first() {
         Some(first) if first.first() <= snapshot.op => Log::starting_at(Point {
@@ -90,7 +95,7 @@ pub(super) fn restore_log(snapshot: Point, entries: Vec<Entry>) -> Result<Log, S
     }
     match log.hash_at(snapshot.op) {
         Some(hash) if hash == snapshot.hash => Ok(log),
-        _ => Err(StartError::Broken { at: snapshot.op, what: "snapshot and log do not meet" }),
+        _ => Err(StartError::Broken { at: snapshot.op, what: "the log does not connect to the snapshot" }),
     }
 }
 
@@ -115,7 +120,7 @@ mod tests {
         }
         let broken = |what| Err(StartError::Broken { at: OpNumber(3), what });
         let other = restore_replicated(&good, Some(&membership(0)));
-        assert_eq!(other, broken("the snapshot is of another membership"));
+        assert_eq!(other, broken("the snapshot belongs to another membership"));
         let unreadable = restore_replicated(&snapshot(Bytes::from_static(b"?")), Some(&membership(1)));
         assert_eq!(unreadable, broken("the snapshot cannot be read"));
     }

@@ -1,16 +1,19 @@
-//! A storage that was rolled back (rule F13): an older copy of a directory, a machine that was reset to a snapshot, a disk that lost what it
-//! had flushed. Log and record fit together, so the replica itself cannot notice.
+//! Handles a storage that was rolled back (rule F13): an old copy of a directory, a reset virtual machine, or
+//! a disk that lost data after fsync. The log and the record are consistent, so the replica cannot detect
+//! this itself.
 //!
-//! Its primary can. It knows what the replica has acknowledged in this view, and reminds it when the replica seems to have less. Most
-//! often that is an old message, and the reminder says nothing new. A replica that does not have what it acknowledged stops voting and
-//! acknowledging, and gets the group's log like one that lost its own.
+//! The primary knows what each backup has acknowledged in this view, and sends a reminder when a backup
+//! appears to have less. Usually the backup's message was only delayed, and the reminder has no effect. A
+//! replica that really lacks acknowledged entries stops voting and acknowledging, and recovers like one that
+//! lost its log. It first records that it has no log, so a crash during recovery is safe.
 //!
-//! Its record may be as old as its log, so it does not know which views it has promised. Votes of a quorum come before each view, so no
-//! promise of anybody is more than [`VIEWS_AHEAD`] above the highest view that enough others are in. The replica enters a view beyond that
-//! before it recovers: a view change that still has its former log cannot end any more.
+//! The record may be as old as the log, so the replica does not know which views it has promised. Each view
+//! needs the votes of a quorum, so no promise is more than [`VIEWS_AHEAD`] above the highest view among
+//! enough responses. The replica enters a view beyond that before it recovers. Any view change that still
+//! holds its old log can then no longer complete.
 //!
-//! There is no message for reminders: a request for state with the nonce [`REMINDER`] is one. Programs of message format 4 that do not know
-//! it cannot answer it, for they do not have what it names, or drop their answer.
+//! A reminder is a state request with the nonce [`REMINDER`]. An older release of message format 4 treats it
+//! as a normal request. That is harmless: it either lacks the named entries, or its response is dropped.
 
 use super::{Mode, Replica, nonces::REMINDER, recovery::Recovering};
 use crate::{
@@ -22,15 +25,15 @@ use crate::{
 };
 use alloc::boxed::Box;
 
-/// Where a view starts whose log the storage does not have. No log reaches it, so a start on such a record knows that its log is not to be
-/// trusted, whatever the storage says.
+/// The `start_op` of a record whose log is missing. No log reaches it, so a replica that starts with this
+/// record distrusts its log, whatever the storage reports.
 pub(super) const NO_LOG: OpNumber = OpNumber(u64::MAX);
 
-/// How far a promise can be above the views of a quorum: a view is entered with the votes of the one before it, or alone by the primary of
-/// the one before it after a restart.
+/// How far a promise can be above the views of a quorum. A view is entered with the votes of the previous
+/// one, or alone by the previous primary after a restart.
 const VIEWS_AHEAD: u64 = 2;
 
-/// Whether the storage holds less than its own record says.
+/// Whether the stored log ends before the `start_op` in its own record.
 pub(super) fn is_rolled_back(restored: &Restored) -> bool {
     let end = restored.entries.last().map(crate::entry::Entry::last);
     let snapshot = restored.snapshot.as_ref().map(|snapshot| snapshot.op());
@@ -40,7 +43,7 @@ pub(super) fn is_rolled_back(restored: &Restored) -> bool {
 }
 
 impl Replica {
-    /// A backup says that its log ends at `op`.
+    /// Sends a reminder if a backup reports that its log ends at `op`, below what it has acknowledged.
     pub(super) fn remind_if_behind(&mut self, from: usize, op: OpNumber) {
         let (now, interval) = (self.now.monotonic, self.config.heartbeat_interval);
         let Mode::Primary(primary) = &mut self.mode else { return };
@@ -54,19 +57,19 @@ impl Replica {
         self.send(from, Body::GetState { view, after, hash, nonce: REMINDER, held: None });
     }
 
-    /// A backup has lost its log, and knows.
+    /// Stops reminding a backup that has reported the loss of its log.
     pub(super) fn reset_progress(&mut self, from: usize) {
         if let Mode::Primary(primary) = &mut self.mode {
             primary.progress[from].must_hold = OpNumber(0);
         }
     }
 
-    /// The primary of `view` says that this replica has acknowledged its log up to `op`.
+    /// Handles a reminder from the primary of `view` that this replica has acknowledged the log up to `op`.
     pub(super) fn on_reminder(&mut self, from: usize, view: ViewNumber, op: OpNumber) -> Result<(), Ignored> {
         if from != self.primary_of(view) {
             return Err(Ignored::NotFromPrimary);
         }
-        // Within a view a log only grows, and the log of a later view has all that matters of this one.
+        // A log only grows within a view, and a later view's log contains everything committed in this one.
         let has_it = self.log_view > view || self.log_view == view && self.log.op() >= op;
         if has_it || self.mutated(Mutation::IgnoreReminder) {
             return Err(Ignored::NothingNew);
@@ -76,7 +79,7 @@ impl Replica {
         Ok(())
     }
 
-    /// What is committed here is right, and stays; all else comes from the others.
+    /// Keeps the committed entries, which are still valid, and recovers the rest from the other replicas.
     fn recover_from_rollback(&mut self) {
         if self.log.op() > self.commit {
             self.observe(Event::Truncated { above: self.commit, until: self.log.op() });
@@ -89,17 +92,18 @@ impl Replica {
         self.observe(Event::StatusChanged { from: before.name(), to: StatusName::Recovering });
         self.drop_requests(None);
         self.cancel_reads();
-        // From here on the record says that there is no log.
+        // The record now marks the log as missing.
         self.durability.disown_log();
         self.durability.record_changed();
         self.begin_round();
     }
 
-    /// Enough others are in views up to `highest`: enters one that is above all that this replica can have promised. Its primary is that of
-    /// `highest`, which has the log.
+    /// Enters a view above any that this replica can have promised, given that the responses are from views
+    /// up to `highest`. The new view has the same primary as `highest`, which has the log.
     pub(super) fn leave_forgotten_views(&mut self, highest: ViewNumber) {
         let replicas = self.replicas() as u64;
-        // Half of an even group may have left the views of those who had lost their logs (rule C13), each with one vote less than a quorum.
+        // Half of an even group may have left the views of those who had lost their logs (rule C13), each
+        // with one vote less than a quorum.
         let left = if replicas.is_multiple_of(2) { replicas / 2 } else { 0 };
         let beyond = (VIEWS_AHEAD + left + 1).div_ceil(replicas) * replicas;
         let view = ViewNumber(highest.0 + beyond);

@@ -1,7 +1,15 @@
-//! A snapshot arrives in pieces (rule D6). What the protocol keeps of it gathers here; the state, which may be larger than memory, goes
-//! to the host part by part, and the next piece is asked for when the host has the last one.
+//! Receives a snapshot in chunks, which the code calls pieces (rule D6). The protocol part is collected in
+//! memory. The state may be larger than memory, so each chunk of it goes to the host, and the next is
+//! requested once the host has stored it.
 //!
-//! Nothing changes before the host has the whole state and the digest fits. What cannot be kept is fetched anew, after a while.
+//! A request states how much of which snapshot the replica has, so any replica with the same snapshot can
+//! continue the transfer. A different snapshot is accepted only after no chunk has arrived for a while.
+//! Snapshots are committed, so their chunks stay valid across views. The announced size is checked against
+//! `snapshot_bytes_max`, and memory grows only with the data that arrives.
+//!
+//! Nothing changes until the snapshot is complete and its digest and membership match. The state, the
+//! sessions, the log and the commit-number are then replaced together. After a failed check, a storage error
+//! or a crash, the snapshot is fetched again from the start.
 
 use super::{Replica, transfer::Purpose};
 use crate::{
@@ -18,27 +26,27 @@ use alloc::{boxed::Box, sync::Arc, vec::Vec};
 use bytes::Bytes;
 use core::hash::{Hash, Hasher};
 
-/// The beginning of a snapshot.
+/// A partly received snapshot.
 #[derive(Clone, Debug)]
 pub(crate) struct Incoming {
     header: SnapshotHeader,
-    /// What the protocol keeps. Grows with what arrives, not with what is announced.
+    /// The protocol part. It grows with the received data, not with the announced size.
     protocol: Vec<u8>,
     state: Staging,
-    /// Who sent the last piece.
+    /// The sender of the last chunk.
     from: ReplicaId,
-    /// When the last piece came.
+    /// When the last chunk arrived.
     since: Time,
 }
 
-/// How far the host is with the state.
+/// The host's progress in storing the state.
 #[derive(Clone, Debug)]
 enum Staging {
-    /// It has so many bytes, and waits for more.
+    /// It has stored this many bytes, and waits for more.
     Through(u64),
-    /// It has so many, and is busy with those up to `end`.
+    /// It has stored `through` bytes, and is storing those up to `end`.
     UnderWay { id: StageId, through: u64, end: u64 },
-    /// It has all of them. They wait here while nothing is fetched.
+    /// It has stored the whole state, which waits here until a transfer uses it.
     Whole(State),
 }
 
@@ -56,7 +64,7 @@ impl Incoming {
         &self.header
     }
 
-    /// Whether the host is busy with a part of it.
+    /// Whether the host is storing a chunk.
     fn is_under_way(&self) -> bool {
         matches!(self.state, Staging::UnderWay { .. })
     }
@@ -66,7 +74,7 @@ impl Incoming {
     }
 }
 
-/// The time is left out, as in all that an exhaustive search compares, and names.
+/// Ignores the timestamp and the stage id, which the exhaustive search does not compare.
 impl Hash for Incoming {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let Self { header, protocol, state, from, since: _ } = self;
@@ -75,13 +83,13 @@ impl Hash for Incoming {
 }
 
 impl Replica {
-    /// What to tell a source: how much of a snapshot is here, unless the log has got further meanwhile.
+    /// Returns the received part of a snapshot above `op`, to include in the next request.
     pub(super) fn held_above(&self, op: OpNumber) -> Option<Held> {
         let incoming = self.incoming.as_ref().filter(|incoming| incoming.header.op > op)?;
         Some(Held { op: incoming.header.op, digest: incoming.header.digest, offset: incoming.held() })
     }
 
-    /// A piece of a snapshot that reaches further than what is held.
+    /// Handles a chunk. Its snapshot must reach beyond the entries that this replica already has.
     pub(super) fn on_piece(&mut self, from: ReplicaId, piece: &Piece) -> Result<(), Ignored> {
         let Some((view, reached)) = self.fetched_so_far() else { return Err(Ignored::StaleNonce) };
         if piece.header.op <= reached {
@@ -98,7 +106,8 @@ impl Replica {
         Ok(())
     }
 
-    /// The view whose log is fetched, and how far it is here: what there is no room for does not count.
+    /// Returns the view being fetched and how far its log has arrived. Entries that exceed the log's capacity
+    /// do not count.
     fn fetched_so_far(&self) -> Option<(ViewNumber, OpNumber)> {
         let transfer = self.transfer.as_ref()?;
         let reached = if self.purpose() == Some(Purpose::FillGap) {
@@ -111,7 +120,7 @@ impl Replica {
         Some((transfer.view, reached))
     }
 
-    /// Nothing is allocated for what is out of bounds.
+    /// Checks a chunk's bounds before anything is allocated.
     fn check_piece(&self, piece: &Piece) -> Result<(), Ignored> {
         let Piece { header, offset, bytes } = piece;
         let announced = header.protocol_bytes.checked_add(header.state_bytes).ok_or(Ignored::Malformed)?;
@@ -126,8 +135,8 @@ impl Replica {
         }
     }
 
-    /// One snapshot at a time: what was begun goes only if nothing came of it for a while, for a source that still has it may answer yet.
-    /// As long as the host is busy with a part of it nothing can come.
+    /// Only one snapshot is received at a time. A partial one is dropped only after a timeout, because a
+    /// replica that has it may still respond. It is never dropped while the host is storing a chunk.
     fn make_room_for(&mut self, piece: &Piece) -> Result<(), Ignored> {
         let (now, timeout) = (self.now.monotonic, self.transfer_timeout());
         let mixed = self.mutated(Mutation::MixSnapshots);
@@ -170,7 +179,7 @@ impl Replica {
         Ok(())
     }
 
-    /// A part of the state goes to the host; what comes next waits until the host has it.
+    /// Passes a chunk of the state to the host. The next chunk waits until the host has stored it.
     fn stage_part(&mut self, piece: &Piece) {
         let Some(incoming) = &mut self.incoming else { return };
         self.staged.0 += 1;
@@ -180,7 +189,7 @@ impl Replica {
         self.out.push(Effect::Stage(Box::new(StagePart { id, header, offset: through, bytes })));
     }
 
-    /// The host has done with a part of the state, or has failed to.
+    /// Handles the result of storing a chunk.
     pub(super) fn on_staged(&mut self, id: StageId, result: Result<Staged, BlobError>) {
         let any = self.mutated(Mutation::StagedOfAnyName);
         let keep = self.mutated(Mutation::KeepFailedStage);
@@ -197,7 +206,7 @@ impl Replica {
                 let op = incoming.header.op;
                 incoming.state = Staging::Through(if keep { end } else { 0 });
                 self.incoming.take_if(|_| !keep);
-                // The source is asked again at the next interval, not at once: a full disk stays full for a while.
+                // Retry at the next interval, not immediately, because a full disk stays full for a while.
                 return self.observe(Event::StagingFailed { op, reason });
             }
         }
@@ -219,7 +228,7 @@ impl Replica {
         self.observe(Event::PieceReceived { from, op, held, bytes });
     }
 
-    /// Installs a snapshot that is whole, instead of asking for more. False: there is none.
+    /// Uses a complete snapshot instead of requesting more. Returns `false` if there is none.
     pub(super) fn use_whole_snapshot(&mut self) -> bool {
         let Some((_, reached)) = self.fetched_so_far() else { return false };
         self.forget_incoming(|incoming| incoming.header.op <= reached);
@@ -232,13 +241,13 @@ impl Replica {
         let (from, op) = (incoming.from, incoming.header.op);
         match self.assemble_snapshot(incoming) {
             Ok(arrived) => self.use_arrived(arrived),
-            // Somebody else is asked at the next interval.
+            // Another replica is asked at the next interval.
             Err(reason) => self.observe(Event::PiecesDiscarded { from, op, reason }),
         }
         true
     }
 
-    /// All pieces are here: are they what was announced, and of this group?
+    /// Checks that the complete snapshot matches its header and belongs to this group.
     fn assemble_snapshot(&self, incoming: Incoming) -> Result<Arrived, Ignored> {
         let Incoming { header, protocol, state, .. } = incoming;
         let protocol = Bytes::from(protocol);
@@ -269,25 +278,25 @@ impl Replica {
         }
     }
 
-    /// Whether the host is busy with a part of a snapshot: as long as it is nothing more can come.
+    /// Whether the host is storing a chunk, which pauses the transfer.
     pub(super) fn host_is_busy(&self) -> bool {
         self.incoming.as_ref().is_some_and(Incoming::is_under_way)
     }
 
-    /// Another log is to be fetched, perhaps an older one.
+    /// Discards everything fetched so far, so that another log can be fetched, even an older one.
     pub(super) fn forget_what_was_fetched(&mut self) {
         self.forget_incoming(|_| true);
         (self.arrived, self.fetched, self.fetched_view) = (None, Suffix::default(), ViewNumber(0));
     }
 
-    /// What the own log has overtaken is of no use.
+    /// Discards incoming snapshots at or below the commit-number.
     pub(super) fn forget_overtaken_snapshots(&mut self) {
         let commit = self.commit;
         self.forget_incoming(|incoming| incoming.header.op <= commit);
         self.arrived.take_if(|arrived| arrived.snapshot.op() <= commit);
     }
 
-    /// The host need not keep what nobody waits for.
+    /// Discards the incoming snapshot if it is `useless`, and lets the host free its chunks.
     fn forget_incoming(&mut self, useless: impl FnOnce(&Incoming) -> bool) {
         let gone = self.incoming.take_if(|incoming| useless(incoming));
         let is_kept = |incoming: &Incoming| match incoming.state {
@@ -353,7 +362,7 @@ mod tests {
         }
     }
 
-    /// Takes all pieces of a snapshot, and says what they make.
+    /// Feeds in all chunks of a snapshot, and returns the result.
     fn take_all(replica: &mut Replica, snapshot: &Snapshot) -> Result<Arrived, Ignored> {
         take(replica, 1, &snapshot.piece(0, 1 << 20))?;
         take(replica, 2, &snapshot.piece(snapshot.header().protocol_bytes, 1 << 20))?;

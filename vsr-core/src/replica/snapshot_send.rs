@@ -1,6 +1,7 @@
-//! Snapshots for those who fetch them in pieces: kept until they are done or give up (rule E2).
+//! Serves snapshots in chunks, and keeps each one until its receiver finishes or times out (rule E2).
 //!
-//! Where pieces are lost or their source is gone, any other replica with the very same snapshot goes on at the same byte.
+//! A chunk of a state on disk is only a reference, which the host reads outside the replica's task. If chunks
+//! are lost or their sender fails, any replica with the same snapshot continues at the same offset.
 
 use super::Replica;
 use crate::{
@@ -14,11 +15,11 @@ use core::{
     time::Duration,
 };
 
-/// What each of the others is fetching from here.
+/// What each other replica is fetching from this one.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct Served(Vec<(ReplicaId, Pin)>);
 
-/// So many may fetch at a time: members, and those that are to be.
+/// The maximum number of concurrent transfers, to members and to joining replicas.
 const SERVED_MAX: usize = 80;
 
 #[derive(Clone, Debug)]
@@ -26,18 +27,18 @@ struct Pin {
     /// The log from here on is needed.
     from: OpNumber,
     snapshot: Option<Arc<Snapshot>>,
-    /// Who has not asked again until then has given up.
+    /// The pin expires at this time unless the receiver asks again.
     until: Time,
 }
 
 impl Served {
-    /// From where on the log is needed; those who gave up are forgotten.
+    /// Drops expired pins, and returns the lowest op-number that a receiver still needs.
     pub(crate) fn lowest(&mut self, now: Time) -> Option<OpNumber> {
         self.0.retain(|(_, pin)| pin.until > now);
         self.0.iter().map(|(_, pin)| pin.from).min()
     }
 
-    /// The log is trimmed through here: who needs more must begin again.
+    /// Drops the pins below `through`. Their receivers must start again.
     pub(crate) fn release_through(&mut self, through: OpNumber) {
         self.0.retain(|(_, pin)| pin.from >= through);
     }
@@ -48,7 +49,7 @@ impl Served {
     }
 }
 
-/// The time is left out, as in all that an exhaustive search compares.
+/// Ignores the timestamp, which the exhaustive search does not compare.
 impl Hash for Pin {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let Self { from, snapshot, until: _ } = self;
@@ -57,14 +58,15 @@ impl Hash for Pin {
 }
 
 impl Replica {
-    /// How long one side of a transfer waits for the other: questions go round all replicas, one each heartbeat interval.
+    /// Returns how long one side of a transfer waits for the other. Requests rotate through all replicas, one
+    /// per heartbeat interval.
     pub(super) fn transfer_timeout(&self) -> Duration {
         let round = self.config.heartbeat_interval * 2 * self.replicas() as u32;
         self.config.heartbeat_timeout.max(round)
     }
 
-    /// The next piece for somebody whose log ends at `after`, if that is what it needs: of the snapshot it has begun with, if that is
-    /// still here, else of the newest one.
+    /// Returns the next chunk for a replica whose log ends at `after`, if it needs a snapshot. It continues
+    /// the snapshot that the replica has begun if that is still available, and otherwise starts the newest.
     pub(super) fn piece_for(
         &mut self,
         from: ReplicaId,
@@ -84,7 +86,8 @@ impl Replica {
         Some(piece)
     }
 
-    /// What somebody fetches stays until it is done or gives up: a transfer slower than two snapshots would never end.
+    /// Pins the data that a replica is fetching. Otherwise a transfer that takes longer than two snapshots
+    /// would never finish.
     pub(super) fn keep_for(&mut self, to: ReplicaId, from: OpNumber, snapshot: Option<Arc<Snapshot>>) {
         let until = self.now.monotonic.after(self.transfer_timeout());
         let forgetful = self.mutated(Mutation::TrimWhatIsFetched);

@@ -2,7 +2,12 @@
 //! current view, the log of a newer view, or the entries that a new primary lacks.
 //!
 //! Requesting a log changes no state. The log of another view is staged separately, and replaces the local
-//! log only when it is complete.
+//! log only when it is complete. Each transfer has one nonce, which all its responses carry. A new primary
+//! that completes the chosen log takes only the entries that the owner of that log knew to be committed.
+//!
+//! A view's log is accepted even if it overfills the local log, because the view may need this replica. If
+//! the result would exceed twice the log's limits, the replica first waits for its own snapshot or fetches
+//! one.
 
 use super::{
     Mode, Replica,
@@ -22,7 +27,8 @@ use crate::{
 use alloc::boxed::Box;
 
 impl Replica {
-    /// A view above the own, or the own one before its start-view came, has started: get its log, change nothing (rules B3, D2).
+    /// Starts to fetch the log of a view that has started without this replica, and changes nothing else
+    /// (rules B3 and D2).
     pub(super) fn learn_of_view(&mut self, view: ViewNumber, source: usize) {
         let known = self.transfer.as_ref().is_some_and(|transfer| transfer.view >= view)
             && !self.mutated(Mutation::FetchPerMessage);
@@ -35,7 +41,7 @@ impl Replica {
         }
     }
 
-    /// Entries of the own view are missing (rule D1).
+    /// Fetches entries that are missing in the current view (rule D1).
     pub(super) fn fetch_missing(&mut self, source: usize, target: OpNumber) {
         if self.mutated(Mutation::NoStateTransfer) || !self.begin_transfer(self.view, self.id_of(source)) {
             return;
@@ -48,12 +54,13 @@ impl Replica {
         }
     }
 
-    /// For who needs the log of `view` or of any later one: what has come of a later one's is not of an older one's (rule R6).
+    /// Returns the view to fetch when `view` or any later one will do. Entries fetched for a later view must
+    /// not be used for an older one (rule R6).
     pub(super) fn view_to_fetch(&self, view: ViewNumber) -> ViewNumber {
         if self.mutated(Mutation::FetchFirstViewAgain) { view } else { view.max(self.fetched_view) }
     }
 
-    /// Makes sure that a transfer of `view` is under way. False if one of a higher view is.
+    /// Ensures that a transfer of `view` is in progress. Returns `false` if one of a higher view already is.
     pub(super) fn begin_transfer(&mut self, view: ViewNumber, source: ReplicaId) -> bool {
         if let Some(transfer) = &self.transfer
             && transfer.view >= view
@@ -84,7 +91,8 @@ impl Replica {
         true
     }
 
-    /// Gives the transfer under way up. What it has brought may have taken longer than a view lasts: as far as it is committed it stays.
+    /// Aborts the current transfer, but keeps its committed entries, because fetching them may take longer
+    /// than a view lasts.
     pub(super) fn abort_transfer(&mut self) {
         let chosen = match &self.mode {
             Mode::ViewChange(change) => change.chosen_suffix().map(|chosen| chosen.base),
@@ -99,7 +107,7 @@ impl Replica {
         }
     }
 
-    /// Asks the source for what follows what is there.
+    /// Asks the source for the next entries or chunk.
     pub(super) fn fetch(&mut self) {
         if self.durability.view() < self.view || self.use_whole_snapshot() {
             return;
@@ -117,7 +125,7 @@ impl Replica {
         } else if has_room && !transfer.compares {
             (transfer.staged.op(), transfer.staged.hash())
         } else {
-            // Like one who has nothing: without room only a snapshot helps.
+            // Ask as if the log were empty: without capacity for more entries, only a snapshot helps.
             (OpNumber(0), Hash::default())
         };
         let (to, view, nonce) = (transfer.source, transfer.view, transfer.nonce);
@@ -127,13 +135,14 @@ impl Replica {
         let question = |nonce, held| Body::GetState { view, after, hash, nonce, held };
         let joins = view == self.view && purpose == Some(Purpose::JoinView);
         if joins && to != primary && !self.mutated(Mutation::FetchInSilence) {
-            // Whoever sends the log: the primary must know that somebody is about to follow (rule C17).
+            // Whichever replica sends the log, the primary must know that this backup is about to follow
+            // (rule C17).
             self.send_to(primary, question(FETCHING, held.clone()));
         }
         self.send_to(to, question(nonce, held));
     }
 
-    /// Repeated at the heartbeat interval; never for each message that says the same.
+    /// Repeats the request, at most once per heartbeat interval.
     pub(super) fn fetch_again(&mut self) {
         let (now, interval) = (self.now.monotonic, self.config.heartbeat_interval);
         let is_due = |it: &Transfer| it.asked_at.is_none_or(|asked_at| now >= asked_at.after(interval));
@@ -141,7 +150,7 @@ impl Replica {
             return;
         }
         if self.purpose() != Some(Purpose::FillGap) {
-            // There may be room for it by now.
+            // The log may have capacity by now.
             self.use_what_is_staged(false);
         }
         let doubtful = matches!(&self.mode, Mode::Recovering(recovering) if recovering.keeps_committed);
@@ -151,7 +160,8 @@ impl Replica {
         if transfer.view.epoch() > self.epoch() && !host_is_busy {
             transfer.failed_attempts += 1;
             if transfer.failed_attempts > 4 * self.places() {
-                // Nobody may have the log of that view any more. What its epoch began with is somewhere.
+                // No replica may have that view's log any more, but some replica has the log that its epoch
+                // began with.
                 return self.forget_what_was_fetched();
             }
         }
@@ -162,7 +172,8 @@ impl Replica {
         self.fetch();
     }
 
-    /// The primary of the view and one of the others in turns: it waits for who fetches its log, and it may be the only one within reach.
+    /// Alternates between the view's primary and the other replicas. The primary waits for replicas that
+    /// fetch its log, and may be the only one that is reachable.
     fn ask_another(&self, transfer: &mut Transfer) {
         let me = self.config.replica;
         let (all, primary) = self.holders_of(transfer.view);
@@ -184,7 +195,7 @@ impl Replica {
         body: NewState,
     ) -> Result<(), Ignored> {
         let Some(transfer) = &self.transfer else { return Err(Ignored::StaleNonce) };
-        // Who is not in the epoch yet takes the log of whichever view it gets: that is the view it is in then (rule R6).
+        // A replica outside the epoch accepts the log of any view in it, and then enters that view (rule R6).
         let from_outside = transfer.view.epoch() > self.epoch() || !self.has_vote();
         let is_later =
             from_outside && body.view > transfer.view && body.view.epoch() == transfer.view.epoch();
@@ -205,7 +216,8 @@ impl Replica {
             return Err(Ignored::NotServable);
         }
         if completes && view > self.view && !self.mutated(Mutation::LeadLateView) {
-            // The others have left the view that this replica was to lead. What they have committed since is not of its log.
+            // The others have left the view that this replica was to lead. Their later commits do not belong
+            // to its log.
             self.follow_into(view)?;
             return Err(Ignored::NewerView);
         }
@@ -224,7 +236,7 @@ impl Replica {
         }
     }
 
-    /// What the transfer that is under way is for.
+    /// Returns the purpose of the current transfer.
     pub(super) fn purpose(&self) -> Option<Purpose> {
         let is_of_own_view = self.transfer.as_ref()?.view == self.view;
         Some(match &self.mode {
@@ -235,7 +247,7 @@ impl Replica {
         })
     }
 
-    /// What a replica that is normal in the view says about it.
+    /// Records the start and the commit-number of the view, as reported by a replica that is normal in it.
     pub(super) fn note_view(&mut self, start_op: Option<OpNumber>, commit: OpNumber) {
         if let Some(transfer) = &mut self.transfer {
             transfer.start_op = start_op.or(transfer.start_op);
@@ -243,7 +255,8 @@ impl Replica {
         }
     }
 
-    /// The primary to be takes from others only what the chosen log's owner knew to be committed (P5).
+    /// A new primary takes from others only the entries that the chosen log's owner knew to be committed
+    /// (rule P5).
     fn keep_what_is_final(&self, suffix: &mut Suffix) {
         if let Mode::ViewChange(change) = &self.mode
             && let Some(chosen) = change.chosen_suffix()
@@ -252,7 +265,7 @@ impl Replica {
         }
     }
 
-    /// In the own view: what is missing goes behind what is there (rule D1).
+    /// Appends missing entries of the current view (rule D1).
     fn append_missing(&mut self, from: ReplicaId, commit: OpNumber, suffix: Suffix) -> Result<(), Ignored> {
         let before = self.log.op();
         let after = suffix.base;
@@ -278,7 +291,7 @@ impl Replica {
         if op > before { Ok(()) } else { Err(Ignored::NothingNew) }
     }
 
-    /// The own log has grown: far enough, or there is more to ask for.
+    /// Ends the transfer if the log has reached its target, and otherwise asks for more if `fetch` is set.
     pub(super) fn end_transfer_or(&mut self, fetch: bool, commit: OpNumber) {
         self.learn_commit(commit);
         let op = self.log.op();
@@ -288,7 +301,7 @@ impl Replica {
         }
     }
 
-    /// Another view's log grows beside the own; when it is whole it takes its place (P4).
+    /// Stages entries of another view's log, which replaces the local log once it is complete (rule P4).
     pub(super) fn stage(&mut self, from: ReplicaId, suffix: &Suffix) -> Result<(), Ignored> {
         let committed = self.committed_point();
         let Some(transfer) = &mut self.transfer else { return Err(Ignored::StaleNonce) };
@@ -308,8 +321,8 @@ impl Replica {
         if op > before { Ok(()) } else { Err(Ignored::NothingNew) }
     }
 
-    /// A transfer that gets on is as good as a heartbeat, if this replica waits for nothing else: a long catch-up must not be given up
-    /// (P4).
+    /// Counts progress in a transfer as a heartbeat if this replica waits for nothing else, so that a long
+    /// catch-up is not aborted (rule P4).
     pub(super) fn note_progress(&mut self, view: ViewNumber) {
         if let Some(transfer) = &mut self.transfer {
             transfer.failed_attempts = 0;
@@ -322,7 +335,8 @@ impl Replica {
         }
     }
 
-    /// What is staged contradicts itself: begin again. False: nothing is staged, and the contradiction is with what is committed here.
+    /// Restarts staging after a contradiction. Returns `false` if nothing was staged, which means that the
+    /// contradiction is with the committed log.
     fn restart_staging(&mut self) -> bool {
         let committed = self.committed_point();
         let Some(transfer) = &mut self.transfer else { return true };
@@ -334,7 +348,7 @@ impl Replica {
         true
     }
 
-    /// A snapshot is whole: what is staged begins behind it.
+    /// Restarts staging after a complete snapshot.
     pub(super) fn stage_snapshot(&mut self, arrived: Arrived) {
         if let Some(transfer) = &mut self.transfer {
             transfer.restart_at(arrived.snapshot.point());
@@ -342,7 +356,7 @@ impl Replica {
         }
     }
 
-    /// Something was staged: perhaps it is enough.
+    /// Uses the staged log if it is complete, and otherwise asks for more.
     pub(super) fn use_what_is_staged(&mut self, progress: bool) {
         if self.purpose() == Some(Purpose::CompleteChoice) {
             self.complete_choice(progress);
@@ -351,14 +365,15 @@ impl Replica {
         }
     }
 
-    /// After a piece the next is asked for at once; where none arrived, a question under way is waited for.
+    /// Asks again immediately after progress. Without progress, it waits for the request in flight.
     fn fetch_after_piece(&mut self, progress: bool) {
         if progress || self.transfer.as_ref().is_some_and(|transfer| transfer.asked_at.is_none()) {
             self.fetch();
         }
     }
 
-    /// Installs the staged view if it is whole: from the own commit-number to the op at which the view started, without a gap.
+    /// Installs the staged view if its log is complete, from the local commit-number to the start of the
+    /// view.
     fn install_view(&mut self) -> bool {
         let partial = self.mutated(Mutation::InstallPartialView);
         let too_little = self.mutated(Mutation::RecoverTooLittle);
@@ -371,7 +386,7 @@ impl Replica {
         let (view, start_op, commit) =
             (transfer.view, transfer.start_op.unwrap_or_default(), transfer.commit);
         let next = if view.epoch() > self.epoch() {
-            // Of another epoch only what follows its boundary is of use, and the news say where that is.
+            // Another epoch's log is only usable if it contains the boundary that the newer membership names.
             let next = self.take_newer(view.epoch()).filter(|it| transfer.has(it.since, it.since_hash));
             if next.as_ref().is_none_or(|next| self.stops_at(next)) {
                 return true;
@@ -380,7 +395,8 @@ impl Replica {
         } else {
             None
         };
-        // A view starts with all that was committed before it; one that does not was started by replicas that have lost some of it.
+        // A view starts with everything committed before it. Otherwise it was started by replicas that lost
+        // committed entries.
         if start_op < self.commit && self.log_view < view && !self.mutated(Mutation::JoinViewThatLacks) {
             self.stop(StopReason::Divergence { op: self.commit });
             return true;
@@ -411,7 +427,8 @@ impl Replica {
         self.learn_commit(commit);
         let known = commit.min(self.log.op());
         if matches!(self.mode, Mode::ViewChange(_)) && known > self.commit && self.log.ends_at(known) {
-            // It has left the view at once, and is no backup that would learn this. Its uncommitted log must stay within its bound.
+            // The replica left the view immediately, so `learn_commit` did nothing. Its uncommitted log must
+            // still stay within its limit.
             self.set_commit(known);
         }
         self.follow();
@@ -421,8 +438,9 @@ impl Replica {
         true
     }
 
-    /// A view's log is taken whole, even by a full log: a group may need this replica to start the view. But one that never gets done with
-    /// a snapshot would hold more after each view. With twice as much as it may hold it waits for a snapshot, its own or that of another.
+    /// Whether the log has capacity for the staged entries. Even a full log accepts a view's log, because the
+    /// group may need this replica. But a replica whose snapshot never completes would grow with every view,
+    /// so at twice its limits it waits for a snapshot.
     pub(super) fn has_room_to_stage(&self) -> bool {
         let Some(transfer) = self.transfer.as_ref().filter(|it| it.reached() > self.log.op()) else {
             return true;
@@ -437,7 +455,8 @@ impl Replica {
         fits || !(self.snapshot_in_progress() || self.snapshot_is_owed())
     }
 
-    /// The chosen log begins where its owner's commit-number was: what this replica lacks below that must come from others.
+    /// Completes the chosen log, which begins at its owner's commit-number. Missing entries below that come
+    /// from other replicas.
     pub(super) fn complete_choice(&mut self, progress: bool) {
         let Mode::ViewChange(change) = &self.mode else { return };
         let (Some(source), Some(chosen)) = (change.chosen, change.chosen_suffix().cloned()) else { return };
@@ -465,8 +484,8 @@ impl Replica {
         }
     }
 
-    /// The staged log takes the place of the own one. What is committed here must be in it; false: it is not, and this replica
-    /// has stopped (P13).
+    /// Replaces the local log with the staged one, which must contain all committed entries. If it does not,
+    /// stops the replica and returns `false` (rule P13).
     pub(super) fn install_log(&mut self, transfer: Transfer) -> bool {
         let Transfer { staged, .. } = transfer;
         let lower = self.mutated(Mutation::SnapshotLowersCommit);
@@ -502,7 +521,8 @@ impl Replica {
         true
     }
 
-    /// A snapshot in place of the whole log (rule D6): state, sessions, commit-number and log base move together.
+    /// Replaces the whole log with a snapshot (rule D6). The state, the sessions, the commit-number and the
+    /// log base change together.
     pub(super) fn replace_log(&mut self, arrived: Arrived) {
         let base = arrived.snapshot.point();
         #[cfg(feature = "inject")]

@@ -1,4 +1,4 @@
-//! What a replica tells about itself.
+//! The status that a replica reports.
 
 use super::{Mode, Replica, Unready};
 use crate::{
@@ -8,54 +8,56 @@ use crate::{
 };
 use serde::Serialize;
 
-/// What a replica tells about itself.
+/// A replica's status at one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Status {
-    /// Which replica.
+    /// The id of the replica.
     pub replica: ReplicaId,
-    /// How many replicas the group has.
+    /// The number of voters in the group.
     pub replicas: usize,
-    /// The version of the state machine that is in force, as far as this replica knows (rule R14).
+    /// The active version of the state machine, as far as this replica knows (rule R14).
     pub version: u32,
-    /// What it is doing.
+    /// The protocol status.
     pub status: StatusName,
-    /// The view it is in.
+    /// The current view.
     pub view: ViewNumber,
-    /// The latest view whose log it has installed: the view that clients may be told of (rule C14).
+    /// The latest view whose log is installed. This is the view to report to clients (rule C14).
     pub log_view: ViewNumber,
-    /// The primary of the view; itself, perhaps.
+    /// The primary of `view`, which may be this replica.
     pub primary: ReplicaId,
-    /// Whether it is the primary of a started view, and has not given it up.
+    /// Whether this replica is the primary of a started view, and has not stepped down.
     pub is_primary: bool,
-    /// The paper's op-number.
+    /// The op-number of the last operation in the log.
     pub op: OpNumber,
-    /// The paper's commit-number.
+    /// The op-number of the last committed operation in the log.
     pub commit: OpNumber,
-    /// The highest operation that it has heard to be committed: a backup may hear of operations that are not in its log yet.
+    /// The highest op-number known to be committed. On a backup it may be beyond the end of the log.
     pub commit_target: OpNumber,
-    /// The highest operation whose reply is in.
+    /// The op-number of the last applied operation.
     pub applied: OpNumber,
-    /// The op of the latest durable snapshot.
+    /// The op-number of the latest durable snapshot.
     pub snapshot: OpNumber,
-    /// Operations held in the log.
+    /// The number of operations in the log.
     pub log_ops: u64,
-    /// Open sessions.
+    /// The number of open sessions.
     pub sessions: usize,
-    /// Reads beside the log that wait here.
+    /// The number of pending reads.
     pub reads: usize,
-    /// Who else is taken to be there: bit i is the member at place i. Asked by name: [`Replica::is_up`].
+    /// The other members that are reachable. Bit i stands for the member at index i. [`Replica::is_up`] takes
+    /// an id instead.
     pub peers: u64,
-    /// How many more voters may fail before the group stops; [`Replica::fault_tolerance`] has the details. `None` without a primary.
+    /// How many more voters may fail before the group stops; [`Replica::fault_tolerance`] has the details.
+    /// `None` without a primary.
     pub tolerated_failures: Option<u8>,
-    /// Why a linearizable read or a write that comes now would not be answered soon. `None`: it would.
+    /// Why the replica could not promptly answer a write or a linearizable read, or `None` if it is ready.
     pub unready: Option<Unready>,
     /// Replicated time, as far as this replica knows it.
     pub time: ReplicatedTime,
 }
 
 impl Status {
-    /// What can be said of a replica that does not know its group yet: nothing but its name.
+    /// Returns the status of a replica that does not know its group yet. Only its id is meaningful.
     #[must_use]
     pub fn not_joined(replica: ReplicaId) -> Self {
         let (view, op) = (ViewNumber(0), OpNumber(0));
@@ -85,19 +87,19 @@ impl Status {
 }
 
 impl Replica {
-    /// Whether it is the primary of a started view, and has not given it up.
+    /// Returns whether this replica is the primary of a started view, and has not stepped down.
     #[must_use]
     pub fn is_primary(&self) -> bool {
         matches!(&self.mode, Mode::Primary(primary) if primary.announced && !primary.abdicated)
     }
 
-    /// The view it is in.
+    /// Returns the current view.
     #[must_use]
     pub fn view(&self) -> ViewNumber {
         self.view
     }
 
-    /// A copy of what it knows of itself.
+    /// Returns the current status.
     #[must_use]
     #[inline]
     pub fn status(&self) -> Status {

@@ -1,5 +1,5 @@
-//! What simulations and an exhaustive search need of a replica: to know a state when it comes again, to be the one who says what a clock
-//! does, and to see what is promised.
+//! Hooks for simulations and the exhaustive search: recognizing a repeated state, controlling timers and
+//! randomness, and inspecting promises.
 
 use super::{Mode, Replica};
 use crate::{
@@ -9,27 +9,32 @@ use crate::{
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 
-/// The two clocks of a replica.
+/// A timer that a test can fire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Timer {
-    /// Repeats what got no answer.
+    /// Resends unanswered messages.
     Repeat,
-    /// Gives up on the primary.
+    /// Expires when the primary has been silent for a timeout.
     Failure,
 }
 
 impl Replica {
-    /// Takes it for granted that all members know epochs: which programs they run is no subject of a search.
+    /// Assumes that all members run the same binary, so that a search need not explore the exchange of
+    /// versions.
     pub fn assume_one_version(&mut self) {
         self.others().for_each(|place| self.on_build(self.id_of(place), self.own_build()));
     }
 
-    /// Feeds `hasher` with everything that decides what this replica will do, if time stands still and
-    /// [`draw_from`](Self::draw_from) is called before every step.
+    /// Feeds `hasher` with all state that determines this replica's behaviour, provided that time stands
+    /// still and [`draw_from`](Self::draw_from) is called before every step.
     ///
-    /// Left out are the configuration, which never changes; clocks, the generator and the jitter of timers, which the caller decides;
-    /// the numbers of writes and of staged parts, which only name them; who was heard, which is for people where no group may be quiet, and whether this replica keeps up, which is for people, too; the time-outs' back-off, which is nothing but time; and
-    /// digests and versions, which follow from what was applied.
+    /// The fingerprint omits:
+    ///
+    /// - the configuration, which never changes;
+    /// - clocks, the random generator, and the jitter and backoff of timers, which the caller controls;
+    /// - the ids of writes and staged chunks, which are only names;
+    /// - reachability and readiness, which are only informational unless idle heartbeats are enabled;
+    /// - digests and versions, which follow from the applied operations.
     pub fn fingerprint(&self, hasher: &mut impl Hasher) {
         let Self {
             config: _,
@@ -85,13 +90,14 @@ impl Replica {
         (timers.failure_at.is_some(), next_tick, leaving, appended).hash(hasher);
     }
 
-    /// The question whose answer it waits for; answers to any other are ignored.
+    /// Returns the nonce of the current state transfer. Responses with any other nonce are ignored.
     #[must_use]
     pub fn question(&self) -> Option<Nonce> {
         self.transfer.as_ref().map(|transfer| transfer.nonce())
     }
 
-    /// What the primary of a view knows each replica to hold: less is nothing new to it.
+    /// Returns the op-number that each replica has acknowledged to this primary. The result is empty on any
+    /// other replica.
     #[must_use]
     pub fn acknowledged(&self) -> Vec<OpNumber> {
         match &self.mode {
@@ -100,7 +106,7 @@ impl Replica {
         }
     }
 
-    /// Until when it holds a lease, as the primary that it is.
+    /// Returns the end of this primary's lease, or `None` on any other replica.
     #[must_use]
     pub fn leased_until(&self) -> Option<Time> {
         match &self.mode {
@@ -109,19 +115,21 @@ impl Replica {
         }
     }
 
-    /// Whether all that its view began with is committed here: before that a lease is of no use.
+    /// Returns whether the log that the view started with is committed. A lease cannot be used before that.
     #[must_use]
     pub fn has_committed_the_start(&self) -> bool {
         self.commit >= self.start_op
     }
 
-    /// From here on, what looks random comes from `seed`: with one made of the state, equal states draw equal numbers.
+    /// Reseeds the random generator. With a seed derived from the state, equal states draw equal numbers.
     pub fn draw_from(&mut self, seed: u64) {
         self.rng = Rng::new(seed);
     }
 
-    /// Lets one timer be due now, and not the other, so that [`Input::Timer`](crate::Input::Timer) means exactly that one. False: it
-    /// does not run. All that happened before seems to have happened just now, but for a question that may be repeated.
+    /// Makes exactly one timer due, so that the next [`Input::Timer`](crate::Input::Timer) fires only that
+    /// one. Returns `false` if the timer is not running.
+    ///
+    /// Time does not advance, except that a pending state request becomes old enough to be repeated.
     pub fn make_due(&mut self, timer: Timer) -> bool {
         let (now, never) = (self.now.monotonic, Time(u64::MAX));
         match timer {

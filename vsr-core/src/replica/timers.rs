@@ -1,5 +1,5 @@
-//! Three clocks: one that repeats what got no answer, one that gives up on the primary (rules B11, C1 and C16), and one that runs only after
-//! a snapshot could not be written out.
+//! The three timers of a replica: one resends unanswered messages, one detects a failed primary (rules B11,
+//! C1 and C16), and one retries a failed snapshot.
 
 use super::{Mode, Replica};
 use crate::{
@@ -11,17 +11,18 @@ use core::time::Duration;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Timers {
-    /// When to repeat what got no answer: every heartbeat interval.
+    /// When to resend unanswered messages, which happens every heartbeat interval.
     pub(crate) repeat_at: Time,
     /// When to vote to leave the view. Not for a primary.
     pub(crate) failure_at: Option<Time>,
     /// When to try again to take a snapshot.
     pub(crate) snapshot_at: Option<Time>,
-    /// Until then a primary may rely on this replica (rule G3).
+    /// The end of the lease that this replica has granted (rule G3).
     pub(crate) bound_until: Time,
-    /// View changes since a view last went on for [`LASTING_TIMEOUTS`]: each waits longer.
+    /// The number of view changes since a view last survived for [`LASTING_TIMEOUTS`]. Each attempt waits
+    /// longer.
     pub(crate) attempts: u32,
-    /// When this replica became normal last.
+    /// When this replica last entered normal operation.
     pub(super) normal_since: Time,
 }
 
@@ -41,7 +42,7 @@ impl Timers {
 /// The wait for a new view doubles with each failed attempt, up to this many times.
 const BACKOFF_DOUBLINGS_MAX: u32 = 3;
 
-/// A primary that hears no quorum gives up sooner.
+/// A view that survives this many timeouts is stable, because a primary without a quorum steps down sooner.
 const LASTING_TIMEOUTS: u32 = 2;
 
 impl Replica {
@@ -51,8 +52,11 @@ impl Replica {
         repeat_at.min(self.timers.failure_at.unwrap_or(never)).min(self.timers.snapshot_at.unwrap_or(never))
     }
 
-    /// For so long the host was busy with one operation, until `now`, and this replica heard nobody. The others execute the same operation:
-    /// whoever was silent meanwhile has that time on top. To be called before the next input.
+    /// Reports that the host was blocked for `time`, until `now`, while applying an operation. Call it before
+    /// the next input.
+    ///
+    /// The other replicas apply the same slow operation, so their silence during that time does not count
+    /// towards a timeout.
     pub fn was_held(&mut self, now: Now, time: Duration) {
         match &mut self.mode {
             Mode::Backup(_) => {
@@ -63,7 +67,8 @@ impl Replica {
         }
     }
 
-    /// While there is nothing to repeat the timer is not looked at: whatever comes then has a whole interval to be answered.
+    /// The repeat timer does not run while there is nothing to repeat. Restarting it gives new work a full
+    /// interval to be answered.
     pub(super) fn postpone_repeat_if_idle(&mut self) {
         let now = self.now.monotonic;
         if now >= self.timers.repeat_at && !self.has_to_repeat() {
@@ -97,7 +102,7 @@ impl Replica {
             }
             Mode::Primary(_) => {
                 self.on_heartbeat();
-                // The log of a newer view, if it has heard of one.
+                // A primary may be fetching the log of a newer view.
                 self.fetch_again();
                 self.send_digests();
             }
@@ -123,7 +128,8 @@ impl Replica {
 
     fn repeat_vote(&mut self) {
         if self.is_stalled() && !self.mutated(Mutation::KeepVainVote) {
-            // It has voted before it knew: it can only stay, and the primary must hear that somebody does (rule C18).
+            // It voted before its storage hung. It cannot leave now, and the primary must learn that it stays
+            // (rule C18).
             return self.cancel_vote();
         }
         if !self.mutated(Mutation::SendVotesOnce) {
@@ -143,7 +149,7 @@ impl Replica {
             return self.restart_failure_timer();
         }
         if self.is_stalled() {
-            // It votes as soon as it can: the next view needs a write.
+            // The next view needs a write, so the vote waits until the storage works again.
             self.timers.failure_at = Some(self.now.monotonic.after(self.config.heartbeat_interval));
             return;
         }
@@ -153,7 +159,7 @@ impl Replica {
         self.note_promised_interval(0);
         self.restart_failure_timer();
         if !self.has_vote() && !self.mutated(Mutation::LearnersWait) {
-            // It cannot leave the view; but the group may have left it (rule R6).
+            // A learner cannot vote, but the group may have moved on without it (rule R6).
             return self.gossip_to_all();
         }
         if !(waiting && self.mutated(Mutation::NoViewChangeTimeout)) {
@@ -162,12 +168,16 @@ impl Replica {
         self.update_tolerance();
     }
 
-    /// A backup waits exactly as long as it is patient: all backups of a primary that died miss it at the same moment, and the later half of
-    /// a quorum costs no time. They may move in step, for their votes do not compete: the next primary is known before anybody votes, and
-    /// the votes of all count for it (rule C16). Whoever waits for a view or for a lost log waits longer after each attempt that failed, with
-    /// some jitter: what made the attempts collide, with each other or with a fault that comes at intervals, must not meet them again. The time
-    /// of a view begins when no lease withholds its logs any more (rule G3): else it is over before it can start, and with leases as long as a
-    /// time-out that happens to the same primaries again and again.
+    /// Restarts the timer that detects a failed primary or a failed view change.
+    ///
+    /// A backup waits exactly one timeout, so all backups detect a dead primary together. Their votes do not
+    /// compete, because the next primary is known in advance (rule C16).
+    ///
+    /// A replica that waits for a view or for recovery uses backoff and jitter, so that its attempts stop
+    /// colliding with each other or with a periodic fault.
+    ///
+    /// A view's timeout starts only when no lease withholds the log (rule G3). Otherwise a long lease could
+    /// make the views of the same primaries expire every time.
     pub(super) fn restart_failure_timer(&mut self) {
         let timeout = self.primary_timeout();
         if matches!(self.mode, Mode::Backup(_)) && !self.mutated(Mutation::JitterAtOnce) {
@@ -180,8 +190,8 @@ impl Replica {
         self.timers.failure_at = Some(self.now.monotonic.max(from).after(wait));
     }
 
-    /// The primary speaks, and would not if it heard too few: now the view has started for good. One that others led for a moment, because links
-    /// work one way, is an attempt like those that never started.
+    /// Resets the backoff once the view has proved stable. A view that a primary led only briefly, because of
+    /// one-way links, counts as a failed attempt.
     pub(super) fn forget_attempts_if_view_lasts(&mut self) {
         if self.timers.attempts == 0 {
             return;

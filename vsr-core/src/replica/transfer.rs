@@ -1,4 +1,4 @@
-//! One transfer of a log: who is asked for what, and what has arrived of it.
+//! The state of one state transfer: which replica is asked for which log, and what has arrived.
 
 use crate::{
     entry::Entry,
@@ -7,16 +7,17 @@ use crate::{
     suffix::Suffix,
 };
 
-/// What a transfer is for. It follows from the mode of the replica and the view of the transfer, so no step has to keep it up to date.
+/// What a transfer is for. It follows from the mode of the replica and the view of the transfer, so no step
+/// has to keep it up to date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// A backup lacks entries of its own view: they go behind its log (rule D1).
+    /// A backup appends entries that it lacks in its own view (rule D1).
     FillGap,
-    /// The primary to be completes the log that it has chosen (rule C7).
+    /// The next primary completes the log that it has chosen (rule C7).
     CompleteChoice,
-    /// The whole log of a view, to join it (rule D2).
+    /// A replica fetches the log of a view to join it (rule D2).
     JoinView,
-    /// The same, by a replica that has lost its log.
+    /// A replica fetches the log of a view because it has lost its own.
     Recover,
 }
 
@@ -24,30 +25,31 @@ pub(super) enum Purpose {
 pub(crate) struct Transfer {
     /// The view whose log is wanted.
     pub(crate) view: ViewNumber,
-    /// Drawn once: retries and later pieces use it again (P5).
+    /// The nonce of all requests in this transfer, including retries (rule P5).
     pub(super) nonce: Nonce,
-    /// Who is asked.
+    /// The replica being asked.
     pub(super) source: ReplicaId,
-    /// The last one that was asked and does not lead the view.
+    /// The last replica asked other than the view's primary.
     pub(super) other: ReplicaId,
     pub(super) asked_at: Option<Time>,
-    /// Questions for another epoch's log that brought nothing, since something came.
+    /// The number of consecutive requests for another epoch's log that brought nothing.
     pub(super) failed_attempts: usize,
-    /// How far the log must reach, for what is known of it.
+    /// The op-number that the log must reach, as far as known.
     pub(crate) target: OpNumber,
     /// The op at which the view started, once known.
     pub(super) start_op: Option<OpNumber>,
-    /// The best commit-number of a replica that is normal in the view.
+    /// The highest commit-number reported by a replica that is normal in the view.
     pub(super) commit: OpNumber,
-    /// What is held so far: behind the own commit-number, or behind the snapshot that has arrived.
+    /// The entries received so far. They follow the local commit-number, or the received snapshot.
     pub(super) staged: Suffix,
-    /// Bytes of its operations.
+    /// The size of the staged operations.
     pub(super) bytes: u64,
-    /// Ask for the log from its beginning, to compare it with what is committed here. Nobody answers about a log that only this replica has.
+    /// Whether to ask for the log from its start, to compare it with the committed entries. No replica
+    /// answers a request with a hash that it does not have.
     pub(super) compares: bool,
 }
 
-/// What adding a piece to the staged log came to.
+/// The result of adding entries to the staged log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Added {
     Entries,
@@ -59,7 +61,8 @@ pub(super) enum Added {
 }
 
 impl Transfer {
-    /// Adds what a piece has beyond the staged log. Where the own log has the piece's base, it is by its hash the same up to there.
+    /// Adds the entries of `piece` that extend the staged log. If the local log has the base hash of `piece`,
+    /// it fills any gap up to there.
     pub(super) fn add(&mut self, own: &Log, piece: &Suffix) -> Added {
         let before = self.staged.op();
         if piece.base > before {
@@ -102,7 +105,7 @@ impl Transfer {
         self.nonce
     }
 
-    /// Lets the question be due again.
+    /// Makes the request due for a retry.
     #[cfg(feature = "inject")]
     pub(super) fn asked_long_ago(&mut self) {
         self.asked_at = self.asked_at.map(|_| Time(0));

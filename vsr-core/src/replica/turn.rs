@@ -1,4 +1,5 @@
-//! The end of a turn: what its inputs have led to, in which order, and when the next turn is due.
+//! The end of a turn: the order in which the replica acts on the turn's inputs, and when the next turn is
+//! due.
 
 use super::{Mode, Replica, durability::Formation};
 use crate::{
@@ -12,7 +13,7 @@ impl Replica {
     /// write. Committed operations are then passed to the state machine.
     ///
     /// # Panics
-    /// As [`step`](Self::step).
+    /// Panics in the same cases as [`step`](Self::step).
     pub fn end_turn(&mut self, now: Now, effects: &mut Vec<Effect>) {
         self.within(now, effects, |replica| {
             replica.resume_heartbeats_if_busy();
@@ -33,7 +34,7 @@ impl Replica {
                 }
                 replica.forward();
                 replica.notify_commit();
-                // What was proposed, or has to wait for that, may be the end of a quiet time.
+                // A new proposal, or a request that waits for one, ends an idle period.
                 replica.resume_heartbeats_if_busy();
                 if !replica.writes_at_once {
                     replica.flush();
@@ -56,7 +57,7 @@ impl Replica {
     /// Same as [`end_turn`](Self::end_turn).
     ///
     /// # Panics
-    /// As [`step`](Self::step).
+    /// Panics in the same cases as [`step`](Self::step).
     #[deprecated(note = "use `end_turn`: backups no longer defer applying")]
     pub fn end_turn_deferring(&mut self, now: Now, effects: &mut Vec<Effect>) {
         self.end_turn(now, effects);
@@ -69,7 +70,8 @@ impl Replica {
         false
     }
 
-    /// Writes what has changed. That is durable as soon as the host has come to it, so what waits for it may come behind it. Whether more may follow than that.
+    /// Writes the changes for a host whose writes are durable at once, and runs the actions that depend on
+    /// them. Returns whether the turn needs another pass.
     fn write_at_once(&mut self) -> bool {
         let views_are_durable = self.durability.formation() == Formation::Formed
             && self.durability.view() == self.view
@@ -78,12 +80,12 @@ impl Replica {
         self.on_durable(before);
         let more = match self.mode {
             Mode::Stopped => false,
-            // Nothing but the end of the log was not durable: that is to be acknowledged.
+            // Only new entries became durable, so an acknowledgement is all that follows.
             Mode::Backup(_) if views_are_durable => {
                 self.acknowledge();
                 self.ends_epoch || !self.durability.is_clean()
             }
-            // It needs the others, and they have not heard of it.
+            // The primary cannot commit before the backups respond.
             Mode::Primary(_) if views_are_durable && self.replicas() > 1 => !self.durability.is_clean(),
             _ => true,
         };
@@ -91,7 +93,8 @@ impl Replica {
         more
     }
 
-    /// When to say [`Input::Timer`](crate::Input::Timer) next. A time that is past means: there is work left, end another turn.
+    /// Returns when the host must next report [`Input::Timer`](crate::Input::Timer). A time in the past means
+    /// that work is left, and that the host should run another turn.
     #[must_use]
     #[inline]
     pub fn deadline(&self) -> Time {

@@ -1,9 +1,13 @@
-//! Which version of the state machine is in force (rule R14).
+//! Chooses the active version of the state machine (rule R14).
 //!
-//! It is part of the membership. So it changes at one operation of the log, the boundary of an epoch, and whoever gets the log or a snapshot knows it.
-//! The primary asks the others which version their programs know, and proposes the highest that all voters know.
+//! The version is part of the membership, so it changes at a reconfiguration entry, and every replica learns
+//! it from the log or a snapshot. The primary asks the members which version their binaries support, and
+//! proposes the highest that all voters and reachable learners have. A response is valid for one heartbeat
+//! timeout, because a binary may be replaced.
 //!
-//! The first operation of a new group decides the version that it begins with: no program has to know a version that is older than its group.
+//! The first operation of a new group sets its initial version, and requests wait for that. So no binary has
+//! to support a version older than its group. Unreachable founders do not count. A reachable one that does
+//! not respond within two timeouts counts as version 0.
 
 use super::{Mode, Replica, changes::version_message};
 use crate::{
@@ -14,13 +18,14 @@ use crate::{
 use alloc::vec::Vec;
 use core::hash::Hasher;
 
-/// So many heartbeat time-outs a new group waits for a replica that is heard, and does not say which version it knows: its program is too old to.
+/// A new group waits this many heartbeat timeouts for a reachable replica's version, and then assumes that
+/// its binary is too old to report one.
 const SILENT_TIMEOUTS: u32 = 2;
 
-/// The bit behind a version that says: "do not change over by yourselves".
+/// The bit above a version that asks the group not to activate later versions automatically.
 const HOLDS: u128 = 1 << 32;
 
-/// What a replica says of its program.
+/// What a replica has reported about its binary.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Build {
     pub(super) id: ReplicaId,
@@ -29,7 +34,7 @@ pub(super) struct Build {
     heard: Time,
 }
 
-/// When somebody was heard is a matter of clocks.
+/// Ignores the timestamp, which the exhaustive search does not compare.
 impl core::hash::Hash for Build {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         (self.id, self.version, self.holds).hash(hasher);
@@ -37,13 +42,13 @@ impl core::hash::Hash for Build {
 }
 
 impl Replica {
-    /// What this replica says of its program: it travels where other messages have a hash.
+    /// Returns this replica's version report, which travels in a message's hash field.
     pub(super) fn own_build(&self) -> Hash {
         let holds = if self.config.holds_version { HOLDS } else { 0 };
         Hash(u128::from(self.config.version) | holds | self.own_row())
     }
 
-    /// Another replica has said which version it knows.
+    /// Records another replica's version report.
     pub(super) fn on_build(&mut self, id: ReplicaId, said: Hash) {
         let (version, holds) = (said.0 as u32, said.0 & HOLDS != 0);
         let build = Build { id, version, holds, heard: self.now.monotonic };
@@ -57,7 +62,8 @@ impl Replica {
         self.propose_common_version();
     }
 
-    /// Which version of the state machine the members' programs know, as far as they have said so here. The primary asks them.
+    /// Returns the highest state machine version that each member's binary supports, for the members that
+    /// have reported it to this replica. Only the primary asks all of them.
     #[must_use]
     pub fn builds(&self) -> Vec<(ReplicaId, u32)> {
         let own = (self.config.replica, self.config.version);
@@ -68,32 +74,33 @@ impl Replica {
         all
     }
 
-    /// The version that executes the operation at `op`, which is handed out now or was handed out lately.
+    /// Returns the state machine version that must execute the operation at `op`. The operation must have
+    /// been committed since this replica's start or its last installed snapshot.
     #[must_use]
     pub fn version_at(&self, op: OpNumber) -> u32 {
         let began = self.versions.iter().rev().find(|(since, _)| *since < op);
         began.map_or(0, |(_, version)| *version)
     }
 
-    /// What is handed out behind `since` is executed by this version.
+    /// Makes `version` execute the operations after `since`.
     pub(super) fn activate_version(&mut self, since: OpNumber, version: u32) {
         if self.versions.last().is_none_or(|last| last.1 != version) {
             self.versions.push((since, version));
         }
     }
 
-    /// The version in force.
+    /// Returns the active version.
     pub(super) fn version(&self) -> u32 {
         self.membership.as_ref().map_or(0, |it| it.version)
     }
 
-    /// Whether a program may have been replaced since it said what it knows.
+    /// Whether the binary may have been replaced since this report.
     fn is_outdated(&self, build: &Build) -> bool {
         self.now.monotonic >= build.heard.after(self.config.heartbeat_timeout)
     }
 
-    /// At a heartbeat of the primary, and while a new group waits for its version: proposes the version that everybody knows, or asks who has not said what
-    /// it knows.
+    /// Proposes the version that all members support, or asks those that have not reported one. Runs at the
+    /// primary's heartbeat, and while a new group waits for its version.
     pub(super) fn advance_version(&mut self) {
         let (now, interval) = (self.now.monotonic, self.config.heartbeat_interval);
         let was_asked = self.gossip.asked_at.is_some_and(|at| now < at.after(interval));
@@ -113,7 +120,7 @@ impl Replica {
         unknown.into_iter().for_each(|id| self.ask_for_build(id));
     }
 
-    /// False: there is no later version that everybody knows, as far as this primary has heard, or something keeps it from proposing one. That passes.
+    /// Returns `false` if no later common version is known, or if the primary cannot propose it right now.
     fn propose_common_version(&mut self) -> bool {
         let is_busy = matches!(&self.mode, Mode::Primary(primary) if primary.successor.is_some());
         let version = self.version();
@@ -130,8 +137,8 @@ impl Replica {
         self.send_to(id, question);
     }
 
-    /// The highest version that the programs of all voters know, and of all learners that are heard. `None`: not all have said so lately, or somebody
-    /// holds it back.
+    /// Returns the highest version that all voters and reachable learners support. Returns `None` if a recent
+    /// report is missing, or if a member holds the version back.
     fn common_version(&self) -> Option<u32> {
         if self.mutated(Mutation::AssumeVersion) {
             return Some(self.config.version);
@@ -158,7 +165,7 @@ impl Replica {
         Some(common)
     }
 
-    /// Whether a new group has still to decide which version it begins with. Until then nothing is executed.
+    /// Whether a new group still has to choose its initial version. Nothing is executed until then.
     pub(super) fn awaits_version(&self) -> bool {
         self.config.version > 0
             && self.log.op() == OpNumber(0)
@@ -166,14 +173,16 @@ impl Replica {
             && !self.mutated(Mutation::BeginWithoutVersion)
     }
 
-    /// The version that a member has reported within the last `timeouts`. Its binary may have been replaced since an earlier report.
+    /// The version that a member has reported within the last `timeouts`. Its binary may have been replaced
+    /// since an earlier report.
     pub(super) fn version_of(&self, id: ReplicaId, timeouts: u32) -> Option<u32> {
         let build = self.gossip.builds.iter().find(|it| it.id == id)?;
         let is_recent = self.now.monotonic < build.heard.after(self.config.heartbeat_timeout * timeouts);
         (is_recent || self.switched_off(RuleSwitch::TrustOldVersions)).then_some(build.version)
     }
 
-    /// An operator asks for a version. Whoever is heard must know it; who is down may be upgraded later.
+    /// Checks a version that an operator has requested. All reachable members must support it, and the others
+    /// may be upgraded later.
     pub(super) fn check_builds(&mut self, version: u32) -> Result<(), ChangeError> {
         let knows = |id: ReplicaId| self.version_of(id, 1).is_some_and(|known| known >= version);
         let heard = self.others().filter(|it| self.is_awaited(*it)).map(|it| self.id_of(it));

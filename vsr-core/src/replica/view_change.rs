@@ -1,4 +1,15 @@
-//! From one view to the next (rules C1–C15 as P2 has them).
+//! The view change, with a pre-vote (rules C1–C15 and P2).
+//!
+//! Votes and logs are resent at every heartbeat interval. A backup installs `StartView` only for a higher
+//! view, or for its own view while it is still in the view change.
+//!
+//! With one-way links, a view survives if its primary has a working link in both directions to a quorum. The
+//! next primary sends its own log to the replicas whose logs it lacks, so that they learn of the view. A
+//! backup that is still writing the view's log reports that at each heartbeat, because it cannot acknowledge
+//! yet.
+//!
+//! A replica with a hung storage stays in its view. So while all disks are full, the last primary stays, and
+//! serves reads for itself and the backups. If it dies in that state, reads also wait for disk space.
 
 use super::{Mode, Replica, normal::Backup};
 use crate::{
@@ -14,13 +25,13 @@ use core::time::Duration;
 
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct ViewChange {
-    /// The logs received, by sender. Only the primary of the view to come has any.
+    /// The logs received, by sender. Only the next primary has any.
     logs: Vec<Option<DoViewChange>>,
-    /// Who has said since this view was entered that it has lost its log.
+    /// The replicas that have reported a lost log since this view was entered.
     without_log: ReplicaSet,
-    /// Whose log the view will start with.
+    /// The sender of the log that the view will start with.
     pub(crate) chosen: Option<usize>,
-    /// The primary of the view before has chosen this one: it tells all voters, by sending them its log (rule R12).
+    /// Whether this replica announces the view by sending its log to all voters, as in a handover (rule R12).
     pub(super) calls_all: bool,
     #[cfg(feature = "inject")]
     received: usize,
@@ -53,7 +64,7 @@ impl ViewChange {
     }
 }
 
-/// Who wants to leave the current view, and since when (P2). Cleared with every view.
+/// The time of each replica's vote to leave the current view (rule P2). Cleared with every view.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Votes(Vec<Option<Time>>);
 
@@ -78,7 +89,7 @@ impl Votes {
         self.0[voter].is_some()
     }
 
-    /// Votes of others expire after one time-out; the own one stands until it is cancelled.
+    /// Votes of other replicas expire after one timeout. This replica's vote stands until it is cancelled.
     pub(super) fn stands(&self, voter: usize, me: usize, now: Time, timeout: Duration) -> bool {
         self.0[voter].is_some_and(|cast| voter == me || now < cast.after(timeout))
     }
@@ -89,8 +100,8 @@ impl Votes {
 }
 
 impl Replica {
-    /// "I want out." Changes nothing here until a quorum wants the same. Whoever could not enter the next view, because its storage stands
-    /// still, does not ask for it; a primary may ask others.
+    /// Votes to leave the view, which changes nothing until a quorum agrees. A backup with a hung storage
+    /// does not vote, because it could not enter the next view. A primary may still ask the others to leave.
     pub(super) fn cast_vote(&mut self) {
         let leads = matches!(self.mode, Mode::Primary(_));
         if !self.has_vote()
@@ -120,7 +131,7 @@ impl Replica {
         }
     }
 
-    /// Not before the view is durable (rule F1), and, after a loss, the log that took the place of the one lost (rule F8).
+    /// A vote needs a durable view (rule F1) and, after a loss, a durable recovered log (rule F8).
     fn may_vote(&self) -> bool {
         let has_log = self.durability.log_view().is_some() || self.mutated(Mutation::VoteWhileRecovering);
         self.durability.view() >= self.view && has_log
@@ -142,12 +153,12 @@ impl Replica {
         self.votes.set(absent.unwrap_or(from), self.now.monotonic);
         let votes = self.count_votes();
         self.observe(Event::VoteReceived { from: self.id_of(from), view, votes });
-        // The primary itself wants out: nobody waits for a time-out.
+        // The primary itself has voted to leave, so there is no need to wait for a timeout.
         let hands_over = from == self.primary_of(view) && !self.mutated(Mutation::NoHandOver);
         if hands_over && !self.votes.has(self.roles.me) {
             self.cast_vote();
             if self.is_stalled() {
-                // It cannot leave, and the primary may have to go on.
+                // This backup cannot leave, so the primary may have to resume.
                 self.owe_acknowledgement();
             }
         }
@@ -161,8 +172,8 @@ impl Replica {
         self.votes.count(self.roles.voters, self.roles.me, self.now.monotonic, timeout)
     }
 
-    /// The primary of this view can do nothing for it. Half of an even group could never leave by itself: there, that the primary says so is as
-    /// good as its vote.
+    /// Votes to leave a view whose primary has lost its log. Half of an even group could never leave alone,
+    /// so there the primary's report counts as its vote.
     pub(super) fn leave_without(&mut self, primary: usize) {
         if self.replicas().is_multiple_of(2) {
             self.votes.set(primary, self.now.monotonic);
@@ -181,13 +192,13 @@ impl Replica {
         }
     }
 
-    /// Whether this replica can enter no view, for its storage hangs and nobody names a view that is not durable (rule F1). So it stays where it
-    /// is, and the reads of its view go on (rule C18).
+    /// Whether the storage hangs, so that this replica cannot make a new view durable (rule F1). It then
+    /// stays in its view, and reads continue (rule C18).
     pub(super) fn is_stalled(&self) -> bool {
         self.storage_hangs() && !self.mutated(Mutation::LeaveWithoutStorage)
     }
 
-    /// Somebody is in a higher view already: there is nothing to vote about.
+    /// Enters a higher view that another replica is already in, which needs no votes.
     pub(super) fn follow_into(&mut self, view: ViewNumber) -> Result<(), Ignored> {
         if self.is_stalled() {
             return Err(Ignored::NotDurable);
@@ -196,7 +207,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Leaves the view for a higher one. The log is frozen from here (rule C5); nothing names the view before it is durable.
+    /// Enters a higher view. The log is frozen from here on (rule C5), and no message carries the view before
+    /// it is durable.
     pub(super) fn enter_view(&mut self, view: ViewNumber) {
         assert!(view > self.view, "views only grow");
         self.observe(Event::ViewEntered { from: self.view, to: view });
@@ -235,8 +247,8 @@ impl Replica {
         self.send_do_view_change();
     }
 
-    /// The own log, to the primary of the view; not before all of it and the view are durable (P3). Repeated until the
-    /// view starts.
+    /// Sends the log to the view's primary, once both the log and the view are durable (rule P3). Repeated
+    /// until the view starts.
     pub(super) fn send_do_view_change(&mut self) {
         let Mode::ViewChange(change) = &self.mode else { return };
         if self.is_suspended() {
@@ -260,8 +272,9 @@ impl Replica {
         }
     }
 
-    /// The primary to be shows itself to those whose logs it lacks, at every heartbeat interval. Whoever hears nobody else knows of the view
-    /// by nothing else, and those who wait for another would have moved on before he did (rule C17). They are free to drop the log.
+    /// The next primary sends its log to the replicas whose logs it lacks, at every heartbeat interval (rule
+    /// C17). A replica that receives only from it could not otherwise learn of the view before the others
+    /// move on. The receivers may ignore the log itself.
     pub(super) fn call_for_logs(&mut self) {
         let Mode::ViewChange(change) = &self.mode else { return };
         let leads = self.primary_of(self.view) == self.roles.me && self.log_is_durable() && !self.is_bound();
@@ -294,7 +307,7 @@ impl Replica {
         DoViewChange { log_view: self.log_view, timestamp: self.log.end().timestamp, suffix }
     }
 
-    /// To a replica in a lower view (P2): how to get here.
+    /// Helps a replica in a lower view to reach this one (rule P2).
     pub(super) fn answer_left_behind(&mut self, from: usize) {
         if self.durability.view() < self.view || self.mutated(Mutation::NoStartViewAnswer) {
             return;
@@ -329,13 +342,13 @@ impl Replica {
             }
             let was_led = matches!(self.mode, Mode::Backup(_)) && from == self.primary_of(self.view);
             if was_led && !self.mutated(Mutation::BoundAfterHandOver) {
-                // Its own primary has left: nobody relies on this replica any more (rule R9).
+                // The primary has left its view, so its lease is over (rule R9).
                 self.timers.bound_until = Time(0);
             }
             self.follow_into(view)?;
         }
         match &self.mode {
-            // Its start-view was lost.
+            // The sender missed `StartView`.
             Mode::Primary(primary) if primary.announced => {
                 self.answer_left_behind(from);
                 Err(Ignored::AlreadyStarted)
@@ -352,7 +365,8 @@ impl Replica {
                 Ok(())
             }
             Mode::Backup(_) => Err(Ignored::AlreadyStarted),
-            // It calls for logs: the own one is on its way, or goes with the next interval.
+            // The next primary is calling for logs. This replica's log is in flight, or goes out at the next
+            // interval.
             Mode::ViewChange(_) if self.primary_of(view) == from => Ok(()),
             _ => Err(Ignored::NotPrimary),
         }
@@ -363,14 +377,15 @@ impl Replica {
         let Mode::ViewChange(change) = &mut self.mode else { return };
         if change.chosen.is_some() {
             if change.logs[from].is_none() {
-                // It may have what the chosen one begins with.
+                // It may contain the entries that precede the chosen log.
                 change.logs[from] = Some(log);
                 self.complete_choice(false);
             }
             return;
         }
         change.logs[from].get_or_insert(log);
-        // Only where they are used: a search takes a state that counts for a new one each time.
+        // Only counted under these mutations, because a counter would make every state distinct in the
+        // exhaustive search.
         #[cfg(feature = "inject")]
         {
             let mutations = self.config.mutations;
@@ -380,7 +395,8 @@ impl Replica {
         self.choose_log();
     }
 
-    /// A replica has no log that could be waited for, which matters where half of a group is enough.
+    /// Stops waiting for a replica that has lost its log. This only matters in an even group, where half of
+    /// the logs can suffice.
     pub(super) fn note_lost_log(&mut self, from: usize) {
         if logs_needed(self.replicas()) == self.quorum() {
             return;
@@ -391,8 +407,9 @@ impl Replica {
         }
     }
 
-    /// With the logs of a quorum, the own one included, the best is chosen (rule C6). So many that each quorum has one of them are enough where
-    /// the others of a quorum have lost theirs; but whoever only has not spoken yet is waited for: it may be the one whose log is whole.
+    /// Chooses the best log among those of a quorum, including the local one (rule C6). Half of an even group
+    /// suffices if the rest of a quorum has lost its logs. A replica that is merely silent is waited for,
+    /// because it may have the only complete log.
     fn choose_log(&mut self) {
         let (me, quorum) = (self.roles.me, self.quorum());
         let (more, fewer) = (self.mutated(Mutation::WantMoreLogs), self.mutated(Mutation::WaitForNoLog));
@@ -442,12 +459,12 @@ impl Replica {
         }
     }
 
-    /// The chosen log is complete here: it becomes this replica's, whole and durably, before anybody hears of it (rule C7).
+    /// Installs the complete chosen log, and announces the view once that is durable (rule C7).
     pub(super) fn start_view(&mut self) {
         let Mode::ViewChange(change) = &self.mode else { return };
         let Some(transfer) = self.transfer.take() else { return };
         let logs = || change.logs.iter().flatten();
-        // Time that any of them has logged is not undone, whosever log was chosen (rule B8).
+        // Time must not go back behind any received log, whichever was chosen (rule B8).
         let forgets = self.mutated(Mutation::ForgetTimeOfLogs);
         let timestamp = logs().map(|log| log.timestamp).max().filter(|_| !forgets).unwrap_or_default();
         let commit = logs().map(|log| log.suffix.base).max().unwrap_or_default();
@@ -477,7 +494,8 @@ impl Replica {
         let (view, start_op) = (self.view, self.start_op);
         self.observe(Event::LeadershipStarted { view });
         self.observe(Event::ViewStarted { view, primary: self.config.replica, start_op });
-        // An epoch's first view starts with a log that everybody gets with the news of it (rule R3).
+        // An epoch's first view needs no `StartView`, because its log is the one that the epoch began with
+        // (rule R3).
         if view.in_epoch() > 0 {
             self.others().for_each(|to| self.send_start_view(to));
         }
@@ -494,7 +512,8 @@ impl Replica {
         self.send(to, Body::StartView(Box::new(body)));
     }
 
-    /// Only a view that has not started here, and none below the own (rule C8). What follows is P4.
+    /// Accepts `StartView` for a higher view, or for the current one if it has not started here (rule C8).
+    /// The log is then staged as in rule P4.
     pub(super) fn on_start_view(
         &mut self,
         from: usize,
@@ -520,7 +539,7 @@ impl Replica {
         self.stage(self.id_of(from), &body.suffix)
     }
 
-    /// The log of the view is here: follow its primary.
+    /// Becomes a backup, once the log of the view is installed.
     pub(super) fn become_backup(&mut self) {
         self.votes.clear();
         self.timers.normal_since = self.now.monotonic;

@@ -1,5 +1,5 @@
-//! Behaviour that breaks a rule, where that is more than a condition: each for the scenario that proves the rule. Without the feature
-//! `inject` none of it is ever taken.
+//! Deliberate rule violations that take more than a changed condition, each for the scenario that proves its
+//! rule. Without the feature `inject`, none of this code runs.
 
 use super::{Mode, Replica};
 use crate::{
@@ -12,7 +12,7 @@ use crate::{
 };
 
 impl Config {
-    /// Whether a rule is switched off; without the feature `inject` none ever is.
+    /// Whether a rule is switched off. Always `false` without the feature `inject`.
     #[cfg(feature = "inject")]
     pub(super) fn mutated(&self, mutation: Mutation) -> bool {
         self.mutations.contains(mutation)
@@ -54,7 +54,7 @@ impl Replica {
         }
     }
 
-    /// Takes the word of a primary of any view for that of its own. False: it may not.
+    /// Treats the primary of any view as this replica's own. Returns `false` without the mutation.
     pub(super) fn takes_any_view(&mut self, view: ViewNumber) -> bool {
         if self.mutated(Mutation::AcceptHigherPrepare) {
             self.enter_without_log(view);
@@ -66,7 +66,7 @@ impl Replica {
         false
     }
 
-    /// What the paper's and other versions of state transfer do when they ask.
+    /// Truncates the log or adopts the view when asking, as the paper's state transfer does.
     pub(super) fn jump_if_mutated(&mut self, view: ViewNumber) {
         let truncate = self.mutated(Mutation::TruncateWhenAsking);
         if truncate {
@@ -84,7 +84,7 @@ impl Replica {
         self.durability.record_changed();
     }
 
-    /// Says first what the write was to come before.
+    /// Moves the write after the effects that depend on it.
     pub(super) fn write_last_if_mutated(&mut self) {
         if self.mutated(Mutation::WriteLast)
             && let Some(at) = self.out.iter().rposition(|effect| matches!(effect, Effect::Append(_)))

@@ -1,4 +1,4 @@
-//! Requests that are admitted or committed together come to the same as one by one.
+//! Tests that requests admitted or committed in a batch have the same effect as one at a time.
 
 use crate::{
     ClientId, Config, Effect, Entry, Head, Input, Limits, Now, OpNumber, Origin, Replica, ReplicaId,
@@ -12,7 +12,8 @@ use bytes::Bytes;
 
 const WINDOW: u32 = 6;
 
-/// Up to a dozen requests, most of which follow the one before in its session. The third session is not registered.
+/// Up to a dozen requests, most of which follow the one before in its session. The third session is not
+/// registered.
 fn draw(rng: &mut Rng, sessions: &Sessions) -> Vec<Origin> {
     let ids = [0, 1, 2].map(|slot| SessionId { slot, number: OpNumber(u64::from(slot) + 1) });
     let mut last = ids.map(|id| sessions.last(id).map_or(0, |it| it.0));
@@ -43,7 +44,7 @@ fn draw_run(rng: &mut Rng, sessions: &Sessions) -> Option<Run> {
     Run::from_parts(heads.collect(), Bytes::new())
 }
 
-/// Ends turns of a group of one until all is applied. The entries that were committed.
+/// Ends turns of a group of one until everything is applied. Returns the committed entries.
 fn settle(replica: &mut Replica) -> Vec<Entry> {
     let mut entries = Vec::new();
     for _ in 0..16 {

@@ -1,5 +1,6 @@
-//! A replica that has committed something else than its group stops (P13): neither of the two logs may be mended in silence.
-//! Scenarios cannot show it, for to them it is a fault wherever it happens; here the storage was changed while the replica was down.
+//! Tests that a replica stops if its committed log differs from its group's, instead of silently repairing
+//! either (rule P13). Scenarios treat any divergence as a failure, so these tests modify the storage while
+//! the replica is down.
 
 use crate::replica::Replica;
 use crate::{
@@ -21,7 +22,7 @@ use crate::{
 use alloc::{boxed::Box, vec, vec::Vec};
 use bytes::Bytes;
 
-/// A log of one operation an entry; `names` tells one operation from another.
+/// Builds a log with one operation per entry. `names` distinguishes the operations.
 fn log(names: &[u128]) -> Vec<Entry> {
     let mut entries: Vec<Entry> = Vec::new();
     for name in names {
@@ -34,14 +35,14 @@ fn log(names: &[u128]) -> Vec<Entry> {
     entries
 }
 
-/// What follows the first `base` entries.
+/// Returns the suffix after the first `base` entries.
 fn suffix(entries: &[Entry], base: usize) -> Suffix {
     let (before, entries) = entries.split_at(base);
     let base_hash = before.last().map_or(Hash::default(), Entry::hash);
     Suffix { base: OpNumber(base as u64), base_hash, entries: entries.to_vec() }
 }
 
-/// R`id` of three in view 0, restarted on a log of which so much is committed.
+/// Restarts replica `id` of three in view 0, on a partly committed log.
 pub(in crate::replica) fn restarted(id: u32, entries: Vec<Entry>, commit: u64) -> Replica {
     let ids = vec![ReplicaId(0), ReplicaId(1), ReplicaId(2)];
     let config = Config::new(ReplicaId(id), ids.clone());
@@ -82,7 +83,7 @@ fn stops_at(replica: &mut Replica, from: u32, body: Body) -> Option<StopReason> 
     stop(carry_out(replica, Input::Message(message)))
 }
 
-/// Steps, ends the turn, and lets the storage answer at once. What else the replica wants, in order.
+/// Steps, ends the turn, and completes writes at once. Returns the other effects, in order.
 fn carry_out(replica: &mut Replica, input: Input) -> Vec<Effect> {
     let (mut inputs, mut told) = (vec![input], Vec::new());
     while let Some(input) = inputs.pop() {
@@ -127,7 +128,7 @@ fn a_view_that_begins_without_what_is_committed_here_stops_a_backup() {
 fn what_became_committed_while_a_view_arrived_must_be_in_it() {
     let mut replica = restarted(2, log(&[1, 2]), 1);
     let theirs = log(&[1, 9, 3]);
-    // Not the whole of it, so it lies beside the own log.
+    // The log is incomplete, so it is only staged.
     assert_eq!(stops_at(&mut replica, 1, start_view(suffix(&theirs[..2], 1), 3)), None);
     replica.learn_commit(OpNumber(2));
     assert_eq!(stops_at(&mut replica, 1, start_view(suffix(&theirs, 1), 3)), AT_2);

@@ -1,5 +1,5 @@
-//! How often a replica takes snapshots, and that the protocol's part of one may be encoded elsewhere. The states here are not in memory:
-//! only their length is real.
+//! Tests how often a replica takes snapshots, and that the host can encode the protocol part. The states here
+//! have a length but no contents.
 
 use super::Replica;
 use crate::{
@@ -66,7 +66,7 @@ impl Host {
         host
     }
 
-    /// So many operations, as many at a time as a session may have under way.
+    /// Runs the operations, one full session window at a time.
     fn overwrite(&mut self, operations: u64) {
         let until = self.asked + operations;
         while self.asked < until {
@@ -134,7 +134,7 @@ fn snapshots_write_at_most_four_times_what_the_log_does() {
     let state_bytes = 64 << 20;
     let mut host = Host::new(Limits::default(), state_bytes, 80);
     host.overwrite(900_000);
-    // Nobody knows what a state weighs before the first.
+    // The size of the state is unknown before the first snapshot.
     let later = host.snapshots.len() as u64 - 1;
     assert!(later > 1 && later * state_bytes <= 4 * host.log_bytes, "{later} for {} bytes", host.log_bytes);
     assert!(host.log_ops <= host.replica.config.limits.log_ops_max / 2, "{} in the log", host.log_ops);
@@ -156,7 +156,7 @@ fn an_interval_that_was_chosen_is_kept_to_whatever_the_state_weighs() {
     assert_eq!(host.snapshots.len(), 10);
 }
 
-/// Operations go on while the part is encoded; what comes of it is what it was when the state was frozen.
+/// Operations continue while the part is encoded. The result must match the moment when the state was frozen.
 #[test]
 fn the_protocols_part_may_be_encoded_elsewhere_and_later() {
     let limits = Limits { snapshot_interval_ops: 1000, ..Limits::default() };
