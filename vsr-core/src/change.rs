@@ -229,7 +229,7 @@ pub enum ChangeError {
     },
     /// The member to be replaced is still running, and no new storage has asked to join under its id.
     #[error(
-        "{id} still takes part in the group, and no new storage has asked to replace it: either it was already replaced, or the replacement has not been started yet"
+        "{id} takes part in the group, and no new storage has asked to replace it: either it was already replaced, or the replacement has not been started yet"
     )]
     InItsSeat {
         /// The member to be replaced.
