@@ -171,6 +171,7 @@ impl<R> Driver<R> {
         } else {
             Released::default()
         };
+        let (revoked, revoke_at) = state.check_reservations(now);
         let mut due = None;
         if let Some(oldest) = state.queue.oldest() {
             let at = after(self.last_sign.max(oldest), self.backoff.wait());
@@ -195,10 +196,10 @@ impl<R> Driver<R> {
             .is_some_and(|(permit, queue)| permit.same_channel_as_sender(queue));
         let (permit, stale) = if fits { (permit, None) } else { (None, permit) };
         let notified = state.notify(&session, permit);
-        state.wake_at = earlier(due, state.queue.earliest_deadline());
+        state.wake_at = earlier(earlier(due, revoke_at), state.queue.earliest_deadline());
         drop(state);
         drop(stale);
-        (notified, released)
+        (notified, released.and(revoked))
     }
 
     fn hint(&self) -> Option<PrimaryHint> {

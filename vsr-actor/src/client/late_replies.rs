@@ -49,7 +49,8 @@ impl<R> LateReplies<R> {
         if self.errors.len() > self.max
             && let Some((oldest, _)) = self.errors.pop_first()
         {
-            self.complete_from = oldest + 1;
+            // An old request may fail after newer ones, and must not bring those back as executed.
+            self.complete_from = self.complete_from.max(oldest + 1);
         }
         self.replies.remove(&serial)
     }
@@ -103,5 +104,14 @@ mod tests {
         assert!(late_replies.keep_error(1, RequestError::SessionEvicted).is_some());
         assert!(late_replies.keep_reply(1, late(11)).is_some());
         assert!(matches!(late_replies.find(1), Found::Error(_)));
+    }
+
+    #[test]
+    fn a_late_error_of_an_old_request_does_not_make_newer_ones_look_executed() {
+        let mut late_replies = LateReplies::<u64>::new(1);
+        for serial in [5, 6, 1] {
+            assert!(late_replies.keep_error(serial, RequestError::SessionEvicted).is_none());
+        }
+        assert!(matches!(late_replies.find(5), Found::Forgotten));
     }
 }

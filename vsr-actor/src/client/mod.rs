@@ -1,5 +1,6 @@
 //! The client: it takes operations and returns replies, and handles retries, failover and deadlines.
 
+mod backlog;
 mod driver;
 pub(crate) mod endpoints;
 mod late_replies;
@@ -47,7 +48,7 @@ use owner::SessionOwner;
 use queued_request::QueuedRequest;
 use read_route::ReadRoute;
 use scratch::{Scratch, store};
-use session::{Queued, Session};
+use session::{Place, Queued, Session};
 use std::{fmt, sync::Arc, time::Duration};
 use tokio::{runtime::Handle as Runtime, sync::mpsc, time::Instant};
 use vsr_core::TraceContext;
@@ -156,7 +157,8 @@ impl<M: StateMachine> Client<M> {
     /// Executes an operation on the group and returns its reply.
     ///
     /// The request is queued when the future is first polled, and makes progress whether or not the future
-    /// is polled again. It takes the same path as one from [`submit`](Self::submit).
+    /// is polled again. (An operation of a [version](StateMachine::VERSION) that is not active yet is queued
+    /// at the first poll after the activation.) It takes the same path as one from [`submit`](Self::submit).
     ///
     /// # Cancel safety
     /// If the future is dropped while the request waits for a place in the window, the request is never
@@ -174,7 +176,7 @@ impl<M: StateMachine> Client<M> {
                 Box::pin(self.await_version(M::introduced_in(&operation), since)).await?;
             }
             let (waiting, reply) = Waiting::caller();
-            let queued = self.enqueue(operation, ReplyTo::Waiter(waiting), since, span.as_deref());
+            let queued = self.enqueue(operation, ReplyTo::Waiter(waiting), None, since, span.as_deref());
             let (_, _cancels_on_drop) = queued.map_err(|(_, error)| error)?;
             reply.await
         }
@@ -197,10 +199,13 @@ impl<M: StateMachine> Client<M> {
         if M::VERSION > 0 && self.usable_version(M::introduced_in(&operation)).is_err() {
             Box::pin(self.await_version(M::introduced_in(&operation), since)).await?;
         }
-        if !self.owner.session.wait_for_window(after(since, self.deadline)).await {
-            return Err(RequestError::Overloaded { waited: self.deadline });
-        }
-        self.ticket_for(operation, since, span)
+        let place = self.owner.session.claim(after(since, self.deadline)).await;
+        self.ticket_for(
+            operation,
+            place.ok_or(RequestError::Overloaded { waited: self.deadline })?,
+            since,
+            span,
+        )
     }
 
     /// Like [`submit`](Self::submit), but fails instead of waiting.
@@ -208,8 +213,7 @@ impl<M: StateMachine> Client<M> {
     /// # Errors
     /// The same as for [`submit`](Self::submit).
     pub fn try_submit(&self, operation: M::Operation) -> Result<Ticket<M::Reply>, RequestError> {
-        self.check_window()?;
-        self.ticket_for(operation, Instant::now(), RequestSpan::new(self.trace.as_ref()))
+        self.ticket_for(operation, self.try_claim()?, Instant::now(), RequestSpan::new(self.trace.as_ref()))
     }
 
     /// Like [`try_submit`](Self::try_submit), but the reply goes to `to`.
@@ -218,41 +222,38 @@ impl<M: StateMachine> Client<M> {
         operation: M::Operation,
         to: ReplyTo<M::Reply>,
     ) -> Result<(), Refused<M::Reply>> {
-        if let Err(error) = self.check_window() {
-            return Err((to, error));
+        match self.try_claim() {
+            Ok(place) => self.enqueue(operation, to, Some(place), Instant::now(), None).map(drop),
+            Err(error) => Err((to, error)),
         }
-        let (_, guard) = self.enqueue(operation, to, Instant::now(), None)?;
-        guard.into_iter().for_each(|guard| guard.keep());
-        Ok(())
     }
 
-    fn check_window(&self) -> Result<(), RequestError> {
-        let is_full = self.owner.session.state().queue.is_full();
-        if is_full { Err(RequestError::Overloaded { waited: Duration::ZERO }) } else { Ok(()) }
+    fn try_claim(&self) -> Result<Place<'_, M::Reply>, RequestError> {
+        self.owner.session.try_claim().ok_or(RequestError::Overloaded { waited: Duration::ZERO })
     }
 
     fn ticket_for(
         &self,
         operation: M::Operation,
+        place: Place<'_, M::Reply>,
         since: Instant,
         span: Option<Box<RequestSpan>>,
     ) -> Result<Ticket<M::Reply>, RequestError> {
         let (waiting, reply) = Waiting::caller();
-        let queued = self.enqueue(operation, ReplyTo::Waiter(waiting), since, span.as_deref());
-        let (id, guard) = queued.map_err(|(_, error)| error)?;
-        // Another caller may have taken the free place. The request then waits in the backlog.
-        guard.into_iter().for_each(|guard| guard.keep());
+        let queued = self.enqueue(operation, ReplyTo::Waiter(waiting), Some(place), since, span.as_deref());
+        let (id, _) = queued.map_err(|(_, error)| error)?;
         Ok(Ticket::new(reply, id, false, self.owner.clone()).within(span))
     }
 
     /// Encodes and queues a request. Its deadline counts from `since`.
-    fn enqueue(
-        &self,
+    fn enqueue<'a>(
+        &'a self,
         operation: M::Operation,
         to: ReplyTo<M::Reply>,
+        place: Option<Place<'a, M::Reply>>,
         since: Instant,
         span: Option<&RequestSpan>,
-    ) -> Result<Queued<'_, M::Reply>, Refused<M::Reply>> {
+    ) -> Result<Queued<'a, M::Reply>, Refused<M::Reply>> {
         let encoded = match span {
             Some(span) => span.in_scope(|| self.encode(&operation)),
             None => self.encode(&operation),
@@ -262,7 +263,9 @@ impl<M: StateMachine> Client<M> {
             Err(error) => return Err((to, error)),
         };
         let trace = span.map_or(&self.trace, |span| &span.trace).clone();
-        self.owner.session.push(QueuedRequest::new(bytes, to, since, after(since, self.deadline), trace))
+        self.owner
+            .session
+            .push(QueuedRequest::new(bytes, to, since, after(since, self.deadline), trace), place)
     }
 
     /// Encodes an operation and checks that the group will accept it. This happens before the request

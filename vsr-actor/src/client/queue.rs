@@ -1,16 +1,21 @@
 //! The unanswered requests of one session: their order, their numbers and their deadlines.
 //!
-//! The first `window` requests have numbers and may be sent. Later ones wait in a backlog, and the queue
-//! itself moves them up. So a caller whose future is not polled holds up no other caller.
+//! At most `window_max` requests have numbers and may be sent. Further calls wait in the backlog. A place
+//! that becomes free goes to the first of them: a `request` moves in at once, and a `submit` gets a
+//! reservation. The driver revokes unused reservations, so a future that is not polled blocks no other call.
 
-use super::{late_replies::LateReplies, queued_request::QueuedRequest};
+use super::{
+    backlog::{Backlog, Waiter},
+    late_replies::LateReplies,
+    queued_request::QueuedRequest,
+};
 use crate::{
     Outcome, PrimaryHint, ReplyTo, RequestError, RequestId,
     state_machine::replies::{ReplyReceiver, Waiting},
 };
 use std::{
-    collections::{BTreeMap, VecDeque},
-    mem::{replace, take},
+    collections::{BTreeSet, VecDeque},
+    mem::take,
     sync::Arc,
     time::Duration,
 };
@@ -22,30 +27,21 @@ pub(super) struct RequestQueue<R> {
     client: u64,
     /// Counts entries from 1. Unlike request numbers, it does not start over in a new session.
     last_serial: u64,
-    /// Operations up to this serial no longer share memory with others.
-    unshared_through: u64,
     /// The number of the first request in `window`.
     base: u64,
     /// Requests with consecutive numbers, at most `window_max`.
     window: VecDeque<QueuedRequest<R>>,
     window_max: usize,
-    /// By serial. Empty unless the window is full.
-    backlog: BTreeMap<u64, Waiter<R>>,
+    /// Empty unless all places are taken.
+    backlog: Backlog<R>,
+    /// The serials of `submit` calls that were woken for a place, and have not claimed it yet.
+    reserved: BTreeSet<u64>,
+    /// Places whose callers are encoding their requests right now.
+    claimed: usize,
     /// Outcomes that `resolve` may still ask for.
     pub(super) late_replies: LateReplies<R>,
-    /// No deadline in the queue is earlier.
+    /// No deadline in the window is earlier.
     earliest_deadline: Option<Instant>,
-}
-
-/// An entry of the backlog.
-pub(super) enum Waiter<R> {
-    Request(QueuedRequest<R>),
-    /// A call of `submit`. It has not queued its request yet, so that it can still be cancelled. Dropping
-    /// `wake` wakes it.
-    Submit {
-        deadline: Instant,
-        wake: oneshot::Sender<()>,
-    },
 }
 
 /// What has left the queue. It is handled after the session's lock is released, because that may run user
@@ -96,6 +92,16 @@ impl<R> Default for Released<R> {
 }
 
 impl<R> Released<R> {
+    /// Fails a request with `error`. A `submit` is only woken, and finds the reason itself.
+    fn reject(&mut self, waiter: Waiter<R>, error: impl FnOnce(&QueuedRequest<R>) -> RequestError) {
+        match waiter {
+            Waiter::Request(mut request) => {
+                self.errors.extend(request.to.take().map(|to| (to, error(&request))))
+            }
+            Waiter::Submit(wake) => self.woken.push(wake),
+        }
+    }
+
     pub(super) fn and(mut self, more: Self) -> Self {
         self.errors.extend(more.errors);
         self.woken.extend(more.woken);
@@ -104,32 +110,17 @@ impl<R> Released<R> {
     }
 }
 
-impl<R> Waiter<R> {
-    fn deadline(&self) -> Option<Instant> {
-        match self {
-            Self::Request(request) => request.deadline,
-            Self::Submit { deadline, .. } => Some(*deadline),
-        }
-    }
-
-    fn request(&mut self) -> Option<&mut QueuedRequest<R>> {
-        match self {
-            Self::Request(request) => Some(request),
-            Self::Submit { .. } => None,
-        }
-    }
-}
-
 impl<R> RequestQueue<R> {
     pub(super) fn new(client: u64, window_max: usize) -> Self {
         Self {
             client,
             last_serial: 0,
-            unshared_through: 0,
             base: 1,
             window: VecDeque::new(),
             window_max,
-            backlog: BTreeMap::new(),
+            backlog: Backlog::new(),
+            reserved: BTreeSet::new(),
+            claimed: 0,
             late_replies: LateReplies::new(window_max),
             earliest_deadline: None,
         }
@@ -154,7 +145,7 @@ impl<R> RequestQueue<R> {
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.window.len() >= self.window_max
+        self.window.len() + self.reserved.len() + self.claimed >= self.window_max
     }
 
     pub(super) fn at(&mut self, index: usize) -> &mut QueuedRequest<R> {
@@ -167,52 +158,86 @@ impl<R> RequestQueue<R> {
     }
 
     pub(super) fn earliest_deadline(&self) -> Option<Instant> {
-        self.earliest_deadline
+        earlier(self.earliest_deadline, self.backlog.earliest_deadline())
     }
 
-    /// Adds a request to the window, or to the backlog if the window is full. Returns its serial.
-    #[inline]
-    pub(super) fn push(&mut self, mut request: QueuedRequest<R>) -> u64 {
-        request.serial = self.next_serial(request.deadline);
-        if self.is_full() {
-            self.backlog.insert(request.serial, Waiter::Request(request));
-        } else {
-            self.window.push_back(request);
-        }
-        self.last_serial
-    }
-
-    /// Adds a call of `submit` to the backlog of a full window. Returns its serial.
-    pub(super) fn push_submit(&mut self, deadline: Instant, wake: oneshot::Sender<()>) -> u64 {
-        let serial = self.next_serial(Some(deadline));
-        self.backlog.insert(serial, Waiter::Submit { deadline, wake });
-        serial
-    }
-
-    fn next_serial(&mut self, deadline: Option<Instant>) -> u64 {
-        self.earliest_deadline = earlier(self.earliest_deadline, deadline);
+    pub(super) fn next_serial(&mut self) -> u64 {
         self.last_serial += 1;
         self.last_serial
     }
 
-    /// Removes an entry, if it is still in the backlog.
-    pub(super) fn cancel(&mut self, serial: u64) -> Option<Waiter<R>> {
-        self.backlog.remove(&serial)
+    /// Adds a request to the window if there is a place, and to the backlog otherwise. Returns whether it
+    /// has to wait.
+    #[inline]
+    pub(super) fn push(&mut self, request: QueuedRequest<R>, has_claimed: bool) -> bool {
+        self.claimed -= usize::from(has_claimed);
+        let must_wait = !has_claimed && self.is_full();
+        match request.deadline {
+            Some(deadline) if must_wait => {
+                self.backlog.insert(request.serial, deadline, Waiter::Request(request))
+            }
+            _ => self.enter_window(request),
+        }
+        must_wait
     }
 
-    /// Fills the window from the backlog. Every method that shrinks the window ends with this.
+    #[inline]
+    fn enter_window(&mut self, request: QueuedRequest<R>) {
+        self.earliest_deadline = earlier(self.earliest_deadline, request.deadline);
+        self.window.push_back(request);
+    }
+
+    /// Claims the place that is reserved for `serial`, or with `or_free` any free one. Returns false if there
+    /// is none.
+    pub(super) fn claim(&mut self, serial: Option<u64>, or_free: bool) -> bool {
+        let is_reserved = serial.is_some_and(|serial| self.reserved.remove(&serial));
+        let has_place = is_reserved || (or_free && !self.is_full());
+        self.claimed += usize::from(has_place);
+        has_place
+    }
+
+    /// Frees a claimed place that is not used after all.
+    pub(super) fn unclaim(&mut self) -> Released<R> {
+        self.claimed -= 1;
+        self.refill(Released::default())
+    }
+
+    /// Adds a call of `submit` to the backlog.
+    pub(super) fn wait(&mut self, serial: u64, deadline: Instant, wake: oneshot::Sender<()>) {
+        self.backlog.insert(serial, deadline, Waiter::Submit(wake));
+    }
+
+    /// Removes a call from the backlog, or passes its reservation on. Also returns whether it had one.
+    pub(super) fn cancel(&mut self, serial: u64) -> (Option<Waiter<R>>, Released<R>, bool) {
+        let (waiter, had_place) = (self.backlog.remove(serial), self.reserved.remove(&serial));
+        (waiter, self.refill(Released::default()), had_place)
+    }
+
+    pub(super) fn has_reservations(&self) -> bool {
+        !self.reserved.is_empty()
+    }
+
+    /// Gives the reserved places to the next waiters. A call that loses its place waits again when polled.
+    pub(super) fn revoke_reservations(&mut self) -> Released<R> {
+        self.reserved.clear();
+        self.refill(Released::default())
+    }
+
+    /// Gives free places to the backlog. Every method that frees a place ends with this.
     fn refill(&mut self, mut released: Released<R>) -> Released<R> {
-        while !self.is_full()
-            && let Some((_, waiter)) = self.backlog.pop_first()
-        {
-            match waiter {
-                Waiter::Request(request) => self.window.push_back(request),
-                // No place is reserved for it, since its future may never be polled again.
-                Waiter::Submit { wake, .. } => released.woken.push(wake),
-            }
-        }
         if self.window.is_empty() {
             self.earliest_deadline = None;
+        }
+        while !self.is_full()
+            && let Some((serial, waiter)) = self.backlog.pop_first()
+        {
+            match waiter {
+                Waiter::Request(request) => self.enter_window(request),
+                Waiter::Submit(wake) => {
+                    self.reserved.insert(serial);
+                    released.woken.push(wake);
+                }
+            }
         }
         released
     }
@@ -220,10 +245,8 @@ impl<R> RequestQueue<R> {
     /// Gives each operation its own memory. Requests that may wait for long must not keep blocks alive
     /// that other sessions have filled.
     pub(super) fn unshare(&mut self) {
-        let through = replace(&mut self.unshared_through, self.last_serial);
-        let backlog = self.backlog.values_mut().rev().filter_map(Waiter::request);
-        let newest_first = backlog.chain(self.window.iter_mut().rev());
-        newest_first.take_while(|request| request.serial > through).for_each(QueuedRequest::unshare);
+        let backlog = self.backlog.newest_requests_first().take_while(|request| request.is_shared);
+        backlog.chain(&mut self.window).for_each(QueuedRequest::unshare);
     }
 
     fn index(&self, number: u64) -> Option<usize> {
@@ -303,11 +326,14 @@ impl<R> RequestQueue<R> {
     /// requests that were among the first `sent`.
     pub(super) fn expire(&mut self, now: Instant, context: &TimeoutContext, sent: &mut usize) -> Released<R> {
         let mut released = Released::default();
+        while let Some(waiter) = self.backlog.pop_expired(now) {
+            released.reject(waiter, |request| RequestError::Overloaded { waited: now - request.submitted });
+        }
         if self.earliest_deadline.is_none_or(|earliest| now < earliest) {
             return released;
         }
         let (unsent, was_sent) = (self.first_unsent(), *sent);
-        let Self { client, window, backlog, late_replies, .. } = self;
+        let Self { client, window, late_replies, .. } = self;
         let (mut earliest, mut indices) = (None, 0..);
         let mut has_passed = |deadline: Option<Instant>| {
             earliest = earlier(earliest, deadline.filter(|deadline| now < *deadline));
@@ -335,17 +361,6 @@ impl<R> RequestQueue<R> {
             }
             true
         });
-        let expired = backlog.iter().filter(|(_, waiter)| has_passed(waiter.deadline()));
-        for serial in expired.map(|(serial, _)| *serial).collect::<Vec<_>>() {
-            match backlog.remove(&serial) {
-                Some(Waiter::Request(mut request)) => {
-                    let error = RequestError::Overloaded { waited: now - request.submitted };
-                    fail(&mut request, error, late_replies, &mut released);
-                }
-                Some(Waiter::Submit { wake, .. }) => released.woken.push(wake),
-                None => {}
-            }
-        }
         self.earliest_deadline = earliest;
         self.refill(released)
     }
@@ -381,10 +396,7 @@ impl<R> RequestQueue<R> {
 
     /// Returns where the reply to an unanswered request goes.
     pub(super) fn caller_of(&mut self, serial: u64) -> Option<&mut Option<ReplyTo<R>>> {
-        let request = match self.window.binary_search_by_key(&serial, |request| request.serial) {
-            Ok(index) => &mut self.window[index],
-            Err(_) => self.backlog.get_mut(&serial)?.request()?,
-        };
+        let request = self.window.iter_mut().find(|request| request.serial == serial)?;
         (!request.answered).then_some(&mut request.to)
     }
 
@@ -392,16 +404,13 @@ impl<R> RequestQueue<R> {
     pub(super) fn close(&mut self) -> Released<R> {
         let mut released = Released::default();
         self.earliest_deadline = None;
+        // From now on no call waits, so that each one reaches the error of the closed session.
+        self.window_max = usize::MAX;
         let window = take(&mut self.window).into_iter().map(Waiter::Request);
-        for waiter in window.chain(take(&mut self.backlog).into_values()) {
-            match waiter {
-                Waiter::Request(request) => {
-                    let outcome =
-                        if request.may_be_proposed() { Outcome::Unknown } else { Outcome::NotExecuted };
-                    released.errors.extend(request.to.map(|to| (to, RequestError::Stopped { outcome })));
-                }
-                Waiter::Submit { wake, .. } => released.woken.push(wake),
-            }
+        for waiter in window.chain(std::iter::from_fn(|| Some(self.backlog.pop_first()?.1))) {
+            released.reject(waiter, |request| RequestError::Stopped {
+                outcome: if request.may_be_proposed() { Outcome::Unknown } else { Outcome::NotExecuted },
+            });
         }
         released
     }

@@ -8,9 +8,11 @@ use tokio::time::Instant;
 use vsr_core::{Refusal, TraceContext};
 
 pub(super) struct QueuedRequest<R> {
-    /// Part of the request's id. The queue assigns it.
+    /// Part of the request's id. The session assigns it.
     pub(super) serial: u64,
     pub(super) operation: Bytes,
+    /// The operation lies in a block with those of other requests.
+    pub(super) is_shared: bool,
     pub(super) checksum: u64,
     pub(super) trace: Option<Arc<TraceContext>>,
     /// Where the reply goes. After the deadline, this is the place that keeps it for `resolve`.
@@ -45,6 +47,7 @@ impl<R> QueuedRequest<R> {
     ) -> Self {
         Self {
             serial: 0,
+            is_shared: operation.len() <= SHARED_BYTES_MAX,
             checksum: vsr_core::checksum(&operation),
             operation,
             trace,
@@ -85,7 +88,7 @@ impl<R> QueuedRequest<R> {
 
     /// Copies the operation out of the block that it shares with other requests.
     pub(super) fn unshare(&mut self) {
-        if self.operation.len() <= SHARED_BYTES_MAX {
+        if std::mem::take(&mut self.is_shared) {
             self.operation = Bytes::copy_from_slice(&self.operation);
         }
     }

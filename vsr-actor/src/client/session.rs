@@ -20,6 +20,7 @@ use std::{
         Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicU64, AtomicUsize, Ordering},
     },
+    time::Duration,
 };
 use tokio::{
     sync::{Notify, mpsc, oneshot},
@@ -73,6 +74,8 @@ pub(super) struct SessionState<R> {
     pub(super) progress: bool,
     /// When the driver runs next. `None`: only when it is nudged.
     pub(super) wake_at: Option<Instant>,
+    /// When the driver revokes the current reservations. `None` if it has seen none.
+    revoke_at: Option<Instant>,
     /// The queue is empty, permanently.
     closed: bool,
 }
@@ -88,27 +91,36 @@ pub(super) enum Notified {
     NoReplica,
 }
 
-/// An entry of the session's backlog. Dropping this removes the entry, unless it has left the backlog.
+/// A call that waits for the window. Dropping this cancels it, unless its request has entered the window.
 pub(super) struct BacklogGuard<'a, R> {
     session: &'a Session<R>,
     serial: u64,
 }
 
-impl<R> BacklogGuard<'_, R> {
-    /// Leaves the entry in the backlog.
-    pub(super) fn keep(self) {
-        std::mem::forget(self);
+impl<R> Drop for BacklogGuard<'_, R> {
+    fn drop(&mut self) {
+        let (_waiter, _released, had_place) = self.session.state().queue.cancel(self.serial);
+        if had_place {
+            self.session.nudge.notify_one();
+        }
     }
 }
 
-impl<R> Drop for BacklogGuard<'_, R> {
+/// A claimed place in the window. It must not be held across an `await`. Dropping it frees the place.
+pub(super) struct Place<'a, R>(&'a Session<R>);
+
+impl<R> Drop for Place<'_, R> {
     fn drop(&mut self) {
-        let _dropped_after_the_lock = self.session.state().queue.cancel(self.serial);
+        let _released = self.0.state().queue.unclaim();
+        self.0.nudge.notify_one();
     }
 }
 
 /// The id of a queued request, and its guard if the window was full.
 pub(super) type Queued<'a, R> = (RequestId, Option<BacklogGuard<'a, R>>);
+
+/// How long a woken `submit` has to claim its place before the next waiter gets it.
+const RESERVATION: Duration = Duration::from_millis(10);
 
 impl<R> Session<R> {
     pub(crate) fn new(window: usize, operation_bytes_max: usize) -> Arc<Self> {
@@ -125,6 +137,7 @@ impl<R> Session<R> {
             connection: 0,
             progress: false,
             wake_at: None,
+            revoke_at: None,
             closed: false,
         };
         Arc::new(Self {
@@ -141,18 +154,22 @@ impl<R> Session<R> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Queues a request and notifies the replica. Every request enters the session here.
+    /// Queues a request and notifies the replica. Every request enters the session here. Without a `place`
+    /// it may have to wait in the backlog.
     pub(super) fn push<'a>(
         self: &'a Arc<Self>,
-        request: QueuedRequest<R>,
+        mut request: QueuedRequest<R>,
+        place: Option<Place<'a, R>>,
     ) -> Result<Queued<'a, R>, (ReplyTo<R>, RequestError)> {
         let mut state = self.state();
         if state.closed {
+            drop(state);
             let stopped = RequestError::Stopped { outcome: Outcome::NotExecuted };
             return Err((request.to.unwrap_or(ReplyTo::Nobody), stopped));
         }
-        let (is_waiting, is_urgent) = (state.queue.is_full(), state.driver_would_miss(request.deadline));
-        let serial = state.queue.push(request);
+        let (serial, is_urgent) = (state.queue.next_serial(), state.driver_would_miss(request.deadline));
+        request.serial = serial;
+        let is_waiting = state.queue.push(request, place.map(std::mem::forget).is_some());
         let id = RequestId::new(state.queue.client(), serial);
         let is_stuck =
             state.notify(self, None) == Notified::Full || (state.id.is_none() && !state.registering);
@@ -163,23 +180,38 @@ impl<R> Session<R> {
         Ok((id, is_waiting.then(|| BacklogGuard { session: self, serial })))
     }
 
-    /// Waits behind earlier callers until the window has a free place. Returns false if `deadline` passes
-    /// first.
-    pub(super) async fn wait_for_window(&self, deadline: Instant) -> bool {
-        let (woken, _guard, is_urgent) = {
-            let mut state = self.state();
-            if !state.queue.is_full() {
-                return true;
+    /// Claims a place in the window, if one is free.
+    pub(super) fn try_claim(&self) -> Option<Place<'_, R>> {
+        let has_place = self.state().queue.claim(None, true);
+        has_place.then(|| Place(self))
+    }
+
+    /// Waits behind earlier calls for a place in the window. Returns `None` if `deadline` passes first.
+    pub(super) async fn claim(&self, deadline: Instant) -> Option<Place<'_, R>> {
+        let mut guard: Option<BacklogGuard<'_, R>> = None;
+        loop {
+            let (woken, is_urgent) = {
+                let mut state = self.state();
+                // After the deadline, only a place that was reserved in time counts.
+                let is_late = guard.is_some() && Instant::now() >= deadline;
+                if state.queue.claim(guard.as_ref().map(|guard| guard.serial), !is_late) {
+                    return Some(Place(self));
+                }
+                if is_late {
+                    return None;
+                }
+                // A call whose reservation was revoked keeps its serial, and so its turn.
+                let new = || BacklogGuard { session: self, serial: state.queue.next_serial() };
+                let serial = guard.get_or_insert_with(new).serial;
+                let (wake, woken) = oneshot::channel();
+                state.queue.wait(serial, deadline, wake);
+                (woken, state.driver_would_miss(Some(deadline)))
+            };
+            if is_urgent {
+                self.nudge.notify_one();
             }
-            let (wake, woken) = oneshot::channel();
-            let serial = state.queue.push_submit(deadline, wake);
-            (woken, BacklogGuard { session: self, serial }, state.driver_would_miss(Some(deadline)))
-        };
-        if is_urgent {
-            self.nudge.notify_one();
+            let _always_dropped = woken.await;
         }
-        let _always_dropped = woken.await;
-        Instant::now() < deadline
     }
 
     pub(super) fn replica(&self) -> usize {
@@ -214,7 +246,7 @@ impl<R> Session<R> {
     pub(super) fn close(&self) -> Released<R> {
         let (released, _notifications) = {
             let mut state = self.state();
-            state.closed = true;
+            (state.closed, state.sent) = (true, 0);
             state.generation = state.generation.wrapping_add(1);
             (state.queue.close(), state.notifications.take())
         };
@@ -228,6 +260,14 @@ impl<R> SessionState<R> {
             None => !self.registering && !self.queue.is_empty(),
             Some(_) => self.sent < self.queue.len(),
         }
+    }
+
+    /// Revokes reservations that have stayed unused. Also returns when to call this again.
+    pub(super) fn check_reservations(&mut self, now: Instant) -> (Released<R>, Option<Instant>) {
+        let is_due = self.revoke_at.take_if(|at| *at <= now).is_some();
+        let released = if is_due { self.queue.revoke_reservations() } else { Released::default() };
+        self.revoke_at = self.queue.has_reservations().then(|| self.revoke_at.unwrap_or(now + RESERVATION));
+        (released, self.revoke_at)
     }
 
     fn driver_would_miss(&self, deadline: Option<Instant>) -> bool {
@@ -432,16 +472,18 @@ impl<R> SessionRef<R> {
     /// Reports that requests were executed, at `op` or earlier. For each one, appends where its reply goes:
     /// `None` if another copy has brought the reply, or the caller has received an error.
     pub(crate) fn complete(&self, numbers: Range<u64>, op: OpNumber, callers: &mut Vec<Option<ReplyTo<R>>>) {
-        let (_woken, notified) = {
+        let (_woken, needs_driver) = {
             let Some(mut state) = self.state() else { return callers.extend(numbers.map(|_| None)) };
             let state = &mut *state;
             state.progress = true;
             callers.extend(numbers.map(|number| state.queue.answer(number)));
-            // Requests from the backlog may take the free places.
-            (state.queue.remove_answered(&mut state.sent), state.notify(&self.session, None))
+            // Calls from the backlog may take the free places.
+            let woken = state.queue.remove_answered(&mut state.sent);
+            let is_unwatched = state.queue.has_reservations() && state.revoke_at.is_none();
+            (woken, state.notify(&self.session, None) == Notified::Full || is_unwatched)
         };
         self.session.saw(op);
-        if notified == Notified::Full {
+        if needs_driver {
             self.session.nudge.notify_one();
         }
     }

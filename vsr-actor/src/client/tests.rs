@@ -43,8 +43,8 @@ impl Fixture {
         let now = Instant::now();
         let (operation, deadline) = (store(&vec![0; bytes]), now + Duration::from_secs(1));
         let request = QueuedRequest::new(operation, ReplyTo::Waiter(waiting), now, deadline, None);
-        let (_, guard) = self.session.push(request).expect("the session is open");
-        guard.into_iter().for_each(|guard| guard.keep());
+        let place = self.session.try_claim().expect("the window has a free place");
+        self.session.push(request, Some(place)).expect("the session is open");
         reply
     }
 

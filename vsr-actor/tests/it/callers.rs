@@ -128,6 +128,18 @@ fn a_plain_thread_can_use_a_client_and_learns_when_the_runtime_is_gone() {
 }
 
 #[test]
+fn a_read_in_block_on_fails_without_a_panic_when_the_runtime_shuts_down() {
+    let runtime = Runtime::new().expect("there are threads");
+    let cluster = runtime.block_on(cluster(1));
+    let (client, handle) = (cluster.client(), runtime.handle().clone());
+    runtime.block_on(cluster.crash(ReplicaId(0))).expect("it runs");
+    let mut read = pin!(client.read_stale(|_| ()));
+    assert!(handle.block_on(is_pending(read.as_mut())));
+    drop(runtime);
+    assert_eq!(handle.block_on(read).err(), Some(RequestError::Stopped { outcome: Outcome::NotExecuted }));
+}
+
+#[test]
 fn a_plain_thread_can_call_a_server() {
     let runtime = Runtime::new().expect("there are threads");
     let cluster = runtime.block_on(Cluster::servers(1, Busy::default)).expect("it starts");

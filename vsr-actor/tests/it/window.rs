@@ -1,9 +1,9 @@
 //! Callers that find the session's window full.
 
-use crate::common::{Ask, Journal, add, cluster_with, is_pending, read};
+use crate::common::{Ask, Journal, add, cluster, cluster_with, is_pending, read};
 use std::{pin::pin, time::Duration};
-use tokio::time::Instant;
-use vsr_actor::{Client, Cluster, Config, Outcome, RequestError};
+use tokio::{task::JoinSet, time::Instant};
+use vsr_actor::{Client, Cluster, Config, Outcome, RequestError, Verdict};
 
 const WINDOW: u64 = 4;
 const SOON: Duration = Duration::from_millis(30);
@@ -62,20 +62,51 @@ async fn a_request_that_is_dropped_while_it_waits_is_never_sent() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_ticket_that_is_dropped_beyond_the_window_is_still_executed() {
+async fn every_submit_that_returns_a_ticket_is_executed() {
     let (cluster, client) = full_window().await;
-    let mut submits: Vec<_> = (WINDOW..20).map(|item| Box::pin(client.submit(Ask::Add(item)))).collect();
-    for submit in &mut submits {
+    let _slow = cluster.rule(|_, _, _| Verdict::Delay(Duration::from_millis(20)));
+    let submit = |item| {
+        let client = client.with_deadline(Duration::from_secs(1));
+        async move { client.submit(Ask::Add(item)).await.is_ok() }
+    };
+    let submits: JoinSet<bool> = (WINDOW..1000).map(submit).collect();
+    cluster.heal();
+    let accepted = submits.join_all().await.into_iter().filter(|is_ok| *is_ok).count() as u64;
+    assert!((WINDOW..500).contains(&accepted), "some are accepted, and most time out: {accepted}");
+    assert!(read(&client).await.into_iter().eq(0..WINDOW + accepted));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_submit_that_fails_or_is_dropped_passes_its_place_on() {
+    let (cluster, client) = full_window().await;
+    let mut dropped: Vec<_> = (0..WINDOW).map(|_| Box::pin(client.submit(Ask::Panic))).collect();
+    for submit in &mut dropped {
         assert!(is_pending(submit.as_mut()).await);
     }
+    let mut statuses = cluster.handle(cluster.ids()[0]).expect("it runs").watch_status();
+    let before = statuses.latest().protocol.applied;
     cluster.heal();
-    // All are woken at once, so the later ones find the window full again.
-    let mut last = None;
-    for submit in submits {
-        last = Some(submit.await.expect("the group is healthy").id());
+    while statuses.next().await.expect("it runs").protocol.applied.0 < before.0 + WINDOW {}
+    drop(dropped);
+    for _ in 0..2 * WINDOW {
+        let too_large = client.try_submit(Ask::Pad(vec![0; 5 << 20]));
+        assert!(matches!(too_large, Err(RequestError::TooLarge { .. })), "{too_large:?}");
     }
-    assert_eq!(client.resolve(last.expect("there were some")).await, Ok(vec![20]));
-    assert!(read(&client).await.into_iter().eq(0..20));
+    assert_eq!(read(&client).await, [0, 1, 2, 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn dropping_a_client_with_sent_and_unsent_requests_stops_no_replica() {
+    let cluster = cluster(3).await;
+    let client = cluster.client();
+    read(&client).await;
+    let _slow = cluster.rule(|_, _, _| Verdict::Delay(Duration::from_millis(5)));
+    drop(client.try_submit(Ask::Read));
+    tokio::time::advance(Duration::from_millis(1)).await;
+    tokio::task::yield_now().await;
+    drop((client.try_submit(Ask::Read), client));
+    read(&cluster.client()).await;
+    cluster.shutdown().await.expect("no replica has failed");
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,0 +1,60 @@
+//! The calls that wait for a place in a session's window, in the order of their arrival.
+
+use super::queued_request::QueuedRequest;
+use std::collections::{BTreeMap, BTreeSet};
+use tokio::{sync::oneshot, time::Instant};
+
+pub(super) enum Waiter<R> {
+    /// A call of `request`. The queue moves it into the window, whether or not its future is polled.
+    Request(QueuedRequest<R>),
+    /// A call of `submit`, which queues its request itself so that it can be cancelled until it returns.
+    /// Dropping the sender wakes it.
+    Submit(oneshot::Sender<()>),
+}
+
+pub(super) struct Backlog<R> {
+    /// By serial, each with its deadline.
+    waiters: BTreeMap<u64, (Instant, Waiter<R>)>,
+    /// The same entries by deadline, so that expiring one does not visit the others.
+    deadlines: BTreeSet<(Instant, u64)>,
+}
+
+impl<R> Backlog<R> {
+    pub(super) fn new() -> Self {
+        Self { waiters: BTreeMap::new(), deadlines: BTreeSet::new() }
+    }
+
+    pub(super) fn insert(&mut self, serial: u64, deadline: Instant, waiter: Waiter<R>) {
+        self.waiters.insert(serial, (deadline, waiter));
+        self.deadlines.insert((deadline, serial));
+    }
+
+    pub(super) fn remove(&mut self, serial: u64) -> Option<Waiter<R>> {
+        let (deadline, waiter) = self.waiters.remove(&serial)?;
+        self.deadlines.remove(&(deadline, serial));
+        Some(waiter)
+    }
+
+    /// Removes the waiter that came first, and returns it with its serial.
+    pub(super) fn pop_first(&mut self) -> Option<(u64, Waiter<R>)> {
+        let serial = *self.waiters.first_key_value()?.0;
+        Some((serial, self.remove(serial)?))
+    }
+
+    /// Removes a waiter whose deadline has passed.
+    pub(super) fn pop_expired(&mut self, now: Instant) -> Option<Waiter<R>> {
+        let (_, serial) = *self.deadlines.first().filter(|(deadline, _)| *deadline <= now)?;
+        self.remove(serial)
+    }
+
+    pub(super) fn earliest_deadline(&self) -> Option<Instant> {
+        self.deadlines.first().map(|(deadline, _)| *deadline)
+    }
+
+    pub(super) fn newest_requests_first(&mut self) -> impl Iterator<Item = &mut QueuedRequest<R>> {
+        self.waiters.values_mut().rev().filter_map(|(_, waiter)| match waiter {
+            Waiter::Request(request) => Some(request),
+            Waiter::Submit(_) => None,
+        })
+    }
+}
