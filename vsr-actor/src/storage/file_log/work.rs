@@ -69,6 +69,8 @@ impl Work {
     pub(super) fn run(&mut self, waiting: &Receiver<Write>) -> Result<(), StorageError> {
         loop {
             let next = match self.flush_at {
+                // `recv_timeout` prefers a queued write, so a busy log would never reach its fsync.
+                Some(at) if at <= Instant::now() => Err(RecvTimeoutError::Timeout),
                 Some(at) => waiting.recv_timeout(at.saturating_duration_since(Instant::now())),
                 None => waiting.recv().map_err(Into::into),
             };

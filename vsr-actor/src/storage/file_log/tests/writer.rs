@@ -106,6 +106,26 @@ fn what_was_not_flushed_is_flushed_after_the_interval() {
 }
 
 #[test]
+fn queued_writes_do_not_postpone_an_fsync_that_is_due() {
+    let disk = Memory::default();
+    let options = Options { durability: Durability::Interval(Duration::ZERO), ..options() };
+    let (mut work, _) = work(&disk, options);
+    let (batches, _) = story();
+    let bootstrap = batches.iter().position(|batch| batch.len() > 1).expect("some waited together");
+    for batch in &batches[..=bootstrap] {
+        work.write(batch).expect("the disk is good");
+    }
+    let (writes, waiting) = channel();
+    writes.send(batches[bootstrap + 1][0].clone()).expect("the receiver exists");
+    drop(writes);
+    let (report, steps) = channel();
+    disk.rule(move |step, name| report.send((step, name.to_owned())).ok().and(None));
+    work.run(&waiting).expect("the disk is good");
+    let first = steps.try_recv().expect("the disk was used");
+    assert!(first.0 == Step::Sync && first.1.starts_with("log-"), "{first:?}");
+}
+
+#[test]
 fn after_an_error_nothing_is_tried_again() {
     let (batches, _) = story();
     for (step, prefix) in
