@@ -34,8 +34,10 @@ const BENCHES: [(&str, &str); 11] = [
 /// Continues after a failure, and reports all failures at the end.
 pub(crate) fn run(options: &Options) -> Result<(), String> {
     let Options { directory, only, quick } = options;
-    std::fs::create_dir_all(directory).map_err(|error| format!("cannot create {}: {error}", directory.display()))?;
-    let program = std::env::current_exe().map_err(|error| format!("cannot find the current binary: {error}"))?;
+    std::fs::create_dir_all(directory)
+        .map_err(|error| format!("cannot create {}: {error}", directory.display()))?;
+    let program =
+        std::env::current_exe().map_err(|error| format!("cannot find the current binary: {error}"))?;
     let mut failed = Vec::new();
     for (name, quickly) in BENCHES {
         if !only.is_empty() && !only.iter().any(|only| only == name) {

@@ -7,7 +7,8 @@ use std::{
 };
 
 fn this(arguments: &[String]) -> Result<Command, String> {
-    let program = std::env::current_exe().map_err(|error| format!("cannot find the current binary: {error}"))?;
+    let program =
+        std::env::current_exe().map_err(|error| format!("cannot find the current binary: {error}"))?;
     let mut command = Command::new(program);
     command.args(arguments).stderr(Stdio::inherit());
     Ok(command)
@@ -52,7 +53,8 @@ impl Asked {
     /// Requests a measurement and waits for its figures.
     pub(crate) fn figures(&mut self) -> Result<Figures, String> {
         self.questions.write_all(b"\n").map_err(|error| format!("the child process has exited: {error}"))?;
-        let line = self.answers.next().ok_or("the child process has exited")?.map_err(|error| error.to_string())?;
+        let line =
+            self.answers.next().ok_or("the child process has exited")?.map_err(|error| error.to_string())?;
         serde_json::from_str(&line).map_err(|error| format!("cannot parse the figures {line:?}: {error}"))
     }
 }

@@ -127,8 +127,9 @@ async fn benchmark(
     let said = said.map_err(|error| format!("{BENCHMARK}: {error}"))?;
     let spent = running.processor_time().zip(before).map(|(after, before)| after - before);
     let text = String::from_utf8_lossy(&said.stdout);
-    let mut figures = figures(&text, command)
-        .ok_or_else(|| format!("cannot parse the output of {BENCHMARK}: {text} {}", String::from_utf8_lossy(&said.stderr)))?;
+    let mut figures = figures(&text, command).ok_or_else(|| {
+        format!("cannot parse the output of {BENCHMARK}: {text} {}", String::from_utf8_lossy(&said.stderr))
+    })?;
     if let Some(spent) = spent {
         figures.insert("cpu_us_per_operation".to_owned(), spent.as_secs_f64() * 1e6 / requests as f64);
     }

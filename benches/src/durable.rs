@@ -112,6 +112,8 @@ async fn measure(system: &System, round: usize, options: &Options) -> Result<Vec
 async fn probe(directory: &Path) -> Result<f64, String> {
     let directory = directory.to_owned();
     let probed = tokio::task::spawn_blocking(move || disk::probe(&directory)).await;
-    let time = probed.map_err(|error| error.to_string())?.map_err(|error| format!("cannot probe the disk: {error}"))?;
+    let time = probed
+        .map_err(|error| error.to_string())?
+        .map_err(|error| format!("cannot probe the disk: {error}"))?;
     Ok(time.as_secs_f64() * 1e6)
 }

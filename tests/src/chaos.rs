@@ -117,7 +117,9 @@ impl Arguments {
         let temporary = || std::env::temp_dir().join(format!("vsr-chaos-{seed}-{}", std::process::id()));
         let root = self.dir.clone().unwrap_or_else(temporary);
         if root.exists() {
-            return Err(format!("{} already exists: remove it, or choose another --dir", root.display()).into());
+            return Err(
+                format!("{} already exists: remove it, or choose another --dir", root.display()).into()
+            );
         }
         let problems = match self.kill_all {
             Some(times) => kill_all::run(&program, &root, &self, times, seed).await?,
@@ -130,7 +132,11 @@ impl Arguments {
         if self.broken.is_some() {
             println!(
                 "{}",
-                if problems.is_empty() { "FAILED: the violation was not detected" } else { "detected, as expected" }
+                if problems.is_empty() {
+                    "FAILED: the violation was not detected"
+                } else {
+                    "detected, as expected"
+                }
             );
         }
         if problems.is_empty() || self.broken.is_some() {
@@ -293,8 +299,7 @@ fn beside_this_program() -> io::Result<PathBuf> {
     if path.exists() {
         return Ok(path);
     }
-    let text =
-        format!("{} not found: run `cargo build --release -p vsr-kv`, or pass --bin", path.display());
+    let text = format!("{} not found: run `cargo build --release -p vsr-kv`, or pass --bin", path.display());
     Err(io::Error::new(io::ErrorKind::NotFound, text))
 }
 

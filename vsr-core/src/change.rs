@@ -214,7 +214,9 @@ pub enum ChangeError {
         now: EpochNumber,
     },
     /// The log is full or the storage is behind, so the change cannot be appended (rule B12).
-    #[error("the primary's log is full or its storage is slow: check its disk, and try again after it has stored a snapshot")]
+    #[error(
+        "the primary's log is full or its storage is slow: check its disk, and try again after it has stored a snapshot"
+    )]
     NoRoom,
     /// The previous change is still in progress.
     #[error("another membership change is in progress: wait until it is done")]
@@ -254,7 +256,10 @@ pub enum ChangeError {
         needed: usize,
     },
     /// Some members run a release that does not support membership changes.
-    #[error("membership changes are not supported by the release running on {}: upgrade them first", names(ids))]
+    #[error(
+        "membership changes are not supported by the release running on {}: upgrade them first",
+        names(ids)
+    )]
     OldVersion {
         /// The members to upgrade.
         ids: Vec<ReplicaId>,
@@ -271,7 +276,9 @@ pub enum ChangeError {
         version: u32,
     },
     /// The change was proposed, but timed out before its outcome was known.
-    #[error("the change timed out, and its outcome is unknown: check the current members, and repeat the change if it is still needed")]
+    #[error(
+        "the change timed out, and its outcome is unknown: check the current members, and repeat the change if it is still needed"
+    )]
     Unknown,
     /// The change was proposed, but a view change dropped it and another change took its epoch.
     #[error(

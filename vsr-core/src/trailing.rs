@@ -120,7 +120,9 @@ impl<'de> Deserialize<'de> for Trailing {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         if deserializer.is_human_readable() {
             let text = String::deserialize(deserializer)?;
-            from_hex(&text).map(Self::from).ok_or_else(|| D::Error::custom("a snapshot chunk is not hexadecimal"))
+            from_hex(&text)
+                .map(Self::from)
+                .ok_or_else(|| D::Error::custom("a snapshot chunk is not hexadecimal"))
         } else {
             Ok(Self { source: Source::Here(Bytes::new()), len: u64::deserialize(deserializer)? })
         }

@@ -44,9 +44,7 @@ pub enum BackupError {
         path: PathBuf,
     },
     /// The connection to the admin port could not be established.
-    #[error(
-        "no replica answers at {address} ({source}): give its admin port with --admin HOST:PORT"
-    )]
+    #[error("no replica answers at {address} ({source}): give its admin port with --admin HOST:PORT")]
     Unreachable {
         /// The address of the admin port.
         address: String,

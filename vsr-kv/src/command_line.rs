@@ -326,9 +326,7 @@ async fn serve_until_signal(options: Options) -> Result<(), ServeError> {
         error = serve.failed() => return Err(error),
         signal = stop.received() => signal?,
     }
-    info!(
-        "shutting down: refusing new connections, finishing requests, and handing over if primary"
-    );
+    info!("shutting down: refusing new connections, finishing requests, and handing over if primary");
     tokio::select! {
         ended = serve.shutdown() => ended?,
         signal = stop.received() => {

@@ -29,7 +29,7 @@ pub enum DevError {
     /// Another process listens on the port.
     #[error(
         "port {port} of 127.0.0.1 is in use: stop the process that listens there, or choose other ports \
-         with --port"
+         with --port or --admin-port"
     )]
     PortInUse {
         /// The port.

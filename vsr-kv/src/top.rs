@@ -22,9 +22,7 @@ const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█']
 /// Why `top` cannot show the group.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TopError {
-    #[error(
-        "no replica answers at {address} ({source}): give its admin port with --admin HOST:PORT"
-    )]
+    #[error("no replica answers at {address} ({source}): give its admin port with --admin HOST:PORT")]
     Unreachable { address: String, r#source: io::Error },
     #[error("cannot get the status from {address}: {reason}")]
     Refused { address: String, reason: String },

@@ -45,6 +45,5 @@ pub(crate) fn resident_mib() -> Result<f64, String> {
     let status = std::fs::read_to_string("/proc/self/status").map_err(said)?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
     let kib = line.and_then(|line| line.split_whitespace().next()?.parse::<f64>().ok());
-    kib.map(|kib| kib / 1024.0)
-        .ok_or_else(|| "cannot read the resident memory on this system".to_owned())
+    kib.map(|kib| kib / 1024.0).ok_or_else(|| "cannot read the resident memory on this system".to_owned())
 }

@@ -28,7 +28,10 @@ impl Payload for Put {
 
     fn decode(mut from: Bytes) -> Result<Self, PayloadError> {
         if from.len() < KEY_BYTES {
-            return Err(PayloadError { wanted: "Put", why: format!("{} bytes are too few for a key", from.len()) });
+            return Err(PayloadError {
+                wanted: "Put",
+                why: format!("{} bytes are too few for a key", from.len()),
+            });
         }
         let key = from.get_u128_le() as u64;
         Ok(Self { key, value: from })

@@ -49,7 +49,8 @@ fn allocations(scenario: Scenario, operations: u64) -> Result<u64, String> {
 
 /// All of a process, under callgrind. It writes its profile nowhere: the sum is enough.
 fn instructions(scenario: Scenario, operations: u64) -> Result<u64, String> {
-    let program = std::env::current_exe().map_err(|error| format!("cannot find the path of this binary: {error}"))?;
+    let program =
+        std::env::current_exe().map_err(|error| format!("cannot find the path of this binary: {error}"))?;
     let mut command = Command::new("valgrind");
     command.args(["--tool=callgrind", "--callgrind-out-file=/dev/null"]).arg(program);
     command.args(["--scenario", &scenario.to_string(), "--operations", &operations.to_string()]);

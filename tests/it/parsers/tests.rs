@@ -196,5 +196,8 @@ async fn the_highest_number_of_a_segment_is_refused() {
     let Scratch(path) = &Scratch::new();
     fs::write(path.join("log-ffffffffffffffff"), []).expect("cannot write a file");
     let error = FileLog::new(path).open(Persisted::default()).await.expect_err("no segment can follow it");
-    assert!(error.to_string().contains("log-ffffffffffffffff gives a segment the number"), "{error}");
+    assert!(
+        error.to_string().contains("log-ffffffffffffffff is invalid: it gives a segment the number"),
+        "{error}"
+    );
 }

@@ -147,7 +147,9 @@ impl Verdict {
                     ));
                 }
                 found.extend(
-                    differing.iter().map(|id| format!("replica {id} returns different values from replica 0")),
+                    differing
+                        .iter()
+                        .map(|id| format!("replica {id} returns different values from replica 0")),
                 );
                 verdict.account = Some(account);
                 verdict.keys = keys;

@@ -61,7 +61,9 @@ impl Agreement {
                 *agreed = held;
             }
             if *agreed != held {
-                let what = format!("replica {replica} commits {held:?} at op {op}, but {agreed:?} was already committed");
+                let what = format!(
+                    "replica {replica} commits {held:?} at op {op}, but {agreed:?} was already committed"
+                );
                 return Err(Violation::new("J1 agreement", what));
             }
         }

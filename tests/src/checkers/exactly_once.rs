@@ -40,7 +40,9 @@ impl ExactlyOnce {
                 Err(Violation::new("J9 exactly once", what))
             }
             None => {
-                let what = format!("{session} {request} is executed at {op}, before earlier requests of its session");
+                let what = format!(
+                    "{session} {request} is executed at {op}, before earlier requests of its session"
+                );
                 Err(Violation::new("J9 exactly once", what))
             }
         }

@@ -36,8 +36,9 @@ impl Leadership {
             None => Ok(()),
             Some(before) if before == (replica, boot) && self.given_up.remove(&view) => Ok(()),
             Some((_, before)) => {
-                let what =
-                    format!("replica {replica} starts {view} in boot {boot}, but already started it in boot {before}");
+                let what = format!(
+                    "replica {replica} starts {view} in boot {boot}, but already started it in boot {before}"
+                );
                 Err(Violation::new("J5 one primary", what))
             }
         }

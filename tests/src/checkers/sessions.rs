@@ -56,7 +56,11 @@ impl SessionTables {
             (_, Answer::Conflict) => false,
             _ => true,
         };
-        if fine { Ok(()) } else { Err(Violation::new("J11 sessions", format!("{of:?} wrongly receives {answer:?}"))) }
+        if fine {
+            Ok(())
+        } else {
+            Err(Violation::new("J11 sessions", format!("{of:?} wrongly receives {answer:?}")))
+        }
     }
 
     pub(super) fn at_rest<'a>(&self, members: impl Iterator<Item = &'a Host>) -> Result<(), Violation> {

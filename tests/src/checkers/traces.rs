@@ -10,7 +10,8 @@ pub(super) fn check(replica: usize, entry: &Entry, index: usize) -> Result<(), V
     if found == wanted {
         return Ok(());
     }
-    let what =
-        format!("replica {replica} commits {session}{request} with trace {found:?}, but it was sent with {wanted:?}");
+    let what = format!(
+        "replica {replica} commits {session}{request} with trace {found:?}, but it was sent with {wanted:?}"
+    );
     Err(Violation::new("H9 trace", what))
 }

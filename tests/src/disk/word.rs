@@ -57,13 +57,19 @@ impl Word {
         let whole = disk.journal.frames.iter().take_while(|frame| frame.state == FrameState::Whole);
         let found = whole.last().map_or(0, |frame| frame.sequence);
         if found < self.sequence {
-            return Err(format!("write {} was reported as durable, but the last write found is {found}", self.sequence));
+            return Err(format!(
+                "write {} was reported as durable, but the last write found is {found}",
+                self.sequence
+            ));
         }
         let content = &disk.content;
         let same =
             (content.op(), content.hash_at(self.op), content.commit) == (self.op, self.hash, self.commit);
         if found == self.sequence && !same {
-            return Err(format!("the log up to {} was reported as durable, but a different log was found", self.op));
+            return Err(format!(
+                "the log up to {} was reported as durable, but a different log was found",
+                self.op
+            ));
         }
         Ok(())
     }

@@ -46,14 +46,7 @@ pub(crate) async fn transport(operations: u64, rounds: u32) -> Result<(), Box<dy
     );
     println!(
         "{:>8} {:>12} {:>24} {:>10} {:>10} {:>12} {:>10} {:>10}",
-        "clients",
-        "transport",
-        "ops/s (min to max)",
-        "p50 µs",
-        "p99 µs",
-        "CPU µs/op",
-        "msgs/op",
-        "bytes/op"
+        "clients", "transport", "ops/s (min to max)", "p50 µs", "p99 µs", "CPU µs/op", "msgs/op", "bytes/op"
     );
     let sides = [in_process().await?, tcp().await?];
     for clients in [1, 64, 256] {

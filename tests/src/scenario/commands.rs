@@ -73,7 +73,8 @@ pub(super) fn execute(stage: &mut Stage, line: &str) -> Result<(), String> {
             stage.deliver(copy)
         }
         ["forge", ref rest @ ..] => {
-            let split = rest.iter().position(|word| *word == "with").ok_or("expected `forge … with view=7`")?;
+            let split =
+                rest.iter().position(|word| *word == "with").ok_or("expected `forge … with view=7`")?;
             let (which, changes) = (Selector::parse(&rest[..split])?, &rest[split + 1..]);
             let found = stage.flights.iter().filter(|flight| flight.is_meant(&which)).nth(which.skip);
             let mut copy = found.ok_or("no such message")?.clone();
@@ -301,7 +302,8 @@ fn form(stage: &mut Stage) -> Result<(), String> {
 }
 
 fn set_option(config: &mut Config, option: &str) -> Result<(), String> {
-    let (name, value) = option.split_once('=').ok_or_else(|| format!("{option} is not an option of the form limit=5"))?;
+    let (name, value) =
+        option.split_once('=').ok_or_else(|| format!("{option} is not an option of the form limit=5"))?;
     config::set(config, name, value)
 }
 
@@ -331,7 +333,8 @@ fn request(stage: &mut Stage, at: usize, name: &str, operation: &str) -> Result<
 
 /// Changes one field of a message: what a stranger, a liar or a broken network could send.
 fn forge(stage: &Stage, message: &mut Message, change: &str) -> Result<(), String> {
-    let (field, value) = change.split_once('=').ok_or_else(|| format!("{change} is not of the form view=7"))?;
+    let (field, value) =
+        change.split_once('=').ok_or_else(|| format!("{change} is not of the form view=7"))?;
     if field == "from" {
         let from = replica(value)?;
         message.from = ReplicaId(from as u32);
@@ -405,7 +408,11 @@ fn damage(stage: &mut Stage, which: &[&str]) -> Result<(), String> {
     let selector = Selector::parse(which)?;
     let matching = |f: &&mut Flight| selector.matches(f.from, f.to, &f.message);
     let flight = stage.flights.iter_mut().filter(matching).nth(selector.skip).ok_or("no such message")?;
-    if damage_piece(&mut flight.message) { Ok(()) } else { Err("the message contains no snapshot chunk".into()) }
+    if damage_piece(&mut flight.message) {
+        Ok(())
+    } else {
+        Err("the message contains no snapshot chunk".into())
+    }
 }
 
 /// Lets timers go off until something happens; a mutant may never get there, which the claims that follow

@@ -280,7 +280,10 @@ impl Course {
         self.now = self.now.max(at);
         self.events += 1;
         if self.events > self.swarm.operations.saturating_mul(EVENTS_PER_OPERATION_MAX) {
-            return Err(Violation::new("J14 progress", format!("the run has not ended after {} events", self.events)));
+            return Err(Violation::new(
+                "J14 progress",
+                format!("the run has not ended after {} events", self.events),
+            ));
         }
         if let Some(replica) = event.replica() {
             let paused_until = self.sites[replica].paused_until;

@@ -59,9 +59,11 @@ impl Course {
             }
         }
         let (now, network) = (self.now, &self.network);
-        self.world
-            .trace
-            .tell(|| format!("{now}: R{centre} is the only replica with two-way links to a quorum; cut links:{network}"));
+        self.world.trace.tell(|| {
+            format!(
+                "{now}: R{centre} is the only replica with two-way links to a quorum; cut links:{network}"
+            )
+        });
     }
 
     pub(super) fn transmit(&mut self, from: usize, to: usize, message: Message) {

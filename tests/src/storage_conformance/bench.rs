@@ -107,7 +107,9 @@ impl<'a> Bench<'a> {
         let settled = timeout(PATIENCE, waiting).await;
         settled.unwrap_or_else(|_| {
             let (told, handed) = (self.persisted.sequence(), self.handed);
-            Err(format!("{handed} writes were submitted, but nothing after write {told} was reported as durable"))
+            Err(format!(
+                "{handed} writes were submitted, but nothing after write {told} was reported as durable"
+            ))
         })
     }
 
@@ -142,7 +144,9 @@ impl<'a> Bench<'a> {
             let beyond = models.len() - 1;
             let earlier = (0..reported).rev().find(|index| holds(&restored, &models[*index]).is_ok());
             return Err(match earlier {
-                Some(earlier) => format!("write {reported} was reported as durable, but only {earlier} survived"),
+                Some(earlier) => {
+                    format!("write {reported} was reported as durable, but only {earlier} survived")
+                }
                 None => format!(
                     "{reported} of {beyond} writes were reported as durable, but the contents match no prefix of at least {reported} writes: {wrong}"
                 ),

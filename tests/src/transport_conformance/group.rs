@@ -149,7 +149,10 @@ impl<'a> Group<'a> {
     }
 
     fn client(&self, id: ReplicaId) -> Result<Client<Register>, Wrong> {
-        self.member(id).replica().map(|replica| replica.client()).ok_or_else(|| format!("{id} is not running"))
+        self.member(id)
+            .replica()
+            .map(|replica| replica.client())
+            .ok_or_else(|| format!("{id} is not running"))
     }
 
     /// Returns the primary of the latest view that any replica has started.

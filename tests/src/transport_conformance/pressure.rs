@@ -49,7 +49,9 @@ pub(super) async fn queues_are_bounded(make: Make<'_>) -> Result<(), Wrong> {
     stage.send(SENDER, &noise(PEER, FLOOD))?;
     let spawned = Runtime::current().metrics().num_alive_tasks().saturating_sub(tasks);
     if spawned > KEPT_MAX {
-        return Err(format!("{FLOOD} messages were sent while the peer was not reading, and {spawned} tasks wait to send them"));
+        return Err(format!(
+            "{FLOOD} messages were sent while the peer was not reading, and {spawned} tasks wait to send them"
+        ));
     }
     stage.network.resume(PEER);
     // The markers follow the queued messages, so the count is complete once they arrive.

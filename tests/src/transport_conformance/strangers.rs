@@ -40,7 +40,9 @@ pub(super) async fn strangers_are_shut_out(make: Make<'_>) -> Result<(), Wrong> 
         }
         if let Some(message) = stage.take(stranger).first() {
             let (told, from) = (describe(message), message.from);
-            return Err(format!("{from} sent {told} to an unauthenticated peer that claims to be {stranger}"));
+            return Err(format!(
+                "{from} sent {told} to an unauthenticated peer that claims to be {stranger}"
+            ));
         }
     }
     // The members must still be able to reach each other.

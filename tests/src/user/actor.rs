@@ -57,8 +57,9 @@ impl<M: StateMachine> Actor<M> {
         self.restored = true;
         let machine = &mut self.machine;
         let restored = called(|| encoding::restore(machine, &mut state), || format!("restore, {when}"))?;
-        restored
-            .map_err(|error| Violation::new("snapshot", format!("the snapshot cannot be restored ({when}): {error}")))?;
+        restored.map_err(|error| {
+            Violation::new("snapshot", format!("the snapshot cannot be restored ({when}): {error}"))
+        })?;
         self.check_invariants(|| format!("after restore, {when}"))
     }
 }
@@ -73,7 +74,8 @@ impl<M: StateMachine> Hosted for Actor<M> {
         let mut reply = Vec::new();
         if commit.request.is_some() {
             if let Some(error) = &*parts.unreadable.borrow() {
-                let what = format!("a client cannot send its operation of type {}: {}", error.wanted, error.why);
+                let what =
+                    format!("a client cannot send its operation of type {}: {}", error.wanted, error.why);
                 return Err(Violation::new("round trip", what));
             }
             let read = || encoding::read_operation::<M>(entry.run().body(), entry.run().part(index));
@@ -136,7 +138,9 @@ impl<M: StateMachine> fmt::Debug for Actor<M> {
 pub(super) fn write(frozen: Frozen, when: &str) -> Result<Bytes, Violation> {
     let mut bytes = Vec::new();
     let written = called(|| frozen.write(&mut bytes), || format!("Frozen::write, {when}"))?;
-    written.map_err(|error| Violation::new("snapshot", format!("the snapshot cannot be written ({when}): {error}")))?;
+    written.map_err(|error| {
+        Violation::new("snapshot", format!("the snapshot cannot be written ({when}): {error}"))
+    })?;
     Ok(bytes.into())
 }
 

@@ -367,7 +367,10 @@ impl<M: StateMachine> Simulation<M> {
     /// Panics if neither [`workload`](Self::workload) nor [`dialogue`](Self::dialogue) was called, or if
     /// `VSR_SEED` is set to something other than a number.
     pub fn run(self) -> Result<Report, Failure> {
-        assert!(self.parts.workload.is_some(), "a simulation needs a workload: call `workload` or `dialogue`");
+        assert!(
+            self.parts.workload.is_some(),
+            "a simulation needs a workload: call `workload` or `dialogue`"
+        );
         let (first, seeds) = chosen_seed().map_or((self.seed, self.seeds), |seed| (seed, 1));
         let subject: Rc<dyn Subject> = Rc::new(Own(Rc::new(self.parts)));
         let mut report = Report::default();

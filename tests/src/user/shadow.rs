@@ -92,7 +92,10 @@ impl<M: StateMachine> Shadow<M> {
         let commit = Commit::of(entry, index).in_version(self.version);
         specification(&commit, &operation, &value).map_err(|wanted| {
             let (wanted, reply) = (self.parts.describe_reply(&wanted), self.parts.describe_reply(reply));
-            Violation::new("model", format!("{}: the reply is {reply}, but the model expects {wanted}", what()))
+            Violation::new(
+                "model",
+                format!("{}: the reply is {reply}, but the model expects {wanted}", what()),
+            )
         })
     }
 
@@ -188,8 +191,10 @@ impl<M: StateMachine> Hosted for Shadow<M> {
         } else if wanted == shown.next_tick && wanted.is_some_and(|at| at <= commit.timestamp) {
             // The protocol clears a deadline once a tick has reached it, and an unchanged deadline is not set
             // again.
-            let text =
-                format!("{}: handle_tick leaves next_tick at {wanted:?}, so no further tick will come", commit.op);
+            let text = format!(
+                "{}: handle_tick leaves next_tick at {wanted:?}, so no further tick will come",
+                commit.op
+            );
             return Err(Violation::new("tick", text));
         }
         let reply = shown.reply.clone();

@@ -102,7 +102,8 @@ fn write<T: Serialize>(value: &T, into: &mut Vec<u8>) -> Result<Unverified, Stri
     if observer.has_nil_in_some.get() {
         return Err(
             "it contains a `Some` with empty content, such as `Some(None)`, which would be decoded as \
-             `None`".into()
+             `None`"
+                .into(),
         );
     }
     Ok(observer.unverified)

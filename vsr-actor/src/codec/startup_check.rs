@@ -67,9 +67,7 @@ fn unfit<T: DeserializeOwned + 'static, const HAS_NAMES: bool>(
         }
     });
     if let Some(place) = explored.needs_names.filter(|_| why.is_none() && !HAS_NAMES) {
-        why = Some(format!(
-            "`{what}{place}` needs a self-describing format, such as JSON. {REMEDY}"
-        ));
+        why = Some(format!("`{what}{place}` needs a self-describing format, such as JSON. {REMEDY}"));
     }
     let why = why.map(|why| format!("{}: {why}", type_name::<T>()));
     results().insert(key, why.clone());

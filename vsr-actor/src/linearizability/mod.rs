@@ -90,7 +90,9 @@ pub enum CallOutcome<R> {
 #[non_exhaustive]
 pub enum Violation {
     /// No order of the calls explains all replies.
-    #[error("not linearizable: the best order explains {explained} replies, but not the reply to call {call}")]
+    #[error(
+        "not linearizable: the best order explains {explained} replies, but not the reply to call {call}"
+    )]
     NotLinearizable {
         /// The first call, in the order of returns, whose reply no order can explain together with the
         /// earlier replies.
@@ -99,7 +101,9 @@ pub enum Violation {
         explained: usize,
     },
     /// The search reached its limit, because too many concurrent calls have an ambiguous order.
-    #[error("undecided after {configurations} search states, at call {call}: use more keys or longer deadlines")]
+    #[error(
+        "undecided after {configurations} search states, at call {call}: use more keys or longer deadlines"
+    )]
     Undecided {
         /// The number of search states that were visited.
         configurations: usize,

@@ -101,9 +101,7 @@ impl<M: StateMachine> JoiningReplica<M> {
             if restored.record.is_none() && !self.joins {
                 return Err(ReplicaError::Unfit { reason });
             }
-            persisted.note(format!(
-                "some values may fail to decode, or decode incorrectly: {reason}"
-            ));
+            persisted.note(format!("some values may fail to decode, or decode incorrectly: {reason}"));
         }
         let mut effects = Vec::new();
         let mut config = self.config.core(id, members.to_vec(), self.config.seed_of(id, self.start));

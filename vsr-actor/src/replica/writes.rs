@@ -3,8 +3,7 @@
 use crate::{LogStorage, Persisted, ReplicaError, StorageError, storage::Appended, util::panics::called};
 use vsr_core::{Write, WriteId};
 
-const NOT_AT_ONCE: &str =
-    "the storage returned `Appended::Pending`, so its `writes_at_once` must be false";
+const NOT_AT_ONCE: &str = "the storage returned `Appended::Pending`, so its `writes_at_once` must be false";
 
 pub(crate) struct Writes {
     pub(crate) storage: Box<dyn LogStorage>,

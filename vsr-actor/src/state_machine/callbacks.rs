@@ -264,7 +264,7 @@ pub trait StateMachine: Snapshot + Sized {
 ///     note: Option<u32>,
 /// }
 /// let error = Sparse { note: None }.encode_checked(&mut Vec::new()).unwrap_err();
-/// assert!(error.why.contains("`note` is left out"));
+/// assert!(error.why.contains("`note` is skipped when encoding"));
 /// assert_eq!(u32::decode_checked(bytes.into())?, 7);
 /// # Ok::<(), PayloadError>(())
 /// ```

@@ -111,7 +111,7 @@ fn types_that_must_see_names_are_refused() {
     enum Tagged {
         Add { by: u32 },
     }
-    is_refused(Tagged::Add { by: 5 }, "self-describing format");
+    is_refused(Tagged::Add { by: 5 }, "self-describing format, such as JSON");
 
     #[derive(Serialize, Deserialize)]
     #[serde(tag = "type", content = "value")]
@@ -119,8 +119,8 @@ fn types_that_must_see_names_are_refused() {
         Add(u32),
         Sub { by: u32 },
     }
-    is_refused(Beside::Add(5), "self-describing format");
-    is_refused(Beside::Sub { by: 5 }, "self-describing format");
+    is_refused(Beside::Add(5), "self-describing format, such as JSON");
+    is_refused(Beside::Sub { by: 5 }, "self-describing format, such as JSON");
 
     #[derive(Serialize, Deserialize)]
     #[serde(untagged)]
@@ -128,8 +128,8 @@ fn types_that_must_see_names_are_refused() {
         Number(u32),
         Text(String),
     }
-    is_refused(Untagged::Number(5), "self-describing format");
-    is_refused(Untagged::Text("five".into()), "self-describing format");
+    is_refused(Untagged::Number(5), "self-describing format, such as JSON");
+    is_refused(Untagged::Text("five".into()), "self-describing format, such as JSON");
 
     #[derive(Serialize, Deserialize)]
     struct Flat {
@@ -146,8 +146,14 @@ fn types_that_must_see_names_are_refused() {
         many: Vec<Untagged>,
     }
     goes([Sometimes { one: None, many: vec![] }]);
-    is_refused(Sometimes { one: Some(Untagged::Number(1)), many: vec![] }, "self-describing format");
-    is_refused(Sometimes { one: None, many: vec![Untagged::Number(1)] }, "self-describing format");
+    is_refused(
+        Sometimes { one: Some(Untagged::Number(1)), many: vec![] },
+        "self-describing format, such as JSON",
+    );
+    is_refused(
+        Sometimes { one: None, many: vec![Untagged::Number(1)] },
+        "self-describing format, such as JSON",
+    );
     goes([Sometimes { one: None, many: vec![] }]);
 }
 

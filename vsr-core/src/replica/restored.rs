@@ -53,7 +53,10 @@ pub(super) fn check_record(config: &mut Config, record: Record) -> Result<Record
         config.replicated = membership.limits;
     }
     if record.log_view > record.view {
-        return Err(StartError::Broken { at: record.start_op, what: "the log's view is higher than the replica's view" });
+        return Err(StartError::Broken {
+            at: record.start_op,
+            what: "the log's view is higher than the replica's view",
+        });
     }
     Ok(record)
 }

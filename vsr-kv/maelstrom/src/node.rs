@@ -181,7 +181,8 @@ impl Node {
     /// Starts the replica. A repeated `init` with the same names has no effect.
     async fn init(&mut self, init: Init) -> Result<(), Fault> {
         if let Some(member) = &self.member {
-            let text = format!("this node is already {:?} of {:?}", member.init.node_id, member.init.node_ids);
+            let text =
+                format!("this node is already {:?} of {:?}", member.init.node_id, member.init.node_ids);
             return if member.init == init { Ok(()) } else { Err(Fault::new(Code::Abort, text)) };
         }
         let names: Arc<[Arc<str>]> = init.node_ids.iter().map(|id| id.as_str().into()).collect();

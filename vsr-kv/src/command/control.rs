@@ -51,7 +51,9 @@ fn address(word: &[u8]) -> Result<String, ErrorText> {
     let text = readable(word, 256);
     match check_address(&text) {
         Ok(()) => Ok(text.to_string()),
-        Err(what) => Err(format!("ERR '{text}' is not a HOST:PORT address: {what}").into()),
+        Err(what) => {
+            Err(format!("ERR '{text}' is not a HOST:PORT address such as 10.0.0.4:7400: {what}").into())
+        }
     }
 }
 

@@ -167,8 +167,7 @@ impl<'a> Draft<'a> {
 
     pub(crate) fn execute(&mut self, operation: Operation) -> Result<Reply, Stop> {
         let Some(touched) = keys(&operation) else {
-            let text =
-                "ERR commands that visit all keys are not allowed in a script, or in a transaction with a script or composed command";
+            let text = "ERR commands that visit all keys are not allowed in a script, or in a transaction with a script or composed command";
             return Err(Stop::Refused(text.into()));
         };
         self.load(&touched)?;

@@ -41,8 +41,7 @@ pub(super) fn text(stats: &Stats, verdict: &Verdict, failovers: Failovers, worke
     }
     match verdict.problems.as_slice() {
         [] => {
-            text +=
-                "\nEach acknowledged write was applied exactly once, and the history is linearizable.\n"
+            text += "\nEach acknowledged write was applied exactly once, and the history is linearizable.\n"
         }
         problems => {
             let _ = writeln!(text, "\nFAILED, {} problems:", problems.len());

@@ -94,7 +94,11 @@ impl Page {
                 cluster.heal();
                 Ok(())
             }
-            _ => return Err(format!("unknown action '{what}': use crash, restart, pause, resume, cut or heal")),
+            _ => {
+                return Err(format!(
+                    "unknown action '{what}': use crash, restart, pause, resume, cut or heal"
+                ));
+            }
         };
         done.map(|()| "done".to_owned()).map_err(|error| error.to_string())
     }

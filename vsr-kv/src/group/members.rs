@@ -76,7 +76,9 @@ pub(super) async fn execute(
             return Err("ERR VSR.JOIN works in dev mode only: start the new replica with --join".to_owned());
         }
         Order::Add { address, .. } if address.is_empty() && !addresses.is_empty() => {
-            return Err("ERR the peer address is missing: use, for example, VSR.ADD 3 10.0.0.4:7400".to_owned());
+            return Err(
+                "ERR the peer address is missing: use, for example, VSR.ADD 3 10.0.0.4:7400".to_owned()
+            );
         }
         Order::Add { id: new, address } => {
             let new = id(new)?;
@@ -89,9 +91,7 @@ pub(super) async fn execute(
             let moves =
                 !address.is_empty() && self::address(&now, addresses, new).is_some_and(|it| it != address);
             if is_member(new) && moves {
-                return Err(format!(
-                    "ERR {new} is already a member: to change its address, use VSR.MOVE"
-                ));
+                return Err(format!("ERR {new} is already a member: to change its address, use VSR.MOVE"));
             }
             change.learner(new, Place::from(address))
         }

@@ -85,11 +85,7 @@ impl Admin {
             "/status" => full_response(StatusCode::OK, JSON, format!("{:#}\n", self.state.report().await)),
             "/metrics" => match &self.metrics {
                 Some(metrics) => full_response(StatusCode::OK, PROMETHEUS, metrics.render()),
-                None => full_response(
-                    StatusCode::NOT_FOUND,
-                    TEXT,
-                    "metrics are not exported on this port\n",
-                ),
+                None => full_response(StatusCode::NOT_FOUND, TEXT, "metrics are not exported on this port\n"),
             },
             // A HEAD request must not cost a copy of the state.
             "/backup" if *request.method() == Method::HEAD => full_response(StatusCode::OK, BINARY, ""),
@@ -105,14 +101,12 @@ impl Admin {
     async fn check(&self, guess: Option<&[u8]>, from: IpAddr) -> Result<(), Response<ResponseBody>> {
         let (real, text) = match &self.key {
             None => return Ok(()),
-            Some(Credential::Token(token)) => (
-                token,
-                "a token is needed: set VSR_ADMIN_TOKEN to the contents of --admin-token-file\n",
-            ),
-            Some(Credential::Password(password)) => (
-                password,
-                "a password is needed: set REDISCLI_AUTH to the client password (--requirepass)\n",
-            ),
+            Some(Credential::Token(token)) => {
+                (token, "a token is needed: set VSR_ADMIN_TOKEN to the contents of --admin-token-file\n")
+            }
+            Some(Credential::Password(password)) => {
+                (password, "a password is needed: set REDISCLI_AUTH to the client password (--requirepass)\n")
+            }
         };
         let Some(guess) = guess else { return Err(full_response(StatusCode::UNAUTHORIZED, TEXT, text)) };
         let is_right = real.is(guess);

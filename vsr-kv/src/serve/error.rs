@@ -83,7 +83,8 @@ impl ServeError {
             Self::Replica(ReplicaError::Fenced(StopReason::LimitsDiffer { theirs, ours, .. })) => {
                 let mut others = *theirs;
                 others.lease_ms = ours.lease_ms;
-                let advice = "settings without a flag are built into the binary: run the same version everywhere";
+                let advice =
+                    "settings without a flag are built into the binary: run the same version everywhere";
                 (others != *ours).then(|| advice.to_owned())
             }
             _ => None,

@@ -46,7 +46,7 @@ fn settings_that_do_not_fit_are_told_by_their_flags() {
             "1s",
             "--heartbeat-interval must be positive and at most half of --heartbeat-timeout,",
         ),
-        ("--lease", "1h", "--lease must be at most --heartbeat-timeout less --heartbeat-interval,"),
+        ("--lease", "1h", "--lease must be at most --heartbeat-timeout minus --heartbeat-interval,"),
         ("--snapshot-interval", "0", "--snapshot-interval must be positive"),
         ("--snapshot-interval", "9999999", "--snapshot-interval is 9999999, but must be at most "),
     ] {

@@ -106,7 +106,10 @@ fn told_to_end_twice_a_process_ends_at_once() {
     last.signal(&["TERM", "INT"]);
     let (code, told) = last.ended();
     assert_eq!(code, Some(1), "{told}");
-    assert!(told.contains("second signal: exiting immediately") && !told.contains("shutdown complete"), "{told}");
+    assert!(
+        told.contains("second signal: exiting immediately") && !told.contains("shutdown complete"),
+        "{told}"
+    );
 }
 
 #[test]

@@ -30,7 +30,7 @@ pub enum SupervisorError {
         timeout: Duration,
     },
     /// The child has stopped and will not be restarted.
-    #[error("{child} has stopped permanently; its last run {}", end(.error))]
+    #[error("{child} has stopped permanently{}", last_error(.error))]
     ChildEnded {
         /// The name of the child.
         child: Arc<str>,
@@ -45,4 +45,8 @@ pub enum SupervisorError {
 
 fn end(error: &Option<ReplicaError>) -> String {
     error.as_ref().map_or_else(|| "ended normally".to_owned(), |error| format!("failed: {error}"))
+}
+
+fn last_error(error: &Option<ReplicaError>) -> String {
+    error.as_ref().map(|error| format!("; its most recent error was: {error}")).unwrap_or_default()
 }

@@ -72,7 +72,8 @@ impl Staging {
 
 fn keep(part: StagePart, stage: Option<Box<dyn Stage>>) -> Outcome {
     let failed = |error: io::Error| BlobError::new(error.to_string());
-    let mut stage = stage.ok_or_else(|| BlobError::new("the earlier chunks of the snapshot were discarded"))?;
+    let mut stage =
+        stage.ok_or_else(|| BlobError::new("the earlier chunks of the snapshot were discarded"))?;
     stage.write_all(&part.bytes.read()?).map_err(failed)?;
     if part.is_last() {
         stage.finish().map(|state| (Staged::Whole(state), None)).map_err(failed)

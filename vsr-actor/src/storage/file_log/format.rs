@@ -1,5 +1,8 @@
 //! The on-disk format: sectors, headers and checksums. docs/storage.md specifies it. Any change needs a new
 //! [`VERSION`].
+//!
+//! Checksums are xxh3 instead of CRC-32C, because the protocol already uses it, and its 64 bits miss only
+//! one corruption in 2^64.
 
 use crate::StorageError;
 use bytes::{Buf, BufMut};

@@ -289,8 +289,7 @@ fn find_ground(
         Ok(snapshot) => Arc::new(snapshot),
         Err(what) => return Ok(Err(what)),
     };
-    Ok(stand_on(log, Some(snapshot))
-        .ok_or_else(|| "it does not continue from any readable snapshot".into()))
+    Ok(stand_on(log, Some(snapshot)).ok_or_else(|| "it does not continue from any readable snapshot".into()))
 }
 
 /// Returns the entries that follow `snapshot`, or `None` if there is a gap.

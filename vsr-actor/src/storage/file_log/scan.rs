@@ -127,8 +127,10 @@ impl Log {
         };
         if header.number != number || header.bytes != bytes.len() as u64 || bytes.len() % SECTOR != 0 {
             let (found, expected) = (bytes.len(), header.bytes);
-            let what =
-                format!("{at} has {found} bytes, but its header describes segment {} with {expected} bytes", header.number);
+            let what = format!(
+                "{at} has {found} bytes, but its header describes segment {} with {expected} bytes",
+                header.number
+            );
             return Err(Stop::Suspect(what));
         }
         let segment = Segment { number, bytes: header.bytes, file };

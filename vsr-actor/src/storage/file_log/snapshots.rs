@@ -129,8 +129,10 @@ impl Snapshots {
         };
         if !header.identity.is_same(identity) {
             let found = header.identity;
-            let what = format!("{path} belongs to {found}, but the directory belongs to {identity}: move \
-                 the file out of the directory");
+            let what = format!(
+                "{path} belongs to {found}, but the directory belongs to {identity}: move \
+                 the file out of the directory"
+            );
             return Err(StorageError::new(what).for_a_person());
         }
         let read = header.read(files, file, name).map_err(|error| failed_at(&path, "read", error))?;
@@ -220,7 +222,9 @@ pub(super) fn read_alone(
             "was written with format version {found}, but this binary supports versions up to \
              {DESCRIBED_BACKUP_VERSION}: use the binary that wrote it"
         )),
-        HeaderError::Damaged => refused("is not a backup or snapshot, or its header is damaged: check the path, or use another copy"),
+        HeaderError::Damaged => refused(
+            "is not a backup or snapshot, or its header is damaged: check the path, or use another copy",
+        ),
     })?;
     let expected = header.types_at().saturating_add(header.types_bytes);
     if !file.metadata().map_err(failed)?.is_file() {
@@ -239,7 +243,9 @@ pub(super) fn read_alone(
     let file = data_file(file).map_err(failed)?;
     let length = file.len().map_err(failed)?;
     if length < expected {
-        return Err(refused(&format!("is damaged: it is truncated after {length} of {expected} bytes. Use another copy")));
+        return Err(refused(&format!(
+            "is damaged: it is truncated after {length} of {expected} bytes. Use another copy"
+        )));
     }
     let files: Arc<dyn Files> = Arc::new(ReadOnly::new(path.parent().unwrap_or(path).into(), None));
     let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();

@@ -43,6 +43,8 @@ fn of_other_side(alert: AlertDescription) -> String {
         (_, Some(why)) => format!("the certificate of this side {why}"),
         (AlertDescription::AccessDenied, _) => "the other side has another secret".into(),
         (AlertDescription::CertificateRequired, _) => "the other side asks for a certificate".into(),
-        _ => format!("the other side ended the TLS handshake with the alert {alert:?}: see its log for the cause"),
+        _ => format!(
+            "the other side ended the TLS handshake with the alert {alert:?}: see its log for the cause"
+        ),
     }
 }

@@ -23,7 +23,9 @@ pub(super) const READ_BYTES: usize = 64 << 10;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// The announced length exceeds the limit. No memory was allocated for it.
-    #[error("a frame of {bytes} bytes exceeds frame_bytes_max, which is {bytes_max}: use the same limit on all replicas")]
+    #[error(
+        "a frame of {bytes} bytes exceeds frame_bytes_max, which is {bytes_max}: use the same limit on all replicas"
+    )]
     TooLong {
         /// The announced length.
         bytes: usize,

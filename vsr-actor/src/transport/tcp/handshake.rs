@@ -80,7 +80,9 @@ enum Packet {
 pub enum PeerRefusal {
     /// The versions of the transport protocol differ. The refusal names both, so that a later release can
     /// fall back to an earlier version.
-    #[error("transport version mismatch: expected {wanted}, got {offered}; run the same release on both sides")]
+    #[error(
+        "transport version mismatch: expected {wanted}, got {offered}; run the same release on both sides"
+    )]
     Version {
         /// The version of the refusing side.
         wanted: u16,
@@ -112,7 +114,9 @@ pub enum PeerRefusal {
         offered: Option<GroupId>,
     },
     /// A different replica listens at the dialled address, so the dialler's address book is wrong.
-    #[error("wrong address: {offered} was dialled, but {wanted} listens there; correct the address of {offered}")]
+    #[error(
+        "wrong address: {offered} was dialled, but {wanted} listens there; correct the address of {offered}"
+    )]
     Receiver {
         /// The replica that listens at the address.
         wanted: ReplicaId,
@@ -120,7 +124,9 @@ pub enum PeerRefusal {
         offered: ReplicaId,
     },
     /// Both sides have the same id.
-    #[error("both sides have the id {id}: give each replica a different id, or correct the address that was dialled")]
+    #[error(
+        "both sides have the id {id}: give each replica a different id, or correct the address that was dialled"
+    )]
     OwnId {
         /// The id.
         id: ReplicaId,

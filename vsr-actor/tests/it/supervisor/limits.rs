@@ -102,10 +102,7 @@ async fn a_child_that_ends_too_often_is_given_up_and_the_supervisor_ends_with_it
     assert_eq!((&**child, *period), ("bad", strict().period));
     assert!(matches!(error, ReplicaError::Storage(_)), "{error}");
     let text = told.to_string();
-    assert!(
-        text.starts_with("bad exceeded the limit of 2 restarts within 10s; its last run"),
-        "{text}"
-    );
+    assert!(text.starts_with("bad exceeded the limit of 2 restarts within 10s; its last run"), "{text}");
     assert!(text.contains("no such disk"), "{text}");
     assert_eq!(workshop.waits().len(), 2, "one start, two restarts");
     assert!(matches!(beside.status().health, Health::Stopped), "in order: {}", beside.status());

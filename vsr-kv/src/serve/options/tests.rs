@@ -147,8 +147,8 @@ fn a_file_with_a_key_that_is_none_is_refused_by_its_name() {
         ("id = 0\npears = []", "pears"),
         ("config = \"other.toml\"", "config"),
         ("id = \"zero\"", "id"),
-        ("peer = [\"0=a\"]", "`0=a` is not like `0=127.0.0.1:7400`"),
-        ("durability = \"often\"", "`often` is none of `sync`"),
+        ("peer = [\"0=a\"]", "`0=a` is not a peer such as `0=127.0.0.1:7400`"),
+        ("durability = \"often\"", "`often` is not a durability mode: use `sync`"),
         ("deadline = \"soon\"", "deadline"),
         ("id = ", "TOML parse error"),
     ] {

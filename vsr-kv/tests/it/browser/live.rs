@@ -127,8 +127,9 @@ async fn the_chart_has_labelled_axes_and_shows_p50_and_p99() {
             { "at": 60_000, "writes": 2000, "median": 1, "p99": 10 },
         ]);
         let update = json!({ "first": true, "dev": true, "replicas": [], "events": [], "seconds": seconds });
-        let texts =
-            |selector: &str| format!("[...document.querySelectorAll('{selector}')].map(it => it.textContent)");
+        let texts = |selector: &str| {
+            format!("[...document.querySelectorAll('{selector}')].map(it => it.textContent)")
+        };
         for (width, times) in [(1200, 13), (390, 7)] {
             page.set_viewport(width, 1400, false);
             page.value(&format!("applyUpdate({update})"));
