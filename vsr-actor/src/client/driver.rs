@@ -171,8 +171,10 @@ impl<R> Driver<R> {
         } else {
             Released::default()
         };
-        let (revoked, revoke_at) = state.check_reservations(now);
-        let mut due = None;
+        let (revoked, revoke_at) = state.queue.check_reservations(now);
+        // A request may enter the empty window without a nudge, and must still be resent in time.
+        let mut due =
+            earlier(revoke_at, state.queue.earliest_deadline()).map(|_| after(now, self.backoff.wait()));
         if let Some(oldest) = state.queue.oldest() {
             let at = after(self.last_sign.max(oldest), self.backoff.wait());
             due = Some(at);

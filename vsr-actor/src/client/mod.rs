@@ -185,7 +185,10 @@ impl<M: StateMachine> Client<M> {
     /// Waits until the window has a free place, queues an operation, and returns a ticket for its reply.
     ///
     /// Use this to keep several requests in flight from one task. They are executed in the order in which
-    /// the calls return. Calls that wait for the window at the same time may return in any order.
+    /// the calls return. Calls that wait for the window at the same time may return in any order. A waiting
+    /// call that is not polled delays other calls briefly: by 10 ms at first, and by 640 ms at most.
+    ///
+    /// The deadline also covers the ticket, which fails if the request could not be executed in time.
     ///
     /// # Cancel safety
     /// If the future is dropped before it is ready, nothing was submitted.

@@ -2,7 +2,8 @@
 //!
 //! At most `window_max` requests have numbers and may be sent. Further calls wait in the backlog. A place
 //! that becomes free goes to the first of them: a `request` moves in at once, and a `submit` gets a
-//! reservation. The driver revokes unused reservations, so a future that is not polled blocks no other call.
+//! reservation. If a reservation stays unused, the calls behind it stop waiting for it. So a future that is
+//! not polled delays the others only briefly.
 
 use super::{
     backlog::{Backlog, Waiter},
@@ -22,6 +23,9 @@ use std::{
 use tokio::{sync::oneshot, time::Instant};
 use vsr_core::{Refusal, ReplicaId};
 
+const PATIENCE_MIN: Duration = Duration::from_millis(10);
+const PATIENCE_MAX: Duration = Duration::from_millis(640);
+
 pub(super) struct RequestQueue<R> {
     /// The client part of request ids.
     client: u64,
@@ -36,6 +40,10 @@ pub(super) struct RequestQueue<R> {
     backlog: Backlog<R>,
     /// The serials of `submit` calls that were woken for a place, and have not claimed it yet.
     reserved: BTreeSet<u64>,
+    /// The reservation that the driver checks next, and when.
+    watched: Option<(u64, Instant)>,
+    /// How long a reservation may stay unused.
+    patience: Duration,
     /// Places whose callers are encoding their requests right now.
     claimed: usize,
     /// Outcomes that `resolve` may still ask for.
@@ -120,6 +128,8 @@ impl<R> RequestQueue<R> {
             window_max,
             backlog: Backlog::new(),
             reserved: BTreeSet::new(),
+            watched: None,
+            patience: PATIENCE_MIN,
             claimed: 0,
             late_replies: LateReplies::new(window_max),
             earliest_deadline: None,
@@ -187,11 +197,20 @@ impl<R> RequestQueue<R> {
         self.window.push_back(request);
     }
 
-    /// Claims the place that is reserved for `serial`, or with `or_free` any free one. Returns false if there
-    /// is none.
-    pub(super) fn claim(&mut self, serial: Option<u64>, or_free: bool) -> bool {
-        let is_reserved = serial.is_some_and(|serial| self.reserved.remove(&serial));
-        let has_place = is_reserved || (or_free && !self.is_full());
+    /// Claims a place for a new call, unless it would overtake a waiting one.
+    pub(super) fn claim_free(&mut self) -> bool {
+        let has_place = !self.is_full();
+        self.claimed += usize::from(has_place);
+        has_place
+    }
+
+    /// Claims a place for a call that has waited. It may take one that is reserved for another call, so
+    /// that calls on a slow executor cannot keep each other out of an empty window.
+    pub(super) fn claim_after_waiting(&mut self, serial: u64) -> bool {
+        if self.reserved.remove(&serial) {
+            self.patience = PATIENCE_MIN;
+        }
+        let has_place = self.window.len() + self.claimed < self.window_max;
         self.claimed += usize::from(has_place);
         has_place
     }
@@ -213,18 +232,35 @@ impl<R> RequestQueue<R> {
         (waiter, self.refill(Released::default()), had_place)
     }
 
-    pub(super) fn has_reservations(&self) -> bool {
-        !self.reserved.is_empty()
+    /// Returns whether the driver must run to start watching a reservation.
+    pub(super) fn has_unwatched_reservations(&self) -> bool {
+        self.watched.is_none() && !self.reserved.is_empty()
     }
 
-    /// Gives the reserved places to the next waiters. A call that loses its place waits again when polled.
-    pub(super) fn revoke_reservations(&mut self) -> Released<R> {
-        self.reserved.clear();
-        self.refill(Released::default())
+    /// Revokes all reservations if one has stayed unused for too long. Also returns when to check again.
+    pub(super) fn check_reservations(&mut self, now: Instant) -> (Released<R>, Option<Instant>) {
+        let mut released = Released::default();
+        if self
+            .watched
+            .take_if(|(_, at)| *at <= now)
+            .is_some_and(|(serial, _)| self.reserved.contains(&serial))
+        {
+            self.reserved.clear();
+            // The call may only be slow, and must eventually get a place against a stream of requests.
+            self.patience = (self.patience * 2).min(PATIENCE_MAX);
+            // The next calls may be futures of the same task, so they are woken without reservations.
+            released = self.refill_with(released, false);
+        }
+        self.watched = self.watched.or_else(|| Some((*self.reserved.first()?, now + self.patience)));
+        (released, self.watched.map(|(_, at)| at))
     }
 
     /// Gives free places to the backlog. Every method that frees a place ends with this.
-    fn refill(&mut self, mut released: Released<R>) -> Released<R> {
+    fn refill(&mut self, released: Released<R>) -> Released<R> {
+        self.refill_with(released, true)
+    }
+
+    fn refill_with(&mut self, mut released: Released<R>, reserves: bool) -> Released<R> {
         if self.window.is_empty() {
             self.earliest_deadline = None;
         }
@@ -234,7 +270,7 @@ impl<R> RequestQueue<R> {
             match waiter {
                 Waiter::Request(request) => self.enter_window(request),
                 Waiter::Submit(wake) => {
-                    self.reserved.insert(serial);
+                    self.reserved.extend(reserves.then_some(serial));
                     released.woken.push(wake);
                 }
             }
@@ -245,7 +281,7 @@ impl<R> RequestQueue<R> {
     /// Gives each operation its own memory. Requests that may wait for long must not keep blocks alive
     /// that other sessions have filled.
     pub(super) fn unshare(&mut self) {
-        let backlog = self.backlog.newest_requests_first().take_while(|request| request.is_shared);
+        let backlog = self.backlog.newest_requests_first().take_while(|request| !request.is_unshared);
         backlog.chain(&mut self.window).for_each(QueuedRequest::unshare);
     }
 

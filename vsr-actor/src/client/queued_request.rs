@@ -11,8 +11,8 @@ pub(super) struct QueuedRequest<R> {
     /// Part of the request's id. The session assigns it.
     pub(super) serial: u64,
     pub(super) operation: Bytes,
-    /// The operation lies in a block with those of other requests.
-    pub(super) is_shared: bool,
+    /// Whether [`unshare`](Self::unshare) was called.
+    pub(super) is_unshared: bool,
     pub(super) checksum: u64,
     pub(super) trace: Option<Arc<TraceContext>>,
     /// Where the reply goes. After the deadline, this is the place that keeps it for `resolve`.
@@ -47,7 +47,7 @@ impl<R> QueuedRequest<R> {
     ) -> Self {
         Self {
             serial: 0,
-            is_shared: operation.len() <= SHARED_BYTES_MAX,
+            is_unshared: false,
             checksum: vsr_core::checksum(&operation),
             operation,
             trace,
@@ -88,7 +88,7 @@ impl<R> QueuedRequest<R> {
 
     /// Copies the operation out of the block that it shares with other requests.
     pub(super) fn unshare(&mut self) {
-        if std::mem::take(&mut self.is_shared) {
+        if !std::mem::replace(&mut self.is_unshared, true) && self.operation.len() <= SHARED_BYTES_MAX {
             self.operation = Bytes::copy_from_slice(&self.operation);
         }
     }

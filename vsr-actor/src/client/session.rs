@@ -20,7 +20,6 @@ use std::{
         Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicU64, AtomicUsize, Ordering},
     },
-    time::Duration,
 };
 use tokio::{
     sync::{Notify, mpsc, oneshot},
@@ -74,8 +73,6 @@ pub(super) struct SessionState<R> {
     pub(super) progress: bool,
     /// When the driver runs next. `None`: only when it is nudged.
     pub(super) wake_at: Option<Instant>,
-    /// When the driver revokes the current reservations. `None` if it has seen none.
-    revoke_at: Option<Instant>,
     /// The queue is empty, permanently.
     closed: bool,
 }
@@ -119,9 +116,6 @@ impl<R> Drop for Place<'_, R> {
 /// The id of a queued request, and its guard if the window was full.
 pub(super) type Queued<'a, R> = (RequestId, Option<BacklogGuard<'a, R>>);
 
-/// How long a woken `submit` has to claim its place before the next waiter gets it.
-const RESERVATION: Duration = Duration::from_millis(10);
-
 impl<R> Session<R> {
     pub(crate) fn new(window: usize, operation_bytes_max: usize) -> Arc<Self> {
         let state = SessionState {
@@ -137,7 +131,6 @@ impl<R> Session<R> {
             connection: 0,
             progress: false,
             wake_at: None,
-            revoke_at: None,
             closed: false,
         };
         Arc::new(Self {
@@ -182,7 +175,7 @@ impl<R> Session<R> {
 
     /// Claims a place in the window, if one is free.
     pub(super) fn try_claim(&self) -> Option<Place<'_, R>> {
-        let has_place = self.state().queue.claim(None, true);
+        let has_place = self.state().queue.claim_free();
         has_place.then(|| Place(self))
     }
 
@@ -192,13 +185,13 @@ impl<R> Session<R> {
         loop {
             let (woken, is_urgent) = {
                 let mut state = self.state();
-                // After the deadline, only a place that was reserved in time counts.
-                let is_late = guard.is_some() && Instant::now() >= deadline;
-                if state.queue.claim(guard.as_ref().map(|guard| guard.serial), !is_late) {
+                let has_place = match &guard {
+                    None => state.queue.claim_free(),
+                    Some(_) if Instant::now() >= deadline => return None,
+                    Some(guard) => state.queue.claim_after_waiting(guard.serial),
+                };
+                if has_place {
                     return Some(Place(self));
-                }
-                if is_late {
-                    return None;
                 }
                 // A call whose reservation was revoked keeps its serial, and so its turn.
                 let new = || BacklogGuard { session: self, serial: state.queue.next_serial() };
@@ -260,14 +253,6 @@ impl<R> SessionState<R> {
             None => !self.registering && !self.queue.is_empty(),
             Some(_) => self.sent < self.queue.len(),
         }
-    }
-
-    /// Revokes reservations that have stayed unused. Also returns when to call this again.
-    pub(super) fn check_reservations(&mut self, now: Instant) -> (Released<R>, Option<Instant>) {
-        let is_due = self.revoke_at.take_if(|at| *at <= now).is_some();
-        let released = if is_due { self.queue.revoke_reservations() } else { Released::default() };
-        self.revoke_at = self.queue.has_reservations().then(|| self.revoke_at.unwrap_or(now + RESERVATION));
-        (released, self.revoke_at)
     }
 
     fn driver_would_miss(&self, deadline: Option<Instant>) -> bool {
@@ -479,7 +464,7 @@ impl<R> SessionRef<R> {
             callers.extend(numbers.map(|number| state.queue.answer(number)));
             // Calls from the backlog may take the free places.
             let woken = state.queue.remove_answered(&mut state.sent);
-            let is_unwatched = state.queue.has_reservations() && state.revoke_at.is_none();
+            let is_unwatched = state.queue.has_unwatched_reservations();
             (woken, state.notify(&self.session, None) == Notified::Full || is_unwatched)
         };
         self.session.saw(op);

@@ -18,11 +18,7 @@ pub(crate) struct Timers(pub(crate) Runtime);
 impl Timers {
     /// Waits for `time`, or until the runtime shuts down.
     pub(crate) async fn sleep(&self, time: Duration) {
-        // The runtime drops its own tasks before its timers, but not a future in `Handle::block_on`.
-        let is_own_runtime = || Runtime::try_current().is_ok_and(|current| current.id() == self.0.id());
-        if tokio::task::try_id().is_some() && is_own_runtime() {
-            return tokio::time::sleep(time).await;
-        }
+        // The timer runs in a task, because the runtime drops its tasks before it shuts its timers down.
         let mut timer = Tasks::new();
         {
             let _entered = self.0.enter();

@@ -45,7 +45,7 @@ async fn submits_that_are_not_polled_hold_up_no_other_caller_and_can_be_cancelle
         assert!(is_pending(submit.as_mut()).await);
     }
     cluster.heal();
-    assert_eq!(add(&client, 9).await, Ok(WINDOW + 1));
+    assert_eq!(add(&client.with_deadline(Duration::from_millis(200)), 9).await, Ok(WINDOW + 1));
     let first = submits.remove(0).await.expect("the window has a free place");
     drop(submits);
     assert_eq!(first.await, Ok(vec![WINDOW + 2]));
@@ -74,6 +74,25 @@ async fn every_submit_that_returns_a_ticket_is_executed() {
     let accepted = submits.join_all().await.into_iter().filter(|is_ok| *is_ok).count() as u64;
     assert!((WINDOW..500).contains(&accepted), "some are accepted, and most time out: {accepted}");
     assert!(read(&client).await.into_iter().eq(0..WINDOW + accepted));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_submit_that_is_polled_slowly_gets_a_place_among_busy_requests() {
+    let (cluster, client) = full_window().await;
+    cluster.heal();
+    let _slow = cluster.rule(|_, _, _| Verdict::Delay(Duration::from_millis(1)));
+    let keep_asking = |_| {
+        let client = client.clone();
+        async move { while client.request(Ask::Pad(Vec::new())).await.is_ok() {} }
+    };
+    let _busy: JoinSet<()> = (0..3 * WINDOW).map(keep_asking).collect();
+    let (mut submit, mut polls) = (pin!(client.submit(Ask::Add(9))), 0);
+    while is_pending(submit.as_mut()).await {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        polls += 1;
+    }
+    assert!(polls < 20, "it was ready only after {polls} polls");
+    assert_eq!(read(&client).await, [0, 1, 2, 3, 9]);
 }
 
 #[tokio::test(start_paused = true)]
