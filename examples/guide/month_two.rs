@@ -25,8 +25,9 @@ async fn branch(id: ReplicaId, data: &Path) -> Result<(), Box<dyn Error>> {
     let mut lines = BufReader::new(stdin()).lines();
     while let Some(line) = lines.next_line().await? {
         let words: Vec<&str> = line.split(' ').collect();
-        let currency = if words[2..] == ["dollars"] { Currency::Dollar } else { Currency::Euro };
-        let deposit = Operation::Deposit { to: words[0].into(), cents: words[1].parse()?, currency };
+        let [name, cents, rest @ ..] = &words[..] else { return Err("a line is a name and cents".into()) };
+        let currency = if rest == ["dollars"] { Currency::Dollar } else { Currency::Euro };
+        let deposit = Operation::Deposit { to: name.to_string(), cents: cents.parse()?, currency };
         println!("{:?}", replica.client().request(deposit).await?);
     }
     replica.shutdown().await?;

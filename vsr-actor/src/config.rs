@@ -210,8 +210,8 @@ impl Config {
 
     /// Sets `idle_heartbeat_interval` if it is unset, clamped to its valid range.
     pub(crate) fn quiet_by_default(&mut self, interval: Duration) {
-        const DOUBLINGS_MAX: u32 = 1024;
-        let (usual, most) = (self.heartbeat_interval, self.heartbeat_interval.saturating_mul(DOUBLINGS_MAX));
+        const FACTOR_MAX: u32 = 1024;
+        let (usual, most) = (self.heartbeat_interval, self.heartbeat_interval.saturating_mul(FACTOR_MAX));
         self.idle_heartbeat_interval.get_or_insert(interval.clamp(usual, most));
     }
 

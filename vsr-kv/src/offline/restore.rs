@@ -49,7 +49,7 @@ pub(super) async fn restore_from(
     Ok(format!(
         "The new group is {cluster}{history}.\n\
          - Restore on this machine only. The other replicas start on empty directories, with --join.\n\
-         - Peer certificates name the cluster, so those of the original group do not work: issue new ones for {cluster}, or r<ID>.{cluster}.\n\
+         - Peer certificates name the cluster, so those of the original group do not work: issue new ones with the DNS name {cluster}, or r<ID>.{cluster} for a single replica.\n\
          Start it with `vsr-kv serve --id {} --peer {peer} --data '{shown}'{flag}`, and with --redis and --admin if the default ports are in use.",
         id.0,
     ))

@@ -20,8 +20,9 @@ pub struct Flags {
     /// Repeat for each member, including this one. All replicas need the same list.
     #[arg(long, value_name = "ID=HOST:PORT")]
     pub peer: Vec<Peer>,
-    /// Joins an existing group through the member at this address, and waits until `VSR.ADD` adds this
-    /// replica. Replaces --peer, and requires --listen. If repeated, the first address that answers is used.
+    /// Joins an existing group through the member at this address, and waits until `VSR.ADD` or `VSR.REPLACE`
+    /// admits this replica. Replaces --peer, and requires --listen. If repeated, the first address that
+    /// answers is used.
     #[arg(long, value_name = "HOST:PORT")]
     pub join: Vec<String>,
     /// The address to listen at for other replicas. Default: this replica's address in --peer.
@@ -103,7 +104,8 @@ pub struct Flags {
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     #[serde(with = "humantime_serde")]
     pub heartbeat_interval: Option<Duration>,
-    /// How long a backup replica waits for the primary before it starts a view change. Default: 500ms.
+    /// How long a backup replica waits for the primary before it starts a view change. At least twice the
+    /// heartbeat interval. Default: 500ms.
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     #[serde(with = "humantime_serde")]
     pub heartbeat_timeout: Option<Duration>,
