@@ -44,7 +44,10 @@ fn a_restored_directory_does_not_serve_with_the_list_of_a_larger_group() {
     let mut group = Group::new("restored-thrice");
     let text = group.restore(0);
     assert!(text.contains("with history "), "{text}");
-    let cluster = text.split("issue new ones for cluster-").nth(1).and_then(|rest| rest.split(',').next());
+    let cluster = text
+        .split("issue new ones with the DNS name cluster-")
+        .nth(1)
+        .and_then(|rest| rest.split(',').next());
     let cluster = cluster.unwrap_or_else(|| panic!("the name for certificates is missing: {text}"));
     let advice = format!("start it with only `--peer {}`", group.peers[0]);
     let own = address(&group.peers[0]).to_owned();
