@@ -169,7 +169,7 @@ impl TcpConfig {
         }
         if self.queue_bytes_max < self.frame_bytes_max {
             let Self { queue_bytes_max, frame_bytes_max, .. } = *self;
-            return Err(TcpConfigError::SendQueue { queue_bytes_max, frame_bytes_max });
+            return Err(TcpConfigError::Queue { queue_bytes_max, frame_bytes_max });
         }
         if self.retry_max < self.retry_min {
             let Self { retry_min, retry_max, .. } = *self;
@@ -202,7 +202,7 @@ pub enum TcpConfigError {
     #[error(
         "queue_bytes_max must be at least frame_bytes_max; they are {queue_bytes_max} and {frame_bytes_max}"
     )]
-    SendQueue {
+    Queue {
         /// The configured size of the queue.
         queue_bytes_max: usize,
         /// The configured maximum size of a message.
