@@ -56,6 +56,12 @@ pub(super) fn read_nested<T>(read: impl Fn(DepthLimit<'_>) -> T) -> T {
     if exceeded.get() { on_large_stack(|| read(DepthLimit::LARGE_STACK)) } else { value }
 }
 
+/// Returns whether `read` succeeds within the depth that the current stack allows.
+pub(super) fn is_shallow(read: impl FnOnce(DepthLimit<'_>) -> bool) -> bool {
+    let exceeded = Cell::new(false);
+    read(DepthLimit { levels: SHALLOW + 1, exceeded: Some(&exceeded) }) && !exceeded.get()
+}
+
 /// Calls `write` with the number of levels that the current stack allows. If the value is deeper, calls it
 /// again on a large stack with `limit`.
 #[inline]

@@ -6,7 +6,7 @@
 use super::{
     formats::{Format, Named},
     layout::Kind,
-    nesting::{DepthLimit, on_large_stack},
+    nesting::{DepthLimit, is_shallow, on_large_stack},
     read_trace::{KindCounts, ReadTrace},
     serializer::{Observed, WriteObserver},
 };
@@ -22,7 +22,7 @@ pub(super) fn check_unnamed<F: Format, T: Serialize + DeserializeOwned>(
     bytes: &[u8],
     skipped: Option<&'static str>,
 ) -> Result<bool, String> {
-    isolated(|| {
+    isolated::<F, T>(bytes, || {
         let first = round_trip::<F, T>(bytes);
         if let Some(field) = skipped {
             // Skipping is harmless for a field without bytes, which is then skipped again.
@@ -64,7 +64,7 @@ pub(super) fn check_named<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Resu
             None => Ok((value, written)),
         }
     };
-    isolated(|| {
+    isolated::<Named, T>(bytes, || {
         let (value, first) = round_trip(bytes)?;
         if are_permutations(bytes, &first) {
             return Ok(true);
@@ -78,9 +78,18 @@ pub(super) fn check_named<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Resu
     })
 }
 
-/// Runs user code on a large stack, and catches its panics, which would otherwise stop the replica.
-fn isolated(check: impl FnOnce() -> Result<bool, String>) -> Result<bool, String> {
-    on_large_stack(|| caught(check)).map_err(|panic| format!("it panics when it is decoded: {panic}"))?
+/// Runs the check of `bytes` on a stack that is large enough. Catches panics of the user's code, which would
+/// otherwise stop the replica.
+fn isolated<F: Format, T: DeserializeOwned>(
+    bytes: &[u8],
+    check: impl FnOnce() -> Result<bool, String>,
+) -> Result<bool, String> {
+    // Mapping a large stack costs far more than checking a small value, and every resent reply is checked.
+    const SMALL_BYTES: usize = 4 << 10;
+    let is_small =
+        || bytes.len() <= SMALL_BYTES && is_shallow(|depth| F::read::<T>(bytes, depth, ()).is_ok());
+    let checked = caught(|| if is_small() { check() } else { on_large_stack(check) });
+    checked.map_err(|panic| format!("it panics when it is decoded: {panic}"))?
 }
 
 /// A decoded value, and its encoding.

@@ -257,3 +257,16 @@ fn bytes_of_any_number_stay_in_their_order() {
         [0, 8, count.into()].into_iter().for_each(|said| is_written_like_bincode(Tuple(said, count)));
     }
 }
+
+#[test]
+fn a_small_stored_reply_is_checked_without_mapping_a_stack() {
+    fn on_this_stack<'de, D: Deserializer<'de>>(from: D) -> Result<u8, D::Error> {
+        assert!(stacker::remaining_stack() < Some(64 << 20), "it is decoded on the large stack");
+        u8::deserialize(from)
+    }
+
+    #[derive(Serialize, Deserialize, Debug, PartialEq)]
+    struct Reply(#[serde(deserialize_with = "on_this_stack")] u8);
+
+    assert_eq!(super::unnamed::decode_checked(&[7]).map_err(|error| error.why), Ok(Reply(7)));
+}
