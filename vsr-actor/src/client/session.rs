@@ -284,8 +284,8 @@ impl<R> SessionState<R> {
         Notified::Done
     }
 
-    /// Copies up to `max` unsent requests, in order.
-    fn copy_unsent(&mut self, max: usize, into: &mut Vec<Request>) {
+    /// Copies unsent requests in order, until there are `max` or they have used up `bytes`.
+    fn copy_unsent(&mut self, max: usize, bytes: &mut usize, into: &mut Vec<Request>) {
         let Some(session) = self.id else {
             if self.has_unsent() && max > 0 {
                 self.registering = true;
@@ -295,7 +295,7 @@ impl<R> SessionState<R> {
         };
         let acked_below = RequestNumber(self.queue.base());
         let until = into.len() + max;
-        while self.sent < self.queue.len() && into.len() < until {
+        while self.sent < self.queue.len() && into.len() < until && *bytes > 0 {
             let request = RequestNumber(acked_below.0 + self.sent as u64);
             let queued = self.queue.at(self.sent);
             self.sent += 1;
@@ -307,6 +307,7 @@ impl<R> SessionState<R> {
                     trace: queued.trace.clone(),
                 });
                 queued.was_sent(self.connection);
+                *bytes = bytes.saturating_sub(queued.operation.len());
             }
         }
     }
@@ -375,13 +376,19 @@ impl<R> SessionReady<R> {
         Self { session: Some(session.clone()), connection }
     }
 
-    /// Copies up to `max` requests. The replica must report the outcome of each to the returned session.
-    pub(crate) fn take(&mut self, max: usize, into: &mut Vec<Request>) -> Option<SessionRef<R>> {
+    /// Copies up to `max` requests, and stops once they have used up `bytes`. The replica must report the
+    /// outcome of each to the returned session.
+    pub(crate) fn take(
+        &mut self,
+        max: usize,
+        bytes: &mut usize,
+        into: &mut Vec<Request>,
+    ) -> Option<SessionRef<R>> {
         let session = self.session.take()?;
         let mut state = session.state();
         let generation = state.generation;
         if state.connection == self.connection {
-            state.copy_unsent(max, into);
+            state.copy_unsent(max, bytes, into);
             state.notified = state.has_unsent();
             self.session = state.notified.then(|| session.clone());
         }

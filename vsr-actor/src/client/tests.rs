@@ -59,7 +59,7 @@ impl Fixture {
         };
         let (mut requests, mut of) = (Vec::new(), None);
         while let Ok(mut ready) = self.mailbox.try_recv() {
-            of = ready.take(16, &mut requests);
+            of = ready.take(16, &mut 1000, &mut requests);
             assert!(!ready.has_more(), "all of it");
         }
         (requests.iter().map(|request| number(request.origin)).collect(), of)
@@ -83,7 +83,7 @@ impl Fixture {
 
     /// In the name of its session, as long as nothing was sent.
     pub(crate) fn session_ref(&self) -> SessionRef<u64> {
-        SessionReady::new(&self.session, 0).take(0, &mut Vec::new()).expect("the first time")
+        SessionReady::new(&self.session, 0).take(0, &mut 1000, &mut Vec::new()).expect("the first time")
     }
 
     pub(crate) fn close(&self) {
@@ -189,12 +189,12 @@ fn a_session_notifies_once_and_gives_out_what_there_is_room_for() {
     let mut notification = home.mailbox.try_recv().expect("it notifies");
     assert!(home.mailbox.try_recv().is_err(), "once");
     let mut requests = Vec::new();
-    assert!(notification.take(2, &mut requests).is_some() && notification.has_more());
+    assert!(notification.take(2, &mut 1000, &mut requests).is_some() && notification.has_more());
     let _late = home.submit(1);
     assert!(home.mailbox.try_recv().is_err(), "somebody is there already");
-    assert!(notification.take(2, &mut requests).is_some() && !notification.has_more());
+    assert!(notification.take(2, &mut 1000, &mut requests).is_some() && !notification.has_more());
     assert_eq!(requests.len(), 4);
-    assert!(notification.take(2, &mut requests).is_none(), "that was all");
+    assert!(notification.take(2, &mut 1000, &mut requests).is_none(), "that was all");
     drop(notification);
     let _another = home.submit(1);
     assert!(home.mailbox.try_recv().is_ok(), "so it notifies again");
@@ -210,10 +210,10 @@ fn a_notification_that_nobody_heard_is_repeated_and_one_at_an_old_endpoint_means
     let (queue, mut moved) = mpsc::channel(16);
     drop(home.session.state().set_notifications(Some(queue)));
     let mut requests = Vec::new();
-    assert!(old.take(16, &mut requests).is_some() && !old.has_more() && requests.is_empty());
+    assert!(old.take(16, &mut 1000, &mut requests).is_some() && !old.has_more() && requests.is_empty());
     assert_eq!(home.session.state().notify(&home.session, None), Notified::Done);
     let mut notification = moved.try_recv().expect("it notifies the new endpoint");
-    assert!(notification.take(16, &mut requests).is_some() && requests.len() == 1);
+    assert!(notification.take(16, &mut 1000, &mut requests).is_some() && requests.len() == 1);
 }
 
 /// Two requests of a session that is open, both with the home.

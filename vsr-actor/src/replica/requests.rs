@@ -32,6 +32,9 @@ pub(super) struct Requests<R> {
     /// When requests were last taken.
     taken_at: Time,
     operation_bytes_max: usize,
+    /// A turn takes no further request once it has taken this many bytes. The protocol reports its capacity
+    /// only as a count, and a request that it refuses stalls its session until the next retry.
+    turn_bytes_max: usize,
     /// Decodes a reply from the session table.
     decode: fn(Bytes) -> Result<R, PayloadError>,
 }
@@ -44,6 +47,7 @@ impl<R> Requests<R> {
             batch: Vec::new(),
             taken_at: Time(0),
             operation_bytes_max: config.limits.operation_bytes_max,
+            turn_bytes_max: config.limits.queue_bytes_max.min(config.limits.forward_bytes_max).div_ceil(2),
             decode,
         }
     }
@@ -65,11 +69,12 @@ impl<R> Requests<R> {
         telemetry: &mut Telemetry,
     ) -> usize {
         let (mut batch, mut count, max) = (take(&mut self.batch), 0, core.room().min(CLIENTS_MAX));
+        let mut bytes = self.turn_bytes_max;
         ready.retain_mut(|session| {
-            if count == max {
+            if count == max || bytes == 0 {
                 return true;
             }
-            let Some(session_ref) = session.take(max - count, &mut batch) else { return false };
+            let Some(session_ref) = session.take(max - count, &mut bytes, &mut batch) else { return false };
             count += batch.len();
             if self.admit(session_ref, &batch, now.monotonic, core, telemetry) {
                 core.step_requests(now, &batch, effects);

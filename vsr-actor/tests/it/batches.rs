@@ -169,3 +169,20 @@ impl Transport for Counting {
         self.way.send_vsr(to, message);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_burst_that_is_larger_than_the_queue_does_not_wait_for_a_retry() {
+    let mut config = vsr_actor::Config::default();
+    config.limits.operation_bytes_max = 1 << 10;
+    (config.limits.queue_bytes_max, config.limits.forward_bytes_max) = (16 << 10, 16 << 10);
+    let retry = config.client.retry_min;
+    let cluster = crate::common::cluster_with(3, config).await;
+    let client = cluster.client();
+    client.request(Ask::Read).await.expect("the group is healthy");
+    let began = Instant::now();
+    let submit = |_| client.try_submit(Ask::Pad(vec![0; 1000])).expect("the window has a free place");
+    for ticket in (0..40).map(submit).collect::<Vec<_>>() {
+        ticket.await.expect("the group is healthy");
+    }
+    assert!(began.elapsed() < retry / 2, "{:?}", began.elapsed());
+}
