@@ -26,6 +26,11 @@ impl<'a> Writer<'a> {
         Self { out, protocol }
     }
 
+    /// Returns the length of the buffer, including what it held before this writer was created.
+    pub(crate) fn position(&self) -> usize {
+        self.out.len()
+    }
+
     /// Writes a simple string such as `+OK`. `text` must be a single line.
     pub fn simple(&mut self, text: &str) {
         self.line(b'+', text);

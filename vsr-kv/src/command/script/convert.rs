@@ -8,9 +8,8 @@ use mlua::{Function, Lua, Result, Table, Value};
 
 /// The arguments of one `redis.call`. A script can pass one large string thousands of times.
 const ARGUMENTS_BYTES_MAX: usize = 8 << 20;
-const REPLY_BYTES_MAX: usize = 4 << 20;
-/// What each value of a reply counts beside its text.
-const VALUE_BYTES: usize = 8;
+/// The encoded replies of all scripts of a command or transaction.
+pub(super) const REPLY_BYTES_MAX: usize = 4 << 20;
 /// How deep the tables of a reply may be nested.
 const REPLY_DEPTH_MAX: usize = 16;
 
@@ -86,21 +85,29 @@ pub(super) fn from_reply(lua: &Lua, reply: &Reply, meter: &BudgetMeter) -> Resul
 }
 
 /// Writes the result of a script as its reply: numbers are truncated, and a table ends at its first nil. No
-/// metamethod is called.
-pub(super) fn write_reply(value: &Value, writer: &mut Writer<'_>, meter: &BudgetMeter) -> Result<()> {
-    ReplyWriter { writer, meter, bytes: VALUE_BYTES }.write(value, REPLY_DEPTH_MAX)
+/// metamethod is called. The reply may take `room` bytes, and the bytes that it leaves are returned.
+pub(super) fn write_reply(
+    value: &Value,
+    room: usize,
+    writer: &mut Writer<'_>,
+    meter: &BudgetMeter,
+) -> Result<usize> {
+    let end = writer.position() + room;
+    ReplyWriter { writer, meter, end }.write(value, REPLY_DEPTH_MAX)?;
+    Ok(end - writer.position())
 }
 
 struct ReplyWriter<'a, 'b> {
     writer: &'a mut Writer<'b>,
     meter: &'a BudgetMeter,
-    bytes: usize,
+    /// The position that the writer must not pass.
+    end: usize,
 }
 
 impl ReplyWriter<'_, '_> {
-    fn reserve(&mut self, bytes: usize) -> Result<()> {
-        self.bytes += bytes;
-        if self.bytes > REPLY_BYTES_MAX {
+    /// Stops the script unless the reply so far and `bytes` more fit, or if its time is up.
+    fn check_room(&self, bytes: usize) -> Result<()> {
+        if self.writer.position() + bytes > self.end {
             return Err(self.meter.exceed(&format!("{REPLY_BYTES_MAX} bytes for its reply")));
         }
         self.meter.spend(0)
@@ -113,19 +120,18 @@ impl ReplyWriter<'_, '_> {
             Value::Number(number) => self.writer.int(*number as i64),
             Value::String(text) => {
                 let text = text.as_bytes();
-                self.reserve(text.len())?;
+                self.check_room(text.len())?;
                 self.writer.bulk(&text);
             }
             Value::Table(_) if levels_left == 0 => {
                 let text =
                     format!("ERR reached lua stack limit of {REPLY_DEPTH_MAX} nested tables in a reply");
-                self.reserve(text.len())?;
                 self.writer.error(&text);
             }
             Value::Table(table) => self.table(table, levels_left - 1)?,
             _ => self.writer.null(),
         }
-        Ok(())
+        self.check_room(0)
     }
 
     fn table(&mut self, table: &Table, levels_left: usize) -> Result<()> {
@@ -136,22 +142,21 @@ impl ReplyWriter<'_, '_> {
         } else {
             let mut length = 0;
             while !table.raw_get::<Value>(length + 1)?.is_nil() {
-                self.reserve(VALUE_BYTES)?;
                 length += 1;
+                self.check_room(length)?;
             }
             self.writer.array(length);
             for index in 1..=length {
-                self.meter.spend(0)?;
                 self.write(&table.raw_get(index)?, levels_left)?;
             }
         }
         Ok(())
     }
 
-    fn field(&mut self, table: &Table, name: &str) -> Result<Option<String>> {
+    fn field(&self, table: &Table, name: &str) -> Result<Option<String>> {
         let Value::String(text) = table.raw_get(name)? else { return Ok(None) };
         let text = text.to_string_lossy();
-        self.reserve(text.len())?;
+        self.check_room(text.len())?;
         Ok(Some(text))
     }
 }

@@ -22,6 +22,7 @@ use mlua::{
     StdLib, Table, Value, VmState, chunk::ChunkMode,
 };
 use std::{
+    cell::Cell,
     hash::{BuildHasher, RandomState},
     rc::Rc,
     sync::OnceLock,
@@ -40,6 +41,8 @@ pub(super) struct Sandbox {
     run: Function,
     /// Lua's own `string.format`.
     format: Function,
+    /// The bytes left for replies. All scripts of a transaction share them, because `EXEC` has one reply.
+    reply_room: Cell<usize>,
     lua: Lua,
 }
 
@@ -67,7 +70,7 @@ impl Sandbox {
         // After every instruction, because a single one can compare, copy or parse megabytes.
         let (triggers, hooked) = (HookTriggers::new().every_nth_instruction(1), meter.clone());
         lua.set_global_hook(triggers, move |_, _| hooked.spend(1).map(|()| VmState::Continue))?;
-        Ok(Self { meter, run, format, lua })
+        Ok(Self { meter, run, format, reply_room: Cell::new(convert::REPLY_BYTES_MAX), lua })
     }
 
     pub(super) fn budget(&self) -> Budget {
@@ -117,7 +120,8 @@ impl Sandbox {
                 meter.stop(Stop::Refused(format!("{}; nothing was executed", text.trim_end()).into()))
             );
         }
-        convert::write_reply(&result, writer, meter)
+        self.reply_room.set(convert::write_reply(&result, self.reply_room.get(), writer, meter)?);
+        Ok(())
     }
 
     /// Executes a command for `redis.call`. Returns the reply, whether it is an error, and whether the

@@ -175,3 +175,28 @@ fn replies_and_keys_are_bounded() {
     let long_names = "local s = ('x'):rep(2^19) for i = 1, 17 do redis.call('get', s .. i) end";
     assert_exceeds(UNTIMED, long_names, "8388608 bytes");
 }
+
+#[test]
+fn the_scripts_of_a_transaction_share_one_reply_limit() {
+    let large = "local s = 'x' for i = 1, 20 do s = s .. s end";
+    for rest in ["return s", "return {s}", "return {ok = s}", "error(s)"] {
+        let text = format!("{large} {rest}");
+        let count_bytes = |count| run_all(UNTIMED, &vec![&*text; count], &[], &[]).map(|(out, _)| out.len());
+        assert!(count_bytes(3).is_ok(), "{rest}");
+        let error = count_bytes(4).expect_err(rest);
+        assert!(error.contains("4194304 bytes for its reply"), "{rest}: {error}");
+    }
+}
+
+#[test]
+fn a_reply_counts_with_its_encoded_size() {
+    let numbers = |rows| {
+        format!(
+            "local t, u = {{}}, {{}} for i = 1, 1000 do t[i] = -2^62 end for i = 1, {rows} do u[i] = t end return u"
+        )
+    };
+    // Each number takes 23 bytes.
+    let count_bytes = |rows| run(&numbers(rows), &[], &[]).map(|(out, _)| out.len());
+    assert!(count_bytes(182).is_ok());
+    assert!(count_bytes(183).expect_err("4.2 million bytes").contains("4194304 bytes for its reply"));
+}
