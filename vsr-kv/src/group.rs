@@ -1,12 +1,11 @@
 //! Connects a Redis port to a replica group. [`Front`] implements [`Backend`] for any [`Group`].
 
-mod addresses;
 mod any;
 mod in_process;
 #[cfg(test)]
 mod limit_tests;
 mod member;
-mod members;
+mod orders;
 mod values;
 
 pub use any::AnyGroup;
@@ -31,10 +30,8 @@ use tokio::{
     time::{Instant, timeout},
 };
 use values::{Growth, Values};
-use vsr_actor::{
-    Client, FaultTolerance, Handle, Health, Outcome, ReplicaError, ReplicaId, RequestError, Status,
-    StatusName, Ticket,
-};
+use vsr_actor::{Client, FaultTolerance, Handle, Outcome, ReplicaId, RequestError, Status, Ticket};
+use vsr_server::members::state;
 
 /// An operation that weighs more than this counts against [`LARGE_BYTES_MAX`]. The session's window limits
 /// the number of smaller ones.
@@ -334,19 +331,6 @@ fn line(status: &Status) -> ReplicaLine {
             commit: protocol.commit.0,
             applied: protocol.applied.0,
         }),
-    }
-}
-
-/// Returns a replica's state as it appears in `VSR.STATUS`.
-pub(crate) fn state(status: &Status) -> String {
-    match (&status.health, status.protocol.status) {
-        (Health::Failed(ReplicaError::Aborted), _) => "crashed".to_owned(),
-        (Health::Running, StatusName::Bootstrapping) => "forming".to_owned(),
-        (Health::Running, StatusName::Normal) => "normal".to_owned(),
-        (Health::Running, StatusName::ViewChange) => "view-change".to_owned(),
-        (Health::Running, StatusName::Recovering) => "recovering".to_owned(),
-        (Health::Running, StatusName::Stopped) => "stopping".to_owned(),
-        (other, _) => other.to_string(),
     }
 }
 

@@ -3,7 +3,6 @@
 //! A *front-end*, or port, is one such listener. It passes commands to its replica through a [`Backend`].
 
 mod access;
-mod auth_throttle;
 mod backend;
 mod bounds;
 mod clients;
@@ -14,7 +13,6 @@ mod error;
 mod local;
 mod memory;
 mod pace;
-mod password;
 mod scripts;
 mod session;
 mod slots;
@@ -24,13 +22,14 @@ pub(crate) mod work;
 
 pub use crate::command::{Control, Order};
 pub use access::{Access, Reader, ReaderError, ReaderFile};
-pub(crate) use auth_throttle::AuthThrottle;
-pub use backend::{Backend, Freshness, MemberLine, MembersReport, Progress, ReplicaLine};
+pub use backend::{Backend, Freshness, Progress, ReplicaLine};
 pub(crate) use bounds::Bounds;
-pub use password::Password;
+pub use vsr_server::{
+    auth::Password,
+    members::{MemberLine, MembersReport},
+};
 
 use crate::resp::Limits;
-use crate::sockets::keep_alive;
 use clients::Clients;
 use composed::KeyLocks;
 use connection::Connection;
@@ -54,6 +53,7 @@ use tokio::{
 };
 use tracing::{debug, warn};
 use vsr_actor::RequestError;
+use vsr_server::{auth::AuthThrottle, sockets::keep_alive};
 
 /// The limits and the password of a Redis port.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,9 +1,9 @@
 //! Parses the `VSR` commands that manage the group. The arity has already been checked.
 
 use super::{Control, ErrorText, Order, readable};
-use crate::sockets::check_address;
 use crate::store::parse_integer;
 use bytes::Bytes;
+use vsr_server::sockets::check_address;
 
 const MEMBERS_MAX: usize = 63;
 

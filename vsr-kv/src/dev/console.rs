@@ -1,6 +1,6 @@
 //! The console of the live page: sends an inline command, and formats the reply as redis-cli does.
 
-use std::{fmt::Write, io, net::SocketAddr, time::Duration};
+use std::{fmt::Write, io, net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -12,11 +12,18 @@ const REPLY_BYTES_MAX: u64 = 256 << 10;
 /// How long to wait for a reply.
 const PATIENCE: Duration = Duration::from_secs(8);
 
+/// Answers `/ask`. `text` is the index of a Redis port and a command, such as `1 SET key value`.
+pub(super) async fn answer(ports: Arc<[SocketAddr]>, text: String) -> Result<String, String> {
+    let (port, line) = text.split_once(' ').unwrap_or((&text, ""));
+    let port = port.parse().ok().and_then(|port: usize| ports.get(port));
+    ask(*port.ok_or_else(|| format!("choose a replica from 0 to {}", ports.len() - 1))?, line).await
+}
+
 /// Sends one command, and returns its reply.
 ///
 /// # Errors
 /// Returns the server's error reply, or the reason why there was no reply.
-pub(super) async fn ask(address: SocketAddr, line: &str) -> Result<String, String> {
+async fn ask(address: SocketAddr, line: &str) -> Result<String, String> {
     if line.trim().is_empty() || line.contains(['\r', '\n']) {
         return Err("type one command, such as SET key value".to_owned());
     }

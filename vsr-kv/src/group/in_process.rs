@@ -1,14 +1,12 @@
 //! A group whose replicas all run in this process, so that each can be inspected and controlled.
 
-use super::{
-    Group, line,
-    members::{self, Addresses},
-};
+use super::{Group, line, orders};
 use crate::server::{Control, MembersReport, Order, ReplicaLine};
 use crate::store::Store;
 use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
 use vsr_actor::{Cluster, ClusterError, FaultTolerance, Handle, ReplicaId, Status};
+use vsr_server::members::{MembersError, Roster};
 
 /// How long a management command waits for a primary.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -58,7 +56,7 @@ impl Group for InProcess {
 
     async fn members(&self, replica: ReplicaId) -> MembersReport {
         match self.answering(replica) {
-            Some(handle) => members::report(&handle, &Addresses::new()).await,
+            Some(handle) => Roster::new(handle).report().await,
             None => MembersReport::default(),
         }
     }
@@ -70,14 +68,14 @@ impl Group for InProcess {
     async fn order(&self, _replica: ReplicaId, order: Order) -> Result<(), String> {
         let text = |error: ClusterError| format!("ERR {}", &error);
         if let Order::Join(id) = order {
-            return self.0.join(members::replica_id(id)?).await.map_err(text);
+            return self.0.join(ReplicaId(orders::replica_id(id)?)).await.map_err(text);
         }
         // The primary is in this process, so any port can accept the command.
         let Ok(primary) = timeout(PATIENCE, self.0.primary()).await else {
-            return Err("NOTPRIMARY the group has no primary at the moment: try again".to_owned());
+            return Err(orders::reply(&MembersError::NoPrimary));
         };
         let handle = self.0.handle(primary.map_err(text)?).map_err(text)?;
-        members::execute(&handle, handle.members().now, &Addresses::new(), Addresses::new(), order).await
+        orders::execute(&Roster::new(handle), order).await
     }
 }
 

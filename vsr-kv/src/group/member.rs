@@ -1,15 +1,10 @@
 //! A group with one replica in this process. The other replicas are known only through its messages.
 
-use super::{
-    Group,
-    addresses::Locator,
-    line,
-    members::{self, Addresses},
-};
+use super::{Group, line, orders};
 use crate::server::{Control, MembersReport, Order, ReplicaLine};
 use crate::store::Store;
-use std::sync::Arc;
-use vsr_actor::{FaultTolerance, Handle, ReplicaId, Status, StatusName, Tcp, TcpConfig};
+use vsr_actor::{FaultTolerance, Handle, ReplicaId, Status, TcpConfig};
+use vsr_server::{Running, members::Roster};
 
 /// A group of which one replica runs in this process.
 #[derive(Clone, Debug)]
@@ -17,22 +12,26 @@ pub struct Member {
     replica: Handle<Store>,
     /// The initial members. Once the replica is in a group, the group's membership applies.
     members: Vec<ReplicaId>,
-    locator: Locator,
+    roster: Roster,
 }
 
 impl Member {
     /// Creates the group for a local replica. `members` are the group's members, in the group's order.
     #[must_use]
     pub fn new(replica: Handle<Store>, members: Vec<ReplicaId>) -> Self {
-        let asks_as = TcpConfig::new(replica.id(), []);
-        Self { replica, members, locator: Locator { configured: Addresses::new(), asks_as, tcp: None } }
+        let roster = Roster::new(replica.clone()).asking_as(TcpConfig::new(replica.id(), []));
+        Self { replica, members, roster }
+    }
+
+    /// Creates the group for the replica of a server.
+    pub(crate) fn of(running: &Running<Store>, members: Vec<ReplicaId>) -> Self {
+        Self { replica: running.handle().clone(), members, roster: running.roster().clone() }
     }
 
     /// Sets the configured peer addresses. The group passes them on to replicas that join later.
     #[must_use]
     pub fn at(mut self, addresses: impl IntoIterator<Item = (ReplicaId, String)>) -> Self {
-        // A forced group may list members with empty addresses.
-        self.locator.configured.extend(addresses.into_iter().filter(|(_, address)| !address.is_empty()));
+        self.roster = self.roster.at(addresses);
         self
     }
 
@@ -40,13 +39,7 @@ impl Member {
     /// They should be those of the local replica.
     #[must_use]
     pub fn asking_as(mut self, config: TcpConfig) -> Self {
-        self.locator.asks_as = config;
-        self
-    }
-
-    /// The replica's transport, which knows where connected replicas listen.
-    pub(crate) fn over(mut self, tcp: Arc<Tcp>) -> Self {
-        self.locator.tcp = Some(tcp);
+        self.roster = self.roster.asking_as(config);
         self
     }
 }
@@ -93,7 +86,7 @@ impl Group for Member {
     }
 
     async fn members(&self, _replica: ReplicaId) -> MembersReport {
-        members::report(&self.replica, &self.locator.configured).await
+        self.roster.report().await
     }
 
     fn fault_tolerance(&self, _replica: ReplicaId) -> Option<FaultTolerance> {
@@ -101,13 +94,6 @@ impl Group for Member {
     }
 
     async fn order(&self, _replica: ReplicaId, order: Order) -> Result<(), String> {
-        let protocol = self.replica.status().protocol;
-        let needs_primary = !matches!(order, Order::Lead(_) | Order::Join(_));
-        if needs_primary && protocol.primary != protocol.replica && protocol.status == StatusName::Normal {
-            return Err(members::ask(Some(protocol.primary)));
-        }
-        let now = self.replica.members().now;
-        let found = self.locator.addresses_for(&order, &now).await?;
-        members::execute(&self.replica, now, &self.locator.configured, found, order).await
+        orders::execute(&self.roster, order).await
     }
 }

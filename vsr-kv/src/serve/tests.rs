@@ -1,183 +1,240 @@
-//! Tests of what the admin port reports while a replica starts and while its disk is full.
+//! Tests of how flags and the configuration file are merged and validated.
 
-use super::{
-    Flags, Options,
-    admin::{self, Admin},
-    exposure,
-    state::{Phase, ProcessState},
-};
-use crate::{
-    live::{Journal, Live},
-    store::{Operation, Store},
-};
+use super::{settings::RedisSettings, *};
+use clap::Parser;
 use std::{
-    net::{Ipv4Addr, SocketAddr},
-    sync::{Arc, Mutex, MutexGuard},
+    fs,
+    sync::atomic::{AtomicU32, Ordering},
+    time::Duration,
 };
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::{TcpListener, TcpStream},
-    sync::Notify,
-    task::JoinSet,
-};
-use vsr_actor::{
-    Appended, DnsAddresses, LogStorage, MemoryStorage, PeerSecurity, Persisted, ReplicaBuilder, ReplicaId,
-    StorageError, Tcp, TcpConfig,
-    vsr_core::{Restored, Write},
-};
+use tokio::runtime;
+use vsr_actor::{ReplicaId, vsr_core::ClusterId};
+use vsr_server::settings::Layer;
+
+#[derive(Parser)]
+struct Line {
+    #[command(flatten)]
+    flags: Flags,
+}
+
+fn flags(line: &str) -> Flags {
+    Line::try_parse_from(format!("serve {line}").split_whitespace()).expect(line).flags
+}
+
+fn file(text: &str) -> Flags {
+    toml::from_str(text).expect("a good file")
+}
+
+/// Completes empty flags from a configuration file with this text.
+fn parse_file(text: &str) -> Result<(vsr_server::Settings, RedisSettings), OptionsError> {
+    static COUNT: AtomicU32 = AtomicU32::new(0);
+    let name = format!("vsr-kv-{}-{}.toml", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
+    let (path, mut settings) = (std::env::temp_dir().join(name), vsr_server::Settings::default());
+    fs::write(&path, text).expect("writable");
+    settings.config = Some(path.clone());
+    let loaded = settings.load_with(RedisSettings::default(), app::server().program());
+    fs::remove_file(path).expect("it is ours");
+    loaded
+}
+
+const GROUP: &str = "--peer 0=a:1 --peer 1=b:1 --peer 2=c:1";
 
 #[test]
-fn who_can_be_reached_from_other_machines_is_told_port_by_port() {
-    let here: SocketAddr = "127.0.0.1:1".parse().expect("an address");
-    let here_6: SocketAddr = "[::1]:2".parse().expect("an address");
-    for open in ["0.0.0.0:3", "10.0.0.7:4", "[::]:5", "[fe80::1]:6"] {
-        let open: SocketAddr = open.parse().expect("an address");
-        let with = |has_password: bool| {
-            let mut options = alone();
-            options.settings.requirepass = has_password.then(|| "secret".to_owned().into());
-            options
-        };
-        for (peers, redis, admin, has_password, expected) in [
-            (here, here_6, here, false, &[][..]),
-            (here_6, here, here_6, true, &[]),
-            (open, here, here, true, &["authentication, so anyone who reaches it can change the data"]),
-            (here, open, here, true, &["the password and the data are sent unencrypted"]),
-            (here, open, here, false, &["password, so anyone who reaches it can read and change the data"]),
-            (here, here, open, false, &["see the status of the group, but not its data"]),
-            (open, open, open, false, &["the peer port", "without a password", "the admin port"]),
-        ] {
-            let warnings: Vec<_> = exposure([peers, redis, admin], &with(has_password)).collect();
-            assert_eq!(warnings.len(), expected.len(), "{warnings:?}");
-            for ((address, warning), expected) in warnings.into_iter().zip(expected) {
-                assert!(address == open && warning.contains(expected), "{address}: {warning}");
-            }
-        }
-        let secret = PeerSecurity::shared_secret([b's'; 32]).expect("long enough");
-        let peers = |security| {
-            let options = Options { peer_security: Some(security), ..alone() };
-            exposure([open, here, here], &options).map(|(_, warning)| warning).collect::<String>()
-        };
-        assert_eq!(peers(secret.clone()), "");
-        assert!(peers(secret.optional()).contains("still accepts unauthenticated peers"));
+fn flags_and_file_have_the_same_names_and_mean_the_same() {
+    let line = "--id 1 --peer 0=a:1 --peer 1=b:1 --listen 0.0.0.0:1 --redis [::]:6400 --admin 127.0.0.1:0 --data d \
+            --durability interval=100ms --snapshot-interval 9 --threads 4 --cluster-id 7 --requirepass hunter2 --heartbeat-interval 20ms \
+            --heartbeat-timeout 100ms --lease 80ms --deadline 2s";
+    let text = r#"
+            id = 1
+            peer = ["0=a:1", "1=b:1"]
+            listen = "0.0.0.0:1"
+            redis = "[::]:6400"
+            admin = "127.0.0.1:0"
+            data = "d"
+            durability = "interval=100ms"
+            snapshot-interval = 9
+            threads = 4
+            cluster-id = 7
+            requirepass = "hunter2"
+            heartbeat-interval = "20ms"
+            heartbeat-timeout = "100ms"
+            lease = "80ms"
+            deadline = "2s"
+        "#;
+    assert_eq!(flags(line), file(text));
+    assert!(!format!("{:?}", flags(line)).contains("hunter2"), "a password is not shown");
+    let options = flags(line).complete().expect("complete");
+    assert_eq!((options.id, options.config.cluster), (ReplicaId(1), ClusterId(7)));
+    assert_eq!(options.config.heartbeat_timeout, Duration::from_millis(100));
+    assert_eq!(options.config.replicated.lease_ms, 80);
+    assert_eq!(options.config.client.deadline, Duration::from_secs(2));
+    assert_eq!(options.listen, "0.0.0.0:1");
+    assert_eq!(options.threads.get(), 4);
+}
+
+#[test]
+fn secrets_are_in_files_that_flags_and_file_name_alike() {
+    let line = "--requirepass-file a --reader b=c --tls-cert-file d --tls-key-file e --tls-ca-cert-file f --admin-token-file g \
+            --peer-secret-file h --peer-cert-file i --peer-key-file j --peer-ca-cert-file k --peer-crl-file l --peer-security-optional";
+    let text = r#"
+            requirepass-file = "a"
+            reader = ["b=c"]
+            tls-cert-file = "d"
+            tls-key-file = "e"
+            tls-ca-cert-file = "f"
+            admin-token-file = "g"
+            peer-secret-file = "h"
+            peer-cert-file = "i"
+            peer-key-file = "j"
+            peer-ca-cert-file = "k"
+            peer-crl-file = "l"
+            peer-security-optional = true
+        "#;
+    assert_eq!(flags(line), file(text));
+    let (_, redis) = parse_file(text).expect("a good file");
+    assert_eq!((&redis.requirepass_file, &redis.reader), (&file(text).requirepass_file, &file(text).reader));
+    let password =
+        RedisSettings { requirepass: Some("p".to_owned().into()), ..Default::default() }.over(redis);
+    assert!(password.requirepass.is_some() && password.requirepass_file.is_none());
+}
+
+#[test]
+fn it_runs_on_as_many_threads_as_it_was_told() {
+    for (flag, workers) in [("", 1), ("--threads 1", 1), ("--threads 3", 3)] {
+        let options = flags(&format!("--id 0 {GROUP} --data d {flag}")).complete().expect("complete");
+        let runtime = options.runtime().expect("threads");
+        assert_eq!(runtime.metrics().num_workers(), workers, "{flag}");
+        let several = runtime.handle().runtime_flavor() == runtime::RuntimeFlavor::MultiThread;
+        assert_eq!(several, workers > 1, "{flag}");
+    }
+    assert!(Line::try_parse_from(["serve", "--threads", "0"]).is_err(), "at least one thread is needed");
+}
+
+#[test]
+fn what_is_not_given_is_the_safe_choice() {
+    let options = flags(&format!("--id 0 {GROUP} --data d")).complete().expect("complete");
+    assert_eq!(options.durability.to_string(), "sync");
+    assert_eq!((options.redis.as_str(), options.admin.as_str()), ("127.0.0.1:6379", "127.0.0.1:8400"));
+    assert_eq!(options.listen, "a:1", "its address in the list of peers");
+    assert_eq!(options.config.cluster, ClusterId(1_799_563_571), "the hash of the peers");
+}
+
+#[test]
+fn what_does_not_fit_is_named() {
+    for (line, expected) in [
+        (String::from(""), "id is missing: give --id"),
+        ("--id 0".into(), "peer is missing"),
+        (format!("--id 0 {GROUP}"), "data is missing"),
+        (format!("--id 3 {GROUP} --data d"), "the id is 3, but the peers are 0=a:1, 1=b:1, 2=c:1"),
+        (format!("--id 0 {GROUP} --peer 1=d:1 --data d"), "two peers have the id 1"),
+        ("--id 3 --join a --listen d:1 --data d".into(), "--join a: the address has no port"),
+        (format!("--id 0 {GROUP} --data d --heartbeat-timeout 10ms"), "heartbeat_interval"),
+        (format!("--id 0 {GROUP} --data d --peer-secret-file no/such"), "no/such cannot be used as a secret"),
+        (
+            format!("--id 0 {GROUP} --data d --peer-secret-file Cargo.toml --peer-cert-file x"),
+            "give one of them",
+        ),
+        (format!("--id 0 {GROUP} --data d --peer-cert-file x"), "peer-key-file is missing"),
+        (format!("--id 0 {GROUP} --data d --peer-crl-file x"), "peer-cert-file is missing"),
+        (format!("--id 0 {GROUP} --data d --peer-security-optional"), "peer-secret-file is missing"),
+        (format!("--id 0 {GROUP} --data d --tls-key-file x"), "tls-cert-file is missing"),
+        (
+            format!("--id 0 {GROUP} --data d --tls-cert-file no/such --tls-key-file x"),
+            "no/such: it cannot be read",
+        ),
+        (
+            format!("--id 0 {GROUP} --data d --reader r=Cargo.toml"),
+            "--reader needs a password for full access",
+        ),
+        (
+            format!("--id 0 {GROUP} --data d --lease 2months"),
+            "at most heartbeat_timeout minus heartbeat_interval",
+        ),
+    ] {
+        let error = flags(&line).complete().expect_err(&line).to_string();
+        assert!(error.contains(expected), "{line}: {error}");
     }
 }
 
-/// A storage that has no room while the test says so, and tells it as the one of a directory does.
-#[derive(Clone, Default)]
-struct Narrow(Arc<Disk>);
-
-#[derive(Default)]
-struct Disk {
-    content: Mutex<Content>,
-    stuck: Notify,
-}
-
-#[derive(Default)]
-struct Content {
-    kept: MemoryStorage,
-    is_full: bool,
-    waiting: Vec<Write>,
-    persisted: Persisted,
-}
-
-impl Narrow {
-    fn content(&self) -> MutexGuard<'_, Content> {
-        self.0.content.lock().expect("no panic")
+#[test]
+fn a_file_with_a_key_that_is_none_is_refused_by_its_name() {
+    for (text, expected) in [
+        ("id = 0\npears = []", "pears"),
+        ("config = \"other.toml\"", "config"),
+        ("id = \"zero\"", "id"),
+        ("peer = [\"0=a\"]", "`0=a` is not a peer such as `0=127.0.0.1:7400`"),
+        ("durability = \"often\"", "`often` is not a durability mode: use `sync`"),
+        ("deadline = \"soon\"", "deadline"),
+        ("id = ", "TOML parse error"),
+    ] {
+        let error = toml::from_str::<Flags>(text).expect_err(text).to_string();
+        assert!(error.contains(expected), "{text}: {error}");
     }
+    let error = flags("--config no/such/file.toml").complete().expect_err("there is none").to_string();
+    assert!(error.contains("cannot read the --config file no/such/file.toml"), "{error}");
+}
 
-    fn make_room(&self) {
-        let mut content = self.content();
-        content.is_full = false;
-        for write in std::mem::take(&mut content.waiting) {
-            let id = write.id;
-            content.kept.append(write).expect("memory takes all");
-            content.persisted.advance(id);
-        }
+#[test]
+fn the_file_can_forbid_a_new_group() {
+    let forbids =
+        |text| parse_file(text).map(|(kit, _)| kit.no_new_group == Some(true)).map_err(|it| it.to_string());
+    assert_eq!(forbids("id = 0"), Ok(false));
+    assert_eq!(forbids("id = 0\nno-new-group = true"), Ok(true));
+    for (text, place) in
+        [("id = 0\nno-new-group = 1", "line 2"), ("no-new-group = true\n\npears = []", "line 3")]
+    {
+        assert!(forbids(text).is_err_and(|error| error.contains(place)), "{:?}", forbids(text));
     }
 }
 
-#[async_trait::async_trait]
-impl LogStorage for Narrow {
-    async fn open(&mut self, persisted: Persisted) -> Result<Restored, StorageError> {
-        self.content().persisted = persisted;
-        Ok(Restored::default())
-    }
-
-    fn append(&mut self, write: Write) -> Result<Appended, StorageError> {
-        let mut content = self.content();
-        if !content.is_full {
-            return content.kept.append(write);
-        }
-        content.waiting.push(write);
-        content.persisted.stalled(StorageError::new("the log cannot grow"));
-        self.0.stuck.notify_one();
-        Ok(Appended::Pending)
+#[test]
+fn the_file_gives_maxmemory_as_a_number_or_with_a_unit() {
+    let limit = |text| parse_file(text).map(|(_, more)| more.maxmemory).map_err(|it| it.to_string());
+    assert_eq!(limit("id = 0"), Ok(None));
+    assert_eq!(limit("maxmemory = 5"), Ok(Some(ByteCount(5))));
+    assert_eq!(limit("maxmemory = '1kb'"), Ok(Some(ByteCount(1024))));
+    for text in ["maxmemory = 'much'", "maxmemory = -1"] {
+        assert!(limit(text).is_err_and(|error| error.contains("100mb")), "{:?}", limit(text));
     }
 }
 
-/// The settings of a group of one.
-fn alone() -> Options {
-    let peer = vec!["0=127.0.0.1:1".parse().expect("a peer")];
-    let flags = Flags { id: Some(0), peer, data: Some("unused".into()), ..Flags::default() };
-    flags.complete().expect("complete")
-}
-
-async fn listener() -> TcpListener {
-    TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a free port")
-}
-
-/// The status code and the body that the admin port answers with.
-async fn get(admin: SocketAddr, path: &str) -> (u16, String) {
-    let mut stream = TcpStream::connect(admin).await.expect("it listens");
-    let request = format!("GET {path} HTTP/1.1\r\nHost: test\r\n\r\n");
-    stream.write_all(request.as_bytes()).await.expect("an open connection");
-    let mut text = String::new();
-    stream.read_to_string(&mut text).await.expect("an answer");
-    let (head, body) = text.split_once("\r\n\r\n").expect("a head");
-    let code = head.split(' ').nth(1).and_then(|code| code.parse().ok()).expect("a code");
-    (code, body.to_owned())
-}
-
-#[tokio::test]
-async fn a_replica_whose_disk_is_full_is_worth_keeping_but_not_ready_until_there_is_room() {
-    let (options, id, disk) = (alone(), ReplicaId(0), Narrow::default());
-    let config = TcpConfig::of(&options.config, id, [id]);
-    let book = DnsAddresses::new([(id, "127.0.0.1:1".to_owned())]);
-    let tcp = Tcp::listen(listener().await, config, book).expect("valid settings");
-    let state = Arc::new(ProcessState::new(&options, Some(Arc::new(tcp))));
-    let port = listener().await;
-    let admin = port.local_addr().expect("a bound socket");
-    let mut served = JoinSet::new();
-    served.spawn(admin::serve(
-        port,
-        Admin::new(&options, state.clone(), Live::new(Journal::default(), None, None), None),
-    ));
-    let starting = get(admin, "/readyz").await;
-    assert!(starting.0 == 503 && starting.1.starts_with("starting"), "{starting:?}");
-
-    let replica = ReplicaBuilder::new(id, [id], Store::default()).storage(disk.clone()).start().await;
-    let replica = replica.expect("it is new");
-    state.enter(Phase::Running(replica.clone()));
-    let client = replica.client();
-    client.request(Operation::Size).await.expect("there is room");
-    let fine = (200, "ok\n".to_owned());
-    assert_eq!(get(admin, "/readyz").await, fine);
-
-    for _ in 0..2 {
-        disk.content().is_full = true;
-        let waits = client.try_submit(Operation::Size).expect("the window has room");
-        disk.0.stuck.notified().await;
-        let full = get(admin, "/readyz").await;
-        assert_eq!(full, (503, "the storage is stalled: the log cannot grow\n".to_owned()));
-        assert_eq!(get(admin, "/healthz").await, fine, "another process would find the same disk");
-        let status = get(admin, "/status").await.1;
-        let status: serde_json::Value = serde_json::from_str(&status).expect("JSON");
-        assert_eq!(
-            (&status["ready"], &status["storage"]["stalled"]),
-            (&false.into(), &"the log cannot grow".into())
+#[test]
+fn an_error_in_the_file_names_the_line_and_never_shows_a_password() {
+    for line in [
+        "requirepass = hunter2",
+        "requirepass = \"hunter2",
+        "requirepass = 424242",
+        "requirepass = [\"hunter2\"]",
+        "requirepass: hunter2",
+        "require-pass = \"hunter2\"",
+        "reader = \"grafana=hunter2\"",
+        "reader = [\"grafana:hunter2\"]",
+    ] {
+        let error = parse_file(&format!("id = 0\n{line}")).expect_err(line);
+        let OptionsError::File { error, .. } = error else { panic!("{error}") };
+        let shown = format!("{error} {error:?}");
+        assert!(
+            shown.contains("line 2") && !shown.contains("hunter2") && !shown.contains("424242"),
+            "{shown}"
         );
-        disk.make_room();
-        waits.await.expect("nobody has to ask again");
-        assert_eq!(get(admin, "/readyz").await, fine);
+    }
+    let Err(OptionsError::File { error, .. }) = parse_file("id = \"zero\"") else { panic!("not a number") };
+    assert_eq!(error.to_string().trim_end(), "line 1, column 6: expected u32 in `id`");
+}
+
+#[test]
+fn a_redis_port_that_other_machines_can_reach_gets_a_warning() {
+    let warning = |address: &str, more: &str| {
+        let options = flags(&format!("--id 0 {GROUP} --data d {more}")).complete().expect("complete");
+        exposure(address.parse().expect("an address"), &options)
+    };
+    assert_eq!([warning("[::1]:2", ""), warning("127.0.0.1:1", "--requirepass secret")], [None, None]);
+    for open in ["0.0.0.0:3", "10.0.0.7:4", "[::]:5", "[fe80::1]:6"] {
+        for (more, expected) in [
+            ("--requirepass secret", "the password and the data are sent unencrypted"),
+            ("", "without a password, so anyone who reaches it can read and change the data"),
+        ] {
+            assert!(warning(open, more).is_some_and(|it| it.contains(expected)), "{open} {more}");
+        }
     }
 }

@@ -3,6 +3,7 @@
 use crate::command::{Control, Order};
 use crate::store::{Operation, Reply, Store};
 use vsr_actor::{FaultTolerance, RequestError};
+use vsr_server::members::MembersReport;
 
 /// A Redis port's access to the group, through one replica.
 pub trait Backend: Clone + Send + Sync + 'static {
@@ -86,34 +87,6 @@ pub trait Backend: Clone + Send + Sync + 'static {
         let _ = order;
         async { Err("ERR this group does not support reconfiguration".to_owned()) }
     }
-}
-
-/// The reply to `VSR.MEMBERS`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct MembersReport {
-    /// The epoch, which increases with each reconfiguration.
-    pub epoch: u64,
-    /// Whether the last reconfiguration is complete.
-    pub settled: bool,
-    /// The members, and the replicas that are waiting to join.
-    pub members: Vec<MemberLine>,
-}
-
-/// A replica in `VSR.MEMBERS`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MemberLine {
-    /// The replica's id.
-    pub id: u64,
-    /// `voter`, `learner`, or `outside` for a replica that is waiting to join.
-    pub role: &'static str,
-    /// Its peer address, or an empty string if that is unknown.
-    pub address: String,
-    /// Whether a message from it was received recently.
-    pub heard: bool,
-    /// Whether it is the primary.
-    pub is_primary: bool,
-    /// How many operations it lags behind. Only the primary knows this.
-    pub behind: Option<u64>,
 }
 
 /// The consistency of a read that bypasses the log.

@@ -3,10 +3,17 @@
 use super::*;
 use crate::{
     server::{Access, Reader},
-    tls::{ClientTls, Tls, TlsFiles},
+    tls::{Tls, TlsFiles},
 };
 use fake::start_for;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio_rustls::{
+    TlsConnector,
+    rustls::{
+        ClientConfig, RootCertStore,
+        pki_types::{CertificateDer, pem::PemObject as _},
+    },
+};
 
 const NOAUTH: &str = "-NOAUTH Authentication required.";
 const WRONG: &str = "-WRONGPASS invalid username-password pair or user is disabled.";
@@ -79,10 +86,18 @@ async fn a_port_with_tls_serves_nobody_without() {
     plain.expect("-ERR this port speaks TLS: connect with `redis-cli --tls`, or to rediss://\r\n").await;
     plain.expect_end().await;
 
-    let connector = ClientTls::trusting(Some(&certificate)).connector().expect("valid").expect("with TLS");
+    let mut roots = RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_file(&certificate).expect("readable")).expect("valid");
+    let builder = ClientConfig::builder_with_provider(vsr_actor::pki::provider());
+    let config = builder
+        .with_safe_default_protocol_versions()
+        .expect("TLS 1.3")
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    let connector = TlsConnector::from(Arc::new(config));
     let stream = TcpStream::connect(server.address()).await.expect("it listens");
     let mut client =
-        connector.connect(stream, &server.address().to_string()).await.expect("it has that certificate");
+        connector.connect(server.address().ip().into(), stream).await.expect("it has that certificate");
     // More than the sockets hold: what TLS keeps is written, too.
     let value = "v".repeat(1 << 20);
     let said = format!(

@@ -1,0 +1,118 @@
+//! Decides who may download the data of a group or change it through the admin port.
+
+use crate::{
+    Options, Program,
+    auth::{AuthThrottle, Password},
+    http::{Caller, has_own_origin, is_called_by_address, looks_proxied},
+    program::TOKEN_VARIABLE,
+};
+use hyper::{Request, StatusCode, header::AUTHORIZATION};
+use std::net::IpAddr;
+use tokio::time::sleep_until;
+
+/// The default admits programs on this machine, and pages that this port has served.
+#[derive(Debug, Default)]
+pub(super) struct Guard {
+    key: Option<Credential>,
+    has_tls: bool,
+    throttle: AuthThrottle,
+}
+
+/// The secret that requests must present.
+#[derive(Debug)]
+struct Credential {
+    secret: Password,
+    /// Whether it is a token for this port, and not the password of another one.
+    is_token: bool,
+    /// The answer to a request without it.
+    advice: String,
+}
+
+impl Guard {
+    pub(super) fn new(program: &Program, options: &Options) -> Self {
+        let token = options.admin_token.clone().map(|secret| {
+            let advice =
+                format!("a token is needed: set {TOKEN_VARIABLE} to the contents of --admin-token-file");
+            Credential { secret, is_token: true, advice }
+        });
+        let password = options.admin_password.clone().map(|secret| {
+            let variable = program.password_variable.unwrap_or(TOKEN_VARIABLE);
+            let advice = format!("a password is needed: set {variable} to the client password");
+            Credential { secret, is_token: false, advice }
+        });
+        Self { key: token.or(password), has_tls: options.tls.is_some(), throttle: AuthThrottle::default() }
+    }
+
+    /// Returns the status and the text of the refusal, if the request is not allowed.
+    pub(super) async fn check<B>(
+        &self,
+        request: &Request<B>,
+        caller: &Caller,
+    ) -> Result<(), (StatusCode, String)> {
+        if !has_own_origin(request.headers()) {
+            return Err((
+                StatusCode::FORBIDDEN,
+                "requests from the pages of other sites are not allowed".into(),
+            ));
+        }
+        if let Err(why) = self.check_machine(request, caller) {
+            let advice = "run the command on the replica's machine, or start the replica with TLS and \
+                          --admin-token-file";
+            return Err((StatusCode::FORBIDDEN, format!("{why}: {advice}")));
+        }
+        let guess =
+            request.headers().get(AUTHORIZATION).and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
+        self.check_key(guess, caller.address).await
+    }
+
+    /// Returns why a request is refused because of where it comes from.
+    fn check_machine<B>(&self, request: &Request<B>, caller: &Caller) -> Result<(), &'static str> {
+        let is_local = match (self.has_tls, &self.key) {
+            (true, Some(Credential { is_token: true, .. })) => return Ok(()),
+            // The certificate rules out DNS rebinding, and forces clients to use the name in it.
+            (true, _) => caller.address.is_loopback() || caller.is_at_own_address,
+            (false, _) => caller.address.is_loopback() && is_called_by_address(request.headers()),
+        };
+        if looks_proxied(request) {
+            return Err(
+                "this request seems to come through a proxy (HTTP/1.0, or a header such as X-Forwarded-For)",
+            );
+        }
+        if is_local { Ok(()) } else { Err("backups and changes are served to this machine only") }
+    }
+
+    async fn check_key(&self, guess: Option<&[u8]>, from: IpAddr) -> Result<(), (StatusCode, String)> {
+        let Some(Credential { secret, advice, .. }) = &self.key else { return Ok(()) };
+        let Some(guess) = guess else { return Err((StatusCode::UNAUTHORIZED, advice.clone())) };
+        let is_right = secret.is(guess);
+        let Ok(turn) = self.throttle.attempt(from, b"", guess, is_right) else {
+            let text = "too many wrong passwords or tokens came from this address: try again later";
+            return Err((StatusCode::TOO_MANY_REQUESTS, text.into()));
+        };
+        sleep_until(turn).await;
+        if is_right { Ok(()) } else { Err((StatusCode::UNAUTHORIZED, advice.clone())) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::http::IdleTimer;
+    use std::time::Duration;
+
+    #[tokio::test]
+    async fn other_machines_need_both_tls_and_a_token() {
+        let request = Request::post("/members").header("host", "192.0.2.1:8400");
+        let request = request.header(AUTHORIZATION, "Bearer right").body(()).expect("valid");
+        let timer = IdleTimer::new(Duration::ZERO);
+        let caller = Caller { address: [192, 0, 2, 2].into(), is_at_own_address: false, timer };
+        for (has_tls, is_token, is_allowed) in
+            [(false, false, false), (false, true, false), (true, false, false), (true, true, true)]
+        {
+            let key = Credential { secret: "right".to_owned().into(), is_token, advice: String::new() };
+            let guard = Guard { key: Some(key), has_tls, ..Guard::default() };
+            let refusal = guard.check(&request, &caller).await.err().map(|(status, _)| status);
+            assert_eq!(refusal, (!is_allowed).then_some(StatusCode::FORBIDDEN), "{has_tls} {is_token}");
+        }
+    }
+}

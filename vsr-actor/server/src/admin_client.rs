@@ -1,0 +1,201 @@
+//! An HTTP client for the admin port of a replica.
+
+use crate::{
+    Program, sockets,
+    tls::{self, ClientTls, TlsError},
+};
+use http_body_util::{BodyExt, Full};
+use hyper::{
+    Method, Request, StatusCode, Uri,
+    body::{Bytes, Incoming},
+    client::conn::http1::handshake,
+    header::{AUTHORIZATION, HOST, HeaderValue},
+};
+use hyper_util::rt::TokioIo;
+use std::{io, time::Duration};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::TcpStream,
+    task::JoinSet,
+    time::timeout,
+};
+
+/// Longer than a replica works on a request.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(75);
+
+/// A client for the admin port of a replica. Flatten it into the flags of a
+/// [command](crate::Server::command) that calls a [route](crate::Server::route).
+#[derive(Clone, Debug, clap::Args)]
+#[command(about = None, long_about = None)]
+pub struct AdminClient {
+    /// The admin port of a replica.
+    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8400", global = true)]
+    pub(crate) admin: String,
+    #[command(flatten)]
+    pub(crate) tls: ClientTls,
+}
+
+/// Why a request to an admin port failed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum AdminError {
+    /// The request was not sent.
+    #[error("no replica answers at {address} ({error}): give its admin port with --admin HOST:PORT")]
+    #[non_exhaustive]
+    Unreachable {
+        /// The address of the admin port.
+        address: String,
+        /// The cause.
+        error: io::Error,
+    },
+    /// The replica answered with an error, or the TLS handshake failed.
+    #[error("{address}: {reason}")]
+    #[non_exhaustive]
+    Refused {
+        /// The address of the admin port.
+        address: String,
+        /// The reason that the replica gave.
+        reason: String,
+    },
+    /// No answer arrived, so the request may or may not have been executed.
+    #[error(
+        "{address} did not answer ({reason}), so the outcome is unknown: check that it is the admin port of \
+         a running replica, and whether the command took effect"
+    )]
+    #[non_exhaustive]
+    NoAnswer {
+        /// The address of the admin port.
+        address: String,
+        /// What happened instead.
+        reason: String,
+    },
+}
+
+impl AdminClient {
+    /// Sends `body` to a route, with the token from the environment, and returns the answer.
+    ///
+    /// # Errors
+    /// See [`AdminError`]. An error of the route itself is [`Refused`](AdminError::Refused).
+    pub async fn call(&self, program: &Program, path: &str, body: String) -> Result<String, AdminError> {
+        self.text(program.admin_secret().as_deref(), Method::POST, path, body).await
+    }
+
+    /// Reads a page that needs no token.
+    pub(crate) async fn read(&self, path: &str) -> Result<String, AdminError> {
+        self.text(None, Method::GET, path, String::new()).await
+    }
+
+    async fn text(
+        &self,
+        secret: Option<&str>,
+        method: Method,
+        path: &str,
+        body: String,
+    ) -> Result<String, AdminError> {
+        let exchange = async {
+            let AdminResponse { body, _connection } =
+                send(&self.admin, &self.tls, secret, method, path, body).await?;
+            body.collect().await.map_err(Failure::Broken)
+        };
+        let address = self.admin.clone();
+        match timeout(ANSWER_TIMEOUT, exchange).await {
+            Ok(Ok(body)) => Ok(String::from_utf8_lossy(&body.to_bytes()).into_owned()),
+            Ok(Err(Failure::Unreachable(error))) => Err(AdminError::Unreachable { address, error }),
+            Ok(Err(Failure::Refused(reason))) => Err(AdminError::Refused { address, reason }),
+            Ok(Err(Failure::Broken(error))) => {
+                Err(AdminError::NoAnswer { address, reason: error.to_string() })
+            }
+            Err(_) => Err(AdminError::NoAnswer { address, reason: format!("waited {ANSWER_TIMEOUT:?}") }),
+        }
+    }
+}
+
+/// Why an exchange with the admin port failed.
+#[derive(Debug)]
+pub(crate) enum Failure {
+    /// The connection could not be established.
+    Unreachable(io::Error),
+    /// The connection was closed early.
+    Broken(hyper::Error),
+    /// The replica refuses the request, or TLS cannot be established.
+    Refused(String),
+}
+
+/// Reports a TLS failure as a refusal, because the address is right and a retry does not help.
+fn unless_tls<E: std::error::Error + 'static>(error: E, otherwise: fn(E) -> Failure) -> Failure {
+    tls::explain(&error).map_or_else(|| otherwise(error), Failure::Refused)
+}
+
+/// A streamed response. Dropping it closes the connection.
+#[derive(Debug)]
+pub(crate) struct AdminResponse {
+    pub(crate) body: Incoming,
+    _connection: JoinSet<Result<(), hyper::Error>>,
+}
+
+/// Sends a GET request to the admin port of a replica.
+pub(crate) async fn get(
+    address: &str,
+    tls: &ClientTls,
+    secret: Option<&str>,
+    path: &str,
+) -> Result<AdminResponse, Failure> {
+    send(address, tls, secret, Method::GET, path, String::new()).await
+}
+
+async fn send(
+    address: &str,
+    tls: &ClientTls,
+    secret: Option<&str>,
+    method: Method,
+    path: &str,
+    body: String,
+) -> Result<AdminResponse, Failure> {
+    let connector = tls.connector().map_err(|error| Failure::Refused(TlsError::from(error).to_string()))?;
+    let stream = TcpStream::connect(address).await.map_err(Failure::Unreachable)?;
+    // A firewall may drop a connection silently while the replica prepares a long answer.
+    sockets::keep_alive(&stream).map_err(Failure::Unreachable)?;
+    let stream: Box<dyn Socket> = match connector {
+        None => Box::new(stream),
+        Some(connector) => Box::new(
+            connector
+                .connect(stream, address)
+                .await
+                .map_err(|error| unless_tls(error, Failure::Unreachable))?,
+        ),
+    };
+    let (mut sender, connection) = handshake(TokioIo::new(stream)).await.map_err(Failure::Broken)?;
+    let mut connections = JoinSet::new();
+    connections.spawn(connection);
+    let mut request = Request::new(Full::new(Bytes::from(body)));
+    let refused = |reason: &str| Failure::Refused(reason.to_owned());
+    *request.method_mut() = method;
+    *request.uri_mut() = Uri::try_from(path).map_err(|_| refused("the path is invalid"))?;
+    let host = HeaderValue::try_from(address).map_err(|_| refused("the address is invalid"))?;
+    request.headers_mut().insert(HOST, host);
+    if let Some(secret) = secret {
+        let bearer = HeaderValue::try_from(format!("Bearer {secret}"));
+        let bearer = bearer.map_err(|_| refused("the password or token contains a line break"))?;
+        request.headers_mut().insert(AUTHORIZATION, bearer);
+    }
+    let answer = match sender.send_request(request).await {
+        Ok(answer) => answer,
+        Err(error) => {
+            // If the connection failed before it took the request, only its task knows the cause.
+            drop(sender);
+            let cause = connections.join_next().await.and_then(|ended| ended.ok()?.err());
+            return Err(unless_tls(cause.unwrap_or(error), Failure::Broken));
+        }
+    };
+    let status = answer.status();
+    let body = answer.into_body();
+    if status != StatusCode::OK {
+        let reason = body.collect().await.map_err(Failure::Broken)?.to_bytes();
+        return Err(refused(String::from_utf8_lossy(&reason).trim()));
+    }
+    Ok(AdminResponse { body, _connection: connections })
+}
+
+trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}

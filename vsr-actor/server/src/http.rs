@@ -1,0 +1,252 @@
+//! The HTTP server behind the admin port: connection limits, timeouts, TLS, and checks of a request's origin.
+
+use crate::tls::Tls;
+use http_body_util::{BodyExt, Full, combinators::UnsyncBoxBody};
+use hyper::{
+    HeaderMap, Request, Response, StatusCode, Version,
+    body::{Body, Bytes, Incoming},
+    header::{CACHE_CONTROL, CONTENT_TYPE, HOST, HeaderName, HeaderValue, ORIGIN},
+    http::uri::Authority,
+    server::conn::http1,
+    service::service_fn,
+};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use std::{
+    convert::Infallible,
+    fmt, io,
+    net::IpAddr,
+    pin::{Pin, pin},
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::{TcpListener, TcpStream},
+    task::JoinSet,
+    time::{Instant, sleep, sleep_until},
+};
+use tracing::{debug, warn};
+
+/// The maximum number of concurrent connections. Further ones wait to be accepted.
+const CONNECTIONS_MAX: usize = 64;
+/// The time allowed for a request and its response, or between two chunks of a streamed response.
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
+/// The maximum size of a request's headers.
+const REQUEST_BYTES_MAX: usize = 16 << 10;
+/// The pause after `accept` fails, for example because the process is out of file descriptors.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+pub(crate) const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
+pub(crate) const PROMETHEUS: HeaderValue =
+    HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
+
+/// The response to a plaintext request on a TLS port.
+const NEEDS_TLS: &[u8] = b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\nthis port requires TLS: use https://, or give --cacert\n";
+
+pub(crate) type ResponseBody = UnsyncBoxBody<Bytes, io::Error>;
+type ResponseFuture = Pin<Box<dyn Future<Output = Response<ResponseBody>> + Send>>;
+
+/// A request handler. It is type-erased, so that the connection code is compiled only once.
+#[derive(Clone)]
+pub(crate) struct Site(Arc<dyn Fn(Request<Incoming>, Caller) -> ResponseFuture + Send + Sync>);
+
+impl Site {
+    pub(crate) fn new<F>(answer: impl Fn(Request<Incoming>, Caller) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Response<ResponseBody>> + Send + 'static,
+    {
+        Self(Arc::new(move |request, caller| Box::pin(answer(request, caller))))
+    }
+}
+
+impl fmt::Debug for Site {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Site")
+    }
+}
+
+/// The client of a request.
+#[derive(Clone, Debug)]
+pub(crate) struct Caller {
+    pub(crate) address: IpAddr,
+    /// Whether the client's IP address equals the server's, which means that it runs on this machine.
+    pub(crate) is_at_own_address: bool,
+    pub(crate) timer: IdleTimer,
+}
+
+/// The timeout of a connection. A streamed response renews it after each chunk.
+#[derive(Clone, Debug)]
+pub(crate) struct IdleTimer {
+    lasts: Duration,
+    until: Arc<Mutex<Instant>>,
+}
+
+impl IdleTimer {
+    pub(crate) fn new(lasts: Duration) -> Self {
+        Self { lasts, until: Arc::new(Mutex::new(Instant::now() + lasts)) }
+    }
+
+    fn until(&self) -> Instant {
+        *self.until.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn renew(&self) {
+        *self.until.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now() + self.lasts;
+    }
+
+    /// Waits until the timer expires.
+    async fn end(&self) {
+        while Instant::now() < self.until() {
+            sleep_until(self.until()).await;
+        }
+    }
+}
+
+/// Serves requests until `stop` completes or the future is dropped. Closes all connections before it returns.
+pub(crate) async fn serve(
+    listener: TcpListener,
+    tls: Option<Tls>,
+    site: Site,
+    stop: impl Future<Output = ()>,
+) {
+    let mut stop = pin!(stop);
+    let mut connections = JoinSet::new();
+    let mut is_short = false;
+    loop {
+        tokio::select! {
+            () = &mut stop => break,
+            // Reap finished tasks.
+            Some(_) = connections.join_next() => {}
+            accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
+                Ok((stream, _)) => {
+                    is_short = false;
+                    let timer = IdleTimer::new(CONNECTION_TIMEOUT);
+                    let connection = connection(stream, tls.clone(), site.clone(), timer.clone());
+                    connections.spawn(async move {
+                        tokio::select! {
+                            () = connection => {}
+                            () = timer.end() => {}
+                        }
+                    });
+                }
+                Err(error) => {
+                    if !is_short {
+                        warn!(%error, "cannot accept connections on the admin port; retrying");
+                    }
+                    is_short = true;
+                    sleep(ACCEPT_PAUSE).await;
+                }
+            },
+        }
+    }
+    connections.shutdown().await;
+}
+
+async fn connection(stream: TcpStream, tls: Option<Tls>, site: Site, timer: IdleTimer) {
+    let Ok(address) = stream.peer_addr().map(|peer| peer.ip().to_canonical()) else { return };
+    let is_at_own_address = stream.local_addr().is_ok_and(|own| own.ip().to_canonical() == address);
+    let caller = Caller { address, is_at_own_address, timer };
+    match tls {
+        None => answer_all(stream, site, caller).await,
+        Some(tls) => match tls.accept(stream, NEEDS_TLS).await {
+            Ok(stream) => answer_all(stream, site, caller).await,
+            Err(error) => debug!(%error, "a connection at the admin port was refused"),
+        },
+    }
+}
+
+async fn answer_all(stream: impl AsyncRead + AsyncWrite + Unpin, site: Site, caller: Caller) {
+    let answer = service_fn(|request| {
+        let answering = (site.0)(request, caller.clone());
+        async move { Ok::<_, Infallible>(answering.await) }
+    });
+    let served = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(CONNECTION_TIMEOUT)
+        .max_buf_size(REQUEST_BYTES_MAX)
+        .keep_alive(false)
+        .serve_connection(TokioIo::new(stream), answer)
+        .await;
+    if let Err(error) = served {
+        debug!(%error, "a connection at the admin port ended early");
+    }
+}
+
+pub(crate) fn full_response(
+    status: StatusCode,
+    kind: HeaderValue,
+    text: impl Into<Bytes>,
+) -> Response<ResponseBody> {
+    response(status, kind, Full::new(text.into()).map_err(|never| match never {}))
+}
+
+pub(crate) fn response(
+    status: StatusCode,
+    kind: HeaderValue,
+    body: impl Body<Data = Bytes, Error = io::Error> + Send + 'static,
+) -> Response<ResponseBody> {
+    let mut response = Response::new(body.boxed_unsync());
+    *response.status_mut() = status;
+    response.headers_mut().insert(CONTENT_TYPE, kind);
+    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    response
+}
+
+fn value(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
+    headers.get(name).and_then(|value| value.to_str().ok())
+}
+
+/// Returns whether the `Host` header is an IP address or `localhost`. Any other name may be a DNS rebinding
+/// by a page of another site.
+pub(crate) fn is_called_by_address(headers: &HeaderMap) -> bool {
+    let is_address =
+        |host: &str| host == "localhost" || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
+    let host = value(headers, HOST).and_then(|host| host.parse::<Authority>().ok());
+    host.is_some_and(|host| is_address(host.host()))
+}
+
+/// Returns whether a request shows signs of a proxy. A proxy on this machine makes every request look local.
+pub(crate) fn looks_proxied<B>(request: &Request<B>) -> bool {
+    const NAMES: [&str; 6] =
+        ["forwarded", "via", "x-real-ip", "x-client-ip", "true-client-ip", "cf-connecting-ip"];
+    const PREFIXES: [&str; 3] = ["x-forwarded-", "x-original-", "x-envoy-"];
+    let is_of_proxy = |name: &str| NAMES.contains(&name) || PREFIXES.iter().any(|it| name.starts_with(it));
+    // With nothing but `proxy_pass`, nginx adds no header, but uses HTTP/1.0.
+    request.version() < Version::HTTP_11 || request.headers().keys().any(|name| is_of_proxy(name.as_str()))
+}
+
+/// Returns whether a request comes from a page of this port, or from a client that is not a browser.
+pub(crate) fn has_own_origin(headers: &HeaderMap) -> bool {
+    match (value(headers, ORIGIN), value(headers, HOST)) {
+        // Browsers never send an `Origin` header that is not text.
+        (None, _) => !headers.contains_key(ORIGIN),
+        (Some(origin), Some(host)) => origin.split_once("://").is_some_and(|(_, from)| from == host),
+        (Some(_), None) => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pages_of_other_sites_are_told_from_those_of_this_port() {
+        let from = |host: &str, origin: Option<&str>| {
+            let mut headers = HeaderMap::new();
+            headers.insert(HOST, HeaderValue::from_str(host).expect("a value"));
+            if let Some(origin) = origin {
+                headers.insert(ORIGIN, HeaderValue::from_str(origin).expect("a value"));
+            }
+            has_own_origin(&headers) && is_called_by_address(&headers)
+        };
+        assert!(from("127.0.0.1:8400", None), "curl");
+        assert!(from("127.0.0.1:8400", Some("http://127.0.0.1:8400")));
+        assert!(from("localhost:8400", Some("http://localhost:8400")));
+        assert!(from("[::1]:8400", Some("http://[::1]:8400")));
+        assert!(!from("127.0.0.1:8400", Some("http://evil.example")));
+        assert!(!from("127.0.0.1:8400", Some("http://127.0.0.1:9000")), "another program of this machine");
+        assert!(!from("127.0.0.1:8400", Some("null")), "a page in a sandbox, or of a file");
+        assert!(!from("evil.example:8400", Some("http://evil.example:8400")), "a name that leads here");
+        assert!(!from("evil.example:8400", None));
+    }
+}

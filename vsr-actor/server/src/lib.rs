@@ -1,0 +1,49 @@
+//! Runs a [`StateMachine`](vsr_actor::StateMachine) as a service.
+//!
+//! [`Server`] gives a state machine a command line, settings from flags, the environment and a TOML file, a
+//! port for remote clients, and an admin port with health checks, metrics and a live page.
+//!
+//! ```no_run
+//! # use vsr_actor::doc_example::Counter;
+//! fn main() -> std::process::ExitCode {
+//!     vsr_server::Server::new("counter", Counter::default).run()
+//! }
+//! ```
+//!
+//! The binary then has the commands `dev`, `serve`, `members`, `backup`, `verify`, `restore`, `inspect`,
+//! `force` and `top`.
+//!
+//! - To extend it, add [tasks](Server::task), [admin routes](Server::route), [commands](Server::command) and
+//!   [panels](Server::panel).
+//! - To keep your own `main`, flatten [`Settings`] into your flags, and call [`Server::start`].
+//! - For a port with your own protocol, use [`Running::add_port`], with [`sockets`], [`tls`] and [`auth`].
+#![deny(missing_docs)]
+
+mod admin;
+mod admin_client;
+pub mod auth;
+pub mod backup;
+mod command_line;
+pub mod dev;
+mod group;
+mod http;
+mod live;
+mod machine;
+pub mod members;
+pub mod offline;
+pub mod process;
+mod program;
+mod progress;
+mod replica;
+mod serve;
+mod server;
+pub mod settings;
+pub mod sockets;
+pub mod tls;
+mod top;
+
+pub use admin_client::{AdminClient, AdminError};
+pub use program::Program;
+pub use serve::{DirectoryError, NEEDS_A_PERSON, Running, ServeError};
+pub use server::Server;
+pub use settings::{Options, Settings};

@@ -1,0 +1,169 @@
+//! Everything that needs the type of the state machine, behind one trait.
+
+use crate::{
+    Program,
+    live::Journal,
+    replica::{AnyCluster, AnyReplica},
+};
+use async_trait::async_trait;
+use std::{fmt, path::Path, pin::Pin, sync::Arc};
+use vsr_actor::{
+    Backup, Cluster, ClusterBuilder, ClusterError, Config, FileLog, ReplicaBuilder, ReplicaError, ReplicaId,
+    StateMachine, Tcp, VsrServer,
+    vsr_core::{ClusterId, Record},
+};
+
+pub(crate) type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+pub(crate) type Task = Arc<dyn Fn(&AnyReplica) -> BoxFuture<'static, ()> + Send + Sync>;
+pub(crate) type Route =
+    Arc<dyn Fn(&AnyReplica, String) -> BoxFuture<'static, Result<String, String>> + Send + Sync>;
+
+/// A [`Server`](crate::Server) without the type of its state machine.
+#[derive(Clone)]
+pub(crate) struct App {
+    pub(crate) program: Program,
+    pub(crate) config: Config,
+    pub(crate) machine: Arc<dyn Machine>,
+    pub(crate) tasks: Vec<Task>,
+    pub(crate) routes: Vec<(&'static str, Route)>,
+}
+
+impl fmt::Debug for App {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("App").field(&self.program.name).finish()
+    }
+}
+
+/// What a replica starts with.
+pub(crate) struct Launch {
+    pub(crate) id: ReplicaId,
+    pub(crate) group: Start,
+    pub(crate) config: Config,
+    pub(crate) log: FileLog,
+    pub(crate) journal: Journal,
+}
+
+/// How a replica with an empty directory gets into a group.
+pub(crate) enum Start {
+    /// It forms a new group with these members.
+    Found(Vec<ReplicaId>),
+    /// It asks these members for admission.
+    Join(Vec<ReplicaId>),
+}
+
+#[async_trait]
+pub(crate) trait Machine: Send + Sync {
+    async fn start(&self, launch: Launch, tcp: &Tcp) -> Result<AnyReplica, ReplicaError>;
+
+    async fn start_cluster(
+        &self,
+        replicas: usize,
+        config: Config,
+        data: Option<&Path>,
+        journal: Journal,
+    ) -> Result<AnyCluster, ClusterError>;
+
+    async fn force(&self, log: &FileLog) -> Result<Record, ReplicaError>;
+
+    /// `cluster` chooses the new cluster id, given the original one.
+    async fn restore(
+        &self,
+        log: &FileLog,
+        from: &Path,
+        id: ReplicaId,
+        cluster: &(dyn Fn(ClusterId) -> ClusterId + Sync),
+    ) -> Result<Record, ReplicaError>;
+
+    /// Loads a backup, and describes the state in it.
+    fn load(&self, file: &Path) -> Result<(Backup, Option<String>), ReplicaError>;
+}
+
+type Factory<M> = Arc<dyn Fn() -> M + Send + Sync>;
+
+/// The implementation of [`Machine`].
+pub(crate) struct Typed<M: StateMachine> {
+    factory: Factory<M>,
+    replica: fn(ReplicaId, Start, M) -> ReplicaBuilder<M>,
+    cluster: fn(usize, Factory<M>) -> ClusterBuilder<M>,
+    pub(crate) summary: Option<fn(M) -> String>,
+}
+
+impl<M: StateMachine> Typed<M> {
+    pub(crate) fn new(factory: Factory<M>) -> Self {
+        Self {
+            factory,
+            replica: |id, start, machine| match start {
+                Start::Found(members) => ReplicaBuilder::new(id, members, machine),
+                Start::Join(seeds) => ReplicaBuilder::join(id, seeds, machine),
+            },
+            cluster: |replicas, factory| Cluster::builder(replicas, move || factory()),
+            summary: None,
+        }
+    }
+
+    pub(crate) fn with_callbacks(factory: Factory<M>) -> Self
+    where
+        M: VsrServer,
+    {
+        Self {
+            replica: |id, start, server| match start {
+                Start::Found(members) => ReplicaBuilder::server(id, members, server),
+                Start::Join(seeds) => ReplicaBuilder::join_server(id, seeds, server),
+            },
+            cluster: |replicas, factory| Cluster::server_builder(replicas, move || factory()),
+            ..Self::new(factory)
+        }
+    }
+}
+
+impl<M: StateMachine> Clone for Typed<M> {
+    fn clone(&self) -> Self {
+        Self { factory: self.factory.clone(), ..*self }
+    }
+}
+
+#[async_trait]
+impl<M: StateMachine> Machine for Typed<M> {
+    async fn start(&self, launch: Launch, tcp: &Tcp) -> Result<AnyReplica, ReplicaError> {
+        let Launch { id, group, config, log, journal } = launch;
+        let builder = (self.replica)(id, group, (self.factory)());
+        Ok(Arc::new(tcp.start(builder.config(config).storage(log).observer(journal)).await?))
+    }
+
+    async fn start_cluster(
+        &self,
+        replicas: usize,
+        config: Config,
+        data: Option<&Path>,
+        journal: Journal,
+    ) -> Result<AnyCluster, ClusterError> {
+        let mut builder = (self.cluster)(replicas, self.factory.clone()).config(config).observer(journal);
+        if let Some(data) = data {
+            builder = builder.data_dir(data);
+        }
+        Ok(Arc::new(builder.start().await?))
+    }
+
+    async fn force(&self, log: &FileLog) -> Result<Record, ReplicaError> {
+        log.force((self.factory)()).await
+    }
+
+    async fn restore(
+        &self,
+        log: &FileLog,
+        from: &Path,
+        id: ReplicaId,
+        cluster: &(dyn Fn(ClusterId) -> ClusterId + Sync),
+    ) -> Result<Record, ReplicaError> {
+        log.force_from_with(from, id, cluster, (self.factory)()).await
+    }
+
+    fn load(&self, file: &Path) -> Result<(Backup, Option<String>), ReplicaError> {
+        let (found, state) = Backup::load(file, (self.factory)())?;
+        let summary = match self.summary {
+            Some(summary) => Some(summary(state)),
+            None => state.digest().map(|digest| format!("the state has the digest {digest:032x}")),
+        };
+        Ok((found, summary))
+    }
+}

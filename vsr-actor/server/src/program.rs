@@ -1,0 +1,171 @@
+//! How an application presents itself to its operator: its name, and the wording of its messages.
+
+use std::{
+    env,
+    error::Error,
+    io::{self, Write as _},
+};
+use vsr_actor::ErrorChain;
+
+/// Messages name these commands in backticks and without the binary, whose name only [`Program`] knows.
+const COMMANDS: [&str; 9] =
+    ["dev", "serve", "members", "backup", "verify", "restore", "inspect", "force", "top"];
+
+/// The environment variable from which commands take the admin token.
+pub(crate) const TOKEN_VARIABLE: &str = "VSR_ADMIN_TOKEN";
+
+/// Library settings, their flags, and the unit to append to their values in a message.
+const FLAGS: &[(&str, &str, &str)] = &[
+    ("client.deadline", "--deadline", ""),
+    ("heartbeat_interval", "--heartbeat-interval", ""),
+    ("heartbeat_timeout", "--heartbeat-timeout", ""),
+    ("lease_ms", "--lease", "ms"),
+    ("replicated.lease_ms", "--lease", "ms"),
+    ("snapshot_interval_ops", "--snapshot-interval", ""),
+];
+
+/// The parts of a [`Server`](crate::Server) that do not depend on its state machine.
+#[derive(Clone, Debug)]
+pub struct Program {
+    pub(crate) name: &'static str,
+    pub(crate) about: Option<&'static str>,
+    pub(crate) version: Option<&'static str>,
+    pub(crate) password_variable: Option<&'static str>,
+    pub(crate) rename: fn(&str) -> Option<String>,
+    pub(crate) panels: Vec<Panel>,
+    pub(crate) console: Option<Console>,
+}
+
+/// A section of the live page that shows metrics.
+#[derive(Clone, Debug)]
+pub(crate) struct Panel {
+    pub(crate) title: &'static str,
+    /// The label and the name of each metric.
+    pub(crate) figures: Vec<(&'static str, &'static str)>,
+}
+
+/// The commands that the console of the live page offers.
+#[derive(Clone, Debug)]
+pub(crate) struct Console {
+    pub(crate) example: &'static str,
+    pub(crate) write: &'static str,
+}
+
+impl Program {
+    pub(crate) fn new(name: &'static str) -> Self {
+        Self {
+            name,
+            about: None,
+            version: None,
+            password_variable: None,
+            rename: |_| None,
+            panels: Vec::new(),
+            console: None,
+        }
+    }
+
+    /// Formats an error with its causes. It names settings by their flags, and commands as an operator types
+    /// them.
+    #[must_use]
+    pub fn error_message(&self, error: &dyn Error) -> String {
+        self.message(&error_message(error))
+    }
+
+    /// Puts the name of the binary before each command that `text` names in backticks.
+    pub(crate) fn message(&self, text: &str) -> String {
+        let parts = text.split('`').enumerate().map(|(index, part)| {
+            let is_command =
+                index % 2 == 1 && part.split(' ').next().is_some_and(|it| COMMANDS.contains(&it));
+            if is_command {
+                (self.rename)(part).unwrap_or_else(|| format!("{} {part}", self.name))
+            } else {
+                part.to_owned()
+            }
+        });
+        parts.collect::<Vec<_>>().join("`")
+    }
+
+    /// Returns the name in the form that starts the names of metrics and, in upper case, of variables.
+    pub(crate) fn prefix(&self) -> String {
+        self.name.replace(|letter: char| !letter.is_ascii_alphanumeric(), "_")
+    }
+
+    /// Returns the token or password that commands send to an admin port.
+    pub(crate) fn admin_secret(&self) -> Option<String> {
+        let mut names = [TOKEN_VARIABLE].into_iter().chain(self.password_variable);
+        names.find_map(|name| env::var(name).ok().filter(|value| !value.is_empty()))
+    }
+}
+
+/// Formats an error with its causes, naming settings by their command-line flags.
+pub(crate) fn error_message(error: &dyn Error) -> String {
+    in_flags(&ErrorChain(error).to_string())
+}
+
+/// Prints to standard output. Unlike `print!` it does not panic on a closed pipe, which must not abort the
+/// work that is reported.
+pub(crate) fn print(text: &str) {
+    let mut output = io::stdout().lock();
+    let _ = output.write_all(text.as_bytes()).and_then(|()| output.flush());
+}
+
+fn in_flags(text: &str) -> String {
+    // A path is one word: a file name must not be mistaken for a setting.
+    let is_of_a_word = |letter: char| letter.is_alphanumeric() || "_./-".contains(letter);
+    let (mut output, mut rest) = (String::new(), text);
+    while let Some(begin) = rest.find(is_of_a_word) {
+        let (before, after) = rest.split_at(begin);
+        let end = after.find(|letter| !is_of_a_word(letter)).unwrap_or(after.len());
+        let (word, after) = after.split_at(end);
+        output += before;
+        rest = after;
+        let Some((_, flag, unit)) = FLAGS.iter().find(|(name, ..)| *name == word) else {
+            output += word;
+            continue;
+        };
+        output += flag;
+        let number = after
+            .strip_prefix(' ')
+            .map_or(0, |after| after.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(after.len()));
+        if number > 0 && !unit.is_empty() {
+            let (value, after) = after.split_at(1 + number);
+            output += value;
+            output += unit;
+            rest = after;
+        }
+    }
+    output + rest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commands_get_the_name_of_the_binary_and_nothing_else_does() {
+        let mut program = Program::new("bank");
+        let text = "restore failed: run `restore` or `members add 3`, not `restored` or `--peer 0=a:1`";
+        assert_eq!(
+            program.message(text),
+            "restore failed: run `bank restore` or `bank members add 3`, not `restored` or `--peer 0=a:1`"
+        );
+        program.rename = |command| Some(command.strip_prefix("members ")?.to_uppercase());
+        assert_eq!(program.message("`members add 3`, `top`"), "`ADD 3`, `bank top`");
+    }
+
+    #[test]
+    fn settings_are_called_by_their_flags_and_nothing_else_is_touched() {
+        for (text, output) in [
+            ("client.deadline must be positive", "--deadline must be positive"),
+            (
+                "R1 was configured with lease_ms 80, this replica with lease_ms 0",
+                "R1 was configured with --lease 80ms, this replica with --lease 0ms",
+            ),
+            ("idle_heartbeat_interval, heartbeat_interval", "idle_heartbeat_interval, --heartbeat-interval"),
+            ("cannot open /data/lease_ms/log: é", "cannot open /data/lease_ms/log: é"),
+            ("", ""),
+        ] {
+            assert_eq!(in_flags(text), output);
+        }
+    }
+}

@@ -1,0 +1,19 @@
+//! Shows on a terminal that a command is still working.
+
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use std::time::Duration;
+
+/// Shows a spinner with the elapsed time until it is dropped, for work whose size is not known in advance.
+pub(crate) fn spinner(activity: &'static str) -> ProgressBar {
+    let style = ProgressStyle::with_template("{spinner} {msg} ({elapsed})").expect("a template");
+    let bar = ProgressBar::new_spinner().with_style(style).with_message(activity);
+    let bar = bar.with_finish(ProgressFinish::AndClear);
+    bar.enable_steady_tick(Duration::from_millis(100));
+    bar
+}
+
+/// Shows a bar for a transfer of `total` bytes.
+pub(crate) fn bytes(total: u64) -> ProgressBar {
+    let template = "{wide_bar} {bytes} of {total_bytes}, {bytes_per_sec}";
+    ProgressBar::new(total).with_style(ProgressStyle::with_template(template).expect("a template"))
+}

@@ -1,0 +1,94 @@
+//! Tests of how flags, the environment and the configuration file are merged.
+
+use super::{
+    layers::{flags as definitions, from_variables},
+    *,
+};
+use crate::Program;
+use clap::FromArgMatches as _;
+use std::{path::PathBuf, time::Duration};
+use vsr_actor::Config;
+
+fn flags(line: &str) -> Settings {
+    let matches = definitions::<Settings>().try_get_matches_from(line.split_whitespace()).expect(line);
+    Settings::from_arg_matches(&matches).expect(line)
+}
+
+fn file(text: &str) -> Settings {
+    toml::from_str(text).expect("a good file")
+}
+
+fn variables(all: &[(&str, &str)]) -> Result<Settings, String> {
+    let get = |name: &str| all.iter().find(|(it, _)| *it == name).map(|(_, value)| value.into());
+    from_variables(&Program::new("my-bank"), &get).map_err(|error| error.to_string())
+}
+
+#[test]
+fn a_flag_wins_over_the_file_and_the_peers_are_one_setting() {
+    let both = flags("--id 2 --peer 2=x:9").over(file("id = 1\npeer = [\"1=b:1\"]\ndata = \"d\""));
+    let options = both.options(Config::default()).expect("complete");
+    assert_eq!((options.id.0, options.peers.len(), options.data), (2, 1, PathBuf::from("d")));
+}
+
+#[test]
+fn flags_beat_the_environment_which_beats_the_file() {
+    let environment = [("MY_BANK_ID", "1"), ("MY_BANK_PEER", "0=a:1, 1=b:1"), ("MY_BANK_LEAD", "false")];
+    let in_file = file("id = 2\npeer = ['2=c:1']\nlead = true\ndeadline = '2s'");
+    let all = flags("--id 0").over(variables(&environment).expect("valid")).over(in_file);
+    assert_eq!(all, flags("--id 0 --peer 0=a:1 --peer 1=b:1 --lead=false --deadline 2s"));
+    assert_eq!(flags("--id-from-hostname").over(file("id = 1")).id, None, "both set the id");
+}
+
+#[test]
+fn every_flag_is_a_key_of_the_file_and_survives_a_merge() {
+    let values = ["true", "1", "1s", "0=a:1", "sync"];
+    for long in definitions::<Settings>().get_arguments().filter_map(|flag| flag.get_long()) {
+        let name = format!("MY_BANK_{}", long.replace('-', "_").to_uppercase());
+        let (value, given) =
+            values.iter().find_map(|it| Some((it, variables(&[(&name, it)]).ok()?))).expect(long);
+        assert_eq!(given, flags(&format!("--{long}={value}")));
+        assert_eq!(Settings::default().over(given.clone()), given, "{long}");
+        let forms =
+            [format!("{long} = {value}"), format!("{long} = '{value}'"), format!("{long} = ['{value}']")];
+        let in_file = forms.iter().find_map(|text| toml::from_str::<Settings>(text).ok());
+        assert_eq!(in_file, (long != "config").then_some(given), "{long}");
+    }
+}
+
+#[test]
+fn no_variable_has_a_name_that_kubernetes_gives_to_a_service() {
+    for long in definitions::<Settings>().get_arguments().filter_map(|flag| flag.get_long()) {
+        assert!(long.split('-').all(|word| !["port", "host", "service"].contains(&word)), "{long}");
+    }
+    let injected = [("MY_BANK_PORT", "tcp://10.0.0.1:7400"), ("MY_BANK_ADMIN_PORT", "tcp://10.0.0.1:8400")];
+    assert_eq!(variables(&injected), Ok(Settings::default()));
+}
+
+#[test]
+fn an_invalid_variable_is_named() {
+    for (name, value, reason) in [
+        ("MY_BANK_ID", "two", "invalid digit"),
+        ("MY_BANK_PEER", "0=a:1,b", "`b` is not a peer"),
+        ("MY_BANK_AUTO_REPLACE", "yes", "a value that --auto-replace accepts"),
+        ("MY_BANK_PEER_SECRET_FILE", "", "or remove the variable"),
+    ] {
+        let error = variables(&[(name, value)]).expect_err(name);
+        assert!(error.contains(name) && error.contains(reason), "{error}");
+    }
+}
+
+#[test]
+fn the_configuration_of_the_application_applies_unless_a_setting_is_given() {
+    let mut config = Config::default();
+    (config.replicated.lease_ms, config.client.deadline) = (50, Duration::from_secs(3));
+    let options = flags("--id 0 --peer 0=a:1 --data d --deadline 1s").options(config).expect("complete");
+    assert_eq!((options.config.replicated.lease_ms, options.config.client.deadline.as_secs()), (50, 1));
+    assert_eq!(options.config.cluster, cluster_of(&options.peers));
+}
+
+#[test]
+fn auto_replace_is_refused_where_it_cannot_tell_a_lost_disk_from_a_first_start() {
+    let options = |more| flags(&format!("--id 0 --data d --auto-replace {more}")).options(Config::default());
+    assert!(matches!(options("--peer 0=a:1"), Err(OptionsError::NobodyToAsk)));
+    assert!(options("--peer 0=a:1 --peer 1=b:1").is_ok() && options("--join b:1 --listen a:1").is_ok());
+}
