@@ -96,6 +96,13 @@ pub enum RequestError {
         /// The problem with the type, and how to fix it.
         why: String,
     },
+    /// The client port of a replica cannot decode the operation or the query of a
+    /// [`RemoteClient`](crate::RemoteClient), or does not know the query. It was not executed.
+    #[error("the server rejected the request: {reason}")]
+    Rejected {
+        /// The cause, as the server describes it.
+        reason: String,
+    },
     /// The operation needs a [version](crate::StateMachine::introduced_in) of the state machine that did not
     /// become active before the deadline (immediately, for `try_submit`). Either some replica's binary does
     /// not support that version, or [`Config::hold_version`](crate::Config::hold_version) is set. The
@@ -211,6 +218,7 @@ impl RequestError {
             | Self::Overloaded { .. }
             | Self::TooLarge { .. }
             | Self::Unreadable { .. }
+            | Self::Rejected { .. }
             | Self::NotInForce { .. }
             | Self::Behind { .. }
             | Self::ReadPanicked { .. } => Outcome::NotExecuted,

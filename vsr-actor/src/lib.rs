@@ -6,6 +6,7 @@
 //!
 //! - [`Client`] sends operations and reads, and handles retries and failover. Operations are linearizable.
 //!   Each one is executed at most once, and a reply means that it was executed exactly once.
+//! - [`RemoteClient`] does the same from a process without a replica, through the replicas' [`ClientPort`]s.
 //! - [`Cluster`] runs a whole group in one process, for embedding and for tests.
 //! - [`ReplicaBuilder`] starts a single replica, with a [`Transport`] such as [`Tcp`] and a [`LogStorage`]
 //!   such as [`FileLog`]. [`Config`] holds its settings.
@@ -25,6 +26,7 @@ mod error;
 mod hosting;
 pub mod linearizability;
 pub mod observe;
+mod remote;
 mod replica;
 mod server;
 mod state_machine;
@@ -33,7 +35,7 @@ mod transport;
 mod util;
 
 pub use client::read_job::{Stale, Token};
-pub use client::{Client, PrimaryChanges, PrimaryHint, RequestId, Ticket};
+pub use client::{Client, PrimaryChanges, PrimaryHint, Query, RequestId, Ticket};
 pub use codec::PayloadError;
 pub use config::{ClientConfig, Config, ConfigError, Mailboxes};
 pub use error::{AlreadyRunning, ClusterError, ErrorChain, Outcome, ReplicaError, RequestError};
@@ -43,6 +45,10 @@ pub use hosting::supervisor::{
     Child, Handles, Restart, Supervisor, SupervisorBuilder, SupervisorConfig, SupervisorError,
 };
 pub use observe::{Observer, Record};
+pub use remote::{
+    ClientListener, ClientPort, ClientSecurity, ConnectError, PortConfig, Queries, RemoteClient,
+    RemoteClientBuilder,
+};
 pub use replica::backup::{Backup, BackupError};
 #[expect(deprecated, reason = "programs that use the previous name must keep compiling")]
 pub use replica::builder::Builder;

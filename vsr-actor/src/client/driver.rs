@@ -4,7 +4,8 @@
 use super::{
     PrimaryHint,
     queue::{Released, earlier},
-    session::{Notifications, Notified, Session, SessionReady},
+    session::{Notifications, Notified, Session},
+    source::SessionReady,
 };
 use crate::{
     ClientConfig, ReplyTo,
@@ -54,8 +55,8 @@ pub(super) struct Driver<R> {
     return_after: Duration,
     /// The current replica's view when all requests were last sent to it. A later view triggers a resend.
     current_view: Option<ViewNumber>,
-    /// The latest view whose primary was followed.
-    followed: Option<ViewNumber>,
+    /// The latest view and its primary, after the session's count of group changes.
+    followed: Option<(u32, ViewNumber, ReplicaId)>,
     backoff: Backoff,
     /// The number of consecutive resends without any reply.
     fruitless: u32,
@@ -82,7 +83,7 @@ impl<R> Drop for Driver<R> {
     }
 }
 
-impl<R> Driver<R> {
+impl<R: Send + 'static> Driver<R> {
     pub(super) fn new(
         session: Arc<Session<R>>,
         endpoints: EndpointsView<R>,
@@ -163,7 +164,7 @@ impl<R> Driver<R> {
             self.go_back(now);
             state = session.state();
         }
-        let released = if state.queue.earliest_deadline().is_some_and(|at| at <= now) {
+        let mut released = if state.queue.earliest_deadline().is_some_and(|at| at <= now) {
             drop(state);
             let (hint, failure) = (self.hint(), self.failure());
             state = session.state();
@@ -189,6 +190,7 @@ impl<R> Driver<R> {
                     state = session.state();
                 }
                 state.resend();
+                released = released.and(state.leave_blocked_session());
             }
         }
         // The permit may belong to a replica that is no longer the current one.
@@ -216,18 +218,20 @@ impl<R> Driver<R> {
 
     /// Handles a change of an endpoint: a replica started, stopped, or saw a view start.
     fn read_endpoints(&mut self) {
+        let group = self.session.state().group_changes;
         let (index, queue, view) = {
             let endpoints = self.endpoints.borrow_and_update();
             let open = |index: usize| endpoints[index].queue.is_some();
             let mut index = self.current;
             let mut news = false;
-            if self.preference == Preference::Primary
-                && let Some((view, primary)) =
-                    latest(&endpoints).filter(|(view, _)| self.followed < Some(*view))
-            {
-                self.followed = Some(view);
-                self.best = endpoints.iter().position(|endpoint| endpoint.id == primary);
-                news = true;
+            if self.preference == Preference::Primary {
+                let newest = latest(&endpoints).map(|(view, primary)| (group, view, primary));
+                news = self.followed < newest;
+                self.followed = self.followed.max(newest);
+                // A remote client may connect to the primary only after it has learned of the view.
+                let primary = self.followed.map(|(.., primary)| primary);
+                let best = endpoints.iter().position(|endpoint| Some(endpoint.id) == primary);
+                news |= std::mem::replace(&mut self.best, best) != best;
             }
             if let Some(best) = self.best {
                 let seen = endpoints[best].started.map(|(view, _)| view);

@@ -8,6 +8,7 @@ pub(crate) mod local_client;
 mod owner;
 mod primary;
 mod primary_hint;
+mod query;
 mod queue;
 mod queued_request;
 pub(crate) mod read_job;
@@ -15,20 +16,22 @@ mod read_route;
 mod reads;
 mod request_id;
 mod resolve;
-mod scratch;
-mod session;
+pub(crate) mod scratch;
+pub(crate) mod session;
+pub(crate) mod source;
 #[cfg(test)]
 pub(crate) mod tests;
 mod ticket;
 
 pub use primary::PrimaryChanges;
 pub use primary_hint::PrimaryHint;
+pub use query::Query;
 pub use request_id::RequestId;
 pub use ticket::Ticket;
 
 pub(crate) use driver::Preference;
 pub(crate) use queue::Released;
-pub(crate) use session::{SessionReady, SessionRef};
+pub(crate) use source::{SessionReady, SessionRef};
 
 use crate::{
     Config, Outcome, PayloadError, ReplyTo, RequestError, StateMachine,
@@ -106,6 +109,10 @@ impl<M: StateMachine> Client<M> {
         let driver = runtime.spawn(driver).abort_handle();
         let owner = Arc::new(SessionOwner { session, driver, timers: Timers(runtime.clone()) });
         Self { owner, route: Arc::new(route), deadline: config.client.deadline, trace: None }
+    }
+
+    pub(crate) fn session(&self) -> &Arc<Session<M::Reply>> {
+        &self.owner.session
     }
 
     /// Returns a clone with another deadline, for example for a single call.

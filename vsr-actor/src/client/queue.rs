@@ -9,6 +9,7 @@ use super::{
     backlog::{Backlog, Waiter},
     late_replies::LateReplies,
     queued_request::QueuedRequest,
+    source::Rejection,
 };
 use crate::{
     Outcome, PrimaryHint, ReplyTo, RequestError, RequestId,
@@ -36,6 +37,8 @@ pub(super) struct RequestQueue<R> {
     /// Requests with consecutive numbers, at most `window_max`.
     window: VecDeque<QueuedRequest<R>>,
     window_max: usize,
+    /// Whether the window has a rejected request. Nothing behind that request is sent.
+    has_rejected: bool,
     /// Empty unless all places are taken.
     backlog: Backlog<R>,
     /// The serials of `submit` calls that were woken for a place, and have not claimed it yet.
@@ -126,6 +129,7 @@ impl<R> RequestQueue<R> {
             base: 1,
             window: VecDeque::new(),
             window_max,
+            has_rejected: false,
             backlog: Backlog::new(),
             reserved: BTreeSet::new(),
             watched: None,
@@ -334,24 +338,50 @@ impl<R> RequestQueue<R> {
         self.window.iter().rposition(QueuedRequest::may_be_proposed).map_or(0, |index| index + 1)
     }
 
-    /// Removes a request that is too large for its replica, unless it may have been proposed, and lowers
-    /// `sent` if the request was among the first `sent`. Also returns whether its number may be used again.
-    pub(super) fn withdraw(
+    /// Returns how many requests at the front of the window may be sent.
+    pub(super) fn sendable(&self) -> usize {
+        self.first_rejected().unwrap_or(self.window.len())
+    }
+
+    fn first_rejected(&self) -> Option<usize> {
+        self.has_rejected.then(|| self.window.iter().position(|request| request.is_rejected)).flatten()
+    }
+
+    /// Returns whether a rejected request is the next one of the session.
+    pub(super) fn is_blocked(&self) -> bool {
+        self.first_rejected() == Some(0)
+    }
+
+    /// Fails a request whose copy the replica on `connection` has rejected. Returns `None` if another copy
+    /// may have been proposed. Its outcome may never become known, so the session must end.
+    pub(super) fn reject(
         &mut self,
         number: u64,
-        bytes_max: usize,
-        sent: &mut usize,
-    ) -> (Released<R>, bool) {
+        rejection: Rejection,
+        connection: u32,
+    ) -> Option<Released<R>> {
         let mut released = Released::default();
-        let index = self.index(number).filter(|index| !self.window[*index].may_be_proposed());
-        let Some(index) = index else { return (released, false) };
-        let number_is_free = index >= self.first_unsent();
-        if let Some(mut request) = self.window.remove(index) {
-            *sent -= usize::from(index < *sent);
-            let error = RequestError::TooLarge { bytes: request.operation.len(), bytes_max };
-            fail(&mut request, error, &mut self.late_replies, &mut released);
+        let Some(request) = self.index(number).map(|index| &mut self.window[index]) else {
+            return Some(released);
+        };
+        if request.may_be_proposed() {
+            // The same replica will reject the other copies too.
+            let waits = request.was_sent_only_on(connection) && !request.maybe_proposed;
+            return (waits || request.answered).then_some(released);
         }
-        (self.refill(released), number_is_free)
+        (request.is_rejected, request.deadline, self.has_rejected) = (true, None, true);
+        let error = rejection.into_error(request.operation.len());
+        fail(request, error, &mut self.late_replies, &mut released);
+        Some(released)
+    }
+
+    /// Removes the rejected requests and renumbers those behind them, if none of those can have been
+    /// proposed. Lowers `sent`, so that they are sent again.
+    pub(super) fn remove_rejected(&mut self, sent: &mut usize) -> Option<Released<R>> {
+        let index = self.first_rejected().filter(|index| *index >= self.first_unsent())?;
+        self.window.retain(|request| !request.is_rejected);
+        (self.has_rejected, *sent) = (false, index.min(*sent));
+        Some(self.refill(Released::default()))
     }
 
     /// Fails the requests whose deadline has passed.
@@ -421,12 +451,12 @@ impl<R> RequestQueue<R> {
             was_not_executed |= is_open && (witnessed || !request.may_be_proposed());
             if was_not_executed {
                 request.start_over();
-            } else if !request.answered {
+            } else if !request.answered && !request.is_rejected {
                 fail(request, RequestError::SessionEvicted, late_replies, &mut released);
             }
-            was_not_executed
+            was_not_executed && !request.is_rejected
         });
-        self.base = 1;
+        (self.base, self.has_rejected) = (1, false);
         self.refill(released)
     }
 

@@ -18,6 +18,8 @@ pub(super) struct QueuedRequest<R> {
     /// Where the reply goes. After the deadline, this is the place that keeps it for `resolve`.
     pub(super) to: Option<ReplyTo<R>>,
     pub(super) answered: bool,
+    /// It has failed and is never sent again, but still holds its number.
+    pub(super) is_rejected: bool,
     pub(super) submitted: Instant,
     /// `None` once it has passed, or the request is answered.
     pub(super) deadline: Option<Instant>,
@@ -53,6 +55,7 @@ impl<R> QueuedRequest<R> {
             trace,
             to: Some(to),
             answered: false,
+            is_rejected: false,
             submitted,
             deadline: Some(deadline),
             copies: 0,

@@ -1,6 +1,7 @@
 //! The public types of reads, and the job that carries a read to a replica.
 
-use crate::util::panics::caught;
+use crate::{RequestError, util::panics::caught};
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::{any::Any, marker::PhantomData, sync::Arc};
 use tokio::sync::oneshot;
@@ -66,8 +67,8 @@ pub(crate) enum Attempt<T> {
     Seen(T, OpNumber),
     /// The replica refused to run the read.
     Refused(Refusal),
-    /// The caller's code panicked.
-    Panicked(String),
+    /// Another attempt would fail too.
+    Failed(RequestError),
 }
 
 /// A read in a replica's mailbox.
@@ -75,13 +76,18 @@ pub(crate) enum Attempt<T> {
 pub(crate) struct ReadJob {
     /// The required consistency, or `None` for a stale read.
     pub(crate) kind: Option<ReadKind>,
-    work: Box<dyn Work>,
+    pub(crate) work: Box<dyn Work>,
 }
 
 /// The caller's closure, with its types erased.
-trait Work: Send {
+pub(crate) trait Work: Send {
     fn is_wanted(&self) -> bool;
-    /// Runs the closure on the state machine of the replica that received the job.
+    /// Returns the name and the bytes of a remote client's query.
+    fn query(&self) -> Option<(&'static str, &Bytes)> {
+        None
+    }
+    /// Runs the closure on the state machine of the replica that received the job. A remote client's query
+    /// gets the port's answer instead.
     fn run(self: Box<Self>, machine: &dyn Any, at: OpNumber);
     fn refuse(self: Box<Self>, reason: Refusal);
 }
@@ -108,7 +114,7 @@ where
         // interior mutability would make the replicas diverge with or without a panic.
         let attempt = match caught(|| (self.read)(machine)) {
             Ok(value) => Attempt::Seen(value, at),
-            Err(reason) => Attempt::Panicked(reason),
+            Err(reason) => Attempt::Failed(RequestError::ReadPanicked { reason }),
         };
         (*self).answer(attempt);
     }

@@ -7,7 +7,10 @@ use crate::{
     util::timers::after,
 };
 use std::sync::Arc;
-use tokio::{sync::mpsc, time::Instant};
+use tokio::{
+    sync::{mpsc, oneshot},
+    time::Instant,
+};
 use vsr_core::{OpNumber, ReadKind, Refusal};
 
 impl<M: StateMachine> Client<M> {
@@ -154,7 +157,16 @@ impl<M: StateMachine> Client<M> {
         kind: Option<ReadKind>,
         read: impl Fn(&M) -> T + Send + Sync + 'static,
     ) -> Result<(T, OpNumber), RequestError> {
-        let (read, begun) = (Arc::new(read), Instant::now());
+        let read = Arc::new(read);
+        self.run_read(|| ReadJob::new(kind, read.clone())).await
+    }
+
+    /// Sends a new job to one replica after the other, until one serves it or the deadline passes.
+    pub(crate) async fn run_read<T>(
+        &self,
+        new_job: impl Fn() -> (ReadJob, oneshot::Receiver<Attempt<T>>),
+    ) -> Result<(T, OpNumber), RequestError> {
+        let begun = Instant::now();
         let deadline = after(begun, self.deadline);
         let (session, timers) = (&self.owner.session, &self.owner.timers);
         let mut endpoints = self.route.endpoints.clone();
@@ -165,16 +177,14 @@ impl<M: StateMachine> Client<M> {
             let retry_at = after(Instant::now(), backoff.wait()).min(deadline);
             if let Some((index, queue)) = found {
                 last = Some(index);
-                let (job, outcome) = ReadJob::new(kind, read.clone());
+                let (job, outcome) = new_job();
                 match timers.timeout_at(retry_at, attempt(queue, job, outcome)).await {
                     Some(Some(Attempt::Seen(value, op))) => {
                         session.saw(op);
                         session.set_replica(index);
                         return Ok((value, op));
                     }
-                    Some(Some(Attempt::Panicked(reason))) => {
-                        return Err(RequestError::ReadPanicked { reason });
-                    }
+                    Some(Some(Attempt::Failed(error))) => return Err(error),
                     Some(Some(Attempt::Refused(reason))) => refusal = Some(reason),
                     // The replica has stopped, or did not answer in time.
                     Some(None) | None => {}
@@ -204,7 +214,7 @@ impl<M: StateMachine> Client<M> {
 async fn attempt<T>(
     queue: mpsc::Sender<ReadJob>,
     job: ReadJob,
-    outcome: tokio::sync::oneshot::Receiver<Attempt<T>>,
+    outcome: oneshot::Receiver<Attempt<T>>,
 ) -> Option<Attempt<T>> {
     queue.send(job).await.ok()?;
     // A waiting reader must not keep the queue open after the endpoint has closed it.

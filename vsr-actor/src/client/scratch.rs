@@ -6,7 +6,7 @@ use std::cell::{Cell, RefCell};
 
 /// The thread's encoding buffer. It is taken out of its thread-local while in use, so that an `encode` that
 /// itself sends requests gets another buffer.
-pub(super) struct Scratch(pub(super) Vec<u8>);
+pub(crate) struct Scratch(pub(crate) Vec<u8>);
 
 /// The largest buffer that is kept for reuse.
 const KEPT_BYTES_MAX: usize = 64 << 10;
@@ -40,7 +40,7 @@ pub(super) fn store(operation: &[u8]) -> Bytes {
 }
 
 impl Scratch {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let mut buffer = BUFFER.take();
         buffer.clear();
         Self(buffer)

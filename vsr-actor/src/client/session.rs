@@ -2,12 +2,13 @@
 //! (rule P6).
 //!
 //! [`Session::push`] queues a request and notifies the client's current replica. That replica takes all
-//! queued requests with [`SessionReady::take`], which is how requests form batches, and reports their
-//! outcomes through a [`SessionRef`].
+//! queued requests through [`Source`], which is how requests form batches, and reports their outcomes. For a
+//! remote client, the connection to a replica does both in its place.
 
 use super::{
     queue::{Released, RequestQueue, TimeoutContext},
     queued_request::QueuedRequest,
+    source::{Rejection, Report, SessionReady, Source, Stamp},
 };
 use crate::{
     Outcome, PrimaryHint, ReplyTo, RequestError, RequestId, state_machine::replies::ReplyReceiver,
@@ -17,7 +18,7 @@ use bytes::Bytes;
 use std::{
     ops::Range,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard, PoisonError, Weak,
         atomic::{AtomicU64, AtomicUsize, Ordering},
     },
 };
@@ -35,6 +36,7 @@ pub(crate) struct Session<R> {
     /// and no sender of a replica's queue. (The last sender drops the notifications in the queue, and
     /// those lock their sessions.) Such values are returned, and handled after the lock is released.
     state: Mutex<SessionState<R>>,
+    this: Weak<Self>,
     /// The highest op that the client has seen.
     seen: AtomicU64,
     /// Wakes the driver.
@@ -63,6 +65,10 @@ pub(super) struct SessionState<R> {
     pub(super) queue: RequestQueue<R>,
     /// How many requests at the front of the window were sent since the last [resend](Self::resend).
     sent: usize,
+    /// No further request is sent while `sent` is this high.
+    sent_max: usize,
+    /// How often the group was replaced by another one, whose views and op numbers are unrelated.
+    pub(super) group_changes: u32,
     /// The queue of the current replica, if there is one.
     notifications: Option<Notifications<R>>,
     /// The current replica has a notification, so it needs no second one.
@@ -126,6 +132,8 @@ impl<R> Session<R> {
             register_refusal: None,
             queue: RequestQueue::new(entropy(), window),
             sent: 0,
+            sent_max: usize::MAX,
+            group_changes: 0,
             notifications: None,
             notified: false,
             connection: 0,
@@ -133,8 +141,9 @@ impl<R> Session<R> {
             wake_at: None,
             closed: false,
         };
-        Arc::new(Self {
+        Arc::new_cyclic(|this| Self {
             state: Mutex::new(state),
+            this: this.clone(),
             nudge: Notify::new(),
             operation_bytes_max,
             replica: AtomicUsize::new(0),
@@ -150,10 +159,13 @@ impl<R> Session<R> {
     /// Queues a request and notifies the replica. Every request enters the session here. Without a `place`
     /// it may have to wait in the backlog.
     pub(super) fn push<'a>(
-        self: &'a Arc<Self>,
+        &'a self,
         mut request: QueuedRequest<R>,
         place: Option<Place<'a, R>>,
-    ) -> Result<Queued<'a, R>, (ReplyTo<R>, RequestError)> {
+    ) -> Result<Queued<'a, R>, (ReplyTo<R>, RequestError)>
+    where
+        R: Send + 'static,
+    {
         let mut state = self.state();
         if state.closed {
             drop(state);
@@ -235,6 +247,23 @@ impl<R> Session<R> {
         };
     }
 
+    /// Limits how many requests are in flight. A higher limit takes effect with the next reply.
+    pub(crate) fn limit_in_flight(&self, max: usize) {
+        self.state().sent_max = max.max(1);
+    }
+
+    /// Starts a new session, because another group has replaced the one that knew this session.
+    pub(crate) fn change_group(&self) -> Released<R> {
+        let released = {
+            let mut state = self.state();
+            state.group_changes = state.group_changes.wrapping_add(1);
+            state.start_over(None)
+        };
+        self.seen.store(0, Ordering::Release);
+        self.nudge.notify_one();
+        released
+    }
+
     /// Ends the session permanently.
     pub(super) fn close(&self) -> Released<R> {
         let (released, _notifications) = {
@@ -251,8 +280,12 @@ impl<R> SessionState<R> {
     fn has_unsent(&self) -> bool {
         match self.id {
             None => !self.registering && !self.queue.is_empty(),
-            Some(_) => self.sent < self.queue.len(),
+            Some(_) => self.sent < self.sendable(),
         }
+    }
+
+    fn sendable(&self) -> usize {
+        self.queue.sendable().min(self.sent_max)
     }
 
     fn driver_would_miss(&self, deadline: Option<Instant>) -> bool {
@@ -262,13 +295,18 @@ impl<R> SessionState<R> {
     /// Notifies the current replica if something is unsent. Uses `permit`, if there is one.
     pub(super) fn notify(
         &mut self,
-        session: &Arc<Session<R>>,
+        session: &Session<R>,
         permit: Option<mpsc::OwnedPermit<SessionReady<R>>>,
-    ) -> Notified {
+    ) -> Notified
+    where
+        R: Send + 'static,
+    {
         if self.notified || !self.has_unsent() {
             return Notified::Done;
         }
-        let Some(queue) = &self.notifications else { return Notified::NoReplica };
+        let (Some(queue), Some(session)) = (&self.notifications, session.this.upgrade()) else {
+            return Notified::NoReplica;
+        };
         // A place is reserved first, because a notification that a full queue returns would be dropped
         // under the lock.
         let ready = || SessionReady::new(session, self.connection);
@@ -294,8 +332,8 @@ impl<R> SessionState<R> {
             return;
         };
         let acked_below = RequestNumber(self.queue.base());
-        let until = into.len() + max;
-        while self.sent < self.queue.len() && into.len() < until && *bytes > 0 {
+        let (until, sendable) = (into.len() + max, self.sendable());
+        while self.sent < sendable && into.len() < until && *bytes > 0 {
             let request = RequestNumber(acked_below.0 + self.sent as u64);
             let queued = self.queue.at(self.sent);
             self.sent += 1;
@@ -320,6 +358,18 @@ impl<R> SessionState<R> {
         self.registering = false;
         self.sent = 0;
         self.queue.evict(witness)
+    }
+
+    /// Handles a request that a replica will never accept.
+    fn reject(&mut self, number: u64, rejection: Rejection, connection: u32) -> Released<R> {
+        self.queue.copy_returned(number, None);
+        self.queue.reject(number, rejection, connection).unwrap_or_else(|| self.start_over(None))
+    }
+
+    /// Starts a new session if the next number belongs to a rejected request, and cannot be given to the
+    /// request behind it. A session cannot skip a number.
+    pub(super) fn leave_blocked_session(&mut self) -> Released<R> {
+        if self.queue.is_blocked() { self.start_over(None) } else { Released::default() }
     }
 
     /// Marks all unanswered requests as unsent.
@@ -361,170 +411,96 @@ fn draw_client() -> ClientId {
     ClientId(u128::from(entropy()) << 64 | u128::from(entropy()))
 }
 
-/// Notifies a replica that a session has unsent requests.
-///
-/// The replica takes as many requests from the session as it has capacity for. So a session is in the
-/// replica's queue only once, however many requests it has. Dropping the notification wakes the driver.
-pub(crate) struct SessionReady<R> {
-    /// `None` once all requests are taken.
-    session: Option<Arc<Session<R>>>,
-    connection: u32,
-}
-
-impl<R> SessionReady<R> {
-    pub(super) fn new(session: &Arc<Session<R>>, connection: u32) -> Self {
-        Self { session: Some(session.clone()), connection }
-    }
-
-    /// Copies up to `max` requests, and stops once they have used up `bytes`. The replica must report the
-    /// outcome of each to the returned session.
-    pub(crate) fn take(
-        &mut self,
-        max: usize,
-        bytes: &mut usize,
-        into: &mut Vec<Request>,
-    ) -> Option<SessionRef<R>> {
-        let session = self.session.take()?;
-        let mut state = session.state();
-        let generation = state.generation;
-        if state.connection == self.connection {
+impl<R: Send + 'static> Source<R> for Session<R> {
+    fn take(&self, connection: u32, max: usize, bytes: &mut usize, into: &mut Vec<Request>) -> (Stamp, bool) {
+        let mut state = self.state();
+        let is_current = state.connection == connection;
+        if is_current {
             state.copy_unsent(max, bytes, into);
             state.notified = state.has_unsent();
-            self.session = state.notified.then(|| session.clone());
         }
-        drop(state);
-        Some(SessionRef { session, generation, connection: self.connection })
+        (Stamp { generation: state.generation, connection }, is_current && state.notified)
     }
 
-    /// Returns how many requests the session has not sent.
-    pub(crate) fn unsent(&self) -> usize {
-        let state = self.session.as_ref().map(|session| session.state());
-        state.map_or(0, |state| state.queue.len() - state.sent)
+    fn unsent(&self) -> usize {
+        let state = self.state();
+        state.queue.len() - state.sent
     }
 
-    /// Returns whether the session has requests that the last [`take`](Self::take) left.
-    pub(crate) fn has_more(&self) -> bool {
-        self.session.is_some()
-    }
-}
-
-impl<R> Drop for SessionReady<R> {
-    fn drop(&mut self) {
-        let Some(session) = self.session.take() else { return };
+    fn abandon(&self, connection: u32) {
         {
-            let mut state = session.state();
-            if state.connection != self.connection {
+            let mut state = self.state();
+            if state.connection != connection {
                 return;
             }
             state.notified = false;
         }
-        session.nudge.notify_one();
-    }
-}
-
-/// A replica's reference to one session of a client.
-///
-/// The replica reports the outcome of each copy that it [took](SessionReady::take) once. Until then the
-/// client assumes that the request may be executed.
-pub(crate) struct SessionRef<R> {
-    session: Arc<Session<R>>,
-    generation: u32,
-    connection: u32,
-}
-
-impl<R> SessionRef<R> {
-    /// Locks the client's state, unless the client has started another session since.
-    fn state(&self) -> Option<MutexGuard<'_, SessionState<R>>> {
-        Some(self.session.state()).filter(|state| state.generation == self.generation)
+        self.nudge.notify_one();
     }
 
-    /// Returns whether the client still exists.
-    pub(crate) fn is_open(&self) -> bool {
-        !self.session.state().closed
+    fn is_open(&self) -> bool {
+        !self.state().closed
     }
 
-    /// Reports that the session is registered.
-    pub(crate) fn registered(&self, id: SessionId) {
-        {
-            let Some(mut state) = self.state().filter(|state| state.id.is_none()) else { return };
-            (state.id, state.registering) = (Some(id), false);
-            state.register_refusal = None;
-            state.progress = true;
-        }
-        self.session.nudge.notify_one();
-    }
-
-    /// Reports that the session was not registered. The driver retries later.
-    pub(crate) fn refuse_registration(&self, refusal: Refusal) {
-        if let Some(mut state) = self.state() {
-            state.register_refusal = Some(refusal);
-        }
-    }
-
-    /// Reports that requests were executed, at `op` or earlier. For each one, appends where its reply goes:
-    /// `None` if another copy has brought the reply, or the caller has received an error.
-    pub(crate) fn complete(&self, numbers: Range<u64>, op: OpNumber, callers: &mut Vec<Option<ReplyTo<R>>>) {
+    fn complete(
+        &self,
+        stamp: Stamp,
+        numbers: Range<u64>,
+        op: OpNumber,
+        callers: &mut Vec<Option<ReplyTo<R>>>,
+    ) {
         let (_woken, needs_driver) = {
-            let Some(mut state) = self.state() else { return callers.extend(numbers.map(|_| None)) };
-            let state = &mut *state;
+            let state = &mut *self.state();
+            if state.generation != stamp.generation {
+                return callers.extend(numbers.map(|_| None));
+            }
             state.progress = true;
             callers.extend(numbers.map(|number| state.queue.answer(number)));
             // Calls from the backlog may take the free places.
             let woken = state.queue.remove_answered(&mut state.sent);
             let is_unwatched = state.queue.has_unwatched_reservations();
-            (woken, state.notify(&self.session, None) == Notified::Full || is_unwatched)
+            (woken, state.notify(self, None) == Notified::Full || is_unwatched)
         };
-        self.session.saw(op);
+        self.saw(op);
         if needs_driver {
-            self.session.nudge.notify_one();
+            self.nudge.notify_one();
         }
     }
 
-    /// Reports that the replica did not accept a copy, but may accept a later one.
-    pub(crate) fn refuse(&self, number: u64, refusal: Refusal) {
-        if let Some(mut state) = self.state() {
-            state.queue.copy_returned(number, Some(refusal));
+    fn report(&self, stamp: Stamp, report: Report) -> Released<R> {
+        let mut guard = self.state();
+        let (state, mut released) = (&mut *guard, Released::default());
+        if state.generation != stamp.generation {
+            return released;
         }
-    }
-
-    /// Reports that the replica will never accept a request, because its size limit is lower than the
-    /// client's.
-    pub(crate) fn too_large(&self, number: u64, bytes_max: usize) -> Released<R> {
-        let released = {
-            let Some(mut state) = self.state() else { return Released::default() };
-            let state = &mut *state;
-            state.queue.copy_returned(number, None);
-            let (released, number_is_free) = state.queue.withdraw(number, bytes_max, &mut state.sent);
-            // A session cannot skip a number, so it ends if this one cannot be used again.
-            if number_is_free { released } else { released.and(state.start_over(None)) }
-        };
-        self.session.nudge.notify_one();
-        released
-    }
-
-    /// Reports that copies are lost that may have been proposed.
-    ///
-    /// A lost registration is repeated only at the driver's next attempt. Repeating it at once would loop
-    /// forever if that attempt is what replaced it.
-    pub(crate) fn lose(&self, numbers: impl Iterator<Item = u64>) {
-        {
-            let Some(mut state) = self.state() else { return };
-            numbers.for_each(|number| state.queue.copy_lost(number));
+        // The driver retries after a refusal when its timer expires, not at once.
+        let mut needs_driver = !matches!(report, Report::Refused(..) | Report::RegistrationRefused(_));
+        match report {
+            Report::Registered(id) if state.id.is_none() => {
+                (state.id, state.registering) = (Some(id), false);
+                (state.register_refusal, state.progress) = (None, true);
+            }
+            Report::Registered(_) | Report::Superseded => needs_driver = false,
+            Report::RegistrationRefused(refusal) => state.register_refusal = Some(refusal),
+            Report::Refused(number, refusal) => state.queue.copy_returned(number, Some(refusal)),
+            Report::Rejected(number, rejection) => {
+                released = state.reject(number, rejection, stamp.connection)
+            }
+            // A lost registration is repeated only at the driver's next attempt. Repeating it at once would
+            // loop forever if that attempt is what replaced it.
+            Report::Lost(numbers) => numbers.into_iter().for_each(|number| state.queue.copy_lost(number)),
+            Report::Evicted { saw_all, returned } => {
+                returned.into_iter().for_each(|number| state.queue.copy_returned(number, None));
+                released = state.start_over(saw_all.then_some(stamp.connection));
+            }
         }
-        self.session.nudge.notify_one();
-    }
-
-    /// Reports that the session was evicted (rule P7).
-    ///
-    /// `saw_all` says that the replica has applied every operation since it took the requests. `returned`
-    /// are copies that it has just taken and did not pass to the protocol.
-    pub(crate) fn evict(&self, saw_all: bool, returned: impl Iterator<Item = u64>) -> Released<R> {
-        let released = {
-            let Some(mut state) = self.state() else { return Released::default() };
-            returned.for_each(|number| state.queue.copy_returned(number, None));
-            state.start_over(saw_all.then_some(self.connection))
-        };
-        self.session.nudge.notify_one();
+        if let Some(woken) = state.queue.remove_rejected(&mut state.sent) {
+            (released, needs_driver) = (released.and(woken), true);
+        }
+        drop(guard);
+        if needs_driver {
+            self.nudge.notify_one();
+        }
         released
     }
 }

@@ -5,7 +5,8 @@ use super::{
     queue::Released,
     queued_request::QueuedRequest,
     scratch::store,
-    session::{Notified, Session, SessionReady, SessionRef},
+    session::{Notified, Session},
+    source::{Rejection, Report, SessionReady, SessionRef},
 };
 use crate::{
     ClientConfig, Outcome, ReplyTo, RequestError,
@@ -73,7 +74,7 @@ impl Fixture {
     }
 
     pub(crate) fn register(&mut self, number: u64) {
-        self.home_has(&[0]).registered(SessionId { slot: 0, number: OpNumber(number) });
+        self.home_has(&[0]).notify(Report::Registered(SessionId { slot: 0, number: OpNumber(number) }));
     }
 
     /// The same, whatever it is.
@@ -83,7 +84,9 @@ impl Fixture {
 
     /// In the name of its session, as long as nothing was sent.
     pub(crate) fn session_ref(&self) -> SessionRef<u64> {
-        SessionReady::new(&self.session, 0).take(0, &mut 1000, &mut Vec::new()).expect("the first time")
+        SessionReady::new(self.session.clone(), 0)
+            .take(0, &mut 1000, &mut Vec::new())
+            .expect("the first time")
     }
 
     pub(crate) fn close(&self) {
@@ -102,6 +105,10 @@ fn tell(released: Released<u64>) {
     }
 }
 
+fn too_large(number: u64) -> Report {
+    Report::Rejected(number, Rejection::TooLarge { bytes_max: BYTES_MAX })
+}
+
 /// A request was executed at `op`, and this is the reply.
 fn complete(of: &SessionRef<u64>, number: u64, op: u64, reply: u64) {
     let mut callers = Vec::new();
@@ -114,7 +121,7 @@ fn a_request_that_is_too_large_for_the_home_leaves_and_the_session_goes_on() {
     let mut home = Fixture::new();
     let mut large = home.submit(20);
     home.register(1);
-    tell(home.home_has(&[1]).too_large(1, BYTES_MAX));
+    tell(home.home_has(&[1]).report(too_large(1)));
     assert_eq!(large.try_recv(), Ok(Err(RequestError::TooLarge { bytes: 20, bytes_max: BYTES_MAX })));
     assert!(home.session.state().queue.is_empty());
     let mut small = home.submit(5);
@@ -124,19 +131,35 @@ fn a_request_that_is_too_large_for_the_home_leaves_and_the_session_goes_on() {
 }
 
 #[test]
-fn a_number_that_cannot_be_skipped_ends_the_session_but_its_request_is_not_sent_again() {
+fn requests_behind_a_rejected_one_move_to_a_new_session_once_those_before_it_are_answered() {
     let mut home = Fixture::new();
-    let (mut large, mut after_it) = (home.submit(20), home.submit(5));
+    let (mut before, mut large, mut behind) = (home.submit(5), home.submit(20), home.submit(5));
     home.register(1);
-    tell(home.home_has(&[1, 2]).too_large(1, BYTES_MAX));
+    let of = home.home_has(&[1, 2, 3]);
+    tell(of.report(too_large(2)));
     assert_eq!(large.try_recv(), Ok(Err(RequestError::TooLarge { bytes: 20, bytes_max: BYTES_MAX })));
-    assert_eq!(after_it.try_recv(), Ok(Err(RequestError::SessionEvicted)), "it may be proposed");
-    assert!(home.session.state().queue.is_empty());
-    assert!(home.sent().0.is_empty(), "nobody needs a session");
-    let mut next = home.submit(5);
-    home.register(2);
+    home.session.state().resend();
+    tell(home.session.state().leave_blocked_session());
     complete(&home.home_has(&[1]), 1, 3, 7);
-    assert_eq!(next.try_recv(), Ok(Ok(7)));
+    assert_eq!(before.try_recv(), Ok(Ok(7)));
+    assert!(home.sent().0.is_empty(), "a replica may hold number 3, so it cannot become number 2");
+    tell(home.session.state().leave_blocked_session());
+    home.register(4);
+    complete(&home.home_has(&[1]), 1, 5, 8);
+    assert_eq!(behind.try_recv(), Ok(Ok(8)));
+    assert!(home.session.state().queue.is_empty());
+}
+
+#[test]
+fn requests_behind_a_rejected_one_keep_the_session_if_the_replica_returns_them() {
+    let mut home = Fixture::new();
+    let (_large, mut behind) = (home.submit(20), home.submit(5));
+    home.register(1);
+    let of = home.home_has(&[1, 2]);
+    tell(of.report(too_large(1)));
+    of.notify(Report::Refused(2, Refusal::Overloaded));
+    complete(&home.home_has(&[1]), 1, 3, 7);
+    assert_eq!(behind.try_recv(), Ok(Ok(7)));
 }
 
 #[test]
@@ -144,9 +167,9 @@ fn what_another_replica_may_have_taken_is_unknown() {
     let mut home = Fixture::new();
     let mut large = home.submit(20);
     home.register(1);
-    home.home_has(&[1]);
+    home.home_has(&[1]).notify(Report::Lost(vec![1]));
     home.session.state().resend();
-    tell(home.home_has(&[1]).too_large(1, BYTES_MAX));
+    tell(home.home_has(&[1]).report(too_large(1)));
     assert_eq!(large.try_recv(), Ok(Err(RequestError::SessionEvicted)));
     assert!(home.session.state().queue.is_empty());
     assert!(home.sent().0.is_empty());
@@ -231,11 +254,14 @@ fn what_only_the_home_had_and_did_not_execute_goes_to_the_next_session() {
     // The home has another copy of both, which changes nothing.
     home.session.state().resend();
     let copies = home.home_has(&[1, 2]);
-    of.lose([1, 2].into_iter());
-    assert!(copies.evict(true, [].into_iter()).errors.is_empty(), "nobody is told");
+    of.notify(Report::Lost(vec![1, 2]));
+    assert!(
+        copies.report(Report::Evicted { saw_all: true, returned: Vec::new() }).errors.is_empty(),
+        "nobody is told"
+    );
     home.register(2);
     let of = home.home_has(&[1, 2]);
-    copies.lose([1, 2].into_iter());
+    copies.notify(Report::Lost(vec![1, 2]));
     for (number, reply) in (1..).zip(&mut replies) {
         complete(&of, number, number, number);
         assert_eq!(reply.try_recv(), Ok(Ok(number)));
@@ -246,7 +272,7 @@ fn what_only_the_home_had_and_did_not_execute_goes_to_the_next_session() {
 #[test]
 fn what_the_home_may_have_missed_is_unknown() {
     let (home, mut replies, of) = two_under_way();
-    tell(of.evict(false, [].into_iter()));
+    tell(of.report(Report::Evicted { saw_all: false, returned: Vec::new() }));
     assert!(replies.iter_mut().all(|reply| reply.try_recv() == Ok(Err(RequestError::SessionEvicted))));
     assert!(home.session.state().queue.is_empty());
 }
@@ -260,10 +286,10 @@ fn what_another_home_had_too_is_unknown() {
     home.session.state().resend();
     let mut third = home.submit(1);
     let of = home.home_has(&[1, 2, 3]);
-    tell(of.evict(true, [].into_iter()));
+    tell(of.report(Report::Evicted { saw_all: true, returned: Vec::new() }));
     assert!(replies.iter_mut().all(|reply| reply.try_recv() == Ok(Err(RequestError::SessionEvicted))));
     assert!(third.try_recv().is_err(), "the second home alone had it: it is sent again");
-    at_the_first.lose([1, 2].into_iter());
+    at_the_first.notify(Report::Lost(vec![1, 2]));
     home.register(2);
     home.home_has(&[1]);
 }
@@ -271,8 +297,8 @@ fn what_another_home_had_too_is_unknown() {
 #[test]
 fn what_was_handed_back_before_it_was_proposed_is_not_lost_with_its_session() {
     let (mut home, mut replies, of) = two_under_way();
-    of.refuse(2, Refusal::Overloaded);
-    tell(of.evict(false, [].into_iter()));
+    of.notify(Report::Refused(2, Refusal::Overloaded));
+    tell(of.report(Report::Evicted { saw_all: false, returned: Vec::new() }));
     assert_eq!(replies[0].try_recv(), Ok(Err(RequestError::SessionEvicted)));
     home.register(2);
     complete(&home.home_has(&[1]), 1, 3, 7);
@@ -283,8 +309,8 @@ fn what_was_handed_back_before_it_was_proposed_is_not_lost_with_its_session() {
 fn a_client_that_ends_knows_what_was_not_executed() {
     let (home, [first, second], of) = two_under_way();
     let third = home.submit(1);
-    of.lose([1].into_iter());
-    of.refuse(2, Refusal::Overloaded);
+    of.notify(Report::Lost(vec![1]));
+    of.notify(Report::Refused(2, Refusal::Overloaded));
     tell(home.session.close());
     let outcomes = [first, second, third].map(|mut reply| match reply.try_recv() {
         Ok(Err(RequestError::Stopped { outcome })) => outcome,

@@ -1,7 +1,11 @@
 //! The future for the reply to a submitted request.
 
 use super::{RequestId, owner::SessionOwner};
-use crate::{RequestError, observe::RequestSpan, state_machine::replies::ReplyReceiver};
+use crate::{
+    RequestError,
+    observe::{RequestSpan, RequestTimer},
+    state_machine::replies::ReplyReceiver,
+};
 use std::{
     fmt,
     future::Future,
@@ -45,6 +49,8 @@ pub struct Ticket<R> {
     owner: Arc<SessionOwner<R>>,
     /// The request's span, which is closed when the reply arrives.
     span: Option<Box<RequestSpan>>,
+    /// Records the metrics of a remote client.
+    timer: Option<Box<RequestTimer>>,
 }
 
 impl<R> Ticket<R> {
@@ -54,11 +60,16 @@ impl<R> Ticket<R> {
         named: bool,
         owner: Arc<SessionOwner<R>>,
     ) -> Self {
-        Self { reply: Some(reply), id, named: AtomicBool::new(named), owner, span: None }
+        Self { reply: Some(reply), id, named: AtomicBool::new(named), owner, span: None, timer: None }
     }
 
     pub(super) fn within(mut self, span: Option<Box<RequestSpan>>) -> Self {
         self.span = span;
+        self
+    }
+
+    pub(crate) fn timed(mut self, timer: RequestTimer) -> Self {
+        self.timer = Some(Box::new(timer));
         self
     }
 
@@ -80,6 +91,9 @@ impl<R> Future for Ticket<R> {
         let reply = self.reply.as_mut().expect("a ticket is not polled after it was ready");
         let reply = std::task::ready!(Pin::new(reply).poll(context));
         (self.reply, self.span) = (None, None);
+        if let Some(timer) = self.timer.take() {
+            timer.stop(reply.as_ref().err());
+        }
         Poll::Ready(reply)
     }
 }

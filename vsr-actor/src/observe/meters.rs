@@ -92,6 +92,7 @@ impl Handle for Gauge {
     }
 }
 
+#[derive(Clone)]
 pub(super) struct Histogram(metrics::Histogram);
 
 impl Histogram {

@@ -24,11 +24,13 @@
 //! }
 //! ```
 
+mod client;
 mod common;
 mod definition;
 mod macros;
 mod meters;
 mod observers;
+mod port;
 #[cfg(feature = "prometheus-text")]
 pub mod prometheus;
 mod protocol;
@@ -41,12 +43,16 @@ pub(crate) mod tests;
 mod transport;
 mod value;
 
+pub use client::{CLIENT_EVENTS, CLIENT_METRICS, ClientEvent};
+pub(crate) use client::{ClientTelemetry, RequestTimer};
 pub use common::{COMMON_FIELDS, Common};
 pub use definition::{Definition, FieldDefinition};
 pub(crate) use meters::Counter;
 pub use meters::{METRICS, Metric, MetricKind};
 pub(crate) use observers::Listeners;
 pub use observers::Observer;
+pub(crate) use port::PortTelemetry;
+pub use port::{PORT_EVENTS, PORT_METRICS, PortEvent};
 pub use record::Record;
 pub(crate) use spans::{RequestSpan, commit_span};
 pub use table::{EVENTS, Event};

@@ -37,6 +37,8 @@ pub(crate) struct FrozenBackup {
 
 /// An operator's command about the members of the group.
 pub(crate) enum MembersCommand {
+    /// Return the transport's addresses of these replicas.
+    Addresses(Vec<ReplicaId>, oneshot::Sender<PeerAddresses>),
     /// Check that the members are reachable, before a change.
     Confirm,
     /// Propose a change, and answer with the membership that it leads to.
@@ -44,6 +46,12 @@ pub(crate) enum MembersCommand {
     /// Give the members to the transport again, to replace the address from a refused change.
     RepublishToTransport,
     HandOver(Option<ReplicaId>, oneshot::Sender<Result<ReplicaId, HandOverError>>),
+}
+
+#[derive(Default)]
+pub(crate) struct PeerAddresses {
+    pub(crate) members: std::collections::BTreeMap<ReplicaId, String>,
+    pub(crate) own_port: Option<u16>,
 }
 
 /// Pauses a replica's task, for tests.

@@ -257,6 +257,10 @@ impl<M: StateMachine> Handle<M> {
         self.ask(Control::Dump).await
     }
 
+    pub(crate) fn local_client(&self) -> &LocalClient<M> {
+        &self.inner.local_client
+    }
+
     pub(crate) fn timers(&self) -> crate::util::timers::Timers {
         self.inner.local_client.timers()
     }

@@ -1,6 +1,6 @@
 //! The requests that wait at this replica for their commit, by session.
 
-use crate::client::SessionRef;
+use crate::client::{SessionRef, source::Report};
 use std::{
     collections::{HashMap, VecDeque},
     mem::take,
@@ -46,6 +46,8 @@ pub(crate) enum Opened<R> {
     Outdated(SessionRef<R>),
     /// Refused: there is no such slot.
     Unknown(SessionRef<R>),
+    /// Refused: a later connection of the same client has the session.
+    Superseded(SessionRef<R>),
 }
 
 /// Reports to the clients that this replica's copies of their requests are lost.
@@ -53,10 +55,10 @@ impl<R> Drop for PendingRequests<R> {
     fn drop(&mut self) {
         for Slot { session_ref, waiting, .. } in &self.slots {
             if let Some(session_ref) = session_ref.as_ref().filter(|_| !waiting.is_empty()) {
-                session_ref.lose(waiting.iter().map(|waiting| waiting.request.0));
+                session_ref.notify(Report::Lost(waiting.iter().map(|waiting| waiting.request.0).collect()));
             }
         }
-        self.registrations.values().for_each(|session_ref| session_ref.lose([].into_iter()));
+        self.registrations.values().for_each(|session_ref| session_ref.notify(Report::Lost(Vec::new())));
     }
 }
 
@@ -101,6 +103,15 @@ impl<R> PendingRequests<R> {
         if slot.session > session.number {
             return Opened::Outdated(session_ref);
         }
+        // Only one connection gets the session's replies. The other must close, or its client would take
+        // their absence as proof that the requests were not executed.
+        let current = slot.session_ref.as_ref().filter(|_| slot.session == session.number);
+        if let Some(current) = current.filter(|current| !current.has_same_source(&session_ref)) {
+            if session_ref.stamp.connection < current.stamp.connection {
+                return Opened::Superseded(session_ref);
+            }
+            current.notify(Report::Superseded);
+        }
         // Replace it for the same session too, because the client may have used another replica in between.
         let before = slot.session_ref.replace(session_ref);
         if slot.session == session.number {
@@ -126,7 +137,7 @@ impl<R> PendingRequests<R> {
             Ok(at) => {
                 slot.waiting[at] = waiting;
                 if let Some(session_ref) = &slot.session_ref {
-                    session_ref.lose([waiting.request.0].into_iter());
+                    session_ref.notify(Report::Lost(vec![waiting.request.0]));
                 }
             }
             Err(at) => slot.waiting.insert(at, waiting),
@@ -153,6 +164,12 @@ impl<R> PendingRequests<R> {
     pub(crate) fn session_ref(&self, session: SessionId) -> Option<&SessionRef<R>> {
         let slot = self.slots.get(session.slot as usize)?;
         slot.session_ref.as_ref().filter(|_| slot.session == session.number)
+    }
+
+    /// Returns how many requests of a session are pending, or `None` if it is not [open](Self::open).
+    pub(crate) fn len_of(&self, session: SessionId) -> Option<usize> {
+        let slot = self.slots.get(session.slot as usize)?;
+        (slot.session == session.number && slot.session_ref.is_some()).then_some(slot.waiting.len())
     }
 
     /// Removes the requests of an evicted session whose client has been notified.

@@ -7,14 +7,18 @@ use super::{
 };
 use crate::{
     Config, PayloadError, ReplicaError, RequestError,
-    client::{SessionReady, SessionRef},
+    client::{
+        SessionReady, SessionRef,
+        source::{Rejection, Report},
+    },
     observe::Telemetry,
     util::panics::called,
 };
 use bytes::Bytes;
 use std::{mem::take, ops::Range, time::Duration};
 use vsr_core::{
-    Answer, Asked, Effect, Entry, Now, OpNumber, Origin, Refusal, Replica, Request, SessionId, Time,
+    Answer, Asked, Effect, Entry, Lookup, Now, OpNumber, Origin, Refusal, Replica, Request, RequestNumber,
+    SessionId, Time,
 };
 
 /// With a log in memory, at most this many proposals are in flight, and the requests that arrive meanwhile
@@ -23,6 +27,9 @@ use vsr_core::{
 const PROPOSALS_MAX: usize = 2;
 /// How long requests wait for those proposals at most, since the network may be slow.
 const HELD_BACK_MAX: Duration = Duration::from_millis(4);
+/// A replica that lags can have more than one window of a session pending, because the client gets its
+/// replies from other replicas.
+const PENDING_WINDOWS_MAX: usize = 4;
 
 pub(super) struct Requests<R> {
     pub(super) pending: PendingRequests<R>,
@@ -106,12 +113,24 @@ impl<R> Requests<R> {
             Some(Origin::Request { session, .. }) => session,
             Some(Origin::Register { client }) => {
                 let registered = self.pending.register(client, session_ref);
-                return registered.map_err(|it| it.refuse_registration(Refusal::Overloaded)).is_ok();
+                return registered
+                    .map_err(|it| it.notify(Report::RegistrationRefused(Refusal::Overloaded)))
+                    .is_ok();
             }
             Some(Origin::Tick | Origin::Change) | None => return false,
         };
         let numbers = requests.iter().filter_map(|request| number(request.origin));
-        match self.pending.open(session, session_ref) {
+        if let Some(refusal) = self.refusal(session, core) {
+            numbers.for_each(|number| session_ref.notify(Report::Refused(number, refusal)));
+            return false;
+        }
+        let evicted = |returned| Report::Evicted { saw_all: false, returned };
+        let opened = if self.is_unknown(session, core) {
+            Opened::Outdated(session_ref)
+        } else {
+            self.pending.open(session, session_ref)
+        };
+        match opened {
             Opened::Ready => {}
             Opened::Evicted(previous, session_ref, waiting) => {
                 for waiting in waiting {
@@ -121,14 +140,18 @@ impl<R> Requests<R> {
                         Some("Evicted"),
                     );
                 }
-                self.outbox.push_errors(session_ref.evict(false, [].into_iter()));
+                self.outbox.push_errors(session_ref.report(evicted(Vec::new())));
             }
             Opened::Outdated(session_ref) => {
-                self.outbox.push_errors(session_ref.evict(false, numbers));
+                self.outbox.push_errors(session_ref.report(evicted(numbers.collect())));
                 return false;
             }
             Opened::Unknown(session_ref) => {
-                session_ref.lose(numbers);
+                session_ref.notify(Report::Lost(numbers.collect()));
+                return false;
+            }
+            Opened::Superseded(session_ref) => {
+                session_ref.notify(Report::Superseded);
                 return false;
             }
         }
@@ -147,6 +170,23 @@ impl<R> Requests<R> {
             telemetry.requests_started(requests.len());
         }
         true
+    }
+
+    /// Returns why a session's requests cannot wait here now. A remote client may send any numbers, and must
+    /// neither fill the memory nor take the slot of another session.
+    fn refusal(&self, session: SessionId, core: &Replica) -> Option<Refusal> {
+        let window = core.membership().map_or(0, |membership| membership.limits.window as usize);
+        if self.pending.len_of(session).is_some_and(|len| len > window.saturating_mul(PENDING_WINDOWS_MAX)) {
+            return Some(Refusal::Overloaded);
+        }
+        (self.is_unknown(session, core) && session.number > core.status().applied)
+            .then_some(Refusal::NoPrimary)
+    }
+
+    /// Returns whether a session is neither open here nor in the session table.
+    fn is_unknown(&self, session: SessionId, core: &Replica) -> bool {
+        self.pending.len_of(session).is_none()
+            && core.sessions().lookup(session, RequestNumber(u64::MAX), 0) == Lookup::NoSession
     }
 
     /// Moves the `replies` to the operations from `start` on into the outbox, if they were requested here.
@@ -209,8 +249,8 @@ impl<R> Requests<R> {
             Asked::Register(client) => {
                 let Some(session_ref) = self.pending.take_registration(client) else { return Ok(()) };
                 match answer {
-                    Answer::Registered(session) => session_ref.registered(session),
-                    Answer::Refused(refusal) => session_ref.refuse_registration(refusal),
+                    Answer::Registered(session) => session_ref.notify(Report::Registered(session)),
+                    Answer::Refused(refusal) => session_ref.notify(Report::RegistrationRefused(refusal)),
                     // These do not apply to a registration. The client retries.
                     Answer::Reply(_) | Answer::ReplyGone | Answer::Evicted | Answer::Conflict => {}
                 }
@@ -239,15 +279,17 @@ impl<R> Requests<R> {
                 self.outbox.address(Some(session_ref), request.0..request.0 + 1, core.status().applied);
             }
             Answer::Refused(Refusal::TooLarge) => {
-                self.outbox.push_errors(session_ref.too_large(request.0, self.operation_bytes_max));
+                let rejection = Rejection::TooLarge { bytes_max: self.operation_bytes_max };
+                self.outbox.push_errors(session_ref.report(Report::Rejected(request.0, rejection)));
             }
-            Answer::Refused(refusal) => session_ref.refuse(request.0, refusal),
+            Answer::Refused(refusal) => session_ref.notify(Report::Refused(request.0, refusal)),
             Answer::Evicted => {
-                self.outbox.push_errors(session_ref.evict(saw_all, [].into_iter()));
+                self.outbox
+                    .push_errors(session_ref.report(Report::Evicted { saw_all, returned: Vec::new() }));
                 self.pending.forget(session);
             }
             // This does not apply to a request. The client retries.
-            Answer::Registered(_) => session_ref.lose([request.0].into_iter()),
+            Answer::Registered(_) => session_ref.notify(Report::Lost(vec![request.0])),
         }
         Ok(())
     }
@@ -262,7 +304,7 @@ impl<R> Requests<R> {
             if let Some(session) = core.session_of(client)
                 && let Some(session_ref) = self.pending.take_registration(client)
             {
-                session_ref.registered(session);
+                session_ref.notify(Report::Registered(session));
             }
         }
         for (session, request, checksum) in self.pending.requests() {

@@ -18,7 +18,7 @@ use crate::{
     encoding,
     observe::Telemetry,
     replica::{
-        control::{Control, MembersCommand, Pause},
+        control::{Control, MembersCommand, Pause, PeerAddresses},
         members::Members,
         status::{Health, Publisher},
     },
@@ -277,6 +277,14 @@ impl<M: StateMachine> ReplicaTask<M> {
             Control::Members(MembersCommand::Change(change, result)) => {
                 let Self { core, user, effects, .. } = self;
                 drop(result.send(propose_change(core, &mut *user.transport, now, &change, effects)?));
+            }
+            Control::Members(MembersCommand::Addresses(ids, result)) => {
+                let transport = &self.user.transport;
+                let addresses = || PeerAddresses {
+                    members: ids.into_iter().filter_map(|id| Some((id, transport.address_of(id)?))).collect(),
+                    own_port: transport.local_port(),
+                };
+                drop(result.send(called("address_of", addresses)?));
             }
             Control::Members(MembersCommand::Confirm) => self.core.confirm_members(now, &mut self.effects),
             Control::Members(MembersCommand::RepublishToTransport) => self.members.publish_again(),

@@ -36,6 +36,10 @@ use vsr_core::{Membership, Message, ReplicaId};
 ///     fn address_of(&self, id: ReplicaId) -> Option<String> {
 ///         self.inner.address_of(id)
 ///     }
+///
+///     fn local_port(&self) -> Option<u16> {
+///         self.inner.local_port()
+///     }
 /// }
 /// ```
 pub trait Transport: Send + 'static {
@@ -61,6 +65,13 @@ pub trait Transport: Send + 'static {
         let _ = id;
         None
     }
+
+    /// Returns the port number at which this replica's peers reach it, if the transport has one. A
+    /// [`ClientPort`](crate::ClientPort::addresses) derives the members' client addresses from it. Must not
+    /// block.
+    fn local_port(&self) -> Option<u16> {
+        None
+    }
 }
 
 impl<T: Transport + ?Sized> Transport for Box<T> {
@@ -74,5 +85,9 @@ impl<T: Transport + ?Sized> Transport for Box<T> {
 
     fn address_of(&self, id: ReplicaId) -> Option<String> {
         (**self).address_of(id)
+    }
+
+    fn local_port(&self) -> Option<u16> {
+        (**self).local_port()
     }
 }

@@ -4,6 +4,7 @@ pub(crate) mod background_drop;
 pub(crate) mod backoff;
 pub(crate) mod changes;
 pub(crate) mod clock;
+pub(crate) mod handshakes;
 pub(crate) mod panics;
 pub(crate) mod random;
 pub(crate) mod tasks;

@@ -93,6 +93,11 @@ impl<T: Clone> WatchCell<T> {
 }
 
 impl<T: Clone> Watcher<T> {
+    /// See [`WatchCell::see`].
+    pub(crate) fn see<U>(&self, see: impl FnOnce(&T) -> U) -> U {
+        self.cell.see(see)
+    }
+
     pub(crate) fn latest(&mut self) -> T {
         let shown = self.cell.shown();
         self.seen = shown.version;

@@ -32,6 +32,7 @@ mod primaries;
 mod readiness;
 mod reads;
 mod recovery;
+mod remote;
 mod replica;
 mod resolve;
 mod restarts;

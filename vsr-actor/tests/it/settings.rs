@@ -5,8 +5,8 @@
 
 use std::{fmt::Debug, fs, path::Path};
 use vsr_actor::{
-    ClientConfig, Config, FileLog, Limits, Mailboxes, ReplicaId, ReplicatedLimits, SupervisorConfig,
-    TcpConfig,
+    ClientConfig, Config, FileLog, Limits, Mailboxes, PortConfig, ReplicaId, ReplicatedLimits,
+    SupervisorConfig, TcpConfig,
 };
 
 const HEAD: &str = "\
@@ -138,6 +138,7 @@ fn page() -> String {
         rows(core, &Limits::default()),
         rows(core, &ReplicatedLimits::default()),
         rows("src/transport/tcp/config.rs", &TcpConfig::new(ReplicaId(0), [ReplicaId(0)])),
+        rows("src/remote/port/config.rs", &PortConfig::default()),
         rows("src/hosting/supervisor/config.rs", &SupervisorConfig::default()),
         rows("src/storage/file_log/mod.rs", &FileLog::new("data")),
     ]

@@ -2,7 +2,7 @@
 
 use crate::{Handle, ReplicaError, StateMachine};
 use async_trait::async_trait;
-use std::time::Duration;
+use std::{any::Any, time::Duration};
 use tokio::time::{Instant, sleep};
 use vsr_core::{ChangeError, Place, ReplicaId};
 
@@ -12,6 +12,7 @@ const PATIENCE: Duration = Duration::from_secs(600);
 /// The methods of a handle that a node needs.
 #[async_trait]
 pub(super) trait Hosted: Send + Sync {
+    fn as_any(&self) -> &dyn Any;
     fn has_ended(&self) -> bool;
     async fn shutdown(&self) -> Result<(), ReplicaError>;
     async fn replace(&self, old: ReplicaId, new: ReplicaId, place: Place) -> Result<(), ChangeError>;
@@ -19,6 +20,10 @@ pub(super) trait Hosted: Send + Sync {
 
 #[async_trait]
 impl<M: StateMachine> Hosted for Handle<M> {
+    fn as_any(&self) -> &dyn Any {
+        self
+    }
+
     fn has_ended(&self) -> bool {
         Handle::has_ended(self)
     }

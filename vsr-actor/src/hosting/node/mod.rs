@@ -404,6 +404,15 @@ impl Node {
         }
     }
 
+    /// Returns a function that finds a group's replica, if it has this type, without keeping the node alive.
+    pub(crate) fn finder<M: StateMachine>(&self) -> impl Fn(GroupId) -> Option<Handle<M>> + use<M> {
+        let node = self.downgrade();
+        move |group| {
+            let replica = node.upgrade()?.routes().get(&group)?.replica.clone()?;
+            replica.as_any().downcast_ref().cloned()
+        }
+    }
+
     fn downgrade(&self) -> std::sync::Weak<Inner> {
         Arc::downgrade(&self.inner)
     }

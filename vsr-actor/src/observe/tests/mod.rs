@@ -11,7 +11,10 @@ mod supervision;
 mod traces;
 mod transport;
 
-use super::{COMMON_FIELDS, EVENTS, METRICS, MetricKind, TRANSPORT_EVENTS, TRANSPORT_METRICS, Value};
+use super::{
+    CLIENT_EVENTS, CLIENT_METRICS, COMMON_FIELDS, EVENTS, METRICS, MetricKind, PORT_EVENTS, PORT_METRICS,
+    TRANSPORT_EVENTS, TRANSPORT_METRICS, Value,
+};
 use crate::prelude::*;
 use capture::Capture;
 pub(crate) use capture::alone;
@@ -75,7 +78,7 @@ fn metrics_fit(capture: &Capture) {
 #[test]
 fn names_are_unique_and_follow_the_conventions() {
     let mut names = BTreeSet::new();
-    for definition in EVENTS.iter().chain(TRANSPORT_EVENTS) {
+    for definition in [EVENTS, TRANSPORT_EVENTS, PORT_EVENTS, CLIENT_EVENTS].concat() {
         assert!(names.insert(definition.name), "{} is there twice", definition.name);
         let topic = definition.target.strip_prefix("vsr::").expect("targets begin with vsr::");
         assert!(definition.name.starts_with(&format!("vsr.{topic}.")), "{} in {topic}", definition.name);
@@ -87,7 +90,7 @@ fn names_are_unique_and_follow_the_conventions() {
         assert!(COMMON_FIELDS.iter().all(|common| !special.contains(common)), "{}", definition.name);
     }
     names.clear();
-    for metric in METRICS.iter().chain(TRANSPORT_METRICS) {
+    for metric in [METRICS, TRANSPORT_METRICS, PORT_METRICS, CLIENT_METRICS].concat() {
         assert!(names.insert(metric.name), "{} is there twice", metric.name);
         let plain = |byte: u8| byte.is_ascii_lowercase() || byte == b'_';
         assert!(metric.name.starts_with("vsr_") && metric.name.bytes().all(plain), "{}", metric.name);

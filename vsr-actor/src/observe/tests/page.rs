@@ -1,6 +1,9 @@
 //! Generates the tables of docs/telemetry.md. The text above them is written by hand.
 
-use crate::observe::{Definition, EVENTS, METRICS, Metric, TRANSPORT_EVENTS, TRANSPORT_METRICS};
+use crate::observe::{
+    CLIENT_EVENTS, CLIENT_METRICS, Definition, EVENTS, METRICS, Metric, PORT_EVENTS, PORT_METRICS,
+    TRANSPORT_EVENTS, TRANSPORT_METRICS,
+};
 use std::{fmt::Write as _, fs, path::Path};
 
 const BEGIN: &str = "<!-- the tables: written by UPDATE_EXPECT=1 cargo test -p vsr-actor observe -->\n";
@@ -14,6 +17,15 @@ fn tables() -> String {
     events(TRANSPORT_EVENTS, &mut text);
     text += "\n## Metrics of the TCP transport\n\nAll have the labels `cluster` and `replica`.\n";
     metrics(TRANSPORT_METRICS, &mut text);
+    text += "\n## Events of a client port\n\nAll have the field `node_id`.\n";
+    events(PORT_EVENTS, &mut text);
+    text += "\n## Metrics of a client port\n\nAll have the label `replica`.\n";
+    metrics(PORT_METRICS, &mut text);
+    text +=
+        "\n## Events of a remote client\n\nAll have the field `machine`, the name of the state machine.\n";
+    events(CLIENT_EVENTS, &mut text);
+    text += "\n## Metrics of a remote client\n\nAll have the label `machine`.\n";
+    metrics(CLIENT_METRICS, &mut text);
     text
 }
 

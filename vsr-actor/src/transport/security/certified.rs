@@ -11,6 +11,16 @@ use tokio_rustls::rustls::{
 };
 use vsr_core::{ClusterId, ReplicaId};
 
+/// What a certificate is used for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Holder {
+    /// A replica's peer port. If the replica is not known, a new certificate must be for the same cluster as
+    /// the current one.
+    Peer(Option<(ClusterId, ReplicaId)>),
+    ClientPort,
+    Client,
+}
+
 /// The contents of [`CertificateFiles`].
 pub(super) struct Certified {
     pub(super) identity: Identity,
@@ -31,15 +41,13 @@ impl Certified {
     }
 
     /// Reads the files again, and verifies the certificate as a peer with the same CAs and CRLs would.
-    ///
-    /// If the replica is not known, the certificate must be for the same cluster as the current one.
-    pub(super) fn renewed(
-        &self,
-        files: &CertificateFiles,
-        replica: Option<(ClusterId, ReplicaId)>,
-    ) -> Result<Self, FileError> {
+    pub(super) fn renewed(&self, files: &CertificateFiles, holder: Holder) -> Result<Self, FileError> {
         let new = Self::read(files)?;
-        let verified = new.verify_chain().and_then(|()| new.verify_name(self.identity.leaf(), replica));
+        let verified = new.verify_chain(holder).and_then(|()| match holder {
+            Holder::Peer(replica) => new.verify_name(self.identity.leaf(), replica),
+            Holder::ClientPort => new.verify_name(self.identity.leaf(), None),
+            Holder::Client => Ok(()),
+        });
         let rejected = |why| {
             FileError::new(
                 &files.certificate,
@@ -56,14 +64,20 @@ impl Certified {
         Self::new(self.identity.clone(), self.trust.with_crls_of(&newer)?, files).ok()
     }
 
-    /// Replicas dial each other, so the certificate must be good for both roles.
-    fn verify_chain(&self) -> Result<(), String> {
+    /// Replicas dial each other, so their certificates must be good for both roles.
+    fn verify_chain(&self, holder: Holder) -> Result<(), String> {
         let (leaf, now) = (self.identity.leaf().der(), UnixTime::now());
         let issuers: Vec<_> = self.identity.chain()[1..].iter().map(|it| it.der().clone()).collect();
         let any_name = ServerName::from(std::net::Ipv4Addr::UNSPECIFIED);
-        let as_server = self.verifier.verify_server_cert(leaf, &issuers, &any_name, &[], now);
-        match as_server.and_then(|_| self.verifier.verify_client_cert(leaf, &issuers, now)) {
-            Ok(_) => Ok(()),
+        let as_server = || self.verifier.verify_server_cert(leaf, &issuers, &any_name, &[], now).map(drop);
+        let as_client = || self.verifier.verify_client_cert(leaf, &issuers, now).map(drop);
+        let verified = match holder {
+            Holder::Peer(_) => as_server().and_then(|()| as_client()),
+            Holder::ClientPort => as_server(),
+            Holder::Client => as_client(),
+        };
+        match verified {
+            Ok(()) => Ok(()),
             Err(Error::InvalidCertificate(error)) => {
                 // The verifier's error does not say which certificate of the chain is out of date.
                 let mut dates = self.identity.chain().iter().map(|it| it.invalid_at(SystemTime::now()));

@@ -26,15 +26,19 @@ pub(super) struct Keys {
 /// The PKCS #8 encoding of an Ed25519 key, up to its seed.
 const ED25519_PKCS8: [u8; 16] = [0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20];
 
+/// The purposes of a secret. Each gives another key, so a client's key never opens a peer port.
+pub(super) const FOR_PEERS: &[u8] = b"vsr: the key that all members of a group have";
+pub(super) const FOR_CLIENTS: &[u8] = b"vsr: the key of a client port and its clients";
+
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 impl Keys {
     /// All members derive the same key from the secret, and prove that they have it without a certificate.
-    pub(super) fn of_secret(secret: &[u8]) -> Self {
+    pub(super) fn of_secret(secret: &[u8], purpose: &[u8]) -> Self {
         // The key that is shown comes from the exact bytes, because replicas of earlier releases accept no
         // other.
-        let own = Arc::new(derive(secret));
-        let others = spellings(secret).into_iter().flat_map(|it| derive(&it).cert);
+        let own = Arc::new(derive(secret, purpose));
+        let others = spellings(secret).into_iter().flat_map(|it| derive(&it, purpose).cert);
         let accepted = own.cert.iter().cloned().chain(others).collect();
         let same = Arc::new(SameKey { accepted, provider: provider() });
         let accept = server()
@@ -81,9 +85,9 @@ fn client() -> ConfigBuilder<ClientConfig, WantsVerifier> {
 }
 
 /// Returns the key pair of a secret, with the raw public key in place of a certificate.
-fn derive(secret: &[u8]) -> CertifiedKey {
+fn derive(secret: &[u8], purpose: &[u8]) -> CertifiedKey {
     let mut seed = [0; 32];
-    let salt = hkdf::Salt::new(hkdf::HKDF_SHA256, b"vsr: the key that all members of a group have");
+    let salt = hkdf::Salt::new(hkdf::HKDF_SHA256, purpose);
     let filled =
         salt.extract(secret).expand(&[b"ed25519"], hkdf::HKDF_SHA256).and_then(|bytes| bytes.fill(&mut seed));
     filled.expect("as many bytes as SHA-256 gives");

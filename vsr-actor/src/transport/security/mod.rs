@@ -13,6 +13,7 @@ pub(crate) use reasons::{TlsFailure, explain};
 
 use crate::transport::pki::FileError;
 use certified::Certified;
+pub(crate) use certified::Holder;
 use keys::Keys;
 use std::{
     fmt, io,
@@ -26,7 +27,6 @@ use tokio::{
     sync::watch,
 };
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream, rustls::pki_types::ServerName};
-use vsr_core::{ClusterId, ReplicaId};
 
 /// The shared secret or certificates with which replicas authenticate each other. Clones share the same keys.
 ///
@@ -98,11 +98,20 @@ impl PeerSecurity {
     /// # Errors
     /// Fails if the secret is shorter than 32 bytes.
     pub fn shared_secret(secret: impl AsRef<[u8]>) -> Result<Self, SecurityError> {
-        let secret = secret.as_ref().trim_ascii();
+        Self::from_secret(secret.as_ref(), keys::FOR_PEERS)
+    }
+
+    /// Like [`shared_secret`](Self::shared_secret), for a client port and its clients.
+    pub(crate) fn client_secret(secret: &[u8]) -> Result<Self, SecurityError> {
+        Self::from_secret(secret, keys::FOR_CLIENTS)
+    }
+
+    fn from_secret(secret: &[u8], purpose: &[u8]) -> Result<Self, SecurityError> {
+        let secret = secret.trim_ascii();
         if secret.len() < SECRET_BYTES_MIN {
             return Err(SecurityError::Short { bytes: secret.len() });
         }
-        Ok(Self::new(Keys::of_secret(secret), None))
+        Ok(Self::new(Keys::of_secret(secret, purpose), None))
     }
 
     /// Uses a certificate for each member. Its DNS names must include the cluster's name, such as
@@ -164,21 +173,21 @@ impl PeerSecurity {
     /// # Errors
     /// The files cannot be used, or peers would reject the certificate. The current certificate stays in use.
     pub fn renew(&self) -> Result<bool, SecurityError> {
-        match self.reload(None) {
+        match self.reload(Holder::Peer(None)) {
             Reload { changed: false, refused: Some(error) } => Err(error),
             Reload { changed, .. } => Ok(changed),
         }
     }
 
-    /// Like [`renew`](Self::renew). If the replica is given, a new certificate must be valid for it.
-    pub(crate) fn reload(&self, replica: Option<(ClusterId, ReplicaId)>) -> Reload {
+    /// Like [`renew`](Self::renew). A new certificate must be valid for its holder.
+    pub(crate) fn reload(&self, holder: Holder) -> Reload {
         let keys = self.keys.borrow().clone();
         let (Some(files), Some(current)) = (&self.files, &keys.certified) else { return Reload::default() };
         let version = files.version();
         if version == keys.version {
             return Reload::default();
         }
-        let (next, version, refused) = match current.renewed(files, replica) {
+        let (next, version, refused) = match current.renewed(files, holder) {
             Ok(renewed) => (Some(renewed), version, None),
             // The old version is kept so that the files are tried again: a certificate may only become valid
             // later.
@@ -334,7 +343,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_stream_knows_that_certificates_were_renewed_while_it_was_made() {
         let security = PeerSecurity::shared_secret([b's'; 32]).expect("long enough");
-        let renew = || security.keys.send_replace(Arc::new(Keys::of_secret(&[b's'; 32])));
+        let renew = || security.keys.send_replace(Arc::new(Keys::of_secret(&[b's'; 32], keys::FOR_PEERS)));
         let (one, other) = tokio::io::duplex(1 << 16);
         let (accepted, connected, _) =
             join!(security.accept(one), security.connect(other), async { renew() });

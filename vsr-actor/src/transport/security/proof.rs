@@ -18,6 +18,11 @@ impl PeerProof {
         Self { names: Some(names.unwrap_or_default()) }
     }
 
+    /// Returns whether the peer's certificate has this DNS name.
+    pub(crate) fn names_host(&self, host: &str) -> bool {
+        self.names.iter().flatten().any(|name| name.eq_ignore_ascii_case(host))
+    }
+
     /// Checks that the peer may identify itself as this replica.
     ///
     /// # Errors

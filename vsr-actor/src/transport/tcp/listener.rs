@@ -8,12 +8,11 @@ use super::{
     state::TransportState,
     stream::Stream,
 };
-use crate::observe::TransportEvent;
-use std::{collections::VecDeque, net::SocketAddr, sync::Arc, time::Duration};
+use crate::{observe::TransportEvent, util::handshakes::PendingHandshakes};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{
     net::{TcpListener, TcpStream},
     select,
-    task::{AbortHandle, JoinSet},
     time::{sleep, timeout},
 };
 
@@ -36,30 +35,6 @@ pub(super) async fn listen(listener: TcpListener, shared: Arc<TransportState>) {
                 sleep(PAUSE).await;
             }
         }
-    }
-}
-
-/// A bounded set of handshakes. The oldest is aborted first, because legitimate handshakes finish quickly.
-struct PendingHandshakes {
-    max: usize,
-    tasks: JoinSet<()>,
-    by_age: VecDeque<AbortHandle>,
-}
-
-impl PendingHandshakes {
-    fn new(max: usize) -> Self {
-        Self { max, tasks: JoinSet::new(), by_age: VecDeque::new() }
-    }
-
-    fn add(&mut self, handshake: impl Future<Output = ()> + Send + 'static) {
-        while self.tasks.try_join_next().is_some() {}
-        self.by_age.retain(|task| !task.is_finished());
-        while self.by_age.len() >= self.max {
-            if let Some(oldest) = self.by_age.pop_front() {
-                oldest.abort();
-            }
-        }
-        self.by_age.push_back(self.tasks.spawn(handshake));
     }
 }
 

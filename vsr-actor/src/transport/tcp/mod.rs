@@ -341,6 +341,10 @@ impl Transport for TcpTransport {
     fn address_of(&self, id: ReplicaId) -> Option<String> {
         self.directory.get(id)?.status().listens_at.map(|address| address.to_string())
     }
+
+    fn local_port(&self) -> Option<u16> {
+        Some(self.shared.upgrade()?.local.port())
+    }
 }
 
 impl fmt::Debug for TcpTransport {

@@ -1,7 +1,7 @@
 //! Reloads the certificate files while the transport runs, and reports when the certificates expire.
 
 use super::state::TransportState;
-use crate::{PeerSecurity, observe::TransportEvent};
+use crate::{PeerSecurity, observe::TransportEvent, transport::security::Holder};
 use std::{path::Path, sync::Arc};
 use tokio::{task::spawn_blocking, time::sleep};
 
@@ -14,7 +14,9 @@ pub(super) async fn keep(security: PeerSecurity, shared: Arc<TransportState>) {
         sleep(shared.config.renewal_interval).await;
         let reloading = security.clone();
         // This fails only when the runtime shuts down.
-        let Ok(reload) = spawn_blocking(move || reloading.reload(Some(replica))).await else { return };
+        let Ok(reload) = spawn_blocking(move || reloading.reload(Holder::Peer(Some(replica)))).await else {
+            return;
+        };
         let reason = reload.refused.map(|error| error.to_string());
         match &reason {
             None if reload.changed => {

@@ -1,0 +1,179 @@
+//! How a replica takes requests from a session, and reports their outcomes. The session is in this process,
+//! or at the other end of a client port's connection.
+
+use super::queue::Released;
+use crate::{ReplyTo, RequestError};
+use serde::{Deserialize, Serialize};
+use std::{ops::Range, sync::Arc};
+use vsr_core::{OpNumber, Refusal, Request, SessionId};
+
+/// Where a replica's requests come from.
+pub(crate) trait Source<R>: Send + Sync {
+    /// Copies up to `max` requests of one session, and stops once they have used up `bytes`. Also returns
+    /// whether more are left.
+    fn take(&self, connection: u32, max: usize, bytes: &mut usize, into: &mut Vec<Request>) -> (Stamp, bool);
+
+    /// Returns how many requests are left to take.
+    fn unsent(&self) -> usize;
+
+    /// Reports that the replica dropped a notification without taking all requests.
+    fn abandon(&self, connection: u32);
+
+    /// Returns whether the client may still want answers.
+    fn is_open(&self) -> bool;
+
+    /// Reports that requests were executed, at `op` or earlier. For each one, appends where its reply goes:
+    /// `None` if another copy has brought the reply, or the caller has received an error.
+    fn complete(
+        &self,
+        stamp: Stamp,
+        numbers: Range<u64>,
+        op: OpNumber,
+        callers: &mut Vec<Option<ReplyTo<R>>>,
+    );
+
+    /// Reports any other outcome.
+    fn report(&self, stamp: Stamp, report: Report) -> Released<R>;
+}
+
+/// The client's state when it sent a request. Each answer repeats it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Stamp {
+    /// Increases when the client starts a new session.
+    pub(crate) generation: u32,
+    /// Increases when the client changes its replica, or reconnects.
+    pub(crate) connection: u32,
+}
+
+/// An outcome other than a reply. This is part of the client protocol, so its layout must not change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Report {
+    Registered(SessionId),
+    /// The client retries the registration later.
+    RegistrationRefused(#[serde(with = "WireRefusal")] Refusal),
+    /// The replica did not accept this copy of a request, but may accept a later one.
+    Refused(u64, #[serde(with = "WireRefusal")] Refusal),
+    /// The replica will never accept this request.
+    Rejected(u64, Rejection),
+    /// These copies are lost, and may have been proposed.
+    Lost(Vec<u64>),
+    /// The session was evicted (rule P7). `saw_all` says that the replica has applied every operation since
+    /// it took the requests, and has sent all their replies. `returned` are copies that it did not pass to
+    /// the protocol.
+    Evicted {
+        saw_all: bool,
+        returned: Vec<u64>,
+    },
+    /// Another connection has taken over the session at this replica.
+    Superseded,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Rejection {
+    TooLarge { bytes_max: usize },
+    NotInForce { needed: u32, in_force: u32 },
+    Unreadable(String),
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Refusal")]
+pub(crate) enum WireRefusal {
+    NoPrimary,
+    Overloaded,
+    TooLarge,
+    OutsideWindow,
+    Behind,
+}
+
+impl Rejection {
+    /// Returns the caller's error, for an operation of this size.
+    pub(super) fn into_error(self, bytes: usize) -> RequestError {
+        match self {
+            Self::TooLarge { bytes_max } => RequestError::TooLarge { bytes, bytes_max },
+            Self::NotInForce { needed, in_force } => RequestError::NotInForce { needed, in_force },
+            Self::Unreadable(reason) => RequestError::Rejected { reason },
+        }
+    }
+}
+
+/// Notifies a replica that a session has unsent requests.
+///
+/// The replica takes as many requests from the session as it has capacity for. So a session is in the
+/// replica's queue only once, however many requests it has.
+pub(crate) struct SessionReady<R> {
+    /// `None` once all requests are taken.
+    source: Option<Arc<dyn Source<R>>>,
+    connection: u32,
+}
+
+impl<R> SessionReady<R> {
+    pub(crate) fn new(source: Arc<dyn Source<R>>, connection: u32) -> Self {
+        Self { source: Some(source), connection }
+    }
+
+    /// Copies up to `max` requests, and stops once they have used up `bytes`. The replica must report the
+    /// outcome of each to the returned session.
+    pub(crate) fn take(
+        &mut self,
+        max: usize,
+        bytes: &mut usize,
+        into: &mut Vec<Request>,
+    ) -> Option<SessionRef<R>> {
+        let source = self.source.take()?;
+        let (stamp, has_more) = source.take(self.connection, max, bytes, into);
+        self.source = has_more.then(|| source.clone());
+        Some(SessionRef { source, stamp })
+    }
+
+    /// Returns how many requests the session has not sent.
+    pub(crate) fn unsent(&self) -> usize {
+        self.source.as_ref().map_or(0, |source| source.unsent())
+    }
+
+    /// Returns whether the session has requests that the last [`take`](Self::take) left.
+    pub(crate) fn has_more(&self) -> bool {
+        self.source.is_some()
+    }
+}
+
+impl<R> Drop for SessionReady<R> {
+    fn drop(&mut self) {
+        if let Some(source) = self.source.take() {
+            source.abandon(self.connection);
+        }
+    }
+}
+
+/// A replica's reference to one session of a client.
+///
+/// The replica reports the outcome of each copy that it [took](SessionReady::take) at most once. Until then
+/// the client assumes that the request may be executed.
+pub(crate) struct SessionRef<R> {
+    source: Arc<dyn Source<R>>,
+    pub(crate) stamp: Stamp,
+}
+
+impl<R> SessionRef<R> {
+    pub(crate) fn is_open(&self) -> bool {
+        self.source.is_open()
+    }
+
+    pub(crate) fn has_same_source(&self, other: &Self) -> bool {
+        std::ptr::addr_eq(Arc::as_ptr(&self.source), Arc::as_ptr(&other.source))
+    }
+
+    /// See [`Source::complete`].
+    pub(crate) fn complete(&self, numbers: Range<u64>, op: OpNumber, callers: &mut Vec<Option<ReplyTo<R>>>) {
+        self.source.complete(self.stamp, numbers, op, callers);
+    }
+
+    /// Reports an outcome that may fail requests.
+    pub(crate) fn report(&self, report: Report) -> Released<R> {
+        self.source.report(self.stamp, report)
+    }
+
+    /// Reports an outcome that fails no request.
+    pub(crate) fn notify(&self, report: Report) {
+        assert!(self.report(report).errors.is_empty(), "only a rejection or an eviction fails requests");
+    }
+}

@@ -1,0 +1,223 @@
+//! Stands in for a replica at the client: sends the session's requests and queries over one connection, and
+//! reports what comes back.
+
+use super::directory::{Directory, Entry};
+use crate::{
+    PayloadError, RequestError,
+    client::{
+        SessionReady,
+        endpoints::version,
+        read_job::ReadJob,
+        session::Session,
+        source::{Rejection, Report, Source, Stamp},
+    },
+    remote::{
+        frames::{Output, Reader, Writer},
+        wire::{Failure, MESSAGE_BYTES_MAX, NoAnswer, NoReply, REPLY_BYTES_MAX, ToClient, ToPort, Welcome},
+    },
+    util::panics::caught,
+};
+use bytes::Bytes;
+use std::{
+    any::type_name,
+    collections::HashMap,
+    convert::Infallible,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+use tokio::{select, sync::mpsc};
+use vsr_core::{OpNumber, Origin, Refusal, Request};
+
+/// No further request is taken while this many bytes are unwritten.
+const BACKLOG_BYTES_MAX: usize = 256 << 10;
+/// Until replies show their size, they are assumed to be so large that this many may be in flight.
+pub(super) const FIRST_IN_FLIGHT: usize = 4;
+
+pub(super) type DecodeReply<R> = fn(Bytes) -> Result<R, PayloadError>;
+/// What the port sent for a query. The query's job receives it in place of a state machine.
+pub(super) type QueryResult = Result<Bytes, RequestError>;
+
+type Inboxes<R> = (mpsc::Receiver<SessionReady<R>>, mpsc::Receiver<ReadJob>);
+
+/// Serves a connection, and returns why it ended.
+///
+/// The copies of requests that are unanswered then are never reported. So the session keeps assuming that
+/// they may be executed.
+pub(super) async fn serve<R: Send + 'static>(
+    mut reader: Reader,
+    mut writer: Writer,
+    inboxes: Inboxes<R>,
+    welcome: &Welcome,
+    directory: &Directory<R>,
+    entry: &Entry<'_, R>,
+    decode: DecodeReply<R>,
+) -> Failure {
+    let (output, queries) = (Output::default(), Mutex::default());
+    let connection = Connection { welcome, directory, entry, decode, output, queries };
+    select! {
+        biased;
+        Err(failure) = connection.receive(&mut reader) => failure,
+        failure = connection.send(inboxes) => failure,
+        Err(failure) = writer.run(&connection.output) => failure,
+    }
+}
+
+struct Connection<'a, R> {
+    welcome: &'a Welcome,
+    directory: &'a Directory<R>,
+    entry: &'a Entry<'a, R>,
+    decode: DecodeReply<R>,
+    output: Output,
+    /// The unanswered queries by id. The port answers each, so none stays forever.
+    queries: Mutex<HashMap<u64, ReadJob>>,
+}
+
+impl<R: Send + 'static> Connection<'_, R> {
+    fn queries(&self) -> MutexGuard<'_, HashMap<u64, ReadJob>> {
+        self.queries.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn send(&self, (mut sessions, mut reads): Inboxes<R>) -> Failure {
+        let (mut batch, mut last_query, mut ready) = (Vec::new(), 0, None::<SessionReady<R>>);
+        loop {
+            self.output.wait_for_backlog_of(BACKLOG_BYTES_MAX).await;
+            let job = match ready {
+                // Queries must not wait for a long queue of requests.
+                Some(_) => reads.try_recv().ok(),
+                None => select! {
+                    biased;
+                    Some(session) = sessions.recv() => {
+                        ready = Some(session);
+                        reads.try_recv().ok()
+                    }
+                    Some(job) = reads.recv() => Some(job),
+                    else => return Failure::temporary("the client closed the connection"),
+                },
+            };
+            if let Some(job) = job {
+                last_query += 1;
+                self.send_query(last_query, job);
+            }
+            let mut bytes = BACKLOG_BYTES_MAX;
+            if let Some(session) =
+                ready.as_mut().and_then(|it| it.take(usize::MAX / 2, &mut bytes, &mut batch))
+            {
+                batch.drain(..).for_each(|request| self.send_request(session.stamp, request));
+            }
+            ready.take_if(|ready| !ready.has_more());
+        }
+    }
+
+    fn send_request(&self, stamp: Stamp, Request { origin, operation, trace }: Request) {
+        let bytes_max = self.welcome.operation_bytes_max;
+        match origin {
+            Origin::Register { client } => self.output.push(&ToPort::Register { stamp, client }, &[]),
+            // This replica has a lower limit than the first one, and would close the connection.
+            Origin::Request { request, .. } if operation.len() > bytes_max => {
+                self.report(stamp, Report::Rejected(request.0, Rejection::TooLarge { bytes_max }));
+            }
+            Origin::Request { session, request, acked_below, .. } => {
+                let (number, acked_below, trace) = (request.0, acked_below.0, trace.as_deref().copied());
+                self.output.push(&ToPort::Request { stamp, session, number, acked_below, trace }, &operation);
+            }
+            Origin::Tick | Origin::Change => {}
+        }
+    }
+
+    fn send_query(&self, id: u64, job: ReadJob) {
+        let Some((name, query)) = job.work.query().filter(|_| job.work.is_wanted()) else { return };
+        let (bytes, bytes_max) = (query.len(), self.welcome.operation_bytes_max);
+        if bytes > bytes_max {
+            return job.run(&QueryResult::Err(RequestError::TooLarge { bytes, bytes_max }), OpNumber(0));
+        }
+        self.output.push(&ToPort::Query { id, consistency: job.kind.into(), name: name.into() }, query);
+        self.queries().insert(id, job);
+    }
+
+    async fn receive(&self, reader: &mut Reader) -> Result<Infallible, Failure> {
+        let kept_bytes = self.welcome.session_reply_bytes_max as usize;
+        // The size of the largest recent reply.
+        let mut reply_bytes = kept_bytes / FIRST_IN_FLIGHT;
+        let mut callers = Vec::new();
+        loop {
+            let (message, payload) = reader.next(MESSAGE_BYTES_MAX + REPLY_BYTES_MAX).await?;
+            let (stamp, number, op, reply) = match message {
+                ToClient::Reply { stamp, number, op } => {
+                    reply_bytes = payload.len().max(reply_bytes - reply_bytes.div_ceil(8));
+                    let decoded =
+                        caught(|| (self.decode)(payload)).unwrap_or_else(|panic| Err(unreadable::<R>(panic)));
+                    (stamp, number, op, decoded.map_err(RequestError::Reply))
+                }
+                ToClient::NoReply { stamp, number, op, why } => {
+                    let error = match why {
+                        NoReply::Gone => RequestError::ReplyGone,
+                        NoReply::Conflict => RequestError::Conflict,
+                        NoReply::Unreadable(why) => RequestError::Reply(unreadable::<R>(why)),
+                    };
+                    (stamp, number, op, Err(error))
+                }
+                other => {
+                    self.handle(other, payload)?;
+                    continue;
+                }
+            };
+            let Some(session) = self.session() else { continue };
+            // The replies in flight should fit into the session table, which has them if the connection breaks.
+            session.limit_in_flight(kept_bytes / reply_bytes.max(1));
+            session.complete(stamp, number..number.saturating_add(1), op, &mut callers);
+            if let Some(Some(caller)) = callers.pop() {
+                caller.send(reply);
+            }
+        }
+    }
+
+    /// Handles any message but the outcome of an executed request.
+    fn handle(&self, message: ToClient, payload: Bytes) -> Result<(), Failure> {
+        match message {
+            ToClient::Goodbye(failure) => return Err(failure),
+            ToClient::Status(status) => self.entry.update(&status),
+            ToClient::Report(stamp, report) => self.report(stamp, report),
+            ToClient::Answer { id, op } => self.answer(id, Ok(payload), op),
+            ToClient::NoAnswer { id, why: NoAnswer::Refused(refusal) } => {
+                let job = self.queries().remove(&id);
+                job.into_iter().for_each(|job| job.refuse(refusal));
+            }
+            ToClient::NoAnswer { id, why: NoAnswer::Rejected(reason) } => {
+                self.answer(id, Err(RequestError::Rejected { reason }), OpNumber(0));
+            }
+            ToClient::NoAnswer { id, why: NoAnswer::Panicked(reason) } => {
+                self.answer(id, Err(RequestError::ReadPanicked { reason }), OpNumber(0));
+            }
+            ToClient::Welcome(_) | ToClient::Reply { .. } | ToClient::NoReply { .. } => {
+                return Err(Failure::refusal("the server sent a message out of order"));
+            }
+        }
+        Ok(())
+    }
+
+    fn session(&self) -> Option<&Session<R>> {
+        self.directory.session.get().map(|session| &**session)
+    }
+
+    fn report(&self, stamp: Stamp, report: Report) {
+        let report = match report {
+            // Another replica has reported that version, so this one only lags behind.
+            Report::Rejected(number, Rejection::NotInForce { needed, .. })
+                if version(&self.directory.endpoints.borrow()) >= Some(needed) =>
+            {
+                Report::Refused(number, Refusal::Behind)
+            }
+            other => other,
+        };
+        let failed = self.session().map(|session| session.report(stamp, report));
+        failed.into_iter().flat_map(|released| released.errors).for_each(|(to, error)| to.send(Err(error)));
+    }
+
+    fn answer(&self, id: u64, result: QueryResult, op: OpNumber) {
+        let job = self.queries().remove(&id);
+        job.into_iter().for_each(|job| job.run(&result, op));
+    }
+}
+
+fn unreadable<R>(why: String) -> PayloadError {
+    PayloadError { wanted: type_name::<R>(), why }
+}

@@ -1,0 +1,127 @@
+//! Keeps one connection to each address that the directory wants.
+
+use super::{
+    connection::{self, DecodeReply},
+    directory::{Address, Directory},
+};
+use crate::{
+    ClientConfig, ClientSecurity,
+    observe::ClientEvent,
+    remote::{
+        frames::{Reader, Stream, TIMEOUT, Writer, split},
+        security::Protected,
+        wire::{Failure, Hello, MESSAGE_BYTES_MAX, ToClient, ToPort, VERSION, Welcome},
+    },
+    util::tasks::Work,
+};
+use std::{collections::BTreeMap, io, pin::Pin, sync::Arc};
+use tokio::{
+    select,
+    sync::mpsc,
+    task::{AbortHandle, JoinSet},
+    time::{Instant, sleep, timeout},
+};
+
+pub(super) type Dialing = Pin<Box<dyn Future<Output = io::Result<Stream>> + Send>>;
+
+/// The reads that may wait for one connection.
+const READS_MAX: usize = 1024;
+
+pub(super) struct Links<R> {
+    pub(super) directory: Directory<R>,
+    pub(super) dial: Box<dyn Fn(&Address) -> Dialing + Send + Sync>,
+    pub(super) security: ClientSecurity,
+    pub(super) hello: Hello,
+    pub(super) config: ClientConfig,
+    pub(super) decode: DecodeReply<R>,
+}
+
+impl<R: Send + 'static> Links<R> {
+    /// Runs until the client and all its tickets are dropped.
+    pub(super) async fn run(self: Arc<Self>) {
+        let telemetry = &self.directory.telemetry;
+        let report = |reason| telemetry.report(&ClientEvent::CertificatesUnusable { reason });
+        select! {
+            biased;
+            () = self.directory.endpoints.closed() => {}
+            never = self.security.keep_renewed(false, report) => match never {},
+            () = self.follow_directory() => {}
+        }
+    }
+
+    async fn follow_directory(self: &Arc<Self>) {
+        let (mut tasks, mut links) = (JoinSet::new(), BTreeMap::<Address, AbortHandle>::new());
+        loop {
+            let wanted = self.directory.wanted();
+            links.retain(|address, link| {
+                if !wanted.contains(address) {
+                    link.abort();
+                }
+                wanted.contains(address)
+            });
+            for address in wanted {
+                links.entry(address).or_insert_with_key(|address| {
+                    let link: Work = Box::pin(self.clone().stay_connected(address.clone()));
+                    tasks.spawn(link)
+                });
+            }
+            while tasks.try_join_next().is_some() {}
+            self.directory.addresses_changed.notified().await;
+        }
+    }
+
+    async fn stay_connected(self: Arc<Self>, address: Address) {
+        let mut backoff = self.config.backoff();
+        loop {
+            let began = Instant::now();
+            match self.connect_and_serve(&address).await {
+                Ok(Failure { reason, .. }) => {
+                    let address = address.to_string();
+                    self.directory.telemetry.report(&ClientEvent::Disconnected { address, reason });
+                    if began.elapsed() > self.config.retry_max {
+                        backoff.reset();
+                    }
+                }
+                Err(failure) => self.directory.failed(&address, failure),
+            }
+            sleep(backoff.wait()).await;
+            backoff.grow();
+        }
+    }
+
+    /// Returns why the connection ended, or as the error why it could not be established.
+    async fn connect_and_serve(&self, address: &Address) -> Result<Failure, Failure> {
+        let too_slow = |_| Failure::temporary(format!("no handshake within {TIMEOUT:?}"));
+        let (reader, writer, welcome, renewed) =
+            timeout(TIMEOUT, self.handshake(address)).await.map_err(too_slow)??;
+        let ((requests, ready), (reads, jobs)) = (mpsc::channel(1), mpsc::channel(READS_MAX));
+        let entry = self.directory.open(address, &welcome, (requests, reads))?;
+        let connected = ClientEvent::Connected { address: address.to_string(), replica: welcome.replica };
+        self.directory.telemetry.report(&connected);
+        let serving =
+            connection::serve(reader, writer, (ready, jobs), &welcome, &self.directory, &entry, self.decode);
+        Ok(select! {
+            biased;
+            () = entry.outdated.cancelled() => Failure::temporary("another group has replaced the replica's"),
+            () = renewed => Failure::temporary("the client has new certificates"),
+            failure = serving => failure,
+        })
+    }
+
+    async fn handshake(&self, address: &Address) -> Result<(Reader, Writer, Welcome, Work), Failure> {
+        let stream = (self.dial)(address).await.map_err(|error| Failure::temporary(error.to_string()))?;
+        let Protected { stream, proof, renewed } = self.security.protect(stream, false).await?;
+        let (mut reader, mut writer) = split(stream, TIMEOUT);
+        // A port that has refused the client may have closed already, so its answer is read in any case.
+        let written = writer.begin(&ToPort::Hello(Box::new(self.hello.clone()))).await;
+        let version = reader.preamble("server").await?;
+        match reader.next(MESSAGE_BYTES_MAX).await? {
+            (ToClient::Goodbye(failure), _) => Err(failure),
+            (ToClient::Welcome(welcome), _) if version == VERSION && welcome.window > 0 => {
+                written.and_then(|()| proof.check(&address.to_string(), welcome.cluster, welcome.replica))?;
+                Ok((reader, writer, *welcome, renewed))
+            }
+            _ => Err(Failure::refusal("the server's handshake is not valid")),
+        }
+    }
+}

@@ -1,0 +1,227 @@
+//! Serves one client after its handshake: checks its requests and queries, and passes them to the replica.
+
+use super::{
+    config::PortConfig,
+    queries::{PendingQuery, QueryTable, shortened},
+    relay::{EncodeReply, Relay, close},
+    replica::Replica,
+};
+use crate::{
+    client::{
+        SessionReady,
+        read_job::ReadJob,
+        source::{Rejection, Report, Source, Stamp},
+    },
+    observe::{PortEvent, PortTelemetry},
+    remote::{
+        frames::{Output, Reader, Writer},
+        schema::Agreement,
+        wire::{Consistency, Failure, NoAnswer, ToClient, ToPort},
+    },
+    util::tasks::Work,
+};
+use bytes::Bytes;
+use std::{convert::Infallible, pin::pin, sync::Arc};
+use tokio::{
+    select,
+    sync::{Semaphore, mpsc},
+    time::timeout,
+};
+use vsr_core::{Origin, Refusal, Request, RequestNumber};
+
+/// The bytes of a frame beyond its operation or query.
+const HEADER_BYTES_MAX: usize = 1024;
+/// Further queries are refused while the unanswered ones have this size. Each counts as at least
+/// [`QUERY_BYTES_MIN`].
+const QUERIES_BYTES_MAX: usize = 1 << 20;
+const QUERY_BYTES_MIN: usize = 512;
+
+/// A connection whose handshake has been read.
+pub(super) struct Accepted {
+    pub(super) reader: Reader,
+    pub(super) writer: Writer,
+    /// Completes with the reason when the port wants the connection to end.
+    pub(super) stop: std::pin::Pin<Box<dyn Future<Output = Failure> + Send>>,
+    pub(super) address: String,
+    pub(super) config: PortConfig,
+    pub(super) telemetry: Arc<PortTelemetry>,
+}
+
+/// The parts of a connection that depend on the state machine.
+pub(super) struct Target<R> {
+    pub(super) replica: Replica<R>,
+    pub(super) agreement: Agreement,
+    pub(super) check: Check,
+    pub(super) encode: EncodeReply<R>,
+    pub(super) queries: Arc<QueryTable>,
+}
+
+type Check = fn(&Agreement, &Bytes, u32) -> Result<(), Rejection>;
+
+/// Serves a connection until it ends. `ended` receives the reason.
+pub(super) fn serve<R: Send + 'static>(
+    accepted: Accepted,
+    target: Target<R>,
+    ended: Box<dyn FnOnce(Failure) + Send>,
+) -> Work {
+    let Accepted { mut reader, mut writer, stop, address, config, telemetry } = accepted;
+    let Target { replica: Replica { requests, reads, welcome, watcher }, agreement, check, encode, queries } =
+        target;
+    let output = Arc::new(Output::default());
+    let mut input = Input {
+        relay: Arc::new(Relay::new(output.clone(), encode, config.reply_bytes_max)),
+        output: output.clone(),
+        requests: requests.clone(),
+        query_bytes: Arc::new(Semaphore::new(QUERIES_BYTES_MAX)),
+        operation_bytes_max: welcome.operation_bytes_max,
+        backlog_max: config.reply_bytes_max / 2,
+        arrived: Vec::new(),
+        rejected: None,
+        reads,
+        agreement,
+        check,
+        queries,
+        address,
+        telemetry,
+    };
+    Box::pin(async move {
+        // The replica must not queue frames for a connection whose task was aborted.
+        let _closes = CloseOnDrop(&output);
+        let (status, version) = (welcome.status.clone(), watcher.version());
+        let mut writing = pin!(async {
+            writer.begin(&ToClient::Welcome(Box::new(welcome))).await?;
+            writer.run(&output).await
+        });
+        let announce = |status: &_| output.push(&ToClient::Status(Box::new(Clone::clone(status))), &[]);
+        let stopped = || Failure::temporary("the replica has stopped");
+        let failure = select! {
+            biased;
+            failure = output.closed() => failure,
+            failure = stop => failure,
+            () = requests.closed() => stopped(),
+            () = watcher.watch(status, announce) => stopped(),
+            Err(failure) = input.run(&mut reader, version) => failure,
+            written = &mut writing => return ended(written.err().unwrap_or_else(stopped)),
+        };
+        close(&output, failure.clone());
+        let _ = timeout(config.timeout, async { tokio::join!(writing, reader.drain()) }).await;
+        ended(failure);
+    })
+}
+
+struct CloseOnDrop<'a>(&'a Output);
+
+impl Drop for CloseOnDrop<'_> {
+    fn drop(&mut self) {
+        close(self.0, Failure::temporary("the connection has ended"));
+    }
+}
+
+/// The receiving half of a connection.
+struct Input<R> {
+    relay: Arc<Relay<R>>,
+    output: Arc<Output>,
+    requests: mpsc::Sender<SessionReady<R>>,
+    reads: mpsc::Sender<ReadJob>,
+    agreement: Agreement,
+    check: Check,
+    queries: Arc<QueryTable>,
+    query_bytes: Arc<Semaphore>,
+    operation_bytes_max: usize,
+    /// No further frame is read while more bytes than this wait for the client.
+    backlog_max: usize,
+    /// The requests of the frames that were read together.
+    arrived: Vec<(Stamp, Request)>,
+    /// The last request, if it was rejected. The requests behind it are refused until the client has
+    /// renumbered them, because a session cannot skip a number.
+    rejected: Option<(Stamp, u64)>,
+    address: String,
+    telemetry: Arc<PortTelemetry>,
+}
+
+impl<R: Send + 'static> Input<R> {
+    async fn run(&mut self, reader: &mut Reader, version: impl Fn() -> u32) -> Result<Infallible, Failure> {
+        let frame_bytes_max = self.operation_bytes_max.saturating_add(HEADER_BYTES_MAX);
+        loop {
+            let version = version();
+            while let Some((message, payload)) = reader.buffered(frame_bytes_max)? {
+                match message {
+                    ToPort::Hello(_) => return Err(Failure::refusal("the client repeated its handshake")),
+                    ToPort::Register { stamp, client } => {
+                        self.arrived.push((stamp, Request::new(Origin::Register { client }, Bytes::new())));
+                    }
+                    ToPort::Request { stamp, session, number, acked_below, trace } => {
+                        if number == 0 || number > u64::MAX / 2 || acked_below > number {
+                            return Err(Failure::refusal(format!("{number} is not a valid request number")));
+                        }
+                        if self.admit(stamp, number, &payload, version) {
+                            let (request, acked_below) = (RequestNumber(number), RequestNumber(acked_below));
+                            let checksum = vsr_core::checksum(&payload);
+                            let origin = Origin::Request { session, request, acked_below, checksum };
+                            let trace = trace.map(Arc::new);
+                            self.arrived.push((stamp, Request { origin, operation: payload, trace }));
+                        }
+                    }
+                    ToPort::Query { id, consistency, name } => {
+                        self.query(id, consistency, &name, payload).await
+                    }
+                }
+            }
+            if self.relay.add(&mut self.arrived) {
+                // If the replica has stopped, dropping the notification closes the connection.
+                let _ = self.requests.send(SessionReady::new(self.relay.clone(), 0)).await;
+            }
+            self.relay.wait_for_room().await;
+            self.output.wait_for_backlog_of(self.backlog_max).await;
+            reader.fill().await?;
+        }
+    }
+
+    /// Returns whether a request may go to the replica. If not, reports that to the client.
+    fn admit(&mut self, stamp: Stamp, number: u64, operation: &Bytes, version: u32) -> bool {
+        self.rejected.take_if(|(of, rejected)| *of != stamp || number <= *rejected);
+        let checked = if self.rejected.is_some() {
+            Err(Report::Refused(number, Refusal::Overloaded))
+        } else if operation.len() > self.operation_bytes_max {
+            Err(self.reject(stamp, number, Rejection::TooLarge { bytes_max: self.operation_bytes_max }))
+        } else {
+            (self.check)(&self.agreement, operation, version).map_err(|why| self.reject(stamp, number, why))
+        };
+        checked.map_err(|report| self.relay.report(stamp, report)).is_ok()
+    }
+
+    fn reject(&mut self, stamp: Stamp, number: u64, rejection: Rejection) -> Report {
+        let rejection = match rejection {
+            Rejection::Unreadable(reason) => Rejection::Unreadable(shortened(reason)),
+            other => other,
+        };
+        self.rejected = Some((stamp, number));
+        self.report_rejection(format!("{rejection:?}"));
+        Report::Rejected(number, rejection)
+    }
+
+    fn report_rejection(&self, reason: String) {
+        self.telemetry.report(&PortEvent::Rejected { address: self.address.clone(), reason });
+    }
+
+    async fn query(&mut self, id: u64, consistency: Consistency, name: &str, query: Bytes) {
+        let share = query.len().clamp(QUERY_BYTES_MIN, QUERIES_BYTES_MAX) as u32;
+        // Waiting would hold up the requests behind the query.
+        let Ok(_permit) = self.query_bytes.clone().try_acquire_many_owned(share) else {
+            return self
+                .output
+                .push(&ToClient::NoAnswer { id, why: NoAnswer::Refused(Refusal::Overloaded) }, &[]);
+        };
+        match self.queries.decode(name, &query).map_err(shortened) {
+            Ok(run) => {
+                let (output, backlog_max) = (self.output.clone(), self.backlog_max);
+                let work = Box::new(PendingQuery { id, run, output, backlog_max, _permit });
+                let _ = self.reads.send(ReadJob { kind: consistency.into(), work }).await;
+            }
+            Err(reason) => {
+                self.report_rejection(reason.clone());
+                self.output.push(&ToClient::NoAnswer { id, why: NoAnswer::Rejected(reason) }, &[]);
+            }
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! Accepts the TCP connections of a client port.
+
+use super::handshake::Port;
+use crate::{ClientSecurity, observe::PortEvent, util::handshakes::PendingHandshakes};
+use std::{net::SocketAddr, pin::pin, sync::Arc, time::Duration};
+use tokio::{
+    net::TcpListener,
+    select,
+    sync::mpsc,
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+use tokio_util::sync::CancellationToken;
+
+/// The most handshakes in progress. Each may hold a frame of 1 MiB.
+const HANDSHAKES_MAX: usize = 256;
+/// The pause after `accept` fails, for example because the process is out of file descriptors.
+const PAUSE: Duration = Duration::from_millis(100);
+/// How long a shutdown waits for clients to read their last replies.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A [`ClientPort`](crate::ClientPort) that accepts TCP connections. Dropping it closes the port and all its
+/// connections.
+#[derive(Debug)]
+#[must_use = "dropping the listener closes the port"]
+pub struct ClientListener {
+    address: SocketAddr,
+    shutdown: CancellationToken,
+    task: JoinSet<()>,
+}
+
+impl ClientListener {
+    pub(super) fn start(
+        listener: TcpListener,
+        address: SocketAddr,
+        port: Port,
+        security: ClientSecurity,
+    ) -> Self {
+        let (shutdown, mut task) = (CancellationToken::new(), JoinSet::new());
+        task.spawn(accept(listener, Arc::new((port, security)), shutdown.clone()));
+        Self { address, shutdown, task }
+    }
+
+    /// Returns the address at which the port listens.
+    #[must_use]
+    pub fn local_addr(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Closes the port, and waits up to a second until the clients have read the replies that are ready. They
+    /// send their unanswered requests to other replicas.
+    pub async fn shutdown(mut self) {
+        self.shutdown.cancel();
+        self.task.join_next().await;
+    }
+}
+
+async fn accept(listener: TcpListener, shared: Arc<(Port, ClientSecurity)>, shutdown: CancellationToken) {
+    let (port, security) = &*shared;
+    let (mut handshakes, mut connections) = (PendingHandshakes::new(HANDSHAKES_MAX), JoinSet::new());
+    let (established, mut to_serve) = mpsc::channel(HANDSHAKES_MAX);
+    let report = |reason| port.telemetry.report(&PortEvent::CertificatesUnusable { reason });
+    let mut renewal = pin!(security.keep_renewed(true, report));
+    loop {
+        let accepted = select! {
+            biased;
+            () = shutdown.cancelled() => break,
+            never = &mut renewal => match never {},
+            Some(_) = connections.join_next() => continue,
+            Some(connection) = to_serve.recv() => {
+                connections.spawn(connection);
+                continue;
+            }
+            accepted = listener.accept() => accepted,
+        };
+        let (stream, address) = match accepted {
+            Ok(accepted) => accepted,
+            Err(error) => {
+                port.telemetry.report(&PortEvent::AcceptFailed { reason: error.to_string() });
+                sleep(PAUSE).await;
+                continue;
+            }
+        };
+        let (shared, shutdown, established) = (shared.clone(), shutdown.clone(), established.clone());
+        handshakes.add(async move {
+            // A failure means that the connection is broken, which the handshake reports.
+            let _ = stream.set_nodelay(true);
+            let (port, security) = &*shared;
+            if let Some(serve) = port.accept(Box::pin(stream), security, address.to_string(), shutdown).await
+            {
+                let _ = established.send(serve).await;
+            }
+        });
+    }
+    drop((listener, handshakes));
+    let _ = timeout(SHUTDOWN_TIMEOUT, async { while connections.join_next().await.is_some() {} }).await;
+}

@@ -1,0 +1,160 @@
+//! TLS between a client port and its clients.
+
+use super::{frames::Stream, wire::Failure};
+use crate::util::tasks::Work;
+#[cfg(feature = "tls")]
+use crate::{
+    CertificateFiles, PeerProof, PeerSecurity, SecurityError,
+    transport::security::{Holder, TlsFailure, explain},
+};
+use std::{future::pending, io};
+use vsr_core::{ClusterId, ReplicaId};
+
+/// How a [`ClientPort`](crate::ClientPort) and its clients authenticate each other. Both sides must use the
+/// same kind. A secret and certificates need the feature `tls`, and encrypt the traffic with TLS 1.3.
+///
+/// An authenticated client may send any operation and query, but cannot act as a replica.
+///
+/// ```
+/// use vsr_actor::ClientSecurity;
+///
+/// let local = ClientSecurity::none();
+/// # #[cfg(feature = "tls")] {
+/// let shared = ClientSecurity::shared_secret("0cc175b9c0f1b6a831c399e269772661").expect("32 bytes");
+/// let files = vsr_actor::CertificateFiles {
+///     certificate: "no-such-directory/web.pem".into(),
+///     key: "no-such-directory/web.key".into(),
+///     authorities: "no-such-directory/ca.pem".into(),
+///     revoked: None,
+/// };
+/// assert!(ClientSecurity::certificates(files).is_err());
+/// # }
+/// ```
+#[derive(Clone, Debug)]
+pub struct ClientSecurity {
+    #[cfg(feature = "tls")]
+    tls: Option<PeerSecurity>,
+}
+
+/// A stream after the TLS handshake, if there is one.
+pub(super) struct Protected {
+    pub(super) stream: Stream,
+    pub(super) proof: Proof,
+    /// Completes when this side's certificates are replaced. The other side must then be verified again.
+    pub(super) renewed: Work,
+}
+
+/// The names that the other side has proved. Without certificates, it allows any.
+#[derive(Default)]
+pub(super) struct Proof(#[cfg(feature = "tls")] Option<PeerProof>);
+
+impl Protected {
+    pub(super) fn plain(stream: Stream) -> Self {
+        Self { stream, proof: Proof::default(), renewed: Box::pin(pending()) }
+    }
+}
+
+impl Proof {
+    /// Checks that a port's certificate is for the host that was dialled, or for the replica that it claims
+    /// to be. Otherwise any client with a certificate could pose as a port.
+    pub(super) fn check(&self, address: &str, cluster: ClusterId, id: ReplicaId) -> Result<(), Failure> {
+        #[cfg(feature = "tls")]
+        if let Some(proof) = &self.0 {
+            let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+            if !proof.names_host(host) && proof.check(cluster, id).is_err() {
+                return Err(Failure::refusal(format!(
+                    "the port's certificate needs one of the DNS names {host}, {cluster} or r{}.{cluster}",
+                    id.0
+                )));
+            }
+        }
+        let _ = (address, cluster, id);
+        Ok(())
+    }
+}
+
+impl ClientSecurity {
+    /// Uses neither authentication nor encryption. Anyone who reaches the port can read and change the data.
+    #[must_use]
+    pub fn none() -> Self {
+        Self {
+            #[cfg(feature = "tls")]
+            tls: None,
+        }
+    }
+
+    /// Uses one secret for the ports and all clients. White space at its ends is ignored. It must not be the
+    /// replicas' [peer secret](PeerSecurity::shared_secret), because whoever has that can act as a replica.
+    ///
+    /// # Errors
+    /// Fails if the secret is shorter than 32 bytes.
+    #[cfg(feature = "tls")]
+    pub fn shared_secret(secret: impl AsRef<[u8]>) -> Result<Self, SecurityError> {
+        Ok(Self { tls: Some(PeerSecurity::client_secret(secret.as_ref())?) })
+    }
+
+    /// Uses a certificate on each side, signed by one of the other side's `authorities`.
+    ///
+    /// A port's certificate needs the host name that clients dial, or the cluster's name as in a [peer
+    /// certificate](PeerSecurity::certificates). A client's certificate may have any other names. Changed
+    /// files take effect without a restart.
+    ///
+    /// # Errors
+    /// Fails if a file cannot be read or is invalid, or if the key does not belong to the certificate.
+    #[cfg(feature = "tls")]
+    pub fn certificates(files: CertificateFiles) -> Result<Self, SecurityError> {
+        Ok(Self { tls: Some(PeerSecurity::certificates(files)?) })
+    }
+
+    /// Runs the TLS handshake of the port, or of the client.
+    pub(super) async fn protect(&self, stream: Stream, is_port: bool) -> Result<Protected, Failure> {
+        #[cfg(feature = "tls")]
+        if let Some(tls) = &self.tls {
+            let secured = if is_port { tls.accept(stream).await } else { tls.connect(stream).await };
+            let secured = secured.map_err(|error| describe(&error))?;
+            let (proof, renewed) = (Proof(Some(secured.proof())), Box::pin(secured.renewed()));
+            return Ok(Protected { stream: Box::pin(secured), proof, renewed });
+        }
+        let _ = is_port;
+        Ok(Protected::plain(stream))
+    }
+
+    /// Reloads changed certificate files until it is dropped, and reports each new reason why they are
+    /// unusable.
+    pub(super) async fn keep_renewed(
+        &self,
+        is_port: bool,
+        report: impl Fn(String),
+    ) -> std::convert::Infallible {
+        #[cfg(feature = "tls")]
+        if let Some(tls) = self.tls.as_ref().filter(|tls| tls.certificate().is_some()) {
+            let (holder, mut reported) = (if is_port { Holder::ClientPort } else { Holder::Client }, None);
+            loop {
+                tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+                let tls = tls.clone();
+                // This fails only when the runtime shuts down.
+                let Ok(reload) = tokio::task::spawn_blocking(move || tls.reload(holder)).await else { break };
+                let reason = reload.refused.map(|error| error.to_string());
+                reason.iter().filter(|_| reason != reported).for_each(|reason| report(reason.clone()));
+                reported = reason;
+            }
+        }
+        let _ = (is_port, report);
+        pending().await
+    }
+}
+
+/// Explains an I/O error, which may be a failure of TLS.
+pub(super) fn describe(error: &io::Error) -> Failure {
+    #[cfg(feature = "tls")]
+    match explain(error) {
+        Some(TlsFailure::Untrusted { reason, .. }) => return Failure::refusal(reason),
+        Some(TlsFailure::Protocol(reason)) => {
+            return Failure::refusal(format!(
+                "the other side does not use TLS ({reason}): give both the same kind of client security"
+            ));
+        }
+        None => {}
+    }
+    Failure::temporary(error.to_string())
+}

@@ -1,0 +1,98 @@
+//! Remote clients and client ports.
+
+mod faults;
+mod groups;
+mod network;
+mod rules;
+mod strangers;
+mod tcp;
+mod types;
+
+use network::Network;
+use std::{sync::Arc, time::Duration};
+use vsr_actor::{ClientPort, Config, Query, prelude::*};
+
+/// Keeps what it is given, in order, so that loss, repetition and disorder are visible.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct Ledger(Vec<u64>);
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+enum Write {
+    /// The reply is the item's position.
+    Add(u64),
+    /// Like `Add`, with a reply of this many bytes.
+    Large(u64, usize),
+    Pad(String),
+}
+
+impl StateMachine for Ledger {
+    type Operation = Write;
+    type Reply = (usize, String);
+
+    fn handle_commit(&mut self, _: &Commit, write: Write) -> (usize, String) {
+        let (item, bytes) = match write {
+            Write::Add(item) => (item, 0),
+            Write::Large(item, bytes) => (item, bytes),
+            Write::Pad(_) => return (0, String::new()),
+        };
+        self.0.push(item);
+        (self.0.len() - 1, "x".repeat(bytes))
+    }
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Items;
+
+impl Query<Items> for Ledger {
+    type Answer = Vec<u64>;
+    const NAME: &str = "items";
+
+    fn query(&self, _: Items) -> Vec<u64> {
+        self.0.clone()
+    }
+}
+
+/// Panics if there is no such position.
+#[derive(Serialize, Deserialize)]
+struct At(usize);
+
+impl Query<At> for Ledger {
+    type Answer = u64;
+    const NAME: &str = "at";
+
+    fn query(&self, At(position): At) -> u64 {
+        self.0[position]
+    }
+}
+
+fn with_queries(port: ClientPort<Ledger>) -> ClientPort<Ledger> {
+    port.query::<Items>().query::<At>()
+}
+
+fn config(sessions_max: u32) -> Config {
+    let mut config = Config::default();
+    config.replicated.sessions_max = sessions_max;
+    config
+}
+
+async fn start(replicas: usize, config: Config) -> (Arc<Cluster<Ledger>>, Network) {
+    let cluster = Cluster::builder(replicas, Ledger::default).config(config).seed(7).start().await;
+    let cluster = Arc::new(cluster.unwrap());
+    cluster.primary().await.unwrap();
+    (cluster.clone(), Network::new(&cluster, with_queries))
+}
+
+async fn items(cluster: &Cluster<Ledger>) -> Vec<u64> {
+    cluster.client().query(Items).await.unwrap()
+}
+
+/// Waits in virtual time until a condition holds.
+async fn until(mut holds: impl FnMut() -> bool) {
+    for _ in 0..60_000 {
+        if holds() {
+            return;
+        }
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    panic!("the condition does not hold after a minute");
+}

@@ -1,0 +1,188 @@
+//! In-memory connections between clients and ports, with a fault possible at every frame.
+
+use std::{
+    io,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt, DuplexStream, ReadHalf, WriteHalf, duplex, split},
+    select,
+    time::sleep,
+};
+use vsr_actor::{
+    ClientConfig, ClientPort, Cluster, ConnectError, RemoteClient, RemoteClientBuilder, ReplicaId,
+    StateMachine,
+};
+
+/// The tags of the messages, from docs/client-protocol.md.
+pub(super) const REQUEST: u32 = 2;
+pub(super) const REPLY: u32 = 3;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Frame {
+    /// Counts the connections from 0.
+    pub(super) connection: usize,
+    pub(super) replica: ReplicaId,
+    pub(super) to_port: bool,
+    tag: u32,
+}
+
+impl Frame {
+    pub(super) fn is_request(self) -> bool {
+        self.to_port && self.tag == REQUEST
+    }
+
+    pub(super) fn is_reply(self) -> bool {
+        !self.to_port && self.tag == REPLY
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Fault {
+    None,
+    /// Delays this frame and those behind it.
+    Delay(Duration),
+    /// Delivers this many bytes of the frame at most, and closes both directions.
+    Cut(usize),
+    /// Loses this frame and all later ones in its direction. Neither side is told.
+    HalfOpen,
+    /// Closes the client's side at once, and delivers the frame to the port later.
+    Late(Duration),
+}
+
+type Rule = Box<dyn FnMut(Frame) -> Fault + Send>;
+type Serve = Box<dyn Fn(ReplicaId, DuplexStream) -> io::Result<()> + Send>;
+
+#[derive(Clone)]
+pub(super) struct Network(Arc<Mutex<State>>);
+
+struct State {
+    serve: Serve,
+    rule: Rule,
+    connections: usize,
+}
+
+impl Network {
+    pub(super) fn new<M: StateMachine>(
+        cluster: &Arc<Cluster<M>>,
+        port: fn(ClientPort<M>) -> ClientPort<M>,
+    ) -> Self {
+        let network = Self::serving(|_, _| Err(io::ErrorKind::NotFound.into()));
+        network.lead_to(cluster, port);
+        network
+    }
+
+    pub(super) fn serving(
+        serve: impl Fn(ReplicaId, DuplexStream) -> io::Result<()> + Send + 'static,
+    ) -> Self {
+        Self(Arc::new(Mutex::new(State {
+            serve: Box::new(serve),
+            rule: Box::new(|_| Fault::None),
+            connections: 0,
+        })))
+    }
+
+    /// New connections go to this cluster.
+    pub(super) fn lead_to<M: StateMachine>(
+        &self,
+        cluster: &Arc<Cluster<M>>,
+        port: fn(ClientPort<M>) -> ClientPort<M>,
+    ) {
+        let cluster = Arc::downgrade(cluster);
+        self.0.lock().unwrap().serve = Box::new(move |id, stream| {
+            let replica = cluster.upgrade().and_then(|cluster| cluster.handle(id).ok());
+            tokio::spawn(
+                port(ClientPort::new(&replica.ok_or(io::ErrorKind::ConnectionRefused)?)).serve(stream),
+            );
+            Ok(())
+        });
+    }
+
+    pub(super) fn set_rule(&self, rule: impl FnMut(Frame) -> Fault + Send + 'static) {
+        self.0.lock().unwrap().rule = Box::new(rule);
+    }
+
+    pub(super) fn heal(&self) {
+        self.set_rule(|_| Fault::None);
+    }
+
+    pub(super) fn connections(&self) -> usize {
+        self.0.lock().unwrap().connections
+    }
+
+    /// Returns a stream straight to a port, without faults.
+    pub(super) fn raw(&self, id: ReplicaId) -> io::Result<DuplexStream> {
+        let (ours, theirs) = duplex(1 << 16);
+        (self.0.lock().unwrap().serve)(id, theirs).map(|()| ours)
+    }
+
+    fn dial(&self, replica: ReplicaId) -> io::Result<DuplexStream> {
+        let (from_port, to_port) = split(self.raw(replica)?);
+        let (ours, theirs) = duplex(1 << 16);
+        let (from_client, to_client) = split(theirs);
+        let connection = self.connections();
+        self.0.lock().unwrap().connections += 1;
+        let (network, frame) = (self.clone(), move |to_port| Frame { connection, replica, to_port, tag: 0 });
+        tokio::spawn(async move {
+            let (mut from_client, mut to_client, mut from_port, mut to_port) =
+                (from_client, to_client, from_port, to_port);
+            let late = select! {
+                biased;
+                late = network.copy(&mut from_client, &mut to_port, frame(true)) => late,
+                _ = network.copy(&mut from_port, &mut to_client, frame(false)) => Ok(None),
+            };
+            drop((from_client, to_client));
+            if let Ok(Some((delay, bytes))) = late {
+                sleep(delay).await;
+                let _ = to_port.write_all(&bytes).await;
+                // The port must not learn that the client is gone.
+                let _ = tokio::io::copy(&mut from_port, &mut tokio::io::sink()).await;
+            }
+        });
+        Ok(ours)
+    }
+
+    /// Copies frames until the connection is cut. Returns a frame that is to arrive late.
+    async fn copy(
+        &self,
+        from: &mut ReadHalf<DuplexStream>,
+        to: &mut WriteHalf<DuplexStream>,
+        frame: Frame,
+    ) -> io::Result<Option<(Duration, Vec<u8>)>> {
+        to.write_u64(from.read_u64().await?).await?;
+        loop {
+            let length = from.read_u32_le().await?;
+            let mut bytes = length.to_le_bytes().to_vec();
+            bytes.resize(4 + length as usize, 0);
+            from.read_exact(&mut bytes[4..]).await?;
+            let tag = bytes[4..].first_chunk().map(|tag| u32::from_le_bytes(*tag));
+            let fault = tag.map_or(Fault::None, |tag| (self.0.lock().unwrap().rule)(Frame { tag, ..frame }));
+            match fault {
+                Fault::None => {}
+                Fault::Delay(delay) => sleep(delay).await,
+                Fault::Cut(count) => {
+                    return to.write_all(&bytes[..count.min(bytes.len())]).await.map(|()| None);
+                }
+                Fault::HalfOpen => return tokio::io::copy(from, &mut tokio::io::sink()).await.map(|_| None),
+                Fault::Late(delay) => return Ok(Some((delay, bytes))),
+            }
+            to.write_all(&bytes).await?;
+        }
+    }
+
+    pub(super) async fn connect_with<M: StateMachine>(
+        &self,
+        builder: RemoteClientBuilder<M>,
+    ) -> Result<RemoteClient<M>, ConnectError> {
+        let network = self.clone();
+        builder.over([ReplicaId(0)], move |id| std::future::ready(network.dial(id))).await
+    }
+
+    /// Connects a client that knows only replica 0 at first.
+    pub(super) async fn connect<M: StateMachine>(&self) -> RemoteClient<M> {
+        let mut config = ClientConfig::default();
+        config.seed = Some(self.connections() as u64);
+        self.connect_with(RemoteClient::builder().config(config)).await.unwrap()
+    }
+}

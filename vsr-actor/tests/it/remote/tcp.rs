@@ -1,0 +1,1 @@
+//! Remote clients over TCP.
