@@ -13,6 +13,7 @@ mod operator;
 mod plan;
 mod ports;
 mod proxy;
+mod remote;
 mod replica;
 #[cfg(test)]
 mod tests;
@@ -22,7 +23,10 @@ mod workload;
 use group::{Group, Setting};
 use nemesis::{FaultLog, Nemesis, weather};
 use plan::{Counts, Plan};
+pub(crate) use remote::Process;
+use remote::RemoteClients;
 use std::{
+    cell::Cell,
     error::Error,
     future::pending,
     io,
@@ -50,6 +54,11 @@ pub(crate) struct Arguments {
     /// The number of clients, each with one operation in flight.
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u8).range(1..))]
     clients: u8,
+    /// Sends all operations through `RemoteClient`s in separate processes, which are also killed, paused and
+    /// cut off. The replicas run a small state machine of this binary instead of `vsr-kv`.
+    #[arg(long, conflicts_with_all = ["operator", "kill_all", "bin", "upgrade_from"])]
+    #[arg(required_if_eq_any = [("broken", "resubmits"), ("broken", "false-refusals")])]
+    remote: bool,
     /// Runs a careless operator instead of the network and disk faults. After each operation, every replica
     /// is stopped in turn and the group must still accept writes.
     #[arg(long, conflicts_with_all = ["kill_all", "broken"])]
@@ -87,6 +96,17 @@ pub(crate) enum Broken {
     RolledBack,
     /// Clients use stale reads, which are checked as if they were linearizable.
     StaleReads,
+    /// With --remote: a client sends a write again after an unknown outcome, instead of resolving it.
+    Resubmits,
+    /// With --remote: a client reports an unknown outcome as not executed.
+    FalseRefusals,
+}
+
+impl Broken {
+    /// Returns the value of `--broken`.
+    fn name(self) -> String {
+        clap::ValueEnum::to_possible_value(&self).map(|value| value.get_name().to_owned()).unwrap_or_default()
+    }
 }
 
 /// A client's longest pause between operations, in microseconds. Clients pause because the test needs
@@ -109,8 +129,12 @@ impl Arguments {
     }
 
     async fn chaos(self) -> Result<bool, Box<dyn Error>> {
+        if self.remote && self.broken == Some(Broken::StaleReads) {
+            return Err("--broken stale-reads cannot be used with --remote".into());
+        }
         let program = match &self.bin {
             Some(path) => path.clone(),
+            None if self.remote => std::env::current_exe()?,
             None => beside_this_program()?,
         };
         let seed = self.seed.unwrap_or_else(crate::entropy);
@@ -161,6 +185,9 @@ impl Arguments {
         if self.operator {
             command += " --operator";
         }
+        if self.remote {
+            command += " --remote";
+        }
         if let Some(origin) = self.origin {
             command += &format!(" --origin {origin:?}").to_lowercase();
         }
@@ -195,10 +222,17 @@ impl Arguments {
         }
         let disks: Vec<_> = group.small_disks.keys().copied().collect();
         let plan = Plan::new(seed, replicas, time, &disks);
+        let mut remote = None;
+        if self.remote {
+            remote = Some(RemoteClients::attach(&mut group, seed, self.broken).await?);
+        }
         group.start_all()?;
         group.all_ready().await?;
         let stale = self.broken == Some(Broken::StaleReads);
-        let addresses: Vec<_> = group.replicas.iter().map(|replica| replica.redis).collect();
+        let addresses = match &mut remote {
+            Some(remote) => remote.start().await?,
+            None => group.replicas.iter().map(|replica| replica.redis).collect(),
+        };
         let admins: Vec<_> = group.replicas.iter().map(|replica| replica.admin).collect();
         let shared = Arc::new(Workload::new(addresses, REST_MAX, stale));
         let clients = Clients::start(&shared, usize::from(self.clients), seed);
@@ -217,11 +251,18 @@ impl Arguments {
                     Err(problem) => problem,
                 }
             };
-            // The first problem ends the run, including the network faults.
-            tokio::select! {
-                () = nemesis.run(&plan.faults, end) => {}
-                problem = storm => nemesis.fault_log.problems.push(problem),
-            }
+            let is_over = Cell::new(false);
+            let at_replicas = async {
+                // The first problem ends the run, including the network faults.
+                tokio::select! {
+                    () = nemesis.run(&plan.faults, end) => {}
+                    problem = storm => nemesis.fault_log.problems.push(problem),
+                }
+                is_over.set(true);
+            };
+            let at_clients = async { remote.as_mut()?.inject_faults(&is_over).await.err() };
+            let ((), problem) = tokio::join!(at_replicas, at_clients);
+            nemesis.fault_log.problems.extend(problem);
             nemesis.fault_log
         };
         let mut problems = fault_log.problems.clone();
@@ -233,6 +274,9 @@ impl Arguments {
             }
         }
         clients.stop().await;
+        if let Some(remote) = remote.as_ref().filter(|_| problems.is_empty()) {
+            problems.extend(remote.check(&shared).await.err());
+        }
         let verdict = if problems.is_empty() {
             Some(verify::final_reads(&Vec::from_iter(&group.replicas), &shared).await)
         } else {
@@ -246,6 +290,9 @@ impl Arguments {
         println!("{verdict}");
         println!("processes and disks: {}", fault_log.counts);
         println!("network: {storms}; {} MiB carried", carried >> 20);
+        if let Some(remote) = remote {
+            println!("{remote}");
+        }
         println!(
             "damaged files: {}; rejected at startup and restored: {}",
             fault_log.damages.iter().filter(|message| !message.starts_with(' ')).count(),

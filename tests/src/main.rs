@@ -193,6 +193,8 @@ enum Command {
     /// Kills, pauses and partitions real replica processes and corrupts their files, and checks what clients
     /// observe.
     Chaos(chaos::Arguments),
+    #[command(flatten)]
+    ChaosProcess(chaos::Process),
     /// Runs as a deliberately broken Maelstrom node, to test the checker.
     #[command(hide = true)]
     BrokenNode {
@@ -255,6 +257,7 @@ fn main() -> ExitCode {
         Command::Marks { seeds } => all_marks(seeds),
         Command::Maelstrom(arguments) => arguments.run(),
         Command::Chaos(arguments) => arguments.run(),
+        Command::ChaosProcess(process) => process.run(),
         Command::BrokenNode { broken } => printed(maelstrom::broken_node(broken).map_err(Into::into)),
         Command::Crashes => crash_everywhere(),
         Command::Scenario { files, html } => scenarios(&files, html.as_deref()),

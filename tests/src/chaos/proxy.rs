@@ -58,14 +58,23 @@ pub(super) struct Network {
 impl Network {
     /// Proxies between replicas that listen at `targets`.
     pub(super) async fn start(targets: &[SocketAddr], seed: u64) -> io::Result<Self> {
-        let n = targets.len();
+        Self::new(targets, seed, None).await
+    }
+
+    /// Proxies in front of client ports. In the links, all clients have the number after the last replica's.
+    pub(super) async fn for_clients(targets: &[SocketAddr], seed: u64) -> io::Result<Self> {
+        Self::new(targets, seed, Some(targets.len())).await
+    }
+
+    async fn new(targets: &[SocketAddr], seed: u64, from: Option<usize>) -> io::Result<Self> {
+        let n = targets.len() + usize::from(from.is_some());
         let (links, seen) = watch::channel(vec![vec![Link::Open; n]; n]);
         let bytes = Arc::new(AtomicU64::new(0));
         let (mut addresses, mut tasks) = (Vec::new(), JoinSet::new());
         for (to, target) in targets.iter().enumerate() {
             let listener = TcpListener::bind("127.0.0.1:0").await?;
             addresses.push(listener.local_addr()?);
-            let proxy = Proxy { to, target: *target, links: seen.clone(), bytes: bytes.clone() };
+            let proxy = Proxy { from, to, target: *target, links: seen.clone(), bytes: bytes.clone() };
             tasks.spawn(proxy.run(listener, Prng::new(seed ^ to as u64)));
         }
         Ok(Self { links, addresses, bytes, _tasks: tasks })
@@ -99,6 +108,8 @@ impl Network {
 
 #[derive(Clone)]
 struct Proxy {
+    /// The number of every dialler, or `None` if each names itself in its handshake.
+    from: Option<usize>,
     to: usize,
     target: SocketAddr,
     links: watch::Receiver<Links>,
@@ -121,7 +132,11 @@ impl Proxy {
 
     /// Carries both directions, until one of them ends.
     async fn forward(self, mut dialler: TcpStream, mut random: Prng) {
-        let Some((from, hello)) = read_hello(&mut dialler).await else { return };
+        let known = match self.from {
+            Some(from) => Some((from, Vec::new())),
+            None => read_hello(&mut dialler).await,
+        };
+        let Some((from, hello)) = known else { return };
         if self.is_cut(from) {
             return;
         }
