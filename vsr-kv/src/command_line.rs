@@ -1,4 +1,5 @@
-//! The command line of `vsr-kv`: that of the server kit, with its own `dev` and `serve` and two more commands.
+//! The command line of `vsr-kv`: that of the server kit, with its own `dev` and `serve` and two more
+//! commands.
 //!
 //! It is part of the library because futures are compiled in the crate that polls them. In the binary they
 //! would be compiled a second time.
@@ -12,7 +13,7 @@ use std::{path::PathBuf, process::ExitCode};
 use vsr_actor::observe::prometheus;
 use vsr_server::{
     Program, Settings,
-    dev::DevFlags,
+    dev::{DevFlags, listen_for_all},
     process::{self, Level, StopSignal},
 };
 
@@ -29,16 +30,22 @@ struct DevCommand {
     /// The Redis port of the first replica; the other two use the next two ports. 0 picks free ports.
     #[arg(long, default_value_t = 6379, value_parser = clap::value_parser!(u16).range(0..=65533))]
     port: u16,
+    /// Also serves `RemoteClient`s, at this port and the next two.
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65533))]
+    client_port: Option<u16>,
     #[command(flatten)]
     flags: DevFlags,
 }
 
-fn dev(program: &Program, DevCommand { port, flags }: DevCommand) -> ExitCode {
+fn dev(program: &Program, DevCommand { port, client_port, flags }: DevCommand) -> ExitCode {
     process::run(program, Level::WARN, async {
         let mut stop = StopSignal::new()?;
         let metrics = prometheus::record()?;
         let data = (!flags.memory).then_some(flags.data);
         let mut dev = Dev::start(port, data, dev::config(), server::Settings::default()).await?;
+        if let Some(first) = client_port {
+            dev.group.serve_clients(listen_for_all(first).await?)?;
+        }
         dev.group.open_page(flags.admin_port, Some(metrics)).await?;
         tokio::select! {
             banner = dev.banner() => {
@@ -56,7 +63,8 @@ fn dev(program: &Program, DevCommand { port, flags }: DevCommand) -> ExitCode {
 ///
 /// Each flag is also a key of the --config file, and an environment variable such as VSR_KV_CLUSTER_ID. In a
 /// variable, commas separate the items of a list. The --tls flags apply to the Redis port too. Without
-/// --admin-token-file, `backup` and `members` need the client password in REDISCLI_AUTH.
+/// --admin-token-file, `backup` and `members` need the client password in REDISCLI_AUTH. The port for remote
+/// clients is off unless --clients is given.
 #[derive(Args)]
 struct ServeCommand {
     #[command(flatten)]

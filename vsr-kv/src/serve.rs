@@ -40,8 +40,8 @@ impl Serve {
     /// See [`ServeError`]. Nothing is left running after an error.
     pub async fn start(options: Options, metrics: Option<Metrics>) -> Result<Self, ServeError> {
         let kit = options.clone().into_kit();
-        // A wrong address must fail before the directory is touched. If the start may wait for other replicas,
-        // the port stays closed meanwhile, so that clients go elsewhere.
+        // A wrong address must fail before the directory is touched. If the start may wait for other
+        // replicas, the port stays closed meanwhile, so that clients go elsewhere.
         let early = Some(listen(&options.redis).await?).filter(|_| kit.join.is_empty() && !kit.auto_replace);
         let connections_max = sockets::places(1, options.settings.connections_max);
         let settings = Settings { connections_max, ..options.settings.clone() };

@@ -2,7 +2,7 @@
 
 use crate::{
     AdminClient, AdminError, Program, Settings, backup,
-    dev::{DevFlags, DevGroup},
+    dev::{DevFlags, DevGroup, listen_for_all},
     machine::App,
     members::MemberChange,
     offline::{self, ForceFlags, Restore},
@@ -84,18 +84,25 @@ pub(crate) fn run(app: &Arc<App>, own: &[Command]) -> ExitCode {
 /// Runs a group of three replicas in this process, for development.
 #[derive(Args)]
 struct DevCommand {
+    /// The client port of the first replica; the other two use the next two ports. 0 picks free ports.
+    #[arg(long, default_value_t = 7500, value_parser = clap::value_parser!(u16).range(0..=65533))]
+    port: u16,
     #[command(flatten)]
     flags: DevFlags,
 }
 
-async fn dev(app: Arc<App>, DevCommand { flags }: DevCommand) -> Outcome {
+async fn dev(app: Arc<App>, DevCommand { port, flags }: DevCommand) -> Outcome {
     let mut stop = StopSignal::new()?;
     let metrics = prometheus::record()?;
+    // Bound first, so that the group never runs with a port missing.
+    let listeners = listen_for_all(port).await?;
+    let addresses: Vec<_> = listeners.iter().map(|(_, address)| format!("clients {address}")).collect();
     let mut dev = DevGroup::start(app, (!flags.memory).then_some(flags.data)).await?;
+    dev.serve_clients(listeners)?;
     dev.open_page(flags.admin_port, Some(metrics)).await?;
     tokio::select! {
         primary = dev.cluster.primary() => {
-            print(&format!("{}\n", dev.banner(primary?, &|_| String::new(), "")));
+            print(&format!("{}\n", dev.banner(primary?, &|index| addresses[index].clone(), "")));
             stop.received().await?;
         }
         result = stop.received() => result?,
@@ -127,9 +134,9 @@ fn serve(app: &Arc<App>, ServeCommand { settings }: ServeCommand) -> ExitCode {
 
 /// Lists or changes the members of a running group.
 ///
-/// Changes go to the primary. --admin may list several admin ports, separated by commas, and the command finds
-/// the primary among them. They must be on this machine, unless they have TLS and a token. If the replicas
-/// require an admin token, set VSR_ADMIN_TOKEN.
+/// Changes go to the primary. --admin may list several admin ports, separated by commas, and the command
+/// finds the primary among them. They must be on this machine, unless they have TLS and a token. If the
+/// replicas require an admin token, set VSR_ADMIN_TOKEN.
 #[derive(Args)]
 struct MembersCommand {
     #[command(subcommand)]

@@ -4,9 +4,10 @@ use crate::{
     admin::Admin,
     group::Group,
     live::{Journal, Live},
-    machine::{App, BoxFuture},
+    machine::{App, BoxFuture, PortLaunch},
     replica::AnyCluster,
     serve::beside,
+    settings::Peer,
     sockets,
 };
 use std::{
@@ -22,7 +23,9 @@ use std::{
 };
 use tokio::{net::TcpListener, sync::watch, task::JoinSet, time::sleep};
 use tracing::error;
-use vsr_actor::{Cluster, ClusterError, ReplicaId, StateMachine, observe::prometheus::Metrics};
+use vsr_actor::{
+    ClientSecurity, Cluster, ClusterError, ReplicaId, StateMachine, observe::prometheus::Metrics,
+};
 
 /// The default port of the live page.
 const ADMIN_PORT: u16 = 8400;
@@ -92,6 +95,14 @@ impl<M: StateMachine> Dev<M> {
         cluster.downcast().expect("a server starts only clusters of its own state machine")
     }
 
+    /// Serves remote clients, with one of the [listeners](listen_for_all) for each replica.
+    ///
+    /// # Errors
+    /// Fails if a listener is unusable.
+    pub fn serve_clients(&mut self, listeners: Vec<(TcpListener, SocketAddr)>) -> Result<(), DevError> {
+        self.group.serve_clients(listeners)
+    }
+
     /// Serves the live page on `port` of the loopback interface, or on a free port if it is 0, and returns
     /// the address. `None` means 8400, or a free port if that is in use.
     ///
@@ -108,8 +119,8 @@ impl<M: StateMachine> Dev<M> {
         self.group.open_page(port, metrics).await
     }
 
-    /// Waits until there is a primary, and returns the text to print at startup. `port` describes how to reach
-    /// the replica with this index, and `hints` are lines to show at the end.
+    /// Waits until there is a primary, and returns the text to print at startup. `port` describes how to
+    /// reach the replica with this index, and `hints` are lines to show at the end.
     ///
     /// # Errors
     /// Fails if no primary is elected.
@@ -170,6 +181,35 @@ impl DevGroup {
         let mut stop = self.stop.subscribe();
         // An error means that the sender was dropped, which also stops the group.
         async move { _ = stop.wait_for(|stop| *stop).await }
+    }
+
+    pub(crate) fn serve_clients(
+        &mut self,
+        listeners: Vec<(TcpListener, SocketAddr)>,
+    ) -> Result<(), DevError> {
+        let ids = self.cluster.ids();
+        let addresses =
+            ids.iter().zip(&listeners).map(|(id, (_, at))| Peer { id: *id, address: at.to_string() });
+        let addresses: Vec<_> = addresses.collect();
+        for (id, (listener, address)) in ids.into_iter().zip(listeners) {
+            let cluster = Arc::downgrade(&self.cluster);
+            let launch = PortLaunch {
+                id,
+                replica: Box::new(move || cluster.upgrade()?.replica(id)),
+                addresses: addresses.clone(),
+                listener,
+                security: ClientSecurity::none(),
+                config: self.app.port_config,
+            };
+            let port = self.app.machine.serve_clients(launch);
+            let port = port.map_err(|error| DevError::Listen { port: address.port(), error })?;
+            let stopped = self.stopped();
+            self.tasks.spawn(async move {
+                stopped.await;
+                port.shutdown().await;
+            });
+        }
+        Ok(())
     }
 
     pub(crate) fn open_page(

@@ -3,13 +3,15 @@
 use crate::{
     Program,
     live::Journal,
-    replica::{AnyCluster, AnyReplica},
+    replica::{AnyCluster, AnyReplica, handle},
+    settings::Peer,
 };
 use async_trait::async_trait;
-use std::{fmt, path::Path, pin::Pin, sync::Arc};
+use std::{fmt, io, path::Path, pin::Pin, sync::Arc};
+use tokio::net::TcpListener;
 use vsr_actor::{
-    Backup, Cluster, ClusterBuilder, ClusterError, Config, FileLog, ReplicaBuilder, ReplicaError, ReplicaId,
-    StateMachine, Tcp, VsrServer,
+    Backup, ClientListener, ClientPort, ClientSecurity, Cluster, ClusterBuilder, ClusterError, Config,
+    FileLog, PortConfig, Queries, ReplicaBuilder, ReplicaError, ReplicaId, StateMachine, Tcp, VsrServer,
     vsr_core::{ClusterId, Record},
 };
 
@@ -23,6 +25,7 @@ pub(crate) type Route =
 pub(crate) struct App {
     pub(crate) program: Program,
     pub(crate) config: Config,
+    pub(crate) port_config: PortConfig,
     pub(crate) machine: Arc<dyn Machine>,
     pub(crate) tasks: Vec<Task>,
     pub(crate) routes: Vec<(&'static str, Route)>,
@@ -51,8 +54,21 @@ pub(crate) enum Start {
     Join(Vec<ReplicaId>),
 }
 
+/// What a client port starts with.
+pub(crate) struct PortLaunch {
+    pub(crate) id: ReplicaId,
+    /// Returns the replica while it runs.
+    pub(crate) replica: Box<dyn Fn() -> Option<AnyReplica> + Send + Sync>,
+    pub(crate) addresses: Vec<Peer>,
+    pub(crate) listener: TcpListener,
+    pub(crate) security: ClientSecurity,
+    pub(crate) config: PortConfig,
+}
+
 #[async_trait]
 pub(crate) trait Machine: Send + Sync {
+    fn serve_clients(&self, launch: PortLaunch) -> io::Result<ClientListener>;
+
     async fn start(&self, launch: Launch, tcp: &Tcp) -> Result<AnyReplica, ReplicaError>;
 
     async fn start_cluster(
@@ -86,6 +102,9 @@ pub(crate) struct Typed<M: StateMachine> {
     replica: fn(ReplicaId, Start, M) -> ReplicaBuilder<M>,
     cluster: fn(usize, Factory<M>) -> ClusterBuilder<M>,
     pub(crate) summary: Option<fn(M) -> String>,
+    pub(crate) queries: Queries<M>,
+    /// The name that clients ask for, if it is not that of the type.
+    pub(crate) name: Option<&'static str>,
 }
 
 impl<M: StateMachine> Typed<M> {
@@ -98,6 +117,8 @@ impl<M: StateMachine> Typed<M> {
             },
             cluster: |replicas, factory| Cluster::builder(replicas, move || factory()),
             summary: None,
+            queries: Queries::new(),
+            name: None,
         }
     }
 
@@ -118,12 +139,22 @@ impl<M: StateMachine> Typed<M> {
 
 impl<M: StateMachine> Clone for Typed<M> {
     fn clone(&self) -> Self {
-        Self { factory: self.factory.clone(), ..*self }
+        Self { factory: self.factory.clone(), queries: self.queries.clone(), ..*self }
     }
 }
 
 #[async_trait]
 impl<M: StateMachine> Machine for Typed<M> {
+    fn serve_clients(&self, launch: PortLaunch) -> io::Result<ClientListener> {
+        let PortLaunch { id, replica, addresses, listener, security, config } = launch;
+        let mut port = ClientPort::with_replica(id, move || Some(handle::<M>(&replica()?).clone()));
+        if let Some(name) = self.name {
+            port = port.name(name);
+        }
+        let address_of = move |id| addresses.iter().find(|it| it.id == id).map(|it| it.address.clone());
+        port.queries(self.queries.clone()).config(config).addresses(address_of).listen_on(listener, security)
+    }
+
     async fn start(&self, launch: Launch, tcp: &Tcp) -> Result<AnyReplica, ReplicaError> {
         let Launch { id, group, config, log, journal } = launch;
         let builder = (self.replica)(id, group, (self.factory)());

@@ -22,7 +22,8 @@ use vsr_actor::{
 /// The flags of `force`.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct Force {
-    /// Reads the data directory, the peers and the peer credentials from the configuration file of the replica.
+    /// Reads the data directory, the peers and the peer credentials from the configuration file of the
+    /// replica.
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
     /// The replica's data directory. With --from: an empty directory for the new group.

@@ -1,5 +1,5 @@
-//! Runs a [command](crate::Server::command) as the built-in ones run: with logging, a runtime, signal handlers
-//! and exit codes.
+//! Runs a [command](crate::Server::command) as the built-in ones run: with logging, a runtime, signal
+//! handlers and exit codes.
 
 mod logging;
 mod signal;
@@ -38,8 +38,8 @@ fn run_boxed(program: &Program, level: Level, work: Work<'_, Result<(), Box<dyn 
     result.map_or_else(|error| fail(program, &*error), |()| ExitCode::SUCCESS)
 }
 
-/// Runs the replica that `start` starts until it fails or the process receives a stop signal, as `serve` does.
-/// `start` is given the metrics of the process.
+/// Runs the replica that `start` starts until it fails or the process receives a stop signal, as `serve`
+/// does. `start` is given the metrics of the process.
 pub fn serve<M, F>(program: &Program, threads: NonZeroUsize, start: impl FnOnce(Metrics) -> F) -> ExitCode
 where
     F: Future<Output = Result<Running<M>, ServeError>>,

@@ -17,8 +17,9 @@ use crate::{
     admin::{Admin, Phase, ProcessState, refusals},
     group::Group,
     live::{Journal, Live},
-    machine::{App, BoxFuture, Launch, Start},
+    machine::{App, BoxFuture, Launch, PortLaunch, Start},
     members::Roster,
+    replica::AnyReplica,
     settings::{Options, secrets},
     sockets,
 };
@@ -26,7 +27,8 @@ use std::{collections::HashMap, net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{net::TcpListener, sync::watch, task::JoinSet, time::interval};
 use tracing::warn;
 use vsr_actor::{
-    DnsAddresses, FileLog, ReplicaError, ReplicaId, StorageError, Tcp, observe::prometheus::Metrics,
+    ClientListener, ClientSecurity, DnsAddresses, FileLog, ReplicaError, ReplicaId, StorageError, Tcp,
+    observe::prometheus::Metrics,
 };
 
 /// How often the transport is checked for refused connections.
@@ -56,7 +58,14 @@ async fn start_process(
     }
     directory::check_cluster(&options, record.as_ref())?;
     let (peers, peers_at) = listen(&options.listen, "the other replicas", "listen").await?;
-    for (address, warning) in exposure([peers_at, admin_at], &options) {
+    let clients = match &options.clients {
+        Some(address) => Some(listen(address, "remote clients", "clients").await?),
+        None => None,
+    };
+    let clients_at = clients.as_ref().map(|(_, address)| *address);
+    for (address, warning) in
+        exposure([peers_at, admin_at], &options).chain(client_exposure(clients_at, &options))
+    {
         warn!(%address, "{warning}");
     }
     let book = DnsAddresses::new(options.peers.iter().map(|peer| (peer.id, peer.address.clone())));
@@ -73,6 +82,8 @@ async fn start_process(
     background.spawn(log_refusals(tcp.clone()));
     let launcher = Launcher { app: &app, options: &options, tcp: &tcp, state: &state, live, journal };
     let roster = launcher.start(record.is_some_and(|record| record.membership.is_some())).await?;
+    let clients =
+        clients.map(|(listener, _)| serve_clients(&app, &options, &roster.replica, listener)).transpose()?;
     if options.lead {
         background.spawn(preferred::lead_when_ready(roster.replica.clone()));
     }
@@ -86,7 +97,8 @@ async fn start_process(
         roster,
         state,
         tcp,
-        addresses: vec![("peers", peers_at)],
+        addresses: clients_at.map(|at| ("clients", at)).into_iter().chain([("peers", peers_at)]).collect(),
+        clients,
         admin: admin_at,
         scheme: if options.tls.is_some() { "https" } else { "http" },
         ports: JoinSet::new(),
@@ -94,6 +106,27 @@ async fn start_process(
         task_failure,
         background,
     })
+}
+
+fn serve_clients(
+    app: &App,
+    options: &Options,
+    replica: &AnyReplica,
+    listener: TcpListener,
+) -> Result<ClientListener, ServeError> {
+    let (replica, mut config) = (Arc::downgrade(replica), app.port_config);
+    config.connections_max = sockets::places(1, config.connections_max);
+    let launch = PortLaunch {
+        id: options.id,
+        replica: Box::new(move || replica.upgrade()),
+        addresses: options.client_addresses.clone(),
+        listener,
+        security: options.client_security.clone().unwrap_or_else(ClientSecurity::none),
+        config,
+    };
+    let address = options.clients.clone().unwrap_or_default();
+    let failed = |error| ServeError::Listen { address, whom: "remote clients", flag: "clients", error };
+    app.machine.serve_clients(launch).map_err(failed)
 }
 
 /// Starts the replica of a process whose ports are open.
@@ -203,6 +236,26 @@ fn exposure(
         .into_iter()
         .filter(|(address, _)| !address.ip().is_loopback())
         .filter_map(|(at, what)| Some((at, what?)))
+}
+
+/// Returns a warning if others than the intended clients can get at the data.
+fn client_exposure(address: Option<SocketAddr>, options: &Options) -> Option<(SocketAddr, &'static str)> {
+    let address = address?;
+    let is_admin_guarded = options.admin_token.is_some()
+        || options.admin_password.is_some()
+        || options.tls.as_ref().is_some_and(|tls| tls.asks_for_certificates());
+    let warning = match options.client_security {
+        None if !address.ip().is_loopback() => {
+            "the client port is open to other machines without authentication, so anyone who reaches it can \
+             read and change the data: set --client-secret-file"
+        }
+        Some(_) if !is_admin_guarded => {
+            "the client port is protected, but any program on this machine can download the data from the \
+             admin port: set --admin-token-file"
+        }
+        _ => return None,
+    };
+    Some((address, warning))
 }
 
 #[cfg(test)]

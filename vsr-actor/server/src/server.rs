@@ -18,10 +18,12 @@ use std::{
     process::ExitCode,
     sync::Arc,
 };
-use vsr_actor::{Config, Handle, StateMachine, VsrServer, observe::prometheus::Metrics};
+use vsr_actor::{
+    Config, Handle, Payload, PortConfig, Query, StateMachine, VsrServer, observe::prometheus::Metrics,
+};
 
-/// A state machine as a service. [`run`](Self::run) gives it a command line, and [`start`](Self::start) starts
-/// a replica from the application's own `main`.
+/// A state machine as a service. [`run`](Self::run) gives it a command line, and [`start`](Self::start)
+/// starts a replica from the application's own `main`.
 ///
 /// ```no_run
 /// use vsr_server::{Server, Settings};
@@ -47,6 +49,7 @@ use vsr_actor::{Config, Handle, StateMachine, VsrServer, observe::prometheus::Me
 pub struct Server<M: StateMachine> {
     program: Program,
     config: Config,
+    port_config: PortConfig,
     machine: Typed<M>,
     tasks: Vec<Task>,
     routes: Vec<(&'static str, Route)>,
@@ -54,16 +57,16 @@ pub struct Server<M: StateMachine> {
 }
 
 impl<M: StateMachine> Server<M> {
-    /// Creates a server. `name` is that of the binary, and also starts the names of its environment variables.
-    /// `factory` creates the state before the first operation, and may be called several times.
+    /// Creates a server. `name` is that of the binary, and also starts the names of its environment
+    /// variables. `factory` creates the state before the first operation, and may be called several times.
     ///
     /// For a [`VsrServer`], use [`with_callbacks`](Self::with_callbacks).
     pub fn new(name: &'static str, factory: impl Fn() -> M + Send + Sync + 'static) -> Self {
         Self::of(name, Typed::new(Arc::new(factory)))
     }
 
-    /// Like [`new`](Self::new), but each replica also runs the callbacks of its [`VsrServer`]. `init` must leave
-    /// the storage and the members to the server.
+    /// Like [`new`](Self::new), but each replica also runs the callbacks of its [`VsrServer`]. `init` must
+    /// leave the storage and the members to the server.
     pub fn with_callbacks(name: &'static str, factory: impl Fn() -> M + Send + Sync + 'static) -> Self
     where
         M: VsrServer,
@@ -73,7 +76,40 @@ impl<M: StateMachine> Server<M> {
 
     fn of(name: &'static str, machine: Typed<M>) -> Self {
         let (tasks, routes, commands) = Default::default();
-        Self { program: Program::new(name), config: Config::default(), machine, tasks, routes, commands }
+        Self {
+            program: Program::new(name),
+            config: Config::default(),
+            port_config: PortConfig::default(),
+            machine,
+            tasks,
+            routes,
+            commands,
+        }
+    }
+
+    /// Answers the query `Q` at the client port.
+    ///
+    /// # Panics
+    /// If another query has the same [`NAME`](Query::NAME).
+    pub fn query<Q: Payload>(mut self) -> Self
+    where
+        M: Query<Q>,
+    {
+        self.machine.queries = self.machine.queries.query::<Q>();
+        self
+    }
+
+    /// Sets the [name](vsr_actor::ClientPort::name) under which the client port offers the state machine.
+    /// Default: the name of `M`. Set it to keep serving older clients after you rename the type.
+    pub fn machine_name(mut self, name: &'static str) -> Self {
+        self.machine.name = Some(name);
+        self
+    }
+
+    /// Sets the limits of the client port.
+    pub fn port_config(mut self, config: PortConfig) -> Self {
+        self.port_config = config;
+        self
     }
 
     /// Sets the first line of `--help`.
@@ -88,8 +124,8 @@ impl<M: StateMachine> Server<M> {
         self
     }
 
-    /// Sets the configuration of the replicas. [`Settings`] override its timeouts, its snapshot interval and its
-    /// lease if they are given, and always decide the cluster id.
+    /// Sets the configuration of the replicas. [`Settings`] override its timeouts, its snapshot interval and
+    /// its lease if they are given, and always decide the cluster id.
     pub fn config(mut self, config: Config) -> Self {
         self.config = config;
         self
@@ -103,8 +139,8 @@ impl<M: StateMachine> Server<M> {
 
     /// Adds a task that runs beside each replica, on primaries and backups alike.
     ///
-    /// It starts with the replica, which may not be ready yet, and is aborted when the replica stops. In `dev`
-    /// it starts again when the replica restarts. If it panics, `serve` exits with code 1.
+    /// It starts with the replica, which may not be ready yet, and is aborted when the replica stops. In
+    /// `dev` it starts again when the replica restarts. If it panics, `serve` exits with code 1.
     pub fn task<F>(mut self, task: impl Fn(Handle<M>) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = ()> + Send + 'static,
@@ -115,8 +151,8 @@ impl<M: StateMachine> Server<M> {
 
     /// Adds a route to the admin port, which [`AdminClient::call`](crate::AdminClient::call) can call.
     ///
-    /// The route answers POST requests, and is guarded like `/backup`. `answer` gets the replica and the body of
-    /// the request, which is text of at most 64 KiB. It has a minute, and is dropped earlier if the caller
+    /// The route answers POST requests, and is guarded like `/backup`. `answer` gets the replica and the body
+    /// of the request, which is text of at most 64 KiB. It has a minute, and is dropped earlier if the caller
     /// disconnects. An error is sent with status 409. In `dev`, the replica is the primary if there is one.
     ///
     /// # Panics
@@ -136,8 +172,8 @@ impl<M: StateMachine> Server<M> {
         self
     }
 
-    /// Adds a subcommand with the flags `A`, or replaces the built-in one of that name. The documentation of `A`
-    /// is its help text. [`process`](crate::process) has the means to run it.
+    /// Adds a subcommand with the flags `A`, or replaces the built-in one of that name. The documentation of
+    /// `A` is its help text. [`process`](crate::process) has the means to run it.
     ///
     /// ```no_run
     /// use vsr_server::{AdminClient, Server, process::{self, Level}};
@@ -181,8 +217,8 @@ impl<M: StateMachine> Server<M> {
     }
 
     /// Adds a console to the live page of `dev`. It sends the index of a replica and a command, such as
-    /// `1 GET key`, to the [route](Self::route) `/ask`. `example` is shown in the empty field, and `write` is the
-    /// command that the page's own clients repeat.
+    /// `1 GET key`, to the [route](Self::route) `/ask`. `example` is shown in the empty field, and `write` is
+    /// the command that the page's own clients repeat.
     pub fn console(mut self, example: &'static str, write: &'static str) -> Self {
         self.program.console = Some(Console { example, write });
         self
@@ -195,8 +231,8 @@ impl<M: StateMachine> Server<M> {
         self
     }
 
-    /// Changes how messages name a command such as `members add 3`, for an application whose operators use its
-    /// own protocol. If `rename` returns `None`, the command follows the name of the binary.
+    /// Changes how messages name a command such as `members add 3`, for an application whose operators use
+    /// its own protocol. If `rename` returns `None`, the command follows the name of the binary.
     pub fn rename_commands(mut self, rename: fn(&str) -> Option<String>) -> Self {
         self.program.rename = rename;
         self
@@ -237,8 +273,8 @@ impl<M: StateMachine> Server<M> {
         serve::start(self.app(), options, metrics).await.map(Running::new)
     }
 
-    /// Starts three replicas in this process, as `dev` does. They store their data under `data`, or in memory if
-    /// it is `None`.
+    /// Starts three replicas in this process, as `dev` does. They store their data under `data`, or in memory
+    /// if it is `None`.
     ///
     /// # Errors
     /// See [`DevError`]. Nothing is left running after an error.
@@ -274,6 +310,7 @@ impl<M: StateMachine> Server<M> {
         Arc::new(App {
             program: self.program.clone(),
             config: self.config.clone(),
+            port_config: self.port_config,
             machine: Arc::new(self.machine.clone()),
             tasks: self.tasks.clone(),
             routes: self.routes.clone(),

@@ -5,7 +5,7 @@ use crate::{app, server};
 use std::{io, num::NonZeroUsize, path::PathBuf};
 use tokio::runtime::Runtime;
 use vsr_actor::{Config, PeerSecurity, ReplicaId};
-use vsr_server::{Settings, process};
+use vsr_server::{Settings, process, tls::Tls};
 
 /// The complete and validated settings of `vsr-kv serve`.
 #[derive(Clone, Debug)]
@@ -59,7 +59,15 @@ impl Options {
         if requirepass.is_none() && !redis.reader.is_empty() {
             return Err(OptionsError::ReadersOnly);
         }
-        let (readers, kit) = (redis.readers()?, server.options(settings)?);
+        let clients = settings.clients.clone();
+        let (readers, mut kit) = (redis.readers()?, server.options(settings)?);
+        // The client port would bypass the protection of the Redis port, so it has no default, and needs its
+        // own.
+        kit.clients = clients;
+        let is_guarded = requirepass.is_some() || kit.tls.as_ref().is_some_and(Tls::asks_for_certificates);
+        if is_guarded && kit.clients.is_some() && kit.client_security.is_none() {
+            return Err(OptionsError::Missing { name: "client-secret-file" });
+        }
         let given = kit.clone();
         Ok(Self {
             id: given.id,

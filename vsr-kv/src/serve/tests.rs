@@ -238,3 +238,18 @@ fn a_redis_port_that_other_machines_can_reach_gets_a_warning() {
         }
     }
 }
+
+#[test]
+fn the_client_port_is_off_by_default_and_cannot_bypass_the_password() {
+    let clients = |address: Option<&str>, password: Option<&str>| {
+        let mut settings = vsr_server::Settings::default();
+        (settings.id, settings.data) = (Some(0), Some("d".into()));
+        (settings.peer, settings.clients) = (flags(GROUP).peer, address.map(Into::into));
+        let redis =
+            RedisSettings { requirepass: password.map(|it| it.to_owned().into()), ..Default::default() };
+        Options::new(settings, redis).map(|it| it.into_kit().clients).map_err(|error| error.to_string())
+    };
+    assert_eq!([clients(None, None), clients(None, Some("secret"))], [Ok(None), Ok(None)]);
+    assert_eq!(clients(Some("a:2"), None), Ok(Some("a:2".into())));
+    assert!(clients(Some("a:2"), Some("secret")).is_err_and(|it| it.contains("give --client-secret-file")));
+}

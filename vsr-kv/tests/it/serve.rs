@@ -5,6 +5,7 @@ mod backups;
 mod fault_tolerance;
 mod force_guard;
 mod former_directories;
+mod kit;
 mod lost_majority;
 mod maxmemory;
 mod members;

@@ -4,6 +4,7 @@ use crate::process::{Binary, Ports, Process, Site, await_output, until};
 
 macro_rules! for_both {
     ($($test:ident),*) => {
+        mod bank { $(#[test] fn $test() { super::$test(crate::process::BANK) })* }
         mod tally { $(#[test] fn $test() { super::$test(crate::process::TALLY) })* }
     };
 }
@@ -98,8 +99,11 @@ fn force_after_a_lost_majority(binary: Binary) {
 
 pub(crate) fn start_dev(site: &Site) -> Process {
     let ports = site.ports[0];
-    let dev = site.spawn(site.binary, &format!("dev --admin-port {}", ports.0 + 2), ports);
+    let mut dev = site.spawn(site.binary, &format!("dev --port 0 --admin-port {}", ports.0 + 2), ports);
     await_output(&[&dev], "Ctrl-C");
+    let banner = dev.output();
+    let addresses = banner.split("  clients ").skip(1).filter_map(|rest| rest.split(' ').next());
+    dev.clients = addresses.last().expect(&banner).to_owned();
     dev
 }
 

@@ -3,6 +3,8 @@
 
 mod admin_port;
 mod auto_replace;
+mod client_port;
 mod commands;
+mod guide;
 mod process;
 mod settings;

@@ -20,6 +20,10 @@ pub(crate) struct Binary {
     pub(crate) path: &'static str,
 }
 
+/// A plain state machine.
+pub(crate) const BANK: Binary = Binary { name: "bank", path: env!("CARGO_BIN_EXE_bank") };
+pub(crate) const BANK_CLIENT: Binary =
+    Binary { name: "bank-client", path: env!("CARGO_BIN_EXE_bank-client") };
 /// A `VsrServer`.
 pub(crate) const TALLY: Binary = Binary { name: "tally", path: env!("CARGO_BIN_EXE_tally") };
 
@@ -44,13 +48,17 @@ impl Ports {
         format!("127.0.0.1:{}", self.0)
     }
 
+    pub(crate) fn clients(self) -> String {
+        format!("127.0.0.1:{}", self.0 + 1)
+    }
+
     pub(crate) fn admin(self) -> String {
         format!("127.0.0.1:{}", self.0 + 2)
     }
 
     /// Returns the flags for all ports but the peers'.
     pub(crate) fn flags(self) -> String {
-        format!("--admin {}", self.admin())
+        format!("--clients {} --admin {}", self.clients(), self.admin())
     }
 }
 
@@ -126,7 +134,12 @@ impl Site {
 
     /// Adds an amount to the state through one replica, and returns the total.
     pub(crate) fn add(&self, replica: &Process, amount: u32) -> u64 {
-        let text = self.ok(&format!("add {amount} --admin {}", replica.ports.admin()));
+        let (binary, line) = match self.binary.name {
+            "bank" => (BANK_CLIENT, format!("{} Ada {amount}", replica.clients)),
+            _ => (TALLY, format!("add {amount} --admin {}", replica.ports.admin())),
+        };
+        let (code, text) = self.spawn(binary, &line, replica.ports).ended();
+        assert_eq!(code, 0, "{line}: {text}\n{}", replica.output());
         text.split_whitespace().last().and_then(|total| total.parse().ok()).expect(&text)
     }
 
@@ -136,7 +149,7 @@ impl Site {
         let file = fs::File::create(&log).expect("writable");
         let mut command = self.command(binary, line);
         let child = command.stdout(file.try_clone().expect("a descriptor")).stderr(file).spawn();
-        Process { child: child.expect("the binary starts"), log, ports }
+        Process { child: child.expect("the binary starts"), log, ports, clients: ports.clients() }
     }
 
     /// Returns the `--peer` flags of the first three replicas.
@@ -182,6 +195,8 @@ pub(crate) struct Process {
     child: Child,
     log: PathBuf,
     pub(crate) ports: Ports,
+    /// The addresses that a client is given, separated by commas.
+    pub(crate) clients: String,
 }
 
 impl Process {

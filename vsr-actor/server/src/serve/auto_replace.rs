@@ -2,13 +2,14 @@
 //!
 //! This is a policy on top of the protocol, in two halves that exchange no messages of their own.
 //!
-//! A replica with an empty directory first tries to found its group. That needs all members to be empty, so it
-//! succeeds only at the very first start. If any member knows a group, the protocol stops the attempt, and the
-//! replica starts again as one that asks to join. It stores nothing about this, so a crash repeats the steps.
+//! A replica with an empty directory first tries to found its group. That needs all members to be empty, so
+//! it succeeds only at the very first start. If any member knows a group, the protocol stops the attempt, and
+//! the replica starts again as one that asks to join. It stores nothing about this, so a crash repeats the
+//! steps.
 //!
 //! The primary does what an operator would do: `members replace` with the same id twice. The protocol refuses
-//! that unless the other voters are a healthy majority. The checks here are for what the protocol cannot know:
-//! whether the old process is really gone.
+//! that unless the other voters are a healthy majority. The checks here are for what the protocol cannot
+//! know: whether the old process is really gone.
 
 use crate::{
     Program,
@@ -22,8 +23,8 @@ use vsr_actor::{
     AddressBook as _, Config, DnsAddresses, ReplicaError, ReplicaId, Tcp, TcpConnection, vsr_core::StopReason,
 };
 
-/// How many heartbeat timeouts the conditions must hold. The protocol forgets a request to join after as many,
-/// so a request that is left then comes from the process at the member's address.
+/// How many heartbeat timeouts the conditions must hold. The protocol forgets a request to join after as
+/// many, so a request that is left then comes from the process at the member's address.
 const PATIENCE_TIMEOUTS: u32 = 4;
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -39,6 +39,10 @@ pub enum ServeError {
     /// The connections to the other replicas cannot be set up.
     #[error(transparent)]
     Tcp(#[from] TcpError),
+    /// The replica was shut down through its handle, or by a callback that returned
+    /// [`Stop::Normal`](vsr_actor::Stop::Normal).
+    #[error("the application has stopped the replica")]
+    Stopped,
     /// A [background task](crate::Server::task) panicked.
     #[error("a background task of the replica failed: {0}")]
     Task(String),
@@ -97,7 +101,8 @@ impl ServeError {
     /// Returns the exit code of the process.
     ///
     /// It is 2 for invalid settings, [`NEEDS_A_PERSON`] if a restart does not help, and 0 if the replica was
-    /// removed from its group. All other errors give 1, and a supervisor may retry them.
+    /// removed from its group or stopped by the application. All other errors give 1, and a supervisor may
+    /// retry them.
     #[must_use]
     pub fn exit_code(&self) -> ExitCode {
         ExitCode::from(self.code())
@@ -120,8 +125,8 @@ impl ServeError {
             }
             Self::Replica(ReplicaError::Storage(error)) if !error.needs_a_person() => MAY_BE_TRIED_AGAIN,
             Self::Replica(ReplicaError::Aborted) | Self::Task(_) => MAY_BE_TRIED_AGAIN,
-            // An operator removed the replica, so this is not a failure.
-            Self::Replica(ReplicaError::Fenced(StopReason::Removed { .. })) => 0,
+            // An operator or the application asked for this, so it is not a failure.
+            Self::Replica(ReplicaError::Fenced(StopReason::Removed { .. })) | Self::Stopped => 0,
             Self::Replica(_) | Self::Directory(_) => NEEDS_A_PERSON,
             Self::Tcp(_) | Self::Signals(_) | Self::Threads(_) | Self::Metrics(_) => MAY_BE_TRIED_AGAIN,
         }

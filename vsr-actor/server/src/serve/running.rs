@@ -9,7 +9,7 @@ use crate::{
 };
 use std::{fmt, future::pending, marker::PhantomData, net::SocketAddr, sync::Arc};
 use tokio::{sync::watch, task::JoinSet};
-use vsr_actor::{Handle, ReplicaError, StateMachine, Tcp};
+use vsr_actor::{ClientListener, Handle, StateMachine, Tcp};
 
 /// A running replica and its ports, as [`Server::start`](crate::Server::start) returns it. Dropping it closes
 /// the ports, and stops the replica as a crash would unless a clone of its handle is left.
@@ -41,6 +41,12 @@ impl<M: StateMachine> Running<M> {
         self.process.admin
     }
 
+    /// Returns the address of the client port, if there is one.
+    #[must_use]
+    pub fn clients(&self) -> Option<SocketAddr> {
+        self.process.clients.as_ref().map(ClientListener::local_addr)
+    }
+
     /// Runs a port with the application's own protocol, and lists it in the [banner](Self::banner).
     ///
     /// At a [shutdown](Self::shutdown), the value that `serve` is given becomes `true`. The replica keeps
@@ -63,8 +69,8 @@ impl<M: StateMachine> Running<M> {
         self.process.banner()
     }
 
-    /// Waits until the replica stops by itself or one of its tasks panics, and returns the reason. This method
-    /// is cancel-safe.
+    /// Waits until the replica stops by itself or one of its tasks panics, and returns the reason. This
+    /// method is cancel-safe.
     pub async fn failed(&self) -> ServeError {
         self.process.failed().await
     }
@@ -90,6 +96,7 @@ pub(crate) struct Process {
     pub(super) roster: Roster,
     pub(super) state: Arc<ProcessState>,
     pub(super) tcp: Arc<Tcp>,
+    pub(super) clients: Option<ClientListener>,
     /// The ports other than the admin port, by name.
     pub(super) addresses: Vec<(&'static str, SocketAddr)>,
     pub(super) admin: SocketAddr,
@@ -123,7 +130,7 @@ impl Process {
         Box::pin(async move {
             tokio::select! {
                 biased;
-                ended = self.roster.replica.join() => ended.err().unwrap_or(ReplicaError::Aborted).into(),
+                ended = self.roster.replica.join() => ended.map_or_else(Into::into, |()| ServeError::Stopped),
                 reason = panicked => ServeError::Task(reason),
             }
         })
@@ -133,6 +140,9 @@ impl Process {
         Box::pin(async move {
             self.state.enter(Phase::Stopping(self.roster.replica.clone()));
             self.stop_ports.send_replace(true);
+            if let Some(clients) = self.clients.take() {
+                clients.shutdown().await;
+            }
             while self.ports.join_next().await.is_some() {}
             let ended = self.roster.replica.shutdown().await;
             // Send the replica's last messages.

@@ -1,6 +1,6 @@
 //! Tests of what the admin port reports while a replica starts and while its disk is full.
 
-use super::exposure;
+use super::{client_exposure, exposure};
 use crate::{
     Options, Server, Settings,
     admin::{Admin, Phase, ProcessState},
@@ -17,8 +17,8 @@ use tokio::{
     task::JoinSet,
 };
 use vsr_actor::{
-    Appended, DnsAddresses, LogStorage, MemoryStorage, PeerSecurity, Persisted, ReplicaBuilder, ReplicaId,
-    StorageError, Tcp, TcpConfig,
+    Appended, ClientSecurity, DnsAddresses, LogStorage, MemoryStorage, PeerSecurity, Persisted, RemoteClient,
+    ReplicaBuilder, ReplicaId, StorageError, Tcp, TcpConfig,
     doc_example::Counter,
     vsr_core::{Restored, Write},
 };
@@ -50,6 +50,19 @@ fn who_can_be_reached_from_other_machines_is_told_port_by_port() {
         assert_eq!(peers(secret.clone()), "");
         assert!(peers(secret.optional()).contains("still accepts unauthenticated peers"));
     }
+}
+
+#[test]
+fn a_client_port_without_protection_gets_a_warning_unless_it_is_local() {
+    let warning =
+        |at: &str, options: &Options| client_exposure(at.parse().ok(), options).map_or("", |it| it.1);
+    let mut options = alone();
+    assert_eq!([warning("127.0.0.1:1", &options), warning("off", &options)], ["", ""]);
+    assert!(warning("0.0.0.0:1", &options).contains("set --client-secret-file"));
+    options.client_security = ClientSecurity::shared_secret([b's'; 32]).ok();
+    assert!(warning("0.0.0.0:1", &options).contains("set --admin-token-file"));
+    options.admin_token = Some("token".to_owned().into());
+    assert_eq!(warning("0.0.0.0:1", &options), "");
 }
 
 /// A storage that has no room while the test says so, and tells it as the one of a directory does.
@@ -175,7 +188,13 @@ async fn a_replica_whose_disk_is_full_is_worth_keeping_but_not_ready_until_there
 async fn an_embedded_replica_serves_until_one_of_its_tasks_panics() {
     let data = std::env::temp_dir().join(format!("vsr-server-embedded-{}", std::process::id()));
     let any_port = || "127.0.0.1:0".to_owned();
-    let options = Options { data: data.clone(), listen: any_port(), admin: any_port(), ..alone() };
+    let options = Options {
+        data: data.clone(),
+        listen: any_port(),
+        admin: any_port(),
+        clients: Some(any_port()),
+        ..alone()
+    };
     let trigger = Arc::new(Notify::new());
     let awaited = trigger.clone();
     let server = Server::new("counter", Counter::default).task(|_| async {}).task(move |_| {
@@ -187,10 +206,14 @@ async fn an_embedded_replica_serves_until_one_of_its_tasks_panics() {
     });
     let running = server.start(options, None).await.expect("free ports");
     assert_eq!(running.handle().client().request(5).await, Ok(5));
+    let remote = RemoteClient::<Counter>::connect(running.clients(), ClientSecurity::none());
+    assert_eq!(remote.await.expect("it listens").request(1).await, Ok(6));
     assert_eq!(get(running.admin(), "/healthz").await.0, 200);
     trigger.notify_one();
     let error = running.failed().await;
     assert!(error.code() == 1 && error.to_string().contains("on purpose"), "{error}");
-    running.shutdown().await.expect("the replica itself is fine");
+    running.handle().shutdown().await.expect("the replica itself is fine");
+    assert_eq!(running.failed().await.code(), 0, "a stop that the application asked for is no failure");
+    running.shutdown().await.expect("it has stopped without an error");
     std::fs::remove_dir_all(data).expect("it is ours");
 }

@@ -109,7 +109,19 @@ pub enum OptionsError {
     /// The peer secret or the peer certificates cannot be used.
     #[error(transparent)]
     Peers(#[from] SecurityError),
-    /// The certificate for clients cannot be used.
+    /// The secret or the certificates of the client port cannot be used.
+    #[error("the credentials of the client port cannot be used: {0}")]
+    Clients(SecurityError),
+    /// Both a secret and a certificate were given for the client port.
+    #[error("--client-secret-file and --client-cert-file cannot be combined: give one of them")]
+    TwoClientProofs,
+    /// The clients were given the secret of the replicas.
+    #[error(
+        "--client-secret-file has the same secret as --peer-secret-file, so every client could act as a \
+         replica: create another one with `openssl rand -hex 32`"
+    )]
+    SameSecret,
+    /// The certificate of the admin port cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
     /// Both a peer secret and a peer certificate were given.

@@ -54,13 +54,21 @@ pub struct Settings {
     /// exists: it stops a replica that has lost its disk from serving an empty state.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub no_new_group: Option<bool>,
-    /// Lets a replica that has lost its directory take its old place again, without `members replace`. It must
-    /// have its old address, and the other replicas must be a healthy majority. Set it on all replicas.
+    /// Lets a replica that has lost its directory take its old place again, without `members replace`. It
+    /// must have its old address, and the other replicas must be a healthy majority. Set it on all replicas.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub auto_replace: Option<bool>,
     /// The address to listen at for other replicas. Default: this replica's address in --peer.
     #[arg(long, value_name = "HOST:PORT")]
     pub listen: Option<String>,
+    /// The address to listen at for remote clients. Default: 127.0.0.1:7500, unless the program has its own
+    /// protocol for clients.
+    #[arg(long, value_name = "HOST:PORT")]
+    pub clients: Option<String>,
+    /// The address at which clients reach a member, such as `0=db-0.example.org:443`. Repeat for each member.
+    /// Default: its peer address, with the port shifted as this replica's client port is from its peer port.
+    #[arg(long, value_name = "ID=HOST:PORT")]
+    pub client_address: Vec<Peer>,
     /// The address of the HTTP admin port, which serves the live page, /status, /healthz, /readyz, /metrics,
     /// /members and /backup. Default: 127.0.0.1:8400.
     #[arg(long, value_name = "HOST:PORT")]
@@ -118,6 +126,22 @@ pub struct Settings {
     /// restarts that secure a running group.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub peer_security_optional: Option<bool>,
+    /// A file with the secret that clients must have. It also encrypts their traffic, and must differ from
+    /// --peer-secret-file.
+    #[arg(long, value_name = "FILE")]
+    pub client_secret_file: Option<PathBuf>,
+    /// The certificate that the client port presents. An alternative to --client-secret-file.
+    #[arg(long, value_name = "FILE")]
+    pub client_cert_file: Option<PathBuf>,
+    /// The private key of --client-cert-file.
+    #[arg(long, value_name = "FILE")]
+    pub client_key_file: Option<PathBuf>,
+    /// The CA that must have signed the certificates of clients.
+    #[arg(long, value_name = "FILE")]
+    pub client_ca_cert_file: Option<PathBuf>,
+    /// Certificate revocation lists (CRLs) for the certificates of clients.
+    #[arg(long, value_name = "FILE")]
+    pub client_crl_file: Option<PathBuf>,
     /// How often the primary sends heartbeats. Default: 100ms.
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     #[serde(with = "humantime_serde")]
@@ -158,6 +182,8 @@ impl Layer for Settings {
             no_new_group: self.no_new_group.or(lower.no_new_group),
             auto_replace: self.auto_replace.or(lower.auto_replace),
             listen: self.listen.or(lower.listen),
+            clients: self.clients.or(lower.clients),
+            client_address: list(self.client_address, lower.client_address),
             admin: self.admin.or(lower.admin),
             data: self.data.or(lower.data),
             durability: self.durability.or(lower.durability),
@@ -174,6 +200,11 @@ impl Layer for Settings {
             peer_ca_cert_file: self.peer_ca_cert_file.or(lower.peer_ca_cert_file),
             peer_crl_file: self.peer_crl_file.or(lower.peer_crl_file),
             peer_security_optional: self.peer_security_optional.or(lower.peer_security_optional),
+            client_secret_file: self.client_secret_file.or(lower.client_secret_file),
+            client_cert_file: self.client_cert_file.or(lower.client_cert_file),
+            client_key_file: self.client_key_file.or(lower.client_key_file),
+            client_ca_cert_file: self.client_ca_cert_file.or(lower.client_ca_cert_file),
+            client_crl_file: self.client_crl_file.or(lower.client_crl_file),
             heartbeat_interval: self.heartbeat_interval.or(lower.heartbeat_interval),
             heartbeat_timeout: self.heartbeat_timeout.or(lower.heartbeat_timeout),
             lease: self.lease.or(lower.lease),

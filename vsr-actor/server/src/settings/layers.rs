@@ -84,8 +84,8 @@ fn take_keys<'a, T: Args>(table: &mut Spanned<DeTable<'a>>) -> Spanned<DeTable<'
     Spanned::new(table.span(), taken)
 }
 
-/// Parses each variable as if it were its flag. Other variables with the program's prefix are ignored, because
-/// Kubernetes and Docker set some for each service.
+/// Parses each variable as if it were its flag. Other variables with the program's prefix are ignored,
+/// because Kubernetes and Docker set some for each service.
 pub(super) fn from_variables<T: Layer>(
     program: &Program,
     variables: Variables<'_>,

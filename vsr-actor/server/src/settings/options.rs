@@ -3,7 +3,7 @@
 use super::{OptionsError, Peer, Settings, StoredWhen, cluster_of, host_name, secrets};
 use crate::{auth::Password, sockets::check_address, tls::Tls};
 use std::{num::NonZeroUsize, path::PathBuf, time::Duration};
-use vsr_actor::{Config, PeerSecurity, ReplicaId, TcpConfig, vsr_core::ClusterId};
+use vsr_actor::{ClientSecurity, Config, PeerSecurity, ReplicaId, TcpConfig, vsr_core::ClusterId};
 
 /// The complete and validated settings of a replica.
 #[derive(Clone, Debug)]
@@ -17,6 +17,12 @@ pub struct Options {
     pub join: Vec<String>,
     /// The address to listen at for other replicas.
     pub listen: String,
+    /// The address of the port for remote clients, or `None` for no such port.
+    pub clients: Option<String>,
+    /// The addresses at which clients reach members, where they are not the default ones.
+    pub client_addresses: Vec<Peer>,
+    /// How the client port and its clients authenticate each other.
+    pub client_security: Option<ClientSecurity>,
     /// The address of the admin port.
     pub admin: String,
     /// The data directory.
@@ -50,6 +56,7 @@ impl Settings {
         let missing = |name| OptionsError::Missing { name };
         let admin_token = self.admin_token_file.as_deref().map(secrets::read_password).transpose()?;
         let (peer_security, tls) = (secrets::of_peers(&self)?, secrets::tls(&self)?);
+        let client_security = secrets::of_clients(&self)?;
         let id = match (self.id, self.id_from_hostname) {
             (Some(id), _) => id,
             (None, Some(true)) => host_name::id()?,
@@ -97,6 +104,9 @@ impl Settings {
             id: ReplicaId(id),
             join: self.join,
             listen: self.listen.unwrap_or_else(|| own.address.clone()),
+            clients: Some(self.clients.unwrap_or_else(|| "127.0.0.1:7500".to_owned())),
+            client_addresses: self.client_address,
+            client_security,
             admin: self.admin.unwrap_or_else(|| "127.0.0.1:8400".to_owned()),
             data: self.data.ok_or(missing("data"))?,
             durability: self.durability.unwrap_or_default(),

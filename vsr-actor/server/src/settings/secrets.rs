@@ -9,7 +9,7 @@ use std::{
     fs, io,
     path::{Path, PathBuf},
 };
-use vsr_actor::{CertificateFiles, PeerSecurity};
+use vsr_actor::{CertificateFiles, ClientSecurity, PeerSecurity};
 
 /// The marker file in the directory of a replica that was started with a peer secret or certificate.
 const MARK: &str = "secured";
@@ -40,6 +40,38 @@ pub(crate) fn of_peers(flags: &Settings) -> Result<Option<PeerSecurity>, Options
         (Some(_), _) => return Err(OptionsError::TwoProofs),
     };
     Ok(Some(if flags.peer_security_optional == Some(true) { security.optional() } else { security }))
+}
+
+/// Loads the credentials of the client port.
+pub(super) fn of_clients(flags: &Settings) -> Result<Option<ClientSecurity>, OptionsError> {
+    let files =
+        [&flags.client_cert_file, &flags.client_key_file, &flags.client_ca_cert_file, &flags.client_crl_file];
+    let security = match (&flags.client_secret_file, files) {
+        (None, [None, None, None, None]) => return Ok(None),
+        (Some(path), [None, None, None, None]) => {
+            let (secret, of_peers) = (read(path)?, flags.peer_secret_file.as_deref().map(read).transpose()?);
+            if of_peers.is_some_and(|of_peers| visible(&of_peers).eq(visible(&secret))) {
+                return Err(OptionsError::SameSecret);
+            }
+            ClientSecurity::shared_secret(secret)
+        }
+        (None, [certificate, key, authorities, revoked]) => {
+            let given = |file: &Option<PathBuf>, name| file.clone().ok_or(OptionsError::Missing { name });
+            ClientSecurity::certificates(CertificateFiles {
+                certificate: given(certificate, "client-cert-file")?,
+                key: given(key, "client-key-file")?,
+                authorities: given(authorities, "client-ca-cert-file")?,
+                revoked: revoked.clone(),
+            })
+        }
+        (Some(_), _) => return Err(OptionsError::TwoClientProofs),
+    };
+    security.map(Some).map_err(OptionsError::Clients)
+}
+
+/// Returns a secret without what editors add, in which two copies of it may differ.
+fn visible(secret: &[u8]) -> impl Iterator<Item = &u8> {
+    secret.strip_prefix("\u{feff}".as_bytes()).unwrap_or(secret).iter().filter(|it| !it.is_ascii_whitespace())
 }
 
 /// Loads the TLS files of the admin port.

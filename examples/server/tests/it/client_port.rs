@@ -1,0 +1,99 @@
+//! The client port: its secret, its certificates, and the addresses that it gives to clients.
+
+use crate::process::{Ports, Process, Site, TALLY, await_output};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
+use vsr_actor::{CertificateFiles, ClientSecurity, RemoteClient, prelude::*};
+
+const SECRET: &str = "0123456789abcdef0123456789abcdef";
+
+/// A client needs only the name and the types of the state machine.
+#[derive(Serialize, Deserialize)]
+struct Tally;
+
+impl StateMachine for Tally {
+    type Operation = u32;
+    type Reply = u64;
+
+    fn handle_commit(&mut self, _: &Commit, _: u32) -> u64 {
+        unreachable!("only the server executes operations")
+    }
+}
+
+async fn add_one(replica: &Process, security: ClientSecurity) -> Option<u64> {
+    let client = RemoteClient::<Tally>::connect([&replica.clients], security).await.ok()?;
+    Some(client.request(1).await.expect("the group is ready"))
+}
+
+#[tokio::test]
+async fn only_clients_with_the_secret_get_in() {
+    let site = Site::new(TALLY);
+    site.write("clients", SECRET);
+    let replica = site.start_alone("--client-secret-file clients").ready();
+    let secret = |text: &str| ClientSecurity::shared_secret(text).expect("long enough");
+    let refused =
+        tokio::join!(add_one(&replica, ClientSecurity::none()), add_one(&replica, secret(&"x".repeat(32))));
+    assert_eq!(refused, (None, None));
+    assert_eq!(add_one(&replica, secret(SECRET)).await, Some(1));
+    await_output(&[&replica], "set --admin-token-file");
+}
+
+#[tokio::test]
+async fn only_clients_with_a_certificate_get_in() {
+    let site = Site::new(TALLY);
+    let key = || KeyPair::generate().expect("entropy");
+    let mut params = CertificateParams::default();
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let ca = CertifiedIssuer::self_signed(params, key()).expect("valid");
+    site.write("ca", &ca.pem());
+    for name in ["cluster-7", "web"] {
+        let (params, key) = (CertificateParams::new([name.to_owned()]).expect("a name"), key());
+        site.write(name, &(params.signed_by(&key, &ca).expect("valid").pem() + &key.serialize_pem()));
+    }
+    let flags = "--client-cert-file cluster-7 --client-key-file cluster-7 --client-ca-cert-file ca";
+    let replica = site.start_alone(&format!("--cluster-id 7 {flags}")).ready();
+    let [certificate, key, authorities] = ["web", "web", "ca"].map(|name| site.directory.join(name));
+    let files = CertificateFiles { certificate, key, authorities, revoked: None };
+    assert_eq!(add_one(&replica, ClientSecurity::none()).await, None);
+    assert_eq!(add_one(&replica, ClientSecurity::certificates(files).expect("valid")).await, Some(1));
+}
+
+#[test]
+fn unsafe_or_incomplete_credentials_are_refused() {
+    let site = Site::new(TALLY);
+    site.write("peers", SECRET);
+    site.write("copy", &format!("\u{feff}{SECRET}\r\n"));
+    site.write("short", "secret");
+    for (flags, message) in [
+        ("--peer-secret-file peers --client-secret-file peers", "every client could act as a replica"),
+        ("--peer-secret-file peers --client-secret-file copy", "every client could act as a replica"),
+        ("--client-secret-file short", "the credentials of the client port cannot be used"),
+        ("--client-secret-file peers --client-cert-file peers", "give one of them"),
+        ("--client-cert-file peers", "client-key-file is missing"),
+        ("--client-address nowhere", "there is no `=`"),
+    ] {
+        let (code, output) = site.start_alone(flags).ended();
+        assert!(code == 2 && output.contains(message), "{flags}: {output}");
+    }
+}
+
+#[tokio::test]
+async fn a_client_outlives_its_only_seed_with_default_and_with_given_addresses() {
+    for are_given in [false, true] {
+        let site = Site::new(TALLY);
+        // Each has another distance from its peer port.
+        let mut own = site.ports;
+        let mut given = String::new();
+        for (id, ports) in own.iter_mut().enumerate().rev().filter(|_| are_given) {
+            *ports = Ports::free();
+            given += &format!(" --client-address {id}={}", ports.clients());
+        }
+        let start =
+            |id: usize| site.serve(own[id], &format!("--id {id} --data data-{id} {}{given}", site.peers()));
+        let [first, _second, _third] = [0, 1, 2].map(start).map(Process::ready);
+        let client = RemoteClient::<Tally>::connect([&first.clients], ClientSecurity::none()).await;
+        let client = client.expect("it listens");
+        assert_eq!(client.request(1).await, Ok(1));
+        drop(first);
+        assert_eq!(client.request(1).await, Ok(2), "{are_given}");
+    }
+}

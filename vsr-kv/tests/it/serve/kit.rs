@@ -1,0 +1,44 @@
+//! What `vsr-kv` gets from the server kit: `members`, `--auto-replace` and the client port.
+
+use super::{
+    offline::alone,
+    process::{Group, Replica, port, until},
+};
+use std::{fs, process::Command};
+use vsr_actor::{ClientSecurity, RemoteClient};
+use vsr_kv::store::{Operation, Reply, Store};
+
+#[test]
+fn a_lost_disk_is_replaced_automatically_and_members_needs_the_password() {
+    let group = Group::new("auto-replace");
+    let flags = ["--auto-replace", "--requirepass", "secret"].map(str::to_owned);
+    // The banner of a first start comes only once all have started.
+    let start = |id| group.start_with(id, &flags);
+    let [first, second, third] = std::thread::scope(|scope| {
+        [0, 1, 2].map(|id| scope.spawn(move || start(id))).map(|it| it.join().unwrap())
+    });
+    [&first, &second, &third].into_iter().for_each(Replica::await_ready);
+    assert_eq!(first.say("AUTH secret\r\nSET a 1"), ["+OK", "+OK"]);
+    third.kill();
+    fs::remove_dir_all(group.data(2)).expect("it was there");
+    let third = start(2);
+    third.await_ready();
+    assert_eq!(third.say("AUTH secret\r\nGET a"), ["+OK", "$1", "1"]);
+
+    let lead = |password| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_vsr-kv"));
+        command.args(["members", "lead", "2", "--admin", &third.admin.to_string()]);
+        command.env("REDISCLI_AUTH", password).output().expect("it starts")
+    };
+    assert!(String::from_utf8_lossy(&lead("wrong").stderr).contains("set REDISCLI_AUTH"));
+    until(|| (lead("secret").status.success() && third.is_primary()).then_some(()), || third.log());
+}
+
+#[tokio::test]
+async fn a_remote_client_sees_the_keys_of_the_redis_port() {
+    let (group, address) = (alone("client-port"), format!("127.0.0.1:{}", port()));
+    let replica = group.start_with(0, &["--clients".to_owned(), address.clone()]);
+    replica.set("a", "1");
+    let client = RemoteClient::<Store>::connect([address], ClientSecurity::none()).await.expect("it listens");
+    assert_eq!(client.request(Operation::Size).await, Ok(Reply::Int(1)));
+}
