@@ -123,9 +123,6 @@ pub struct ClientConfig {
     /// The longest delay between two retries. Default: 1 s.
     #[serde(with = "humantime_serde")]
     pub retry_max: Duration,
-    /// The seed for the jitter of retries, or `None` for a random one. A fixed seed makes tests reproducible.
-    /// Default: `None`.
-    pub seed: Option<u64>,
 }
 
 impl Default for Config {
@@ -161,14 +158,13 @@ impl Default for ClientConfig {
             deadline: Duration::from_secs(10),
             retry_min: Duration::from_millis(100),
             retry_max: Duration::from_secs(1),
-            seed: None,
         }
     }
 }
 
 impl ClientConfig {
     pub(crate) fn backoff(&self) -> Backoff {
-        Backoff::new(self.retry_min, self.retry_max, self.seed.unwrap_or_else(entropy))
+        Backoff::new(self.retry_min, self.retry_max, entropy())
     }
 }
 
@@ -191,7 +187,7 @@ impl Config {
         if let Some((name, value)) = queues.into_iter().find(|(_, capacity)| *capacity > MAILBOX_MAX) {
             return Err(ConfigError::TooLarge { name, value, max: MAILBOX_MAX });
         }
-        let ClientConfig { deadline, retry_min, retry_max, .. } = self.client;
+        let ClientConfig { deadline, retry_min, retry_max } = self.client;
         let times = [
             ("client.deadline", deadline),
             ("init_timeout", self.init_timeout),

@@ -207,3 +207,6 @@ pub(super) fn read_message<T: DeserializeOwned>(mut body: Bytes) -> Result<(T, B
     bytes::Buf::advance(&mut body, length);
     Ok((message, body))
 }
+
+#[cfg(test)]
+mod tests;

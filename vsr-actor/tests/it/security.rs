@@ -1,5 +1,6 @@
 //! Peer authentication with a shared secret or with certificates of one CA. Both sides refuse any other peer.
 
+mod clients;
 mod renewal;
 
 use crate::common::{Journal, add};

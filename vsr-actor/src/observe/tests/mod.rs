@@ -7,6 +7,7 @@ mod monitoring;
 mod page;
 #[cfg(feature = "prometheus")]
 mod prometheus;
+mod remote;
 mod supervision;
 mod traces;
 mod transport;

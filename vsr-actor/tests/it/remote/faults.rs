@@ -1,4 +1,7 @@
 //! Seeded runs of real clients and ports over faulty connections, while replicas fail and are replaced.
+//!
+//! A seed fixes the workload and the faults, and time is virtual. Retry jitter and the order in which tokio
+//! wakes tasks are not seeded, so a failing seed may have to be run several times.
 
 use super::{
     Items, Ledger, Write, config, items,
@@ -190,13 +193,6 @@ fn no_request_is_executed_twice_and_no_error_is_false() {
         }
     }
     assert_eq!(kinds.len(), 5, "the runs must reach every outcome: {kinds:?}");
-}
-
-#[test]
-fn a_seed_gives_the_same_run() {
-    for seed in 0..3 {
-        assert_eq!(run_alone(seed).1, run_alone(seed).1, "seed {seed}");
-    }
 }
 
 #[tokio::test(start_paused = true)]

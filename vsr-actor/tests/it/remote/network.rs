@@ -11,8 +11,7 @@ use tokio::{
     time::sleep,
 };
 use vsr_actor::{
-    ClientConfig, ClientPort, Cluster, ConnectError, RemoteClient, RemoteClientBuilder, ReplicaId,
-    StateMachine,
+    ClientPort, Cluster, ConnectError, RemoteClient, RemoteClientBuilder, ReplicaId, StateMachine,
 };
 
 /// The tags of the messages, from docs/client-protocol.md.
@@ -181,8 +180,6 @@ impl Network {
 
     /// Connects a client that knows only replica 0 at first.
     pub(super) async fn connect<M: StateMachine>(&self) -> RemoteClient<M> {
-        let mut config = ClientConfig::default();
-        config.seed = Some(self.connections() as u64);
-        self.connect_with(RemoteClient::builder().config(config)).await.unwrap()
+        self.connect_with(RemoteClient::builder()).await.unwrap()
     }
 }
