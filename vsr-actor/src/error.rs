@@ -103,6 +103,14 @@ pub enum RequestError {
         /// The cause, as the server describes it.
         reason: String,
     },
+    /// A [`RemoteClient`](crate::RemoteClient) had no connection until the deadline, and a handshake was
+    /// refused, for example because the secret has changed or the group was restored. The request was not
+    /// executed.
+    #[error("the client cannot reconnect: {reason}")]
+    Refused {
+        /// The address and the cause.
+        reason: String,
+    },
     /// The operation needs a [version](crate::StateMachine::introduced_in) of the state machine that did not
     /// become active before the deadline (immediately, for `try_submit`). Either some replica's binary does
     /// not support that version, or [`Config::hold_version`](crate::Config::hold_version) is set. The
@@ -219,6 +227,7 @@ impl RequestError {
             | Self::TooLarge { .. }
             | Self::Unreadable { .. }
             | Self::Rejected { .. }
+            | Self::Refused { .. }
             | Self::NotInForce { .. }
             | Self::Behind { .. }
             | Self::ReadPanicked { .. } => Outcome::NotExecuted,

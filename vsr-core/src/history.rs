@@ -63,13 +63,15 @@ impl History {
         self.ancestors[0] != 0
     }
 
-    /// Whether this history names `other` as one that it replaces.
-    pub(crate) fn replaces(self, other: Self) -> bool {
+    /// Returns whether this history names `other` as one that it replaces.
+    #[must_use]
+    pub fn replaces(self, other: Self) -> bool {
         self.ancestors.contains(&tag(other.id()))
     }
 
-    /// Whether this history names the storage as a member of a founded group that it replaces.
-    pub(crate) fn replaces_storage(self, incarnation: Incarnation) -> bool {
+    /// Returns whether this history names the storage as a member of a founded group that it replaces.
+    #[must_use]
+    pub fn replaces_storage(self, incarnation: Incarnation) -> bool {
         self.ancestors.contains(&tag(incarnation.0))
     }
 }

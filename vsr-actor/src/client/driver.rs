@@ -168,7 +168,7 @@ impl<R: Send + 'static> Driver<R> {
             drop(state);
             let (hint, failure) = (self.hint(), self.failure());
             state = session.state();
-            state.expire(now, hint, failure)
+            state.expire(now, hint, failure, self.fruitless < ATTEMPTS_PER_REPLICA)
         } else {
             Released::default()
         };

@@ -70,7 +70,10 @@ pub(crate) struct Released<R> {
 /// What the error of an expired request reports, besides the time waited.
 #[derive(Clone, Debug, Default)]
 pub(super) struct TimeoutContext {
-    pub(super) register_refusal: Option<Refusal>,
+    /// Applies to the requests that have no refusal of their own.
+    pub(super) refusal: Option<Refusal>,
+    /// Why a remote client has no connection, if it was refused.
+    pub(super) refused: Option<String>,
     pub(super) hint: Option<PrimaryHint>,
     /// A replica that has failed, and the reason.
     pub(super) failure: Option<(ReplicaId, Arc<str>)>,
@@ -87,7 +90,10 @@ impl TimeoutContext {
 
     /// Returns the error for a request that no replica can have proposed.
     fn not_executed(&self, waited: Duration, refusal: Option<Refusal>) -> RequestError {
-        match refusal.or(self.register_refusal) {
+        if let Some(reason) = self.refused.clone() {
+            return RequestError::Refused { reason };
+        }
+        match refusal.or(self.refusal) {
             Some(Refusal::Overloaded | Refusal::OutsideWindow) => RequestError::Overloaded { waited },
             Some(Refusal::NoPrimary | Refusal::TooLarge | Refusal::Behind) | None => {
                 RequestError::NoPrimary { waited, hint: self.hint }
@@ -322,6 +328,11 @@ impl<R> RequestQueue<R> {
         if let Some(request) = self.request(number) {
             request.copies = request.copies.saturating_sub(1);
             request.refusal = refusal.or(request.refusal);
+            if refusal.is_some() && request.maybe_proposed {
+                // The replica no longer waits for the request, so it would not answer if an earlier copy
+                // were executed now.
+                request.lose_witness();
+            }
         }
     }
 
@@ -365,9 +376,10 @@ impl<R> RequestQueue<R> {
             return Some(released);
         };
         if request.may_be_proposed() {
-            // The same replica will reject the other copies too.
+            // The same replica will reject the other copies too. And the requests before this one get their
+            // replies first: it is rejected again when it is resent.
             let waits = request.was_sent_only_on(connection) && !request.maybe_proposed;
-            return (waits || request.answered).then_some(released);
+            return (waits || request.answered || number > self.base).then_some(released);
         }
         (request.is_rejected, request.deadline, self.has_rejected) = (true, None, true);
         let error = rejection.into_error(request.operation.len());

@@ -79,6 +79,11 @@ impl<R> QueuedRequest<R> {
         self.given_to == GivenTo::One(connection)
     }
 
+    /// Records that no single replica can tell any more whether the request was executed.
+    pub(super) fn lose_witness(&mut self) {
+        self.given_to = GivenTo::Several;
+    }
+
     /// Forgets all copies, because the request moves to a new session.
     pub(super) fn start_over(&mut self) {
         (self.copies, self.maybe_proposed) = (0, false);

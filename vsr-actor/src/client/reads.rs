@@ -6,7 +6,7 @@ use crate::{
     client::read_job::{Attempt, ReadJob},
     util::timers::after,
 };
-use std::sync::Arc;
+use std::{future::poll_fn, pin::Pin, sync::Arc, task::Poll};
 use tokio::{
     sync::{mpsc, oneshot},
     time::Instant,
@@ -172,22 +172,29 @@ impl<M: StateMachine> Client<M> {
         let mut endpoints = self.route.endpoints.clone();
         let mut backoff = self.route.config.backoff();
         let (mut last, mut refusal) = (None, None);
+        let mut attempts = Attempts { newest: None, earlier: Vec::new() };
         loop {
             let found = self.route.choose(&endpoints.borrow_and_update(), session.replica(), last);
             let retry_at = after(Instant::now(), backoff.wait()).min(deadline);
             if let Some((index, queue)) = found {
                 last = Some(index);
-                let (job, outcome) = new_job();
-                match timers.timeout_at(retry_at, attempt(queue, job, outcome)).await {
-                    Some(Some(Attempt::Seen(value, op))) => {
-                        session.saw(op);
-                        session.set_replica(index);
-                        return Ok((value, op));
+                let answered = async {
+                    attempts.ask(index, queue, &new_job).await?;
+                    loop {
+                        match attempts.next().await {
+                            (from, Some(Attempt::Seen(value, op))) => return Some(Ok((from, value, op))),
+                            (_, Some(Attempt::Failed(error))) => return Some(Err(error)),
+                            (_, Some(Attempt::Refused(reason))) => refusal = Some(reason),
+                            (_, None) => {}
+                        }
+                        attempts.is_open(index).then_some(())?;
                     }
-                    Some(Some(Attempt::Failed(error))) => return Err(error),
-                    Some(Some(Attempt::Refused(reason))) => refusal = Some(reason),
-                    // The replica has stopped, or did not answer in time.
-                    Some(None) | None => {}
+                };
+                if let Some(answer) = timers.timeout_at(retry_at, answered).await.flatten() {
+                    let (from, value, op) = answer?;
+                    session.saw(op);
+                    session.set_replica(from);
+                    return Ok((value, op));
                 }
             }
             // The session is closed if its runtime has shut down, and then there are no timers.
@@ -199,6 +206,9 @@ impl<M: StateMachine> Client<M> {
             }
             backoff.grow();
             if Instant::now() >= deadline {
+                if let Some(reason) = session.state().refused.clone() {
+                    return Err(RequestError::Refused { reason });
+                }
                 let (waited, hint) = (begun.elapsed(), self.primary_hint());
                 return Err(match refusal {
                     Some(Refusal::Overloaded) => RequestError::Overloaded { waited },
@@ -210,14 +220,47 @@ impl<M: StateMachine> Client<M> {
     }
 }
 
-/// Sends a read to a replica and waits for the result. Returns `None` if the replica has stopped.
-async fn attempt<T>(
-    queue: mpsc::Sender<ReadJob>,
-    job: ReadJob,
-    outcome: oneshot::Receiver<Attempt<T>>,
-) -> Option<Attempt<T>> {
-    queue.send(job).await.ok()?;
-    // A waiting reader must not keep the queue open after the endpoint has closed it.
-    drop(queue);
-    outcome.await.ok()
+/// The unanswered attempts of one read, each with the index of its replica. The first answer counts, so a
+/// read succeeds even if it takes longer than the delay between retries.
+struct Attempts<T> {
+    /// Kept apart so that a read without a retry allocates no list.
+    newest: Option<(usize, oneshot::Receiver<Attempt<T>>)>,
+    earlier: Vec<(usize, oneshot::Receiver<Attempt<T>>)>,
+}
+
+impl<T> Attempts<T> {
+    fn is_open(&self, replica: usize) -> bool {
+        self.newest.iter().chain(&self.earlier).any(|(index, _)| *index == replica)
+    }
+
+    /// Sends a job to a replica, unless that has one already. Returns `None` if the replica has stopped.
+    async fn ask(
+        &mut self,
+        replica: usize,
+        queue: mpsc::Sender<ReadJob>,
+        new_job: impl Fn() -> (ReadJob, oneshot::Receiver<Attempt<T>>),
+    ) -> Option<()> {
+        if !self.is_open(replica) {
+            let (job, outcome) = new_job();
+            queue.send(job).await.ok()?;
+            self.earlier.extend(self.newest.replace((replica, outcome)));
+        }
+        Some(())
+    }
+
+    /// Waits until an attempt ends. It has no result if its replica has stopped.
+    async fn next(&mut self) -> (usize, Option<Attempt<T>>) {
+        let (replica, attempt) = poll_fn(|context| {
+            let mut open = self.newest.iter_mut().chain(&mut self.earlier);
+            let ended = open.find_map(|(replica, outcome)| match Pin::new(outcome).poll(context) {
+                Poll::Ready(attempt) => Some((*replica, attempt.ok())),
+                Poll::Pending => None,
+            });
+            ended.map_or(Poll::Pending, Poll::Ready)
+        })
+        .await;
+        self.newest.take_if(|(index, _)| *index == replica);
+        self.earlier.retain(|(index, _)| *index != replica);
+        (replica, attempt)
+    }
 }

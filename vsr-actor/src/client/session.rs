@@ -67,6 +67,8 @@ pub(super) struct SessionState<R> {
     sent: usize,
     /// No further request is sent while `sent` is this high.
     sent_max: usize,
+    /// Why a remote client has no connection, if it was refused.
+    pub(super) refused: Option<String>,
     /// How often the group was replaced by another one, whose views and op numbers are unrelated.
     pub(super) group_changes: u32,
     /// The queue of the current replica, if there is one.
@@ -133,6 +135,7 @@ impl<R> Session<R> {
             queue: RequestQueue::new(entropy(), window),
             sent: 0,
             sent_max: usize::MAX,
+            refused: None,
             group_changes: 0,
             notifications: None,
             notified: false,
@@ -250,6 +253,11 @@ impl<R> Session<R> {
     /// Limits how many requests are in flight. A higher limit takes effect with the next reply.
     pub(crate) fn limit_in_flight(&self, max: usize) {
         self.state().sent_max = max.max(1);
+    }
+
+    /// Sets the reason that requests report at their deadline, instead of a missing primary.
+    pub(crate) fn set_refused(&self, reason: Option<String>) {
+        self.state().refused = reason;
     }
 
     /// Starts a new session, because another group has replaced the one that knew this session.
@@ -391,14 +399,17 @@ impl<R> SessionState<R> {
         self.notifications.as_ref()
     }
 
-    /// Fails the requests whose deadline has passed.
+    /// Fails the requests whose deadline has passed. `is_answered` says that the replica is responding.
     pub(super) fn expire(
         &mut self,
         now: Instant,
         hint: Option<PrimaryHint>,
         failure: Option<(ReplicaId, Arc<str>)>,
+        is_answered: bool,
     ) -> Released<R> {
-        let context = TimeoutContext { register_refusal: self.register_refusal, hint, failure };
+        let is_limited = is_answered && self.sent >= self.sent_max;
+        let refusal = self.register_refusal.or(is_limited.then_some(Refusal::Overloaded));
+        let context = TimeoutContext { refusal, refused: self.refused.clone(), hint, failure };
         self.queue.expire(now, &context, &mut self.sent)
     }
 

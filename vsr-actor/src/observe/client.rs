@@ -37,7 +37,7 @@ table! {
         /// A handshake was refused, which usually needs a configuration change. It is logged once, until the
         /// reason changes.
         Refused WARN "vsr.client.refused" { address: String, reason: String } [client_refusals_total(1)];
-        /// The group was forced or founded again, and the client now uses the new group. The outcome
+        /// The group was forced, and the client now uses the new group. The outcome
         /// of the requests in flight is unknown.
         GroupReplaced WARN "vsr.client.group_replaced" { address: String } [client_groups_replaced_total(1)];
         /// The certificate files have changed, but cannot be used. The current certificate stays in use.

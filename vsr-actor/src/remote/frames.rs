@@ -268,6 +268,11 @@ impl Output {
         self.closed.cancel();
     }
 
+    /// Frees the frames of a closed output.
+    pub(super) fn discard(&self) {
+        self.state().frames = Vec::new();
+    }
+
     pub(super) fn is_closed(&self) -> bool {
         self.closed.is_cancelled()
     }
@@ -276,5 +281,21 @@ impl Output {
     pub(super) async fn closed(&self) -> Failure {
         self.closed.cancelled().await;
         self.state().failure.clone().expect("the reason is set before the token is cancelled")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_output_refuses_frames_and_a_discarded_one_holds_no_memory() {
+        let output = Output::default();
+        assert!(output.try_push(&(), &[0; 1000], 100), "one frame may exceed the limit");
+        assert!(!output.try_push(&(), &[], 100));
+        output.close(&Failure::temporary("closed"), &());
+        output.discard();
+        output.push(&(), &[0; 1000]);
+        assert_eq!(output.state().frames.capacity(), 0);
     }
 }

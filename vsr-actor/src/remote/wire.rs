@@ -6,7 +6,8 @@ use bincode::config::{self, Config};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use vsr_core::{
-    ClientId, ClusterId, GroupId, OpNumber, ReadKind, Refusal, ReplicaId, SessionId, TraceContext, ViewNumber,
+    ClientId, ClusterId, GroupId, History, Incarnation, OpNumber, ReadKind, Refusal, ReplicaId, SessionId,
+    TraceContext, ViewNumber,
 };
 
 pub(super) const MAGIC: &[u8; 4] = b"vsrc";
@@ -72,7 +73,7 @@ pub(super) enum ToClient {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Hello {
-    /// `None` asks for the only group of the port.
+    /// Required by the port of a node.
     pub(super) group: Option<GroupId>,
     pub(super) machine: String,
     pub(super) schema: Schema,
@@ -96,10 +97,8 @@ pub(super) struct GroupStatus {
     pub(super) started: Option<(ViewNumber, ReplicaId)>,
     /// The active version of the state machine.
     pub(super) version: u32,
-    /// Whether the replica knows a primary with a quorum.
-    pub(super) has_quorum: bool,
     /// The id of a forced or restored group.
-    pub(super) history: Option<u64>,
+    pub(super) history: Option<History>,
     pub(super) epoch: u64,
     pub(super) members: Vec<MemberInfo>,
 }
@@ -107,7 +106,7 @@ pub(super) struct GroupStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct MemberInfo {
     pub(super) id: ReplicaId,
-    pub(super) incarnation: u64,
+    pub(super) incarnation: Incarnation,
     /// The address of its client port, if it is known.
     pub(super) address: Option<String>,
 }
@@ -160,6 +159,14 @@ impl GroupStatus {
     pub(super) fn is_same_group(&self, other: &Self) -> bool {
         let is_shared = |one: &MemberInfo| other.members.iter().any(|it| it.incarnation == one.incarnation);
         self.history == other.history && (self.history.is_some() || self.members.iter().any(is_shared))
+    }
+
+    /// Returns whether this group was forced from the other one.
+    pub(super) fn replaces(&self, other: &Self) -> bool {
+        self.history.is_some_and(|history| match other.history {
+            Some(previous) => history.replaces(previous),
+            None => other.members.iter().any(|member| history.replaces_storage(member.incarnation)),
+        })
     }
 }
 

@@ -107,7 +107,7 @@ impl<R> PendingRequests<R> {
         // their absence as proof that the requests were not executed.
         let current = slot.session_ref.as_ref().filter(|_| slot.session == session.number);
         if let Some(current) = current.filter(|current| !current.has_same_source(&session_ref)) {
-            if session_ref.stamp.connection < current.stamp.connection {
+            if session_ref.stamp.connection < current.stamp.connection && current.is_open() {
                 return Opened::Superseded(session_ref);
             }
             current.notify(Report::Superseded);

@@ -57,7 +57,6 @@ struct Known {
 struct Connection {
     address: Address,
     replica: ReplicaId,
-    has_quorum: bool,
     /// Cancelled when its group is replaced.
     outdated: CancellationToken,
 }
@@ -122,7 +121,12 @@ impl<R> Directory<R> {
     }
 
     pub(super) fn failed(&self, address: &Address, failure: Failure) {
-        let before = self.known().failures.insert(address.clone(), failure.clone());
+        let before = {
+            let mut known = self.known();
+            let before = known.failures.insert(address.clone(), failure.clone());
+            self.explain(&known);
+            before
+        };
         let (is_new, address) = (before.as_ref() != Some(&failure), address.to_string());
         self.telemetry.report(&match failure {
             Failure { is_refusal: true, reason } if is_new => ClientEvent::Refused { address, reason },
@@ -157,9 +161,9 @@ impl<R> Directory<R> {
         known.failures.remove(address);
         let index = (0..).find(|index| !known.connections.contains_key(index)).unwrap_or_default();
         let (outdated, replica) = (CancellationToken::new(), welcome.replica);
-        let connection =
-            Connection { address: address.clone(), replica, has_quorum: false, outdated: outdated.clone() };
+        let connection = Connection { address: address.clone(), replica, outdated: outdated.clone() };
         known.connections.insert(index, connection);
+        self.explain(&known);
         self.endpoints.send_modify(|endpoints| {
             endpoints.resize_with(endpoints.len().max(index + 1), || closed(NO_REPLICA));
             let endpoint = &mut endpoints[index];
@@ -177,6 +181,14 @@ impl<R> Directory<R> {
         entry.update(&welcome.status);
         self.attempted.notify_one();
         Ok(entry)
+    }
+
+    /// Tells the session whether a refusal is the reason for having no connection.
+    fn explain(&self, known: &Known) {
+        let refusal = known.failures.iter().find(|(_, it)| it.is_refusal && known.connections.is_empty());
+        if let Some(session) = self.session.get() {
+            session.set_refused(refusal.map(|(address, failure)| format!("{address}: {}", failure.reason)));
+        }
     }
 
     /// Returns the queues, which must be dropped without a lock.
@@ -211,11 +223,13 @@ impl Known {
         if known.status.is_same_group(&welcome.status) {
             return Ok(false);
         }
-        // A leftover replica of an earlier group has no quorum, so it does not take the client back.
-        if welcome.status.has_quorum && !self.connections.values().any(|it| it.has_quorum) {
+        if welcome.status.replaces(&known.status) {
             return Ok(true);
         }
-        Err(Failure::temporary("the replica has the same cluster id, but belongs to another group"))
+        Err(Failure::refusal(
+            "the replica has the same cluster id, but belongs to another group: check the address, or create a \
+             new client if the group was founded again",
+        ))
     }
 }
 
@@ -223,9 +237,7 @@ impl<R> Entry<'_, R> {
     /// Records a new status of the connection's replica.
     pub(super) fn update(&self, status: &GroupStatus) {
         let known = &mut *self.directory.known();
-        let connection = known.connections.get_mut(&self.index).filter(|_| !self.outdated.is_cancelled());
-        let (Some(connection), Some(group)) = (connection, &mut known.group) else { return };
-        connection.has_quorum = status.has_quorum;
+        let Some(group) = known.group.as_mut().filter(|_| !self.outdated.is_cancelled()) else { return };
         if status.epoch > group.status.epoch {
             group.status = status.clone();
         } else if status.epoch == group.status.epoch {

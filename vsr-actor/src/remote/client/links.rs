@@ -12,7 +12,7 @@ use crate::{
         security::Protected,
         wire::{Failure, Hello, MESSAGE_BYTES_MAX, ToClient, ToPort, VERSION, Welcome},
     },
-    util::tasks::Work,
+    util::{panics::caught_future, tasks::Work},
 };
 use std::{collections::BTreeMap, io, pin::Pin, sync::Arc};
 use tokio::{
@@ -74,7 +74,10 @@ impl<R: Send + 'static> Links<R> {
         let mut backoff = self.config.backoff();
         loop {
             let began = Instant::now();
-            match self.connect_and_serve(&address).await {
+            let served = caught_future(self.connect_and_serve(&address)).await;
+            match served
+                .unwrap_or_else(|panic| Err(Failure::temporary(format!("the transport panicked: {panic}"))))
+            {
                 Ok(Failure { reason, .. }) => {
                     let address = address.to_string();
                     self.directory.telemetry.report(&ClientEvent::Disconnected { address, reason });

@@ -35,6 +35,7 @@ const HEADER_BYTES_MAX: usize = 1024;
 /// [`QUERY_BYTES_MIN`].
 const QUERIES_BYTES_MAX: usize = 1 << 20;
 const QUERY_BYTES_MIN: usize = 512;
+const BACKLOG_BYTES_MAX: usize = 4 << 20;
 
 /// A connection whose handshake has been read.
 pub(super) struct Accepted {
@@ -74,7 +75,7 @@ pub(super) fn serve<R: Send + 'static>(
         requests: requests.clone(),
         query_bytes: Arc::new(Semaphore::new(QUERIES_BYTES_MAX)),
         operation_bytes_max: welcome.operation_bytes_max,
-        backlog_max: config.reply_bytes_max / 2,
+        backlog_max: BACKLOG_BYTES_MAX.min(config.reply_bytes_max / 2),
         arrived: Vec::new(),
         rejected: None,
         reads,
@@ -85,8 +86,7 @@ pub(super) fn serve<R: Send + 'static>(
         telemetry,
     };
     Box::pin(async move {
-        // The replica must not queue frames for a connection whose task was aborted.
-        let _closes = CloseOnDrop(&output);
+        let _closes = CloseOnDrop(input.relay.clone());
         let (status, version) = (welcome.status.clone(), watcher.version());
         let mut writing = pin!(async {
             writer.begin(&ToClient::Welcome(Box::new(welcome))).await?;
@@ -109,11 +109,12 @@ pub(super) fn serve<R: Send + 'static>(
     })
 }
 
-struct CloseOnDrop<'a>(&'a Output);
+/// The replica keeps a relay until another one takes its session, so the relay must not keep its buffers.
+struct CloseOnDrop<R>(Arc<Relay<R>>);
 
-impl Drop for CloseOnDrop<'_> {
+impl<R> Drop for CloseOnDrop<R> {
     fn drop(&mut self) {
-        close(self.0, Failure::temporary("the connection has ended"));
+        self.0.discard();
     }
 }
 

@@ -95,13 +95,16 @@ impl Port {
     }
 
     fn open(&self, hello: &Hello) -> Result<super::service::Serve, Failure> {
-        let found = caught(|| self.services.iter().find_map(|service| service.open(hello, &self.addresses)));
+        let found = caught(|| {
+            let answers = self.services.iter().filter_map(|service| service.open(hello, &self.addresses));
+            answers.reduce(|first, next| first.or_else(|failure| next.map_err(|_| failure)))
+        });
         let found = found.map_err(|panic| Failure::temporary(format!("the port panicked: {panic}")))?;
         found.unwrap_or_else(|| {
             Err(Failure::temporary(match hello.group {
                 Some(group) => format!("the port has no running replica of {group}"),
                 None => {
-                    "the port has no running replica, or has several groups and the client names none".into()
+                    "the port has no running replica, or serves a node and the client names no `group`".into()
                 }
             }))
         })
@@ -112,7 +115,10 @@ impl Port {
         let one_more = |open| (open < max).then_some(open + 1);
         let before =
             self.open.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_more).map_err(|_| {
-                Failure::refusal(format!("the port has {max} connections already: raise `connections_max`"))
+                let reason = format!("the port has {max} connections already: raise `connections_max`");
+                // The operator must learn of it, but the client should keep trying.
+                self.lost(address, Failure::refusal(&reason));
+                Failure::temporary(reason)
             })?;
         self.telemetry.report(&PortEvent::Connected { address: address.into(), open: before + 1 });
         let (open, telemetry) = (self.open.clone(), self.telemetry.clone());

@@ -81,6 +81,14 @@ impl<R> Relay<R> {
         !waiting.requests.is_empty() && !std::mem::replace(&mut waiting.notified, true)
     }
 
+    /// Closes the output, and frees all that was not sent or taken.
+    pub(super) fn discard(&self) {
+        close(&self.replies.output, Failure::temporary("the connection has ended"));
+        self.replies.output.discard();
+        let waiting = &mut *self.waiting();
+        (waiting.requests, waiting.bytes) = Default::default();
+    }
+
     pub(super) async fn wait_for_room(&self) {
         while self.waiting().bytes > WAITING_BYTES_MAX {
             self.taken.notified().await;

@@ -113,13 +113,12 @@ impl<R> StatusWatcher<R> {
                 .then(|| place.clients.clone())
                 .or_else(|| self.addresses.given.as_ref()?(id))
                 .or_else(|| shifted(peer?, peers.own_port, self.addresses.own_port?));
-            MemberInfo { id, incarnation: incarnation.0, address }
+            MemberInfo { id, incarnation, address }
         };
         GroupStatus {
             started,
             version: now.version,
-            has_quorum: members.fault_tolerance.is_some(),
-            history: now.history().map(|history| history.id()),
+            history: now.history(),
             epoch: now.epoch.0,
             members: now.everybody().map(describe).collect(),
         }

@@ -29,10 +29,9 @@ fn the_frames_of_this_version_have_not_changed() {
     let status = GroupStatus {
         started: Some((ViewNumber(12), ReplicaId(13))),
         version: 14,
-        has_quorum: true,
-        history: Some(15),
+        history: serde_json::from_value("15".repeat(28).into()).unwrap(),
         epoch: 16,
-        members: vec![MemberInfo { id: ReplicaId(17), incarnation: 18, address: Some(text()) }],
+        members: vec![MemberInfo { id: ReplicaId(17), incarnation: Incarnation(18), address: Some(text()) }],
     };
     let welcome = Welcome {
         cluster: ClusterId(19),

@@ -17,7 +17,7 @@ use std::{
     time::Duration,
 };
 use tokio::{task::JoinSet, time::sleep};
-use vsr_actor::{Cluster, Outcome, RemoteClient, RequestError};
+use vsr_actor::{Cluster, Outcome, RemoteClient, RequestError, vsr_core::ClusterId};
 
 /// splitmix64.
 struct Random(u64);
@@ -40,8 +40,13 @@ type Results = BTreeMap<u64, Result<usize, RequestError>>;
 
 const PER_CLIENT: u64 = 1000;
 
-/// Submits bursts of items with various deadlines, and reads its own writes.
-async fn work(client: RemoteClient<Ledger>, first: u64, mut random: Random) -> Results {
+/// Submits bursts of items with various deadlines, and reads its own writes. Connects again after a restore.
+async fn work(
+    network: Network,
+    mut client: RemoteClient<Ledger>,
+    first: u64,
+    mut random: Random,
+) -> (RemoteClient<Ledger>, Results) {
     let (mut results, mut next) = (Results::new(), first);
     for _ in 0..12 {
         let hurried =
@@ -60,14 +65,18 @@ async fn work(client: RemoteClient<Ledger>, first: u64, mut random: Random) -> R
             }
             results.insert(item, result.map(|(position, _)| position));
         }
-        if let Ok(seen) = hurried.query(Items).await {
+        let seen = hurried.query(Items).await;
+        if let Err(RequestError::Refused { .. }) = seen {
+            client = network.connect_with(RemoteClient::builder()).await.unwrap_or(client);
+        }
+        if let Ok(seen) = seen {
             let missing =
                 results.iter().find(|(item, it)| it.as_ref().is_ok_and(|at| seen.get(*at) != Some(item)));
             assert_eq!(missing, None, "a query misses an acknowledged write");
         }
         sleep(random.millis(400)).await;
     }
-    results
+    (client, results)
 }
 
 fn check(results: &Results, log: &[u64], run: &str) {
@@ -88,7 +97,7 @@ fn check(results: &Results, log: &[u64], run: &str) {
     }
 }
 
-/// Crashes, isolates or replaces replicas, or replaces the whole group by a copy of its state.
+/// Crashes, isolates or replaces replicas, or restores the state into a new cluster.
 async fn disturb(
     mut cluster: Arc<Cluster<Ledger>>,
     network: &Network,
@@ -119,14 +128,14 @@ async fn disturb(
                 for id in cluster.ids() {
                     cluster.crash(*id).await.unwrap();
                 }
-                network
-                    .lead_to(&Arc::new(Cluster::in_process(1, Ledger::default).await.unwrap()), with_queries);
+                network.close();
                 for id in cluster.ids() {
                     cluster.restart(*id).await.unwrap();
                 }
+                let mut config = config(2);
+                config.cluster = ClusterId(random.below(u64::MAX));
                 let state = Ledger(items(&cluster).await);
-                let copy =
-                    Cluster::builder(3, move || state.clone()).config(config(2)).seed(random.below(99));
+                let copy = Cluster::builder(3, move || state.clone()).config(config).seed(random.below(99));
                 cluster = Arc::new(copy.start().await.unwrap());
                 network.lead_to(&cluster, with_queries);
             }
@@ -152,16 +161,23 @@ async fn run(seed: u64) -> (Results, Vec<u64>) {
         _ => Fault::None,
     });
     let mut workers = JoinSet::new();
-    for (client, first) in clients.iter().zip((0..).map(|index| index * PER_CLIENT)) {
-        workers.spawn(work(client.clone(), first, Random(random.below(u64::MAX))));
+    for (client, first) in clients.into_iter().zip((0..).map(|index| index * PER_CLIENT)) {
+        workers.spawn(work(network.clone(), client, first, Random(random.below(u64::MAX))));
     }
     let cluster = disturb(cluster, &network, &mut random).await;
-    let mut results: Results = workers.join_all().await.into_iter().flatten().collect();
+    let (clients, results): (Vec<_>, Vec<_>) = workers.join_all().await.into_iter().unzip();
+    let mut results: Results = results.into_iter().flatten().collect();
     network.heal();
     // Long enough for half-open connections to time out, and for abandoned requests to be executed.
     sleep(Duration::from_secs(10)).await;
     for (client, last) in clients.iter().zip((1..).map(|index| index * PER_CLIENT - 1)) {
-        let (position, _) = client.request(Write::Add(last)).await.expect("every client works again");
+        let (position, _) = match client.request(Write::Add(last)).await {
+            Err(RequestError::Refused { .. }) => {
+                network.connect::<Ledger>().await.request(Write::Add(last)).await
+            }
+            other => other,
+        }
+        .expect("every client works again");
         results.insert(last, Ok(position));
     }
     (results, items(&cluster).await)

@@ -29,7 +29,7 @@ async fn a_node_serves_groups_of_several_types_on_one_port() {
     for (builder, reason) in [
         (ledger().group(GroupId(3)), r#"serves the state machine "Counter""#),
         (ledger().group(GroupId(4)), "no running replica of"),
-        (ledger(), "the client names none"),
+        (ledger(), "the client names no `group`"),
     ] {
         let error = network.connect_with(builder).await.unwrap_err().to_string();
         assert!(error.contains(reason), "{error}");

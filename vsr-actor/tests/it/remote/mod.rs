@@ -1,5 +1,6 @@
 //! Remote clients and client ports.
 
+mod edge_cases;
 mod faults;
 mod groups;
 mod network;

@@ -44,7 +44,7 @@ pub(super) enum Fault {
     Delay(Duration),
     /// Delivers this many bytes of the frame at most, and closes both directions.
     Cut(usize),
-    /// Loses this frame and all later ones in its direction. Neither side is told.
+    /// Loses this frame and all later ones in its direction. Neither side notices.
     HalfOpen,
     /// Closes the client's side at once, and delivers the frame to the port later.
     Late(Duration),
@@ -96,6 +96,11 @@ impl Network {
             );
             Ok(())
         });
+    }
+
+    /// Refuses new connections.
+    pub(super) fn close(&self) {
+        self.0.lock().unwrap().serve = Box::new(|_, _| Err(io::ErrorKind::ConnectionRefused.into()));
     }
 
     pub(super) fn set_rule(&self, rule: impl FnMut(Frame) -> Fault + Send + 'static) {

@@ -136,7 +136,7 @@ async fn large_replies_are_kept_few_and_never_executed_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_group_does_not_take_old_sessions_for_its_own() {
+async fn a_group_that_was_founded_again_never_gets_an_old_session() {
     let (old, network) = start(1, Config::default()).await;
     let client = network.connect::<Ledger>().await;
     client.request(Write::Add(1)).await.unwrap();
@@ -150,9 +150,14 @@ async fn a_new_group_does_not_take_old_sessions_for_its_own() {
     old.crash(ReplicaId(0)).await.unwrap();
     network.heal();
     network.lead_to(&new, with_queries);
-    assert_eq!(in_flight.await, Err(RequestError::SessionEvicted));
-    assert_eq!(client.request(Write::Add(3)).await.unwrap().0, 1);
-    assert_eq!(other.request(Write::Add(8)).await.unwrap().0, 2);
+    assert_eq!(in_flight.await.unwrap_err().outcome(), Outcome::Unknown);
+    for error in [client.request(Write::Add(3)).await.unwrap_err(), client.query(Items).await.unwrap_err()] {
+        assert!(
+            matches!(&error, RequestError::Refused { reason } if reason.contains("another group")),
+            "{error}"
+        );
+    }
+    assert_eq!(other.request(Write::Add(8)).await.unwrap().0, 1);
 }
 
 #[tokio::test(start_paused = true)]

@@ -26,7 +26,7 @@ fn add(item: u64) -> Vec<u8> {
 }
 
 /// Returns the bytes with which a real client begins.
-async fn hello() -> Vec<u8> {
+pub(super) async fn hello() -> Vec<u8> {
     let (sender, mut streams) = tokio::sync::mpsc::unbounded_channel();
     let network = Network::serving(move |_, stream| sender.send(stream).map_err(std::io::Error::other));
     let read = async {
@@ -159,7 +159,7 @@ async fn connections_beyond_the_limit_are_refused_until_one_ends() {
     let first = network.connect::<Ledger>().await;
     let error = network.connect_with(RemoteClient::<Ledger>::builder()).await.unwrap_err();
     assert!(
-        matches!(&error, ConnectError::Refused { reason, .. } if reason.contains("`connections_max`")),
+        matches!(&error, ConnectError::Unreachable { attempts, .. } if attempts.contains("`connections_max`")),
         "{error}"
     );
     drop(first);
