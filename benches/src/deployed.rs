@@ -1,11 +1,12 @@
 //! The library as it is deployed: three processes, TCP, a `FileLog` each, plain serde types and default
-//! settings. The callers run in the primary's process and use `Client::request`.
+//! settings. The callers run in the primary's process and use `Client::request`, or in a fourth process,
+//! where they share one `RemoteClient`.
 //!
-//! The primary's process starts the two backups and talks to them in lines over stdin and stdout. A backup
-//! exits when its stdin is closed, so it cannot outlive the primary.
+//! The primary's process starts the others and talks to them in lines over stdin and stdout. A backup exits
+//! when its stdin is closed, so it cannot outlive the primary.
 
 use crate::{
-    callers,
+    callers::{self, Figures},
     rounds::{OURS, Rounds, Subject, current_binary},
     workload::{Client, Put, Table},
 };
@@ -20,14 +21,17 @@ use std::{
 };
 use tokio::{net::TcpListener, runtime::Runtime, time::timeout};
 use vsr_actor::{
-    Commit, FileLog, Handle, ReplicaBuilder, ReplicaId, StateMachine, StaticAddresses, Tcp, TcpConfig,
-    ViewNumber,
+    ClientListener, ClientPort, ClientSecurity, Commit, FileLog, Handle, RemoteClient, ReplicaBuilder,
+    ReplicaId, StateMachine, StaticAddresses, Tcp, TcpConfig, ViewNumber,
 };
 
 /// The first replica is the primary of a new group.
 const IDS: [ReplicaId; 3] = [ReplicaId(0), ReplicaId(1), ReplicaId(2)];
 /// The limit for forming the group, and for a backup to catch up at the end.
 const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The name of the measurements with the callers in a fourth process.
+const REMOTE: &str = "vsr, remote callers";
 
 type Fallible<T> = Result<T, Box<dyn Error>>;
 
@@ -44,6 +48,20 @@ pub struct Options {
 pub struct Primary {
     #[arg(long)]
     directory: PathBuf,
+    #[arg(long)]
+    clients: usize,
+    #[arg(long)]
+    seconds: f64,
+    /// Runs the callers in a fourth process.
+    #[arg(long)]
+    remote: bool,
+}
+
+#[derive(Debug, clap::Args)]
+pub struct Callers {
+    /// The primary's client port.
+    #[arg(long)]
+    address: String,
     #[arg(long)]
     clients: usize,
     #[arg(long)]
@@ -76,15 +94,27 @@ impl Client for vsr_actor::Client<Store> {
     }
 }
 
+impl Client for RemoteClient<Store> {
+    async fn put(&mut self, put: Put) -> Result<u64, String> {
+        self.request(put).await.map_err(|error| error.to_string())
+    }
+}
+
 /// Measures a new group for each number of callers in each round, and prints the results.
 ///
 /// # Errors
 /// A request failed, a replica did not apply every operation, or the view changed.
 pub fn run(options: &Options) -> Result<(), String> {
     println!("3 processes, TCP, FileLog; Put {{ 16-byte key, 64-byte value }} over 16 384 keys");
-    println!("CPU time is that of the primary's process, which includes the callers");
+    println!("CPU time is that of the callers' process, which includes the primary unless they are remote");
     let arguments = vec!["deployed-primary".into(), "--directory".into(), options.directory.clone().into()];
-    let measured = options.rounds.measure("deployed", vec![Subject::new(OURS, arguments)?], &[])?;
+    let mut subjects = vec![Subject::new(OURS, arguments)?];
+    if options.rounds.against.is_none() {
+        let mut remote = Subject { name: REMOTE, ..subjects[0].clone() };
+        remote.arguments.push("--remote".into());
+        subjects.push(remote);
+    }
+    let measured = options.rounds.measure("deployed", subjects, &[])?;
     options.rounds.report(measured)
 }
 
@@ -95,14 +125,15 @@ pub fn run(options: &Options) -> Result<(), String> {
 pub fn primary(options: &Primary) -> Fallible<()> {
     let directory = tempfile::tempdir_in(&options.directory)?;
     let runtime = Runtime::new()?;
-    let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0"))?;
+    let listeners = runtime.block_on(Listeners::bind())?;
     let mut backups =
         [BackupProcess::start(1, directory.path())?, BackupProcess::start(2, directory.path())?];
-    let addresses = [listener.local_addr()?, backups[0].receive()?.parse()?, backups[1].receive()?.parse()?];
+    let [second, third] = [backups[0].receive()?, backups[1].receive()?];
+    let addresses = [listeners.addresses()?, serde_json::from_str(&second)?, serde_json::from_str(&third)?];
     for backup in &mut backups {
         backup.send(&serde_json::to_string(&addresses)?)?;
     }
-    let replica = runtime.block_on(Replica::start(IDS[0], listener, addresses, directory.path()))?;
+    let replica = runtime.block_on(Replica::start(IDS[0], listeners, addresses, directory.path()))?;
     for backup in &mut backups {
         backup.receive()?;
     }
@@ -110,9 +141,12 @@ pub fn primary(options: &Primary) -> Fallible<()> {
         return Err("the view changed while the group was starting".into());
     }
 
-    let clients = vec![replica.handle.client(); options.clients];
-    let load = callers::run(clients, Duration::try_from_secs_f64(options.seconds)?, None);
-    let (figures, acknowledged) = runtime.block_on(load)?;
+    let (figures, acknowledged) = if options.remote {
+        run_remote_callers(addresses[0].clients, options)?
+    } else {
+        let clients = vec![replica.handle.client(); options.clients];
+        runtime.block_on(callers::run(clients, Duration::try_from_secs_f64(options.seconds)?, None))?
+    };
 
     runtime.block_on(replica.check(acknowledged))?;
     for backup in &mut backups {
@@ -124,6 +158,37 @@ pub fn primary(options: &Primary) -> Fallible<()> {
     Ok(())
 }
 
+/// Returns the figures of a process that runs [`remote_callers`], and its number of replies.
+fn run_remote_callers(
+    address: SocketAddr,
+    Primary { clients, seconds, .. }: &Primary,
+) -> Fallible<(Figures, u64)> {
+    let flags =
+        [format!("--address={address}"), format!("--clients={clients}"), format!("--seconds={seconds}")];
+    let output = Command::new(current_binary()?)
+        .arg("deployed-callers")
+        .args(flags)
+        .stderr(Stdio::inherit())
+        .output()?;
+    if !output.status.success() {
+        return Err(format!("the callers' process failed: {}", output.status).into());
+    }
+    Ok(serde_json::from_slice(&output.stdout)?)
+}
+
+/// Runs the callers for [`primary`], and prints their results as JSON.
+///
+/// # Errors
+/// The primary cannot be reached, or a request failed.
+pub fn remote_callers(options: &Callers) -> Fallible<()> {
+    let runtime = Runtime::new()?;
+    let connect = RemoteClient::<Store>::connect([options.address.as_str()], ClientSecurity::none());
+    let clients = vec![runtime.block_on(connect)?; options.clients];
+    let load = callers::run(clients, Duration::try_from_secs_f64(options.seconds)?, None);
+    println!("{}", serde_json::to_string(&runtime.block_on(load)?)?);
+    Ok(())
+}
+
 /// Runs a backup for [`primary`].
 ///
 /// # Errors
@@ -131,10 +196,10 @@ pub fn primary(options: &Primary) -> Fallible<()> {
 pub fn backup(options: &Backup) -> Fallible<()> {
     let receive = || io::stdin().lines().next().unwrap_or(Err(io::Error::other("the primary has exited")));
     let runtime = Runtime::new()?;
-    let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0"))?;
-    println!("{}", listener.local_addr()?);
+    let listeners = runtime.block_on(Listeners::bind())?;
+    println!("{}", serde_json::to_string(&listeners.addresses()?)?);
     let (id, addresses) = (IDS[usize::from(options.index)], serde_json::from_str(&receive()?)?);
-    let replica = runtime.block_on(Replica::start(id, listener, addresses, &options.directory))?;
+    let replica = runtime.block_on(Replica::start(id, listeners, addresses, &options.directory))?;
     println!("ready");
     runtime.block_on(replica.check(receive()?.parse()?))?;
     println!("checked");
@@ -143,31 +208,57 @@ pub fn backup(options: &Backup) -> Fallible<()> {
     Ok(())
 }
 
+struct Listeners {
+    peers: TcpListener,
+    clients: TcpListener,
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+struct Addresses {
+    peers: SocketAddr,
+    clients: SocketAddr,
+}
+
+impl Listeners {
+    async fn bind() -> io::Result<Self> {
+        let any = "127.0.0.1:0";
+        Ok(Self { peers: TcpListener::bind(any).await?, clients: TcpListener::bind(any).await? })
+    }
+
+    fn addresses(&self) -> io::Result<Addresses> {
+        Ok(Addresses { peers: self.peers.local_addr()?, clients: self.clients.local_addr()? })
+    }
+}
+
 struct Replica {
     handle: Handle<Store>,
     first_view: ViewNumber,
     _tcp: Tcp,
+    _port: ClientListener,
 }
 
 impl Replica {
     /// Starts a replica and waits until it is ready.
     async fn start(
         id: ReplicaId,
-        listener: TcpListener,
-        addresses: [SocketAddr; 3],
+        listeners: Listeners,
+        addresses: [Addresses; 3],
         directory: &Path,
     ) -> Fallible<Self> {
-        let addresses = StaticAddresses::new(IDS.into_iter().zip(addresses));
-        let tcp = Tcp::listen(listener, TcpConfig::new(id, IDS), addresses)?;
+        let peers = StaticAddresses::new(IDS.into_iter().zip(addresses.map(|it| it.peers)));
+        let tcp = Tcp::listen(listeners.peers, TcpConfig::new(id, IDS), peers)?;
         let log = FileLog::new(directory.join(format!("replica-{}", id.0)));
         let handle = tcp.start(ReplicaBuilder::new(id, IDS, Store::default()).storage(log)).await?;
+        let port = ClientPort::new(&handle)
+            .addresses(move |id| addresses.get(id.0 as usize).map(|it| it.clients.to_string()))
+            .listen_on(listeners.clients, ClientSecurity::none())?;
         let ready = async {
             while !handle.status().is_ready() {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
         timeout(TIMEOUT, ready).await.map_err(|_| format!("{id} is not ready after {TIMEOUT:?}"))?;
-        Ok(Self { first_view: handle.status().protocol.view, handle, _tcp: tcp })
+        Ok(Self { first_view: handle.status().protocol.view, handle, _tcp: tcp, _port: port })
     }
 
     /// Checks that the replica applied exactly the acknowledged operations, all in one view.

@@ -38,7 +38,8 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// The library as it is deployed: three processes, TCP, a log on disk, default settings.
+    /// The library as it is deployed: three processes, TCP, a log on disk, default settings. The callers
+    /// run in the primary's process, and in a fourth one.
     Deployed(deployed::Options),
     /// The primary and the callers of one `deployed` measurement.
     #[command(hide = true)]
@@ -46,6 +47,9 @@ enum Command {
     /// A backup of one `deployed` measurement.
     #[command(hide = true)]
     DeployedBackup(deployed::Backup),
+    /// The remote callers of one `deployed` measurement.
+    #[command(hide = true)]
+    DeployedCallers(deployed::Callers),
     /// Durable writes with three processes on loopback: vsr-kv against etcd, a single Redis, and a baseline
     /// without a protocol (the floor).
     Durable(durable::Options),
@@ -96,6 +100,9 @@ fn main() -> ExitCode {
         Command::Deployed(options) => deployed::run(&options),
         Command::DeployedPrimary(options) => deployed::primary(&options).map_err(|error| error.to_string()),
         Command::DeployedBackup(options) => deployed::backup(&options).map_err(|error| error.to_string()),
+        Command::DeployedCallers(options) => {
+            deployed::remote_callers(&options).map_err(|error| error.to_string())
+        }
         Command::Durable(options) => on_runtime(durable::run(options)),
         Command::Memory(options) => memory::run(&options),
         Command::MemoryOnce(options) => return memory::once::run(&options, None),
