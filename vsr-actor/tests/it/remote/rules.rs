@@ -3,7 +3,9 @@
 use super::{
     At, Items, Ledger, Write, config, items,
     network::{Fault, Network},
-    start, until, with_queries,
+    start,
+    strangers::register,
+    until, with_queries,
 };
 use std::{
     sync::{
@@ -34,7 +36,7 @@ async fn a_lost_reply_and_an_eviction_give_an_unknown_outcome() {
     while items(&cluster).await.is_empty() {
         sleep(Duration::from_millis(1)).await;
     }
-    evict(|| cluster.client()).await;
+    register(&network, 0..2).await;
     network.heal();
     assert_eq!(ticket.await, Err(RequestError::SessionEvicted));
     assert_eq!(client.request(Write::Add(2)).await.unwrap().0, 1, "the first was executed once");
@@ -73,9 +75,31 @@ async fn a_reply_that_the_user_holds_back_is_not_taken_as_not_executed() {
     while replica.client().query(Items).await.unwrap().is_empty() {
         sleep(Duration::from_millis(1)).await;
     }
-    evict(|| replica.client()).await;
+    register(&network, 0..2).await;
     assert_eq!(ticket.await, Err(RequestError::SessionEvicted));
     assert_eq!(replica.client().query(Items).await.unwrap(), [1]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dropped_reply_closes_the_connection_and_comes_from_the_session_table() {
+    struct DropsFirst(bool);
+    impl<R> Replies<R> for DropsFirst {
+        fn send_reply(&mut self, to: ReplyTo<R>, reply: Result<R, RequestError>) {
+            if std::mem::replace(&mut self.0, true) {
+                to.send(reply);
+            }
+        }
+    }
+    let id = ReplicaId(0);
+    let replica = ReplicaBuilder::new(id, [id], Ledger::default()).replies(DropsFirst(false));
+    let replica = replica.start().await.unwrap();
+    let port = ClientPort::new(&replica);
+    let network = Network::serving(move |_, stream| {
+        tokio::spawn(port.serve(stream));
+        Ok(())
+    });
+    assert_eq!(network.connect::<Ledger>().await.request(Write::Add(1)).await.unwrap().0, 0);
+    assert_eq!(network.connections(), 2);
 }
 
 #[tokio::test(start_paused = true)]

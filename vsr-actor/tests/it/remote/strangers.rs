@@ -42,6 +42,14 @@ pub(super) async fn hello() -> Vec<u8> {
     }
 }
 
+/// Opens sessions that send no request, so the replica learns of an eviction only from its session table.
+pub(super) async fn register(network: &Network, clients: std::ops::Range<u8>) {
+    let frames = clients.flat_map(|client| frame(&[&1_u32.to_le_bytes(), &[0; 8], &[client; 16]]));
+    let mut stream = network.raw(R0).unwrap();
+    stream.write_all(&[hello().await, frames.collect()].concat()).await.unwrap();
+    sleep(Duration::from_millis(10)).await;
+}
+
 /// Sends bytes, and returns all that the port sends until it closes the connection.
 async fn answer_to(network: &Network, bytes: &[u8]) -> String {
     let (mut stream, mut answer) = (network.raw(R0).unwrap(), Vec::new());
@@ -176,4 +184,21 @@ async fn a_server_of_another_protocol_or_none_at_all_is_explained() {
         Ok(tokio::io::join(&b"-ERR unknown command\r\n"[..], tokio::io::sink()))
     });
     assert!(error.await.unwrap_err().to_string().contains("the server does not speak the client protocol"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_that_are_never_answered_do_not_pile_up_at_a_backup() {
+    let mut config = Config::default();
+    config.replicated.window = 4;
+    let (cluster, network) = start(3, config).await;
+    register(&network, 0..1).await;
+    cluster.await_convergence().await.unwrap();
+    let (mut stream, backup) = (network.raw(ReplicaId(1)).unwrap(), cluster.handle(ReplicaId(1)).unwrap());
+    stream.write_all(&hello().await).await.unwrap();
+    // The backup forwards them, and the primary ignores them.
+    for number in 100..200 {
+        stream.write_all(&request(0, 1, number, &add(1))).await.unwrap();
+        sleep(Duration::from_millis(1)).await;
+    }
+    assert_eq!(backup.dump().await.unwrap().waiting_requests, 17, "four windows and the last batch");
 }
