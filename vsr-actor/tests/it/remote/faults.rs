@@ -52,9 +52,10 @@ async fn work(
         let hurried =
             client.with_deadline(Duration::from_millis([30, 400, 20_000][random.below(3) as usize]));
         let mut tickets = Vec::new();
-        for item in next..=next + random.below(6) {
+        let burst = next..next + 1 + random.below(6);
+        next = burst.end;
+        for item in burst {
             tickets.push((item, hurried.submit(Write::Add(item)).await));
-            next = item + 1;
         }
         for (item, ticket) in tickets {
             let mut result = async { ticket?.await }.await;
