@@ -165,3 +165,17 @@ async fn a_change_is_not_refused_because_the_machine_stood_still() {
         cluster.shutdown().await.expect("nothing failed");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_is_listed_as_outside_exactly_while_it_asks_to_join() {
+    let cluster = Cluster::in_process(3, Counter::default).await.unwrap();
+    let (primary, new) = (cluster.handle(cluster.primary().await.unwrap()).unwrap(), ReplicaId(3));
+    for _ in 0..2 {
+        cluster.join(new).await.unwrap();
+        sleep(Duration::from_secs(5)).await;
+        assert_eq!(primary.members().outside, [new]);
+        cluster.crash(new).await.unwrap();
+        sleep(Duration::from_secs(5)).await;
+        assert_eq!(primary.members().outside, []);
+    }
+}

@@ -370,8 +370,8 @@ impl Replica {
         self.observe(Event::Outside { replica: member.id });
     }
 
-    /// Returns a counter that changes whenever the members, the formation of their epoch, or the replicas
-    /// asking to join change.
+    /// Returns a counter that changes whenever the members or the formation of their epoch change, or a
+    /// replica first asks to join. It does not change when such a request expires or is renewed.
     #[must_use]
     pub fn members_version(&self) -> u64 {
         self.gossip.version

@@ -13,11 +13,13 @@ pub(crate) struct MemberTracker {
     ids: Vec<ReplicaId>,
     /// The protocol's `members_version` when they were last informed.
     published: Option<u64>,
+    /// The published requests to join. They expire and return without a new version.
+    outside: Vec<ReplicaId>,
 }
 
 impl MemberTracker {
     pub(crate) fn new(founders: Vec<ReplicaId>) -> Self {
-        Self { ids: founders, published: None }
+        Self { ids: founders, published: None, outside: Vec::new() }
     }
 
     pub(crate) fn ids(&self) -> &[ReplicaId] {
@@ -36,10 +38,12 @@ impl MemberTracker {
         telemetry: &mut Telemetry,
         publisher: &Publisher,
     ) -> Result<(), ReplicaError> {
-        if self.published.replace(core.members_version()) == self.published {
+        let is_same_outside = core.outsiders().iter().map(|it| &it.member.id).eq(&self.outside);
+        if self.published.replace(core.members_version()) == self.published && is_same_outside {
             return Ok(());
         }
         let members = Members::of(core);
+        self.outside.clone_from(&members.outside);
         let has_changed = members.now.epoch.0 > 0;
         if has_changed {
             self.ids = members.now.everybody().map(|it| it.id).collect();
