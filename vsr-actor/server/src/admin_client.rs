@@ -12,7 +12,11 @@ use hyper::{
     header::{AUTHORIZATION, HOST, HeaderValue},
 };
 use hyper_util::rt::TokioIo;
-use std::{io, time::Duration};
+use std::{
+    env, io,
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
+    time::Duration,
+};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
@@ -28,9 +32,10 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(75);
 #[derive(Clone, Debug, clap::Args)]
 #[command(about = None, long_about = None)]
 pub struct AdminClient {
-    /// The admin port of a replica.
-    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8400", global = true)]
-    pub(crate) admin: String,
+    /// The admin port of a replica. Default: the environment variable for --admin of `serve`, or else
+    /// 127.0.0.1:8400.
+    #[arg(long, value_name = "HOST:PORT", global = true)]
+    pub(crate) admin: Option<String>,
     #[command(flatten)]
     pub(crate) tls: ClientTls,
 }
@@ -77,16 +82,23 @@ impl AdminClient {
     /// # Errors
     /// See [`AdminError`]. An error of the route itself is [`Refused`](AdminError::Refused).
     pub async fn call(&self, program: &Program, path: &str, body: String) -> Result<String, AdminError> {
-        self.text(program.admin_secret().as_deref(), Method::POST, path, body).await
+        self.text(self.address(program), program.admin_secret().as_deref(), Method::POST, path, body).await
+    }
+
+    /// Returns the address from the flag, or else that at which `serve` listens in this environment.
+    pub(crate) fn address(&self, program: &Program) -> String {
+        let variable = || Some(reachable(&env::var_os(program.variable("admin"))?.to_string_lossy()));
+        self.admin.clone().or_else(variable).unwrap_or_else(|| "127.0.0.1:8400".to_owned())
     }
 
     /// Reads a page that needs no token.
-    pub(crate) async fn read(&self, path: &str) -> Result<String, AdminError> {
-        self.text(None, Method::GET, path, String::new()).await
+    pub(crate) async fn read(&self, program: &Program, path: &str) -> Result<String, AdminError> {
+        self.text(self.address(program), None, Method::GET, path, String::new()).await
     }
 
     async fn text(
         &self,
+        address: String,
         secret: Option<&str>,
         method: Method,
         path: &str,
@@ -94,11 +106,11 @@ impl AdminClient {
     ) -> Result<String, AdminError> {
         let exchange = async {
             let AdminResponse { body, _connection } =
-                send(&self.admin, &self.tls, secret, method, path, body).await?;
+                send(&address, &self.tls, secret, method, path, body).await?;
             body.collect().await.map_err(Failure::Broken)
         };
-        let address = self.admin.clone();
-        match timeout(ANSWER_TIMEOUT, exchange).await {
+        let outcome = timeout(ANSWER_TIMEOUT, exchange).await;
+        match outcome {
             Ok(Ok(body)) => Ok(String::from_utf8_lossy(&body.to_bytes()).into_owned()),
             Ok(Err(Failure::Unreachable(error))) => Err(AdminError::Unreachable { address, error }),
             Ok(Err(Failure::Refused(reason))) => Err(AdminError::Refused { address, reason }),
@@ -107,6 +119,15 @@ impl AdminClient {
             }
             Err(_) => Err(AdminError::NoAnswer { address, reason: format!("waited {ANSWER_TIMEOUT:?}") }),
         }
+    }
+}
+
+/// Replaces an unspecified IP address, such as 0.0.0.0, with the loopback address.
+fn reachable(listen: &str) -> String {
+    match listen.parse::<SocketAddr>().ok().filter(|at| at.ip().is_unspecified()) {
+        Some(SocketAddr::V4(at)) => SocketAddr::from((Ipv4Addr::LOCALHOST, at.port())).to_string(),
+        Some(SocketAddr::V6(at)) => SocketAddr::from((Ipv6Addr::LOCALHOST, at.port())).to_string(),
+        None => listen.to_owned(),
     }
 }
 
@@ -199,3 +220,17 @@ async fn send(
 trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
+
+#[cfg(test)]
+mod tests {
+    use super::reachable;
+
+    #[test]
+    fn only_an_unspecified_address_becomes_loopback() {
+        assert_eq!(reachable("0.0.0.0:81"), "127.0.0.1:81");
+        assert_eq!(reachable("[::]:81"), "[::1]:81");
+        for address in ["192.0.2.1:81", "bank-0:81", ""] {
+            assert_eq!(reachable(address), address);
+        }
+    }
+}

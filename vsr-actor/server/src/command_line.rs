@@ -159,10 +159,10 @@ fn members(app: &Arc<App>, MembersCommand { action, client }: MembersCommand) ->
     process::run(&program, Level::WARN, async {
         let spinner = progress::spinner("waiting for the group");
         let mut failures = Vec::new();
-        for address in client.admin.split(',') {
-            let client = AdminClient { admin: address.trim().to_owned(), ..client.clone() };
+        for address in client.address(&program).split(',') {
+            let client = AdminClient { admin: Some(address.trim().to_owned()), ..client.clone() };
             let answer = match &action {
-                MembersAction::List => client.read("/members").await,
+                MembersAction::List => client.read(&program, "/members").await,
                 MembersAction::Change(change) => client.call(&program, "/members", change.to_string()).await,
             };
             match answer {
@@ -192,10 +192,11 @@ struct TopCommand {
     once: bool,
 }
 
-async fn top(_: Arc<App>, TopCommand { client, once }: TopCommand) -> Outcome {
+async fn top(app: Arc<App>, TopCommand { client, once }: TopCommand) -> Outcome {
+    let address = client.address(&app.program);
     let mut stop = StopSignal::new()?;
     tokio::select! {
-        ended = top::run(&client.admin, &client.tls, once) => Ok(ended?),
+        ended = top::run(&address, &client.tls, once) => Ok(ended?),
         stopped = stop.received() => Ok(stopped?),
     }
 }
@@ -214,10 +215,10 @@ struct BackupCommand {
 }
 
 async fn backup(app: Arc<App>, BackupCommand { to, client }: BackupCommand) -> Outcome {
-    let secret = app.program.admin_secret();
+    let (address, secret) = (client.address(&app.program), app.program.admin_secret());
     let mut stop = StopSignal::new()?;
     let summary = tokio::select! {
-        fetched = backup::fetch_with(&client.admin, &client.tls, secret.as_deref(), &to) => fetched?,
+        fetched = backup::fetch_with(&address, &client.tls, secret.as_deref(), &to) => fetched?,
         // Dropping the future removes the partial file.
         _ = stop.received() => return Err("interrupted by a signal: there is no backup".into()),
     };

@@ -31,7 +31,7 @@ pub struct Force {
     pub data: Option<PathBuf>,
     /// The address of another member, to check that it is not running. Repeat for each member. With --from:
     /// the id and address of the new replica.
-    #[arg(long, value_name = "ID=HOST:PORT")]
+    #[arg(long, value_name = "ID=HOST:PORT", value_delimiter = ',')]
     pub peer: Vec<Peer>,
     /// Creates a new group from a snapshot file or a copy of a data directory. The original group is not
     /// affected.
@@ -132,6 +132,15 @@ pub enum OfflineError {
     InUse {
         /// The directory.
         path: PathBuf,
+    },
+    /// The backup or the copy to restore from is missing or inaccessible.
+    #[error("cannot read {}: {error}. Nothing was changed: check the path in --from", path.display())]
+    #[non_exhaustive]
+    NoSource {
+        /// The path as given.
+        path: PathBuf,
+        /// The cause.
+        error: io::Error,
     },
     /// The address of the new replica was not given.
     #[error("give the id and address of the new replica with exactly one --peer ID=HOST:PORT")]

@@ -90,6 +90,11 @@ impl Program {
         self.name.replace(|letter: char| !letter.is_ascii_alphanumeric(), "_")
     }
 
+    /// Returns the name of the environment variable for the flag with this long name.
+    pub(crate) fn variable(&self, flag: &str) -> String {
+        format!("{}_{flag}", self.prefix()).replace('-', "_").to_ascii_uppercase()
+    }
+
     /// Returns the token or password that commands send to an admin port.
     pub(crate) fn admin_secret(&self) -> Option<String> {
         let mut names = [TOKEN_VARIABLE].into_iter().chain(self.password_variable);

@@ -1,7 +1,12 @@
 //! Runs the commands of the guide's last chapter, and compares their output with the page.
 
 use crate::process::{BANK, BANK_CLIENT, Ports, Process, Site, until};
-use std::{collections::BTreeMap, fs};
+use std::{
+    collections::BTreeMap,
+    fs,
+    io::{self, Read, Write},
+    net::TcpStream,
+};
 
 const CHAPTER: &str = include_str!("../../../../docs/guide/11-a-service.md");
 
@@ -14,6 +19,10 @@ struct Shell {
 
 impl Shell {
     fn execute(&mut self, line: &str, expected: &[&str]) {
+        if let Some((first, second)) = line.split_once(" && ") {
+            self.execute(first, &[]);
+            return self.execute(second, expected);
+        }
         let (program, arguments) = line.split_once(' ').expect("every command has arguments");
         let words = arguments.split(' ');
         match program {
@@ -30,28 +39,66 @@ impl Shell {
                     if arguments.starts_with("-9") { drop(job) } else { job.stop() }
                 }
             }
-            _ => self.run(program, arguments, expected),
+            "until" => {
+                let condition = arguments.strip_suffix("; do sleep 1; done").expect(line);
+                until(|| match condition.strip_prefix("curl -fs ") {
+                    Some(url) => match get(url) {
+                        Ok(answer) if answer.contains("200 OK") => Ok(answer),
+                        other => Err(format!("{url}: {other:?}\n{}", self.logs())),
+                    },
+                    None => self.output(condition),
+                });
+            }
+            _ => self.run(line, expected),
         }
     }
 
-    fn run(&mut self, program: &str, arguments: &str, expected: &[&str]) {
-        let binary = [BANK, BANK_CLIENT].into_iter().find(|binary| binary.name == program).expect(program);
-        let spawn = |arguments| {
-            self.site.spawn(binary, &format!("{} {arguments}", self.variables.join(" ")), self.site.ports[0])
-        };
-        if let Some((arguments, job)) = arguments.split_once(" & ") {
-            self.jobs.insert(job.trim_end_matches("=$!").to_owned(), spawn(arguments));
+    /// Runs a command that must succeed at the first attempt, as it must when the page is pasted.
+    fn run(&mut self, line: &str, expected: &[&str]) {
+        if let Some((command, job)) = line.split_once(" & ") {
+            self.jobs.insert(job.trim_end_matches("=$!").to_owned(), self.spawn(command));
             return;
         }
-        // A reader types more slowly than replicas start. A deposit that is made twice never matches.
-        until(|| match spawn(arguments).ended() {
-            (0, output) if matches(expected, &output) => Ok(()),
-            ended => {
-                let logs: String = self.jobs.values().map(Process::output).collect();
-                Err(format!("{program} {arguments}: expected {expected:?}, got {ended:?}\n{logs}"))
+        until(|| {
+            let output = self.output(line).unwrap_or_else(|error| panic!("{error}"));
+            if matches(expected, &output) {
+                return Ok(());
             }
+            let error = format!("{line}: expected {expected:?}, got {output:?}\n{}", self.logs());
+            // The page shows the table once every member has been heard, which may take a moment longer.
+            assert!(line.starts_with("bank members list"), "{error}");
+            Err(error)
         });
     }
+
+    fn spawn(&self, line: &str) -> Process {
+        let (program, arguments) = line.split_once(' ').expect(line);
+        let binary = [BANK, BANK_CLIENT].into_iter().find(|binary| binary.name == program).expect(program);
+        self.site.spawn(binary, &format!("{} {arguments}", self.variables.join(" ")), self.site.ports[0])
+    }
+
+    fn output(&self, line: &str) -> Result<String, String> {
+        match self.spawn(line).ended() {
+            (0, output) => Ok(output),
+            ended => Err(format!("{line}: {ended:?}\n{}", self.logs())),
+        }
+    }
+
+    fn logs(&self) -> String {
+        self.jobs.values().map(Process::output).collect()
+    }
+}
+
+/// Stands in for curl, which may not be installed.
+fn get(url: &str) -> io::Result<String> {
+    let (address, path) = url.split_once('/').expect(url);
+    let (mut stream, mut answer) = (TcpStream::connect(address)?, String::new());
+    stream.set_read_timeout(Some(std::time::Duration::from_secs(10)))?;
+    stream.write_all(
+        format!("GET /{path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").as_bytes(),
+    )?;
+    stream.read_to_string(&mut answer)?;
+    Ok(answer)
 }
 
 /// Returns whether the output starts with the expected lines and words. `…` stands for any word.

@@ -1,6 +1,6 @@
 //! Settings from the environment and the host name, as a StatefulSet gives them.
 
-use crate::process::{Process, Site, TALLY, await_output};
+use crate::process::{Ports, Process, Site, TALLY, await_output};
 
 #[test]
 fn one_environment_serves_all_replicas_and_flags_override_it() {
@@ -25,4 +25,63 @@ fn one_environment_serves_all_replicas_and_flags_override_it() {
 
     site.fails(&format!("{shared} HOSTNAME=laptop serve"), 2, "such as db-2, but it is \"laptop\"");
     site.fails(&format!("{shared} TALLY_DEADLINE=soon serve"), 2, "environment variable TALLY_DEADLINE");
+}
+
+#[test]
+fn commands_use_the_admin_port_of_the_environment() {
+    let site = Site::new(TALLY);
+    let replica = site.start_alone("").ready();
+    let variable = format!("TALLY_ADMIN={}", replica.ports.admin().replace("127.0.0.1", "0.0.0.0"));
+    for command in ["members list", "backup --to monday", "top --once", "add 1"] {
+        site.ok(&format!("{variable} {command}"));
+    }
+    site.ok(&format!("TALLY_ADMIN={} members list --admin {}", site.ports[1].admin(), replica.ports.admin()));
+}
+
+#[test]
+fn serve_warns_of_a_mistyped_variable_without_its_value() {
+    let (_, text) = Site::new(TALLY).run("TALLY_CLIENT_SECRET=hunter2 TALLY_PORT=1 TALLY_DATA=d serve");
+    assert!(text.contains("TALLY_CLIENT_SECRET is not a setting") && !text.contains("hunter2"), "{text}");
+    assert_eq!(text.matches("warning").count(), 1, "{text}");
+}
+
+#[test]
+fn restore_announces_nothing_if_the_backup_is_missing() {
+    let site = Site::new(TALLY);
+    let (code, text) =
+        site.run(&format!("restore --from monday --data d --peer 0={}", site.ports[0].peers()));
+    assert!(code == 1 && text.starts_with("error: cannot read monday"), "{text}");
+    assert!(!site.directory.join("d").exists());
+}
+
+/// Follows the steps for a StatefulSet in docs/operations.md.
+#[test]
+fn a_group_grows_and_is_restored_and_returns_to_one_command_line() {
+    let (site, fourth) = (Site::new(TALLY), Ports::free());
+    let admit = |id: usize, ports: Ports, replicas: &[&Process]| {
+        site.members(&format!("add {id} {}", ports.peers()), replicas);
+        site.members(&format!("promote {id}"), replicas);
+    };
+    let [first, second, third] = site.start_all("--auto-replace --cluster-id 1");
+    let longer = format!("--peer 3={} --auto-replace --no-new-group --cluster-id 1", fourth.peers());
+    let new = site.serve(fourth, &format!("--id 3 --data data-3 {} {longer}", site.peers()));
+    admit(3, fourth, &[&first, &second, &third, &new]);
+    first.stop();
+    let first = site.start(0, &longer).ready();
+    assert_eq!(site.add(&first, 5), 5);
+    site.eventually(&format!("backup --to monday --admin {}", first.ports.admin()));
+
+    drop((first, second, third, new));
+    (0..4).for_each(|id| site.lose_disk(id));
+    let text = site.ok(&format!("restore --from monday --data data-0 --peer 0={}", site.ports[0].peers()));
+    let cluster = text.split("cluster-").nth(1).and_then(|rest| rest.split(',').next()).expect(&text);
+    let guarded = format!("--no-new-group --cluster-id {cluster}");
+    let first = site.start_alone(&guarded).ready();
+    let usual = format!("--auto-replace {guarded}");
+    let [second, third] = [1, 2].map(|id| site.start(id, &usual));
+    for id in [1, 2] {
+        admit(id, site.ports[id], &[&first, &second, &third]);
+    }
+    first.stop();
+    assert_eq!(site.add(&site.start(0, &usual).ready(), 1), 6);
 }

@@ -2,7 +2,7 @@
 
 use super::{OfflineError, Restore, confirm, print, with_history};
 use crate::{
-    backup::input_path,
+    backup::{input_path, is_stream},
     machine::App,
     progress,
     settings::{Peer, cluster_of},
@@ -29,6 +29,9 @@ pub(super) async fn restore_from(
     let log = FileLog::new(data);
     if log.record()?.is_some() {
         return Err(OfflineError::InUse { path: data.into() });
+    }
+    if !is_stream(from) {
+        from.metadata().map_err(|error| OfflineError::NoSource { path: from.into(), error })?;
     }
     let (id, shown) = (peer.id, data.display());
     print(&format!(

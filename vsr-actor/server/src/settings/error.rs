@@ -43,6 +43,9 @@ pub enum OptionsError {
         /// The host name.
         name: String,
     },
+    /// The id is both given and to be taken from the host name.
+    #[error("--id and --id-from-hostname cannot be combined: give one of them")]
+    TwoIds,
     /// `--auto-replace` was given to a replica that names no other.
     #[error(
         "--auto-replace needs other replicas in --peer or --join: a replica that lists only itself cannot \

@@ -43,12 +43,12 @@ pub struct Settings {
     pub id_from_hostname: Option<bool>,
     /// The id of a member and the address at which it listens for other replicas, such as `0=127.0.0.1:7400`.
     /// Repeat for each member, including this one. All replicas need the same list.
-    #[arg(long, value_name = "ID=HOST:PORT")]
+    #[arg(long, value_name = "ID=HOST:PORT", value_delimiter = ',')]
     pub peer: Vec<Peer>,
     /// Joins an existing group through the member at this address, and waits until `members add` or `members
     /// replace` admits this replica. Replaces --peer, and requires --listen. If repeated, the first address
     /// that answers is used.
-    #[arg(long, value_name = "HOST:PORT")]
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     pub join: Vec<String>,
     /// Exits with code 78 instead of founding a group on an empty directory. Recommended once the group
     /// exists: it stops a replica that has lost its disk from serving an empty state.
@@ -67,7 +67,7 @@ pub struct Settings {
     pub clients: Option<String>,
     /// The address at which clients reach a member, such as `0=db-0.example.org:443`. Repeat for each member.
     /// Default: its peer address, with the port shifted as this replica's client port is from its peer port.
-    #[arg(long, value_name = "ID=HOST:PORT")]
+    #[arg(long, value_name = "ID=HOST:PORT", value_delimiter = ',')]
     pub client_address: Vec<Peer>,
     /// The address of the HTTP admin port, which serves the live page, /status, /healthz, /readyz, /metrics,
     /// /members and /backup. Default: 127.0.0.1:8400.
@@ -168,14 +168,26 @@ pub struct Settings {
 }
 
 impl Layer for Settings {
-    fn over(self, lower: Self) -> Self {
+    fn over(self, mut lower: Self) -> Self {
+        // `peer` and `join` are alternatives, so either overrides both.
+        if !self.peer.is_empty() || !self.join.is_empty() {
+            lower.peer.clear();
+            lower.join.clear();
+        }
+        self.merge(lower)
+    }
+}
+
+impl Settings {
+    /// Like [`Layer::over`], but treats `peer` and `join` as independent settings.
+    pub(super) fn merge(self, lower: Self) -> Self {
         // Lists are not merged: a mix of two peer lists would describe no real group.
         fn list<T>(upper: Vec<T>, lower: Vec<T>) -> Vec<T> {
             if upper.is_empty() { lower } else { upper }
         }
         Self {
             id: self.id.or(lower.id.filter(|_| self.id_from_hostname != Some(true))),
-            id_from_hostname: self.id_from_hostname.or(lower.id_from_hostname),
+            id_from_hostname: self.id_from_hostname.or(lower.id_from_hostname.filter(|_| self.id.is_none())),
             config: self.config.or(lower.config),
             peer: list(self.peer, lower.peer),
             join: list(self.join, lower.join),

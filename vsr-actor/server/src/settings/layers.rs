@@ -1,8 +1,8 @@
 //! Completes flags from the environment and the configuration file.
 
 use super::{OptionsError, Settings, redact::redact};
-use crate::Program;
-use clap::{Arg, ArgAction, Args, Command};
+use crate::{Program, program::TOKEN_VARIABLE};
+use clap::{Arg, ArgAction, Args, Command, error::ErrorKind};
 use serde::{Deserialize, de::DeserializeOwned};
 use std::{env, ffi::OsString, fs, path::Path};
 use toml::{
@@ -26,10 +26,13 @@ type Variables<'a> = &'a dyn Fn(&str) -> Option<OsString>;
 impl Settings {
     /// Completes these settings from the environment, and then from the configuration file.
     ///
+    /// Prints a warning to standard error for each variable that has the program's prefix but is no setting.
+    ///
     /// # Errors
     /// Fails if a variable or the file has an invalid value, or if the file has an unknown key.
     pub fn load(self, program: &Program) -> Result<Self, OptionsError> {
-        self.complete(program, |table| Self::deserialize(Deserializer::from(table)))
+        warn_of_unknown(program, &[flags::<Self>()]);
+        self.complete(program, Self::over, |table| Self::deserialize(Deserializer::from(table)))
     }
 
     /// Like [`load`](Self::load), and also completes the application's `own` settings, which share the file.
@@ -37,18 +40,20 @@ impl Settings {
     /// # Errors
     /// As for [`load`](Self::load).
     pub fn load_with<T: Layer>(self, own: T, program: &Program) -> Result<(Self, T), OptionsError> {
+        warn_of_unknown(program, &[flags::<Self>(), flags::<T>()]);
         let own = own.over(from_variables(program, &|name| env::var_os(name))?);
         let mut in_file = T::default();
-        let settings = self.complete(program, |mut table| {
+        let settings = self.complete(program, Self::over, |mut table| {
             in_file = T::deserialize(Deserializer::from(take_keys::<T>(&mut table)))?;
             Self::deserialize(Deserializer::from(table))
         })?;
         Ok((settings, own.over(in_file)))
     }
 
-    /// Like [`load`](Self::load), but ignores unknown keys, which may be the application's.
+    /// Like [`load`](Self::load), but ignores unknown keys, which may be the application's. It keeps both
+    /// `peer` and `join`, because `force` must probe every known address.
     pub(crate) fn load_own_keys(self, program: &Program) -> Result<Self, OptionsError> {
-        self.complete(program, |mut table| {
+        self.complete(program, Self::merge, |mut table| {
             Self::deserialize(Deserializer::from(take_keys::<Self>(&mut table)))
         })
     }
@@ -56,13 +61,17 @@ impl Settings {
     fn complete(
         self,
         program: &Program,
+        over: fn(Self, Self) -> Self,
         parse: impl FnOnce(Spanned<DeTable<'_>>) -> Result<Self, toml::de::Error>,
     ) -> Result<Self, OptionsError> {
-        let mut settings = self.over(from_variables(program, &|name| env::var_os(name))?);
+        // Released versions of vsr-kv join if the file has `join`, even with the flag --peer. Such a replica
+        // must not found a group after an upgrade.
+        let over_file = if self.peer.is_empty() { over } else { Self::merge };
+        let mut settings = over(self, from_variables(program, &|name| env::var_os(name))?);
         let Some(path) = settings.config.take() else { return Ok(settings) };
         let text = read(&path)?;
         match DeTable::parse(&text).and_then(parse) {
-            Ok(in_file) => Ok(settings.over(in_file)),
+            Ok(in_file) => Ok(over_file(settings, in_file)),
             Err(error) => Err(OptionsError::File { path, error: redact(error, &text) }),
         }
     }
@@ -84,22 +93,42 @@ fn take_keys<'a, T: Args>(table: &mut Spanned<DeTable<'a>>) -> Spanned<DeTable<'
     Spanned::new(table.span(), taken)
 }
 
-/// Parses each variable as if it were its flag. Other variables with the program's prefix are ignored,
-/// because Kubernetes and Docker set some for each service.
+fn warn_of_unknown(program: &Program, known: &[Command]) {
+    let names = env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned());
+    // Settings are loaded before logging is set up. The value is left out, because it may be a secret.
+    for name in names.filter(|name| is_unknown(program, known, name)) {
+        let help = program.message("`serve --help`");
+        eprintln!("warning: the environment variable {name} is not a setting, and is ignored: see {help}");
+    }
+}
+
+/// Returns whether a variable has the program's prefix, but belongs to none of the `known` flags.
+pub(super) fn is_unknown(program: &Program, known: &[Command], name: &str) -> bool {
+    let Some(rest) = name.strip_prefix(&program.variable("")) else { return false };
+    // Kubernetes and Docker set such variables for each service.
+    let is_injected = ["_PORT", "_SERVICE_"].iter().any(|part| format!("_{rest}").contains(part));
+    let is_secret = name == TOKEN_VARIABLE || program.password_variable == Some(name);
+    let mut longs = known.iter().flat_map(Command::get_arguments).filter_map(Arg::get_long);
+    !is_injected && !is_secret && !longs.any(|long| program.variable(long) == name)
+}
+
+/// Parses the variables as if they were the flags of one command line.
 pub(super) fn from_variables<T: Layer>(
     program: &Program,
     variables: Variables<'_>,
 ) -> Result<T, OptionsError> {
-    let mut settings = T::default();
+    let (mut settings, mut line) = (T::default(), Vec::new());
     for flag in flags::<T>().get_arguments() {
         let Some(long) = flag.get_long() else { continue };
-        let name = format!("{}_{long}", program.prefix()).replace('-', "_").to_ascii_uppercase();
+        let name = program.variable(long);
         let Some(value) = variables(&name) else { continue };
         let invalid = |reason: &str| OptionsError::Variable { name: name.clone(), reason: reason.to_owned() };
         let value = value.to_str().ok_or_else(|| invalid("it is not UTF-8 text"))?;
-        let matches = flags::<T>().try_get_matches_from(words(flag, long, value));
+        // The line is parsed after each variable, so that an error can name the variable that caused it.
+        line.extend(words(flag, long, value));
+        let matches = flags::<T>().try_get_matches_from(&line);
         let parsed = matches.and_then(|matches| T::from_arg_matches(&matches));
-        settings = settings.over(parsed.map_err(|error| invalid(&cause(&error, long)))?);
+        settings = parsed.map_err(|error| invalid(&cause(&error, flag, long)))?;
     }
     Ok(settings)
 }
@@ -114,9 +143,15 @@ fn words(flag: &Arg, long: &str, value: &str) -> Vec<String> {
 }
 
 /// Leaves out clap's own text, which quotes the value: it may be a password.
-fn cause(error: &clap::Error, long: &str) -> String {
-    match std::error::Error::source(error) {
-        Some(cause) => cause.to_string(),
-        None => format!("give a value that --{long} accepts, or remove the variable"),
+fn cause(error: &clap::Error, flag: &Arg, long: &str) -> String {
+    if error.kind() == ErrorKind::ArgumentConflict {
+        return "it conflicts with another variable: remove one of them".to_owned();
+    }
+    let choices = flag.get_value_parser().possible_values();
+    let choices = choices.map(|all| all.map(|it| it.get_name().to_owned()).collect::<Vec<_>>().join(" or "));
+    match (std::error::Error::source(error), choices) {
+        (Some(cause), _) => cause.to_string(),
+        (None, Some(choices)) => format!("give {choices}, or remove the variable"),
+        (None, None) => format!("give a value that --{long} accepts, or remove the variable"),
     }
 }

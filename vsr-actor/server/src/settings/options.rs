@@ -58,13 +58,18 @@ impl Settings {
         let (peer_security, tls) = (secrets::of_peers(&self)?, secrets::tls(&self)?);
         let client_security = secrets::of_clients(&self)?;
         let id = match (self.id, self.id_from_hostname) {
+            (Some(_), Some(true)) => return Err(OptionsError::TwoIds),
             (Some(id), _) => id,
             (None, Some(true)) => host_name::id()?,
             (None, _) => return Err(missing("id")),
         };
         let mut peers = self.peer;
         for text in &self.join {
-            check_address(text).map_err(|what| OptionsError::Join { text: text.clone(), what })?;
+            let wrong = |what| OptionsError::Join { text: text.clone(), what };
+            if text.contains(',') {
+                return Err(wrong("it contains a comma, but must be a single address"));
+            }
+            check_address(text).map_err(wrong)?;
         }
         if !self.join.is_empty() {
             let address = self.listen.clone().ok_or(missing("listen"))?;

@@ -31,6 +31,9 @@ impl FromStr for Peer {
 
     fn from_str(text: &str) -> Result<Self, PeerError> {
         let wrong = |what| PeerError { text: text.to_owned(), what };
+        if text.contains(',') {
+            return Err(wrong("it contains a comma, but must be a single peer"));
+        }
         let (id, address) = text.split_once('=').ok_or_else(|| wrong("there is no `=`"))?;
         let id = id.parse().map_err(|_| wrong("the id before `=` is not a number"))?;
         check_address(address).map_err(wrong)?;

@@ -1,7 +1,7 @@
 //! Tests of how flags, the environment and the configuration file are merged.
 
 use super::{
-    layers::{flags as definitions, from_variables},
+    layers::{flags as definitions, from_variables, is_unknown},
     *,
 };
 use crate::Program;
@@ -69,7 +69,7 @@ fn an_invalid_variable_is_named() {
     for (name, value, reason) in [
         ("MY_BANK_ID", "two", "invalid digit"),
         ("MY_BANK_PEER", "0=a:1,b", "`b` is not a peer"),
-        ("MY_BANK_AUTO_REPLACE", "yes", "a value that --auto-replace accepts"),
+        ("MY_BANK_AUTO_REPLACE", "1", "true or false"),
         ("MY_BANK_PEER_SECRET_FILE", "", "or remove the variable"),
     ] {
         let error = variables(&[(name, value)]).expect_err(name);
@@ -91,4 +91,61 @@ fn auto_replace_is_refused_where_it_cannot_tell_a_lost_disk_from_a_first_start()
     let options = |more| flags(&format!("--id 0 --data d --auto-replace {more}")).options(Config::default());
     assert!(matches!(options("--peer 0=a:1"), Err(OptionsError::NobodyToAsk)));
     assert!(options("--peer 0=a:1 --peer 1=b:1").is_ok() && options("--join b:1 --listen a:1").is_ok());
+}
+
+#[test]
+fn peer_and_join_override_each_other_between_layers_only() {
+    let (peer, join) = (("MY_BANK_PEER", "0=a:1"), ("MY_BANK_JOIN", "b:1"));
+    let environment = |all: &[_]| variables(all).expect("valid");
+    assert_eq!(flags("--peer 0=c:1").over(environment(&[join])), flags("--peer 0=c:1"));
+    assert_eq!(flags("--join c:1").over(environment(&[peer])), flags("--join c:1"));
+    assert_eq!(environment(&[peer]).over(file("join = ['b:1']")), flags("--peer 0=a:1"));
+    assert_eq!(environment(&[peer, join]), flags("--peer 0=a:1 --join b:1"));
+}
+
+#[test]
+fn join_in_the_file_applies_despite_the_flag_peer_as_in_released_versions() {
+    let path = std::env::temp_dir().join(format!("vsr-server-join-{}.toml", std::process::id()));
+    std::fs::write(&path, "join = ['b:1']\npeer = ['1=b:1']").expect("writable");
+    let given = |line| Settings { config: Some(path.clone()), ..flags(line) };
+    let program = Program::new("my-bank");
+    let (served, forced) =
+        (given("--peer 0=a:1").load(&program), given("--join c:1").load_own_keys(&program));
+    std::fs::remove_file(&path).expect("it exists");
+    assert_eq!(served.expect("valid"), flags("--peer 0=a:1 --join b:1"));
+    assert_eq!(forced.expect("valid"), flags("--peer 1=b:1 --join c:1"), "force probes both lists");
+}
+
+#[test]
+fn a_mistyped_variable_is_unknown_and_those_of_others_are_not() {
+    let own = clap::Command::new("own").arg(clap::Arg::new("greeting").long("greeting"));
+    let known = [definitions::<Settings>(), own];
+    let program = Program { password_variable: Some("MY_BANK_AUTH"), ..Program::new("my-bank") };
+    for rest in ["NO_NEW_GROUPS", "CLIENT_SECRET", "EXPORT"] {
+        assert!(is_unknown(&program, &known, &format!("MY_BANK_{rest}")), "{rest}");
+    }
+    for rest in ["NO_NEW_GROUP", "GREETING", "AUTH", "PORT", "ADMIN_PORT_8400_TCP", "SERVICE_HOST"] {
+        assert!(!is_unknown(&program, &known, &format!("MY_BANK_{rest}")), "{rest}");
+    }
+    assert!(!is_unknown(&program, &known, "MY_BANKER"));
+}
+
+#[test]
+fn commas_separate_the_items_of_a_flag_and_are_refused_in_the_file() {
+    assert_eq!(flags("--peer 0=h:1,1=h:2"), flags("--peer 0=h:1 --peer 1=h:2"));
+    assert_eq!(flags("--join h:1,h:2"), flags("--join h:1 --join h:2"));
+    assert!(toml::from_str::<Settings>("peer = ['0=h:1,1=h:2']").is_err());
+    let joining = flags("--id 0 --data d --listen a:1").over(file("join = ['h:1,h:2']"));
+    assert!(matches!(joining.options(Config::default()), Err(OptionsError::Join { .. })));
+}
+
+#[test]
+fn two_sources_of_the_id_are_refused_in_one_layer() {
+    let options = |given| flags("--peer 0=a:1 --data d").over(given).options(Config::default());
+    let environment = variables(&[("MY_BANK_ID", "0"), ("MY_BANK_ID_FROM_HOSTNAME", "true")]).expect("valid");
+    for both in [flags("--id 0 --id-from-hostname"), environment, file("id = 0\nid-from-hostname = true")] {
+        assert!(matches!(options(both), Err(OptionsError::TwoIds)));
+    }
+    assert!(options(flags("--id 0").over(file("id-from-hostname = true"))).is_ok());
+    assert!(options(flags("--id 0 --id-from-hostname=false")).is_ok());
 }
