@@ -13,7 +13,7 @@ use crate::{
     http::{self, Caller, IdleTimer, PROMETHEUS, ResponseBody, Site, TEXT, full_response, response},
     live::{self, Live},
     machine::App,
-    members::{MemberChange, Roster},
+    members::{MemberChange, MembersError, Roster},
     tls::Tls,
 };
 use guard::Guard;
@@ -29,6 +29,9 @@ use vsr_actor::observe::prometheus::Metrics;
 
 const BINARY: HeaderValue = HeaderValue::from_static("application/octet-stream");
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
+
+/// The header of a refusal after which a command should not try other replicas.
+pub(crate) const FINAL: &str = "vsr-final";
 
 /// The paths that answer GET and HEAD. `dev` has only the first four.
 const PAGES: [&str; 8] = ["/", "/live", "/metrics", "/members", "/healthz", "/readyz", "/status", "/backup"];
@@ -126,7 +129,7 @@ impl Admin {
         let ok = |kind, text: String| full_response(StatusCode::OK, kind, text);
         Ok(match (request.uri().path(), &self.state) {
             ("/live", _) => self.live.feed(request, caller),
-            ("/members", _) => ok(TEXT, self.roster()?.report().await.table()),
+            ("/members", _) => ok(TEXT, self.roster_of_member()?.report().await.table()),
             ("/metrics", _) => match &self.metrics {
                 Some(metrics) => ok(PROMETHEUS, metrics.render()),
                 None => return Err((StatusCode::NOT_FOUND, "metrics are not exported on this port".into())),
@@ -164,35 +167,57 @@ impl Admin {
         let Some(text) = body.ok().and_then(|body| String::from_utf8(body.to_bytes().into()).ok()) else {
             return Err((StatusCode::BAD_REQUEST, "the body is longer than 64 KiB, or not UTF-8".into()));
         };
-        let answer = tokio::select! {
-            answer = self.act(head.uri().path(), text) => answer?,
+        tokio::select! {
+            answer = self.act(head.uri().path(), text) => answer,
             () = keep_open(&caller.timer) => {
                 let reason = format!("no result after {WORK_SECONDS_MAX} seconds, so the outcome is unknown");
-                return Err((StatusCode::GATEWAY_TIMEOUT, reason));
+                Err((StatusCode::GATEWAY_TIMEOUT, reason))
             }
-        };
-        Ok(match answer {
-            Ok(text) => full_response(StatusCode::OK, TEXT, text),
-            Err(reason) => full_response(StatusCode::CONFLICT, TEXT, reason),
-        })
+        }
     }
 
-    async fn act(&self, path: &str, text: String) -> Result<Result<String, String>, Refusal> {
+    async fn act(&self, path: &str, text: String) -> Result<Response<ResponseBody>, Refusal> {
         if let ("/do", Some(Group::Dev(cluster))) = (path, self.live.group()) {
-            return Ok(faults::inject(&cluster, text.trim()).await);
+            return Ok(outcome(faults::inject(&cluster, text.trim()).await));
         }
-        let roster = self.roster()?;
         if let Some((_, route)) = self.app.routes.iter().find(|(route, _)| *route == path) {
-            return Ok(route(&roster.replica, text).await);
+            return Ok(outcome(route(&self.roster()?.replica, text).await));
         }
         let change: MemberChange = text.parse().map_err(|reason| (StatusCode::BAD_REQUEST, reason))?;
-        Ok(roster.change(change).await.map(|()| "done\n".to_owned()).map_err(|error| error.to_string()))
+        let roster = self.roster_of_member()?;
+        let answer = roster.command(change).await;
+        let status = roster.replica.status();
+        // A primary that is not ready may be cut off, and another replica may have succeeded it.
+        let is_final = matches!(answer, Err(MembersError::Refused(_)))
+            && status.protocol.is_primary
+            && status.is_ready();
+        let mut response = outcome(answer.map_err(|error| error.to_string()));
+        if is_final {
+            response.headers_mut().insert(FINAL, HeaderValue::from_static("true"));
+        }
+        Ok(response)
+    }
+
+    fn roster_of_member(&self) -> Result<Roster, Refusal> {
+        let roster = self.roster()?;
+        if roster.replica.members().now.members.is_empty() {
+            let reason = "this replica has no group yet: use another replica, or see /readyz for the reason";
+            return Err((StatusCode::SERVICE_UNAVAILABLE, reason.into()));
+        }
+        Ok(roster)
     }
 
     fn roster(&self) -> Result<Roster, Refusal> {
         let reason = "no replica runs here at the moment: retry, or use another replica";
         let roster = self.live.group().and_then(|group| group.roster());
         roster.ok_or_else(|| (StatusCode::SERVICE_UNAVAILABLE, reason.into()))
+    }
+}
+
+fn outcome(answer: Result<String, String>) -> Response<ResponseBody> {
+    match answer {
+        Ok(text) => full_response(StatusCode::OK, TEXT, text),
+        Err(reason) => full_response(StatusCode::CONFLICT, TEXT, reason),
     }
 }
 

@@ -1,7 +1,9 @@
 //! An HTTP client for the admin port of a replica.
 
 use crate::{
-    Program, sockets,
+    Program,
+    admin::FINAL,
+    sockets,
     tls::{self, ClientTls, TlsError},
 };
 use http_body_util::{BodyExt, Full};
@@ -61,6 +63,8 @@ pub enum AdminError {
         address: String,
         /// The reason that the replica gave.
         reason: String,
+        /// Whether the primary refused a change of the members, so that no other replica would accept it.
+        is_final: bool,
     },
     /// No answer arrived, so the request may or may not have been executed.
     #[error(
@@ -113,7 +117,10 @@ impl AdminClient {
         match outcome {
             Ok(Ok(body)) => Ok(String::from_utf8_lossy(&body.to_bytes()).into_owned()),
             Ok(Err(Failure::Unreachable(error))) => Err(AdminError::Unreachable { address, error }),
-            Ok(Err(Failure::Refused(reason))) => Err(AdminError::Refused { address, reason }),
+            Ok(Err(Failure::Refused(reason))) => {
+                Err(AdminError::Refused { address, reason, is_final: false })
+            }
+            Ok(Err(Failure::Final(reason))) => Err(AdminError::Refused { address, reason, is_final: true }),
             Ok(Err(Failure::Broken(error))) => {
                 Err(AdminError::NoAnswer { address, reason: error.to_string() })
             }
@@ -140,6 +147,8 @@ pub(crate) enum Failure {
     Broken(hyper::Error),
     /// The replica refuses the request, or TLS cannot be established.
     Refused(String),
+    /// The primary refuses a change of the members.
+    Final(String),
 }
 
 /// Reports a TLS failure as a refusal, because the address is right and a retry does not help.
@@ -209,10 +218,11 @@ async fn send(
         }
     };
     let status = answer.status();
+    let failure = if answer.headers().contains_key(FINAL) { Failure::Final } else { Failure::Refused };
     let body = answer.into_body();
     if status != StatusCode::OK {
         let reason = body.collect().await.map_err(Failure::Broken)?.to_bytes();
-        return Err(refused(String::from_utf8_lossy(&reason).trim()));
+        return Err(failure(String::from_utf8_lossy(&reason).trim().to_owned()));
     }
     Ok(AdminResponse { body, _connection: connections })
 }

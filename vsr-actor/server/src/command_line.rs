@@ -173,6 +173,7 @@ fn members(app: &Arc<App>, MembersCommand { action, client }: MembersCommand) ->
                 }
                 // The change may have been made, and only the operator knows whether to repeat it.
                 Err(error @ AdminError::NoAnswer { .. }) => return Err(error.into()),
+                Err(error @ AdminError::Refused { is_final: true, .. }) => return Err(error.into()),
                 Err(error) => failures.push(error.to_string()),
             }
         }

@@ -102,14 +102,43 @@ impl Roster {
     /// # Errors
     /// See [`MembersError`].
     pub async fn change(&self, change: MemberChange) -> Result<(), MembersError> {
-        let protocol = self.replica.status().protocol;
-        let needs_primary = !matches!(change, MemberChange::Lead { .. });
-        if needs_primary && protocol.primary != protocol.replica && protocol.status == StatusName::Normal {
-            return Err(MembersError::NotPrimary(protocol.primary));
+        if !matches!(change, MemberChange::Lead { .. }) {
+            self.check_primary()?;
         }
         let now = self.replica.members().now;
         let found = self.locator.addresses_for(&change, &now).await.map_err(MembersError::Refused)?;
         self.execute(change, &now, found).await
+    }
+
+    /// Makes a change for the command `members`, and returns the line to print. Operators take `done` as
+    /// permission to switch a machine off, so a mistyped id must get another answer.
+    pub(crate) async fn command(&self, change: MemberChange) -> Result<String, MembersError> {
+        let now = self.replica.members().now;
+        let leaving = match change {
+            MemberChange::Remove { id } => Some(ReplicaId(id)),
+            // The protocol refuses to replace an unknown id, unless the new one votes already.
+            MemberChange::Replace { old, new } if now.members.iter().any(|it| it.id.0 == new) => {
+                Some(ReplicaId(old))
+            }
+            _ => None,
+        };
+        if let Some(id) = leaving.filter(|id| !is_member(&now, *id)) {
+            self.check_primary()?;
+            // The command may be a repetition. An empty change waits until the earlier one is complete.
+            self.replica.change(now.change()).await?;
+            if !is_member(&self.replica.members().now, id) {
+                return Ok(format!("{id} is not a member: nothing changed\n"));
+            }
+        }
+        self.change(change).await.map(|()| "done\n".to_owned())
+    }
+
+    fn check_primary(&self) -> Result<(), MembersError> {
+        let protocol = self.replica.status().protocol;
+        if protocol.primary != protocol.replica && protocol.status == StatusName::Normal {
+            return Err(MembersError::NotPrimary(protocol.primary));
+        }
+        Ok(())
     }
 
     /// Makes the change to the members `now`, and stores the addresses in `found` with it.

@@ -5,6 +5,7 @@ pub(crate) mod beside;
 mod directory;
 mod error;
 mod joining;
+mod marker;
 mod preferred;
 mod running;
 
@@ -148,17 +149,38 @@ impl Launcher<'_> {
         if !options.join.is_empty() && !others.is_empty() {
             return self.launch(Start::Join(others)).await;
         }
-        if has_group || !options.auto_replace {
+        let knows_group = !has_group && marker::exists(&options.data)?;
+        if !knows_group && (has_group || !options.auto_replace) {
             return self.launch(Start::Found(members)).await;
         }
-        if !options.no_new_group {
+        if knows_group {
+            let marker = marker::path(&options.data);
+            if others.is_empty() {
+                return Err(DirectoryError::GroupExists { marker }.into());
+            }
+            warn!(
+                "an earlier start found that the group exists, so this replica does not found a new one. To \
+                 give up the data of that group, stop the replica and delete {}",
+                marker.display()
+            );
+        } else if !options.no_new_group {
             let roster = self.launch(Start::Found(members)).await?;
             if !auto_replace::finds_group(&roster.replica, options.config.heartbeat_interval).await {
                 return Ok(roster);
             }
+            marker::write(&options.data)?;
             self.state.enter(Phase::Starting);
+            warn!(
+                "the error above is expected with --auto-replace: the group exists, and this directory is \
+                 new. If the replica's volume is only not mounted, stop the replica and mount it"
+            );
         }
-        let admission = self.app.program.message(&options.admission());
+        let admission = if options.auto_replace {
+            options.admission()
+        } else {
+            format!("run `members replace {0} {0}` at the primary", options.id.0)
+        };
+        let admission = self.app.program.message(&admission);
         warn!("the directory holds no group, so this replica asks the others to admit it: {admission}");
         self.launch(Start::Join(others)).await
     }

@@ -56,7 +56,7 @@ pub(crate) async fn run(address: &str, tls: &ClientTls, once: bool) -> Result<()
                 }
                 "the connection was closed".to_owned()
             }
-            Err(Failure::Refused(reason)) => {
+            Err(Failure::Refused(reason) | Failure::Final(reason)) => {
                 return Err(TopError::Refused { address: address.to_owned(), reason });
             }
             Err(Failure::Unreachable(source)) if is_first => {

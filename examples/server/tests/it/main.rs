@@ -6,5 +6,6 @@ mod auto_replace;
 mod client_port;
 mod commands;
 mod guide;
+mod mistakes;
 mod process;
 mod settings;

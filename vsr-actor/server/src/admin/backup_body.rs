@@ -1,8 +1,10 @@
 //! Streams a backup through the admin port, from a temporary file in the data directory.
 
+use super::keep_open;
 use crate::{http::IdleTimer, replica::AnyReplica};
 use hyper::body::{Body, Bytes, Frame, SizeHint};
 use std::{
+    future::pending,
     io,
     path::{Path, PathBuf},
     pin::Pin,
@@ -42,7 +44,17 @@ impl BackupBody {
     ) -> Result<Self, String> {
         static COUNT: AtomicU64 = AtomicU64::new(0);
         let path = directory.join(format!("{PREFIX}{}", COUNT.fetch_add(1, Ordering::Relaxed)));
-        replica.backup(&path, timer.clone()).await.map_err(|error| error.to_string())?;
+        // The replica reports no progress while it waits for a majority, and the caller needs to hear why
+        // that failed. Afterwards only progress keeps the connection open.
+        let waiting = async {
+            keep_open(&timer).await;
+            pending().await
+        };
+        let made = tokio::select! {
+            made = replica.backup(&path, timer.clone()) => made,
+            never = waiting => never,
+        };
+        made.map_err(|error| error.to_string())?;
         let open = async {
             let file = File::open(&path).await?;
             let left = file.metadata().await?.len();

@@ -43,7 +43,9 @@ impl Download {
             Ok(answer) => answer,
             Err(Failure::Unreachable(source)) => return Err(BackupError::Unreachable { address, source }),
             Err(Failure::Broken(source)) => return Err(BackupError::Broken { address, source }),
-            Err(Failure::Refused(reason)) => return Err(BackupError::Refused { address, reason }),
+            Err(Failure::Refused(reason) | Failure::Final(reason)) => {
+                return Err(BackupError::Refused { address, reason });
+            }
         };
         let progress = progress::bytes(answer.body.size_hint().lower());
         Ok(Self { address, answer, progress })

@@ -4,8 +4,8 @@
 //!
 //! A replica with an empty directory first tries to found its group. That needs all members to be empty, so
 //! it succeeds only at the very first start. If any member knows a group, the protocol stops the attempt, and
-//! the replica starts again as one that asks to join. It stores nothing about this, so a crash repeats the
-//! steps.
+//! the replica starts again as one that asks to join. It leaves a marker file in its directory, so that it
+//! does not try to found the group again after a restart.
 //!
 //! The primary does what an operator would do: `members replace` with the same id twice. The protocol refuses
 //! that unless the other voters are a healthy majority. The checks here are for what the protocol cannot

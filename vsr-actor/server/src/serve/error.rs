@@ -158,6 +158,26 @@ pub enum DirectoryError {
         /// The replica's id.
         id: u32,
     },
+    /// The replica would found a group of one, but an earlier start found that its group exists.
+    #[error(
+        "an earlier start found that this replica's group exists, so the replica does not found a new one: \
+         name the other members with --peer or --join. To give up the data of that group, delete {}",
+        marker.display()
+    )]
+    GroupExists {
+        /// The file that records this.
+        marker: PathBuf,
+    },
+    /// The replica's id is still a member, but the group has replaced this directory with another one.
+    #[error(
+        "R{id} is still a member, but the group has replaced this data directory with a newer one. Mount the \
+         current volume of R{id}, and start the replica again. If that volume is lost, start the replica on \
+         an empty directory with --auto-replace, or with --join and then run `members replace {id} {id}`"
+    )]
+    Replaced {
+        /// The replica's id.
+        id: u32,
+    },
     /// An earlier start prepared the directory for another cluster, which the replica never entered.
     #[error(
         "an earlier start prepared {} for {found}, but the settings now select {wanted}. The replica never \

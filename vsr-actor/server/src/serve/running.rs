@@ -1,6 +1,6 @@
 //! A replica that has started, with its ports and tasks.
 
-use super::ServeError;
+use super::{DirectoryError, ServeError};
 use crate::{
     admin::{Phase, ProcessState},
     machine::BoxFuture,
@@ -9,7 +9,7 @@ use crate::{
 };
 use std::{fmt, future::pending, marker::PhantomData, net::SocketAddr, sync::Arc};
 use tokio::{sync::watch, task::JoinSet};
-use vsr_actor::{ClientListener, Handle, StateMachine, Tcp};
+use vsr_actor::{ClientListener, Handle, ReplicaError, StateMachine, Tcp, vsr_core::StopReason};
 
 /// A running replica and its ports, as [`Server::start`](crate::Server::start) returns it. Dropping it closes
 /// the ports, and stops the replica as a crash would unless a clone of its handle is left.
@@ -130,7 +130,9 @@ impl Process {
         Box::pin(async move {
             tokio::select! {
                 biased;
-                ended = self.roster.replica.join() => ended.map_or_else(Into::into, |()| ServeError::Stopped),
+                ended = self.roster.replica.join() => {
+                    ended.map_or_else(|error| self.explain(error), |()| ServeError::Stopped)
+                }
                 reason = panicked => ServeError::Task(reason),
             }
         })
@@ -148,7 +150,20 @@ impl Process {
             // Send the replica's last messages.
             self.tcp.shutdown().await;
             self.background.shutdown().await;
-            Ok(ended?)
+            ended.map_err(|error| self.explain(error))
         })
+    }
+
+    /// Distinguishes a replaced directory from a removed member. The protocol reports both as a removal, but
+    /// after the first the group still counts on this id, so the process must not exit with success.
+    fn explain(&self, error: ReplicaError) -> ServeError {
+        match error {
+            ReplicaError::Fenced(StopReason::Removed { replica, .. })
+                if self.roster.replica.members().now.everybody().any(|it| it.id == replica) =>
+            {
+                DirectoryError::Replaced { id: replica.0 }.into()
+            }
+            other => other.into(),
+        }
     }
 }
