@@ -19,7 +19,8 @@ table! {
     /// ```
     /// use vsr_actor::observe::{CLIENT_EVENTS, CLIENT_METRICS, ClientEvent};
     ///
-    /// assert_eq!(ClientEvent::GroupReplaced { address: "a:7500".into() }.definition().target, "vsr::client");
+    /// let event = ClientEvent::GroupReplaced { address: "a:7500".into() };
+    /// assert_eq!(event.definition().target, "vsr::client");
     /// assert!(CLIENT_EVENTS.iter().all(|row| row.name.starts_with("vsr.client.")));
     /// assert!(CLIENT_METRICS.iter().all(|metric| metric.name.starts_with("vsr_client_")));
     /// ```

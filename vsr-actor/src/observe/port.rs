@@ -17,7 +17,8 @@ table! {
     /// ```
     /// use vsr_actor::observe::{PORT_EVENTS, PORT_METRICS, PortEvent};
     ///
-    /// assert_eq!(PortEvent::AcceptFailed { reason: "no descriptors".into() }.definition().target, "vsr::port");
+    /// let event = PortEvent::AcceptFailed { reason: "no descriptors".into() };
+    /// assert_eq!(event.definition().target, "vsr::port");
     /// assert!(PORT_EVENTS.iter().all(|row| row.name.starts_with("vsr.port.")));
     /// assert!(PORT_METRICS.iter().all(|metric| metric.name.starts_with("vsr_port_")));
     /// ```

@@ -84,7 +84,7 @@ impl ClientSecurity {
     }
 
     /// Uses one secret for the ports and all clients. White space at its ends is ignored. It must not be the
-    /// replicas' [peer secret](PeerSecurity::shared_secret), because any process with that can act as a replica.
+    /// replicas' [peer secret](PeerSecurity::shared_secret), which lets a process act as a replica.
     ///
     /// # Errors
     /// Fails if the secret is shorter than 32 bytes.

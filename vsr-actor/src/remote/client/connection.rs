@@ -161,7 +161,7 @@ impl<R: Send + 'static> Connection<'_, R> {
                 }
             };
             let Some(session) = self.session() else { continue };
-            // The replies in flight should fit into the session table, which has them if the connection breaks.
+            // The session table keeps the replies in flight, in case the connection breaks.
             session.limit_in_flight(kept_bytes / reply_bytes.max(1));
             session.complete(stamp, number..number.saturating_add(1), op, &mut callers);
             if let Some(Some(caller)) = callers.pop() {

@@ -58,7 +58,7 @@ impl<M: StateMachine> RemoteClient<M> {
     /// Connects to client ports over TCP, and returns as soon as one of them has accepted the client.
     ///
     /// Each address is `host:port`. One working address is enough, because the client learns the others from
-    /// it. Names are resolved again at each attempt. The client reconnects by itself for as long as it exists.
+    /// it. Names are resolved again at each attempt. The client reconnects automatically.
     ///
     /// # Errors
     /// See [`ConnectError`]. Unreachable replicas are retried for 10 s.

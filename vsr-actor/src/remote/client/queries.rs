@@ -16,7 +16,11 @@ impl<M: StateMachine> RemoteClient<M> {
     ///
     /// ```
     /// # use vsr_actor::{Payload, Query, RemoteClient, RequestError};
-    /// async fn four_ways<M: Query<Q>, Q: Payload + Clone>(bank: &RemoteClient<M>, query: Q) -> Result<(), RequestError> {
+    /// async fn four_ways<M, Q>(bank: &RemoteClient<M>, query: Q) -> Result<(), RequestError>
+    /// where
+    ///     M: Query<Q>,
+    ///     Q: Payload + Clone,
+    /// {
     ///     bank.query(query.clone()).await?;
     ///     bank.query_leased(query.clone()).await?;
     ///     bank.query_after(bank.token(), query.clone()).await?;
@@ -27,8 +31,8 @@ impl<M: StateMachine> RemoteClient<M> {
     ///
     /// # Errors
     /// Those of `read_linearizable`, [`Rejected`](RequestError::Rejected) if the port does not know the query
-    /// or cannot decode it, [`TooLarge`](RequestError::TooLarge) if it is larger than an operation may be, and
-    /// [`Reply`](RequestError::Reply) if the answer cannot be decoded.
+    /// or cannot decode it, [`TooLarge`](RequestError::TooLarge) if it is larger than an operation may be,
+    /// and [`Reply`](RequestError::Reply) if the answer cannot be decoded.
     pub async fn query<Q: Payload>(&self, query: Q) -> Result<M::Answer, RequestError>
     where
         M: Query<Q>,

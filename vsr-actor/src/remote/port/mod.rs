@@ -162,7 +162,7 @@ impl<M: StateMachine> ClientPort<M> {
     /// ```
     /// # use vsr_actor::{ClientPort, Handle, StateMachine};
     /// fn port<M: StateMachine>(replica: &Handle<M>) -> ClientPort<M> {
-    ///     ClientPort::new(replica).name("bank").addresses(|id| Some(format!("bank-{}.example.com:443", id.0)))
+    ///     ClientPort::new(replica).name("bank").addresses(|id| Some(format!("bank-{}:443", id.0)))
     /// }
     /// ```
     #[must_use]
