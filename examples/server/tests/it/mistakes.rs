@@ -1,4 +1,4 @@
-//! What an operator is told after a wrong id, a wrong volume, or a command at the wrong replica.
+//! The messages for a wrong id, a wrong volume, and a command at the wrong replica.
 
 use crate::process::{Ports, Process, Site, TALLY, await_output, until};
 use std::fs;
@@ -33,8 +33,7 @@ fn replicas_that_have_seen_their_group_found_no_other_after_a_restart() {
         await_output(&[replica], "group-exists");
         replica.await_page("/readyz", "outside");
     }
-    // Founding a group takes a few heartbeats.
-    std::thread::sleep(std::time::Duration::from_secs(1));
+    // Founding needs all three, and the other two now only ask to join.
     replicas[0].await_page("/readyz", "forming");
     drop(replicas);
 
