@@ -22,6 +22,7 @@
 mod client;
 mod codec;
 mod config;
+mod cow_map;
 mod error;
 mod hosting;
 pub mod linearizability;
@@ -38,6 +39,7 @@ pub use client::read_job::{Stale, Token};
 pub use client::{Client, PrimaryChanges, PrimaryHint, Query, RequestId, Ticket};
 pub use codec::PayloadError;
 pub use config::{ClientConfig, Config, ConfigError, Mailboxes};
+pub use cow_map::{CowMap, CowMapIter, MapKey};
 pub use error::{AlreadyRunning, ClusterError, ErrorChain, Outcome, ReplicaError, RequestError};
 pub use hosting::cluster::{Cluster, ClusterBuilder};
 pub use hosting::node::{Node, NodeError, NodeNetwork, NodeTransport, Registry, RegistryError, Routed};
