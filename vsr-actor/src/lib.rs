@@ -4,6 +4,8 @@
 //! the *primary*, orders the operations. The others are *backup replicas*, and one of them takes over if the
 //! primary fails. The group stays available while a majority of its replicas is running and connected.
 //!
+//! - [`actors`] hosts millions of small objects by key in one group, with timers, messages, effects and
+//!   events.
 //! - [`Client`] sends operations and reads, and handles retries and failover. Operations are linearizable.
 //!   Each one is executed at most once, and a reply means that it was executed exactly once.
 //! - [`RemoteClient`] does the same from a process without a replica, through the replicas' [`ClientPort`]s.
@@ -19,6 +21,7 @@
 //! The protocol itself is in [`vsr_core`], which does no I/O.
 #![deny(missing_docs)]
 
+pub mod actors;
 mod client;
 mod codec;
 mod config;

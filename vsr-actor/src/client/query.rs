@@ -1,7 +1,9 @@
 //! Typed reads, which can travel to another process.
 
-use super::Client;
+use super::{Client, read_job::ReadJob};
 use crate::{Payload, RequestError, Stale, StateMachine, Token};
+use std::sync::Arc;
+use vsr_core::OpNumber;
 
 /// A read of type `Q` that a state machine answers.
 ///
@@ -100,5 +102,20 @@ impl<M: StateMachine> Client<M> {
         Q: Clone + Send + Sync + 'static,
     {
         self.read_stale(move |machine| machine.query(query.clone())).await
+    }
+
+    /// Runs a query at the first replica that has applied `op`, and returns that replica's last operation.
+    /// Unlike `query_after`, it costs an idle group no messages, however long it waits.
+    pub(crate) async fn query_once_applied<Q>(&self, op: OpNumber, query: Q) -> Result<OpNumber, RequestError>
+    where
+        M: Query<Q>,
+        Q: Clone + Send + Sync + 'static,
+    {
+        let read = Arc::new(move |machine: &M| drop(machine.query(query.clone())));
+        let new_job = || {
+            let (job, outcome) = ReadJob::new(None, read.clone());
+            (ReadJob { waits_for: op, ..job }, outcome)
+        };
+        self.run_read(new_job).await.map(|((), op)| op)
     }
 }

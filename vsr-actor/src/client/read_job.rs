@@ -76,6 +76,8 @@ pub(crate) enum Attempt<T> {
 pub(crate) struct ReadJob {
     /// The required consistency, or `None` for a stale read.
     pub(crate) kind: Option<ReadKind>,
+    /// A stale read stays at the replica until that has applied this operation.
+    pub(crate) waits_for: OpNumber,
     pub(crate) work: Box<dyn Work>,
 }
 
@@ -143,7 +145,10 @@ impl ReadJob {
         M: 'static,
     {
         let (to, outcome) = oneshot::channel();
-        (Self { kind, work: Box::new(Typed { read, to, machine: PhantomData }) }, outcome)
+        (
+            Self { kind, waits_for: OpNumber(0), work: Box::new(Typed { read, to, machine: PhantomData }) },
+            outcome,
+        )
     }
 
     /// Reads a state that reflects `at`.

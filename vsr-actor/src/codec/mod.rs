@@ -28,7 +28,10 @@ mod verified;
 pub use error::PayloadError;
 pub(crate) use error::UnreadableState;
 pub(crate) use layout::Layout;
-pub(crate) use named::{MARK_BYTES, decode_named, encode_named, is_named, named_schema, restore_named};
+pub(crate) use named::{
+    MARK_BYTES, decode_named, decode_unmarked, encode_named, encode_unmarked, is_named, named_schema,
+    restore_named,
+};
 pub(crate) use startup_check::{unfit_operation, unfit_state};
 pub use stored_type::StoredType;
 pub(crate) use unnamed::{WrittenState, decode, decode_checked, encode, encode_checked, restore};

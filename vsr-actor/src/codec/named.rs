@@ -61,7 +61,7 @@ impl<W: Write> Write for TrackingWriter<'_, W> {
 
 /// Collects unverified cases, and detects a `Some` whose content is nil, which would be decoded as `None`.
 struct NamedObserver {
-    unverified: Unverified,
+    unverified: Option<Unverified>,
     written: Cell<(usize, u8)>,
     has_nil_in_some: Cell<bool>,
 }
@@ -70,7 +70,7 @@ impl WriteObserver for NamedObserver {
     type Fields = ();
 
     fn case(&self, type_number: fn() -> u64, case: u64) {
-        self.unverified.case(type_number, case);
+        self.unverified.iter().for_each(|unverified| unverified.case(type_number, case));
     }
 
     fn some_begins(&self) -> usize {
@@ -93,7 +93,16 @@ impl WriteObserver for NamedObserver {
 /// Appends the mark and a value, and returns the value's unverified cases.
 fn write<T: Serialize>(value: &T, into: &mut Vec<u8>) -> Result<Unverified, String> {
     into.extend_from_slice(&MARK);
-    let unverified = Unverified::new::<T>(Named::ID);
+    let unverified = write_unmarked(value, Some(Unverified::new::<T>(Named::ID)), into)?;
+    Ok(unverified.expect("it is passed through"))
+}
+
+#[inline]
+fn write_unmarked<T: Serialize>(
+    value: &T,
+    unverified: Option<Unverified>,
+    into: &mut Vec<u8>,
+) -> Result<Option<Unverified>, String> {
     let observer = NamedObserver { unverified, written: Cell::default(), has_nil_in_some: Cell::new(false) };
     write_nested(NAMED_MAX, into, |levels, into| {
         let mut into = TrackingWriter { into, written: &observer.written };
@@ -107,6 +116,15 @@ fn write<T: Serialize>(value: &T, into: &mut Vec<u8>) -> Result<Unverified, Stri
         );
     }
     Ok(observer.unverified)
+}
+
+/// Appends plain MessagePack, without the mark and without a round trip.
+pub(crate) fn encode_unmarked<T: Serialize>(value: &T, into: &mut Vec<u8>) -> Result<(), String> {
+    write_unmarked(value, None, into).map(drop)
+}
+
+pub(crate) fn decode_unmarked<T: DeserializeOwned>(from: &[u8]) -> Result<T, PayloadError> {
+    read_nested(|depth| Named::read(from, depth, ())).map_err(PayloadError::of::<T>)
 }
 
 fn verify<T: Serialize + DeserializeOwned>(unverified: Unverified, bytes: &[u8]) -> Result<(), String> {

@@ -107,7 +107,11 @@ impl Agreement {
 }
 
 /// Returns the name of a type without its module paths, which differ between programs.
-pub(super) fn default_name<M>() -> String {
+pub(super) fn default_name<M: StateMachine>() -> String {
+    M::PORT_NAME.map_or_else(short_type_name::<M>, String::from)
+}
+
+fn short_type_name<M>() -> String {
     let parts = std::any::type_name::<M>().split_inclusive(|letter: char| "<>,()[]; &".contains(letter));
     parts.filter_map(|part| part.rsplit("::").next()).collect()
 }

@@ -1,7 +1,10 @@
 //! The messages of the client protocol. Changing their layout needs a new [`VERSION`].
 
 use super::schema::Schema;
-use crate::client::source::{Report, Stamp, WireRefusal};
+use crate::client::{
+    read_job::{ReadJob, Work},
+    source::{Report, Stamp, WireRefusal},
+};
 use bincode::config::{self, Config};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -117,6 +120,8 @@ pub(super) enum Consistency {
     Leased,
     After(OpNumber),
     Stale,
+    /// A stale read that waits, without a timeout, until the replica has applied this operation.
+    OnceApplied(OpNumber),
 }
 
 /// Why an executed request has no reply.
@@ -170,25 +175,26 @@ impl GroupStatus {
     }
 }
 
-impl From<Option<ReadKind>> for Consistency {
-    fn from(kind: Option<ReadKind>) -> Self {
-        match kind {
+impl Consistency {
+    pub(super) fn of(job: &ReadJob) -> Self {
+        match job.kind {
             Some(ReadKind::Linearizable) => Self::Linearizable,
             Some(ReadKind::Leased) => Self::Leased,
             Some(ReadKind::After(op)) => Self::After(op),
+            None if job.waits_for > OpNumber(0) => Self::OnceApplied(job.waits_for),
             None => Self::Stale,
         }
     }
-}
 
-impl From<Consistency> for Option<ReadKind> {
-    fn from(consistency: Consistency) -> Self {
-        match consistency {
-            Consistency::Linearizable => Some(ReadKind::Linearizable),
-            Consistency::Leased => Some(ReadKind::Leased),
-            Consistency::After(op) => Some(ReadKind::After(op)),
-            Consistency::Stale => None,
-        }
+    pub(super) fn job(self, work: Box<dyn Work>) -> ReadJob {
+        let (kind, waits_for) = match self {
+            Self::Linearizable => (Some(ReadKind::Linearizable), OpNumber(0)),
+            Self::Leased => (Some(ReadKind::Leased), OpNumber(0)),
+            Self::After(op) => (Some(ReadKind::After(op)), OpNumber(0)),
+            Self::Stale => (None, OpNumber(0)),
+            Self::OnceApplied(op) => (None, op),
+        };
+        ReadJob { kind, waits_for, work }
     }
 }
 

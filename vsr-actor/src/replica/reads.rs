@@ -9,7 +9,7 @@ pub(super) struct Reads {
     /// Reads that the protocol has not answered yet. Its `reads_max` bounds them.
     waiting: HashMap<ReadId, ReadJob>,
     last: ReadId,
-    /// The stale reads of this turn. They see the state at its end.
+    /// The stale reads of this turn, which see the state at its end, and those that wait for an operation.
     stale: Vec<ReadJob>,
 }
 
@@ -62,8 +62,11 @@ impl Reads {
             return;
         }
         let status = core.status();
-        for job in self.stale.drain(..) {
-            if status.status == StatusName::Recovering {
+        let is_recovering = status.status == StatusName::Recovering;
+        let is_done =
+            |job: &mut ReadJob| is_recovering || job.waits_for <= status.applied || !job.work.is_wanted();
+        for job in self.stale.extract_if(.., is_done) {
+            if is_recovering {
                 job.refuse(Refusal::NoPrimary);
             } else {
                 job.run(state, status.applied);

@@ -24,9 +24,11 @@ impl Replies {
 
     /// Adds the replies that end at `ends` in `bytes`, one by one, because replicas apply in batches of
     /// different sizes.
-    pub(crate) fn add(&mut self, bytes: &[u8], ends: &[usize]) {
+    pub(crate) fn add<R: Payload>(&mut self, bytes: &[u8], ends: &[usize]) {
         let starts = [0].iter().chain(ends);
-        let add = |digest, (start, end): (&usize, &usize)| mix(digest ^ checksum(&bytes[*start..*end]));
+        let add = |digest, (start, end): (&usize, &usize)| {
+            mix(digest ^ checksum(R::compared_part(&bytes[*start..*end])))
+        };
         self.digest = self.digest.map(|digest| starts.zip(ends).fold(digest, add));
     }
 

@@ -148,7 +148,7 @@ impl<M: StateMachine> Machine<M> {
         if const { M::NAMED_SINCE.is_some() }
             && let Some(digest) = &mut self.reply_digest
         {
-            digest.add(&self.applied.bytes, &self.applied.ends);
+            digest.add::<M::Reply>(&self.applied.bytes, &self.applied.ends);
         }
         done.and_then(|done| done).map_err(|reason| {
             let op = entry.op(start + self.applied.replies.len());

@@ -1,7 +1,7 @@
 //! The `StateMachine` and `Payload` traits.
 
 use crate::{
-    Snapshot,
+    Queries, Snapshot,
     codec::{self, PayloadError, StoredType},
     util::random::mix,
 };
@@ -130,6 +130,10 @@ pub trait StateMachine: Snapshot + Sized {
     /// from 16 to 32 suit current processors. Values below 2 disable prefetching.
     const PREFETCH: usize = 0;
 
+    /// The default [name](crate::ClientPort::name) at a client port, in place of the type's name.
+    #[doc(hidden)]
+    const PORT_NAME: Option<&'static str> = None;
+
     /// Applies one committed operation and returns its reply.
     ///
     /// Every replica calls this once for each operation, in log order. It runs on the replica's task and must
@@ -233,6 +237,12 @@ pub trait StateMachine: Snapshot + Sized {
     /// through the log like an operation, so every replica handles it at the same position.
     fn handle_tick(&mut self, commit: &Commit) {
         let _ = commit;
+    }
+
+    /// Returns the queries that every client port of this state machine answers.
+    #[doc(hidden)]
+    fn port_queries() -> Queries<Self> {
+        Queries::new()
     }
 }
 
@@ -392,6 +402,12 @@ pub trait Payload: Sized + Send + 'static {
     #[doc(hidden)]
     fn named_schema() -> u64 {
         0
+    }
+
+    /// Returns the part of an encoded reply that replicas with named encoding compare.
+    #[doc(hidden)]
+    fn compared_part(encoded: &[u8]) -> &[u8] {
+        encoded
     }
 
     /// Returns why operations of this type could not be decoded, if the type alone shows it.

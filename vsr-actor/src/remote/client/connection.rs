@@ -13,7 +13,10 @@ use crate::{
     },
     remote::{
         frames::{Output, Reader, Writer},
-        wire::{Failure, MESSAGE_BYTES_MAX, NoAnswer, NoReply, REPLY_BYTES_MAX, ToClient, ToPort, Welcome},
+        wire::{
+            Consistency, Failure, MESSAGE_BYTES_MAX, NoAnswer, NoReply, REPLY_BYTES_MAX, ToClient, ToPort,
+            Welcome,
+        },
     },
     util::panics::caught,
 };
@@ -129,7 +132,7 @@ impl<R: Send + 'static> Connection<'_, R> {
         if bytes > bytes_max {
             return job.run(&QueryResult::Err(RequestError::TooLarge { bytes, bytes_max }), OpNumber(0));
         }
-        self.output.push(&ToPort::Query { id, consistency: job.kind.into(), name: name.into() }, query);
+        self.output.push(&ToPort::Query { id, consistency: Consistency::of(&job), name: name.into() }, query);
         self.queries().insert(id, job);
     }
 

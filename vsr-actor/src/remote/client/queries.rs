@@ -73,6 +73,18 @@ impl<M: StateMachine> RemoteClient<M> {
         self.ask(None, query).await
     }
 
+    /// Like `Client::query_once_applied`. Its duration is not a latency, so it is not measured.
+    pub(crate) async fn query_once_applied<Q: Payload>(
+        &self,
+        op: OpNumber,
+        query: Q,
+    ) -> Result<OpNumber, RequestError>
+    where
+        M: Query<Q>,
+    {
+        self.send_query(None, op, query).await.map(|answer| answer.op)
+    }
+
     async fn ask<Q: Payload>(
         &self,
         kind: Option<ReadKind>,
@@ -82,28 +94,31 @@ impl<M: StateMachine> RemoteClient<M> {
         M: Query<Q>,
     {
         let timer = self.telemetry.start_query();
-        let result = async move {
-            let mut bytes = Vec::new();
-            let unreadable =
-                |PayloadError { wanted, why }| RequestError::Unreadable { operation: wanted, why };
-            query.encode_named(&mut bytes).map_err(unreadable)?;
-            let query = Bytes::from(bytes);
-            let new_job = || {
-                let (to, outcome) = oneshot::channel();
-                (
-                    ReadJob {
-                        kind,
-                        work: Box::new(EncodedQuery { name: M::NAME, query: query.clone(), to }),
-                    },
-                    outcome,
-                )
-            };
-            let (answer, op): (Bytes, _) = self.client.run_read(new_job).await?;
-            Ok(Stale::new(M::Answer::decode_named(&answer, 0..answer.len())?, op))
-        }
-        .await;
+        let result = self.send_query(kind, OpNumber(0), query).await;
         timer.stop(result.as_ref().err());
         result
+    }
+
+    async fn send_query<Q: Payload>(
+        &self,
+        kind: Option<ReadKind>,
+        waits_for: OpNumber,
+        query: Q,
+    ) -> Result<Stale<M::Answer>, RequestError>
+    where
+        M: Query<Q>,
+    {
+        let mut bytes = Vec::new();
+        let unreadable = |PayloadError { wanted, why }| RequestError::Unreadable { operation: wanted, why };
+        query.encode_named(&mut bytes).map_err(unreadable)?;
+        let query = Bytes::from(bytes);
+        let new_job = || {
+            let (to, outcome) = oneshot::channel();
+            let work = Box::new(EncodedQuery { name: M::NAME, query: query.clone(), to });
+            (ReadJob { kind, waits_for, work }, outcome)
+        };
+        let (answer, op): (Bytes, _) = self.client.run_read(new_job).await?;
+        Ok(Stale::new(M::Answer::decode_named(&answer, 0..answer.len())?, op))
     }
 }
 

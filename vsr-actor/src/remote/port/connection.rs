@@ -217,7 +217,7 @@ impl<R: Send + 'static> Input<R> {
             Ok(run) => {
                 let (output, backlog_max) = (self.output.clone(), self.backlog_max);
                 let work = Box::new(PendingQuery { id, run, output, backlog_max, _permit });
-                let _ = self.reads.send(ReadJob { kind: consistency.into(), work }).await;
+                let _ = self.reads.send(consistency.job(work)).await;
             }
             Err(reason) => {
                 self.report_rejection(reason.clone());

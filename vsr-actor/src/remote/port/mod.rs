@@ -103,7 +103,10 @@ impl<M: StateMachine> ClientPort<M> {
             telemetry: Arc::new(PortTelemetry::new(id)),
             open: Arc::default(),
         };
-        Self { machine: Machine { name: default_name::<M>(), find, queries: Arc::default() }, port }
+        Self {
+            machine: Machine { name: default_name::<M>(), find, queries: Arc::new(M::port_queries().table) },
+            port,
+        }
     }
 
     /// Also serves the groups of `other`, with its queries and its name. Its other settings are not used.

@@ -17,8 +17,13 @@ fn the_frames_of_this_version_have_not_changed() {
     let (stamp, number, id, op) = (Stamp { generation: 1, connection: 2 }, 3, 4, OpNumber(5));
     let (session, text) = (SessionId { slot: 6, number: OpNumber(7) }, || "text".to_owned());
     let hello = Hello { group: Some(GroupId(8)), machine: text(), schema: Schema::of::<Counter>() };
-    let consistencies =
-        [Consistency::Linearizable, Consistency::Leased, Consistency::After(op), Consistency::Stale];
+    let consistencies = [
+        Consistency::Linearizable,
+        Consistency::Leased,
+        Consistency::After(op),
+        Consistency::Stale,
+        Consistency::OnceApplied(op),
+    ];
     let to_port = [
         ToPort::Hello(Box::new(hello)),
         ToPort::Register { stamp, client: ClientId(9) },

@@ -1,0 +1,126 @@
+//! A reference to one actor.
+
+use super::{
+    Actor, ActorError, ActorId, ActorSystem, Position, Publish, Watch,
+    limits::check_key,
+    operation::{Command, Idempotency},
+    state::events::Filter,
+    summary::Summary,
+    value::{decode, encode},
+};
+use smol_str::SmolStr;
+use std::{fmt, marker::PhantomData};
+
+/// A reference to one actor, which need not exist yet. It is cheap to create and to clone.
+///
+/// ```
+/// use vsr_actor::Outcome;
+/// use vsr_actor::actors::{ActorRef, Failure, doc_example::*, prelude::*};
+///
+/// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let cluster = Cluster::in_process(3, Actors::<Account>::default).await?;
+/// let ada: ActorRef<Account> = ActorSystem::new(cluster.client()).actor("ada");
+/// assert!(!ada.exists().await?);
+///
+/// let once = ada.with_idempotency_key("invoice 17");
+/// assert_eq!(once.request(Message::Deposit(5)).await?, 5);
+/// assert_eq!(once.request(Message::Deposit(5)).await?, 5);
+/// let error = once.request(Message::Deposit(6)).await.unwrap_err();
+/// assert_eq!((error.outcome(), error), (Outcome::NotExecuted, Failure::KeyReused.into()));
+///
+/// let (account, _position) = ada.state().await?;
+/// assert_eq!(account.cents, 5);
+/// # Ok(cluster.shutdown().await?)
+/// # }
+/// ```
+pub struct ActorRef<A> {
+    system: ActorSystem,
+    id: ActorId,
+    idempotency_key: Option<SmolStr>,
+    actor: PhantomData<fn() -> A>,
+}
+
+impl<A: Actor> ActorRef<A> {
+    pub(super) fn new(system: ActorSystem, id: ActorId) -> Self {
+        Self { system, id, idempotency_key: None, actor: PhantomData }
+    }
+
+    /// Returns a reference whose request is handled at most once for this key, even if another process
+    /// repeats it. A repeated request receives the first reply.
+    ///
+    /// Keys belong to one actor, and are [remembered](super::ActorLimits::idempotency_retention) for a day. A
+    /// request that ends in a [`Failure`](super::Failure) does not use up its key.
+    #[must_use]
+    pub fn with_idempotency_key(&self, key: impl AsRef<str>) -> Self {
+        Self { idempotency_key: Some(key.as_ref().into()), ..self.clone() }
+    }
+
+    /// Sends a message and returns the reply, with the guarantees of
+    /// [`Client::request`](crate::Client::request). The first message creates the actor.
+    ///
+    /// # Errors
+    /// [`Failed`](ActorError::Failed) if the message had no effect, and [`Request`](ActorError::Request) if
+    /// the group did not answer.
+    pub async fn request(&self, message: A::Message) -> Result<A::Reply, ActorError> {
+        let mut bytes = Vec::with_capacity(64);
+        check_key(self.id.key())?;
+        encode(&message, &mut bytes)?;
+        let idempotency = match &self.idempotency_key {
+            Some(key) => {
+                check_key(key)?;
+                Some(Idempotency { key: key.clone(), hash: Summary::of(&message)?.hash })
+            }
+            None => None,
+        };
+        let call = Command::Call { to: self.id.clone(), idempotency };
+        Ok(decode(&self.system.connection.execute(call, bytes.into()).await?)?)
+    }
+
+    /// Returns a copy of the actor, and the position from which a [watch](Self::watch) sees all later events.
+    ///
+    /// The read is linearizable. It returns the default value for an actor that does not exist, and does not
+    /// create it.
+    ///
+    /// # Errors
+    /// The errors of a linearizable read, and [`Unreadable`](ActorError::Unreadable).
+    pub async fn state(&self) -> Result<(A, Position), ActorError> {
+        let (stored, position) = self.system.read_actor(self.id.clone()).await?;
+        Ok((stored.map(|stored| stored.state.decode()).transpose()?.unwrap_or_default(), position))
+    }
+
+    /// Returns whether the actor has handled a message and was not deleted since.
+    ///
+    /// # Errors
+    /// The errors of a linearizable read.
+    pub async fn exists(&self) -> Result<bool, ActorError> {
+        Ok(self.system.read_actor(self.id.clone()).await?.0.is_some())
+    }
+
+    /// Returns the events of this actor after `position`.
+    #[must_use]
+    pub fn watch(&self, position: Position) -> Watch<A::Event>
+    where
+        A: Publish,
+    {
+        Watch::new(self.system.feed.clone(), Filter::Actor(self.id.clone()), position)
+    }
+}
+
+impl<A> Clone for ActorRef<A> {
+    fn clone(&self) -> Self {
+        let Self { system, id, idempotency_key, actor } = self;
+        Self {
+            system: system.clone(),
+            id: id.clone(),
+            idempotency_key: idempotency_key.clone(),
+            actor: *actor,
+        }
+    }
+}
+
+impl<A> fmt::Debug for ActorRef<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("ActorRef").field(&self.id).finish()
+    }
+}

@@ -1,0 +1,116 @@
+//! Hides whether the group is reached through a local or a remote client, and which types it has.
+
+use super::{
+    ActorError, ActorTypes, Actors,
+    operation::{Command, Request},
+    read::{Read, ReadAnswer},
+    types::find,
+};
+use crate::{Client, RemoteClient, RequestError, TraceContext};
+use async_trait::async_trait;
+use bytes::Bytes;
+use std::{pin::Pin, sync::Arc, time::Duration};
+use vsr_core::OpNumber;
+
+#[async_trait]
+pub(super) trait Connection: Send + Sync {
+    /// Commits a command with its encoded message, and returns the encoded reply.
+    async fn execute(&self, command: Command, message: Bytes) -> Result<Vec<u8>, ActorError>;
+
+    /// Runs a linearizable read.
+    async fn read(&self, read: Read) -> Result<ReadAnswer, ActorError>;
+
+    /// Waits until any replica has applied an operation after `op`, and returns its last one.
+    async fn applied_after(&self, op: OpNumber) -> Result<OpNumber, RequestError>;
+
+    fn with_deadline(&self, deadline: Duration) -> Arc<dyn Connection>;
+
+    fn with_trace(&self, trace: TraceContext) -> Arc<dyn Connection>;
+}
+
+macro_rules! connection {
+    ($client:ident) => {
+        #[async_trait]
+        impl<T: ActorTypes, const VERSION: u32> Connection for $client<Actors<T, VERSION>> {
+            async fn execute(&self, command: Command, message: Bytes) -> Result<Vec<u8>, ActorError> {
+                // Decoding the message here keeps one that no replica could decode out of the log.
+                let request = Request::new(command, message, find::<T>)?;
+                Ok(self.request(request.into()).await?.0.result?)
+            }
+
+            async fn read(&self, read: Read) -> Result<ReadAnswer, ActorError> {
+                Ok(self.query(read).await??)
+            }
+
+            async fn applied_after(&self, op: OpNumber) -> Result<OpNumber, RequestError> {
+                Self::with_deadline(self, Duration::MAX).query_once_applied(op.next(), Read::Nothing).await
+            }
+
+            fn with_deadline(&self, deadline: Duration) -> Arc<dyn Connection> {
+                Arc::new(Self::with_deadline(self, deadline))
+            }
+
+            fn with_trace(&self, trace: TraceContext) -> Arc<dyn Connection> {
+                Arc::new(Self::with_trace(self, trace))
+            }
+        }
+    };
+}
+
+connection!(Client);
+connection!(RemoteClient);
+
+/// Returns whether trying again later can succeed.
+pub(super) fn is_temporary(error: &ActorError) -> bool {
+    use RequestError::*;
+    matches!(
+        error,
+        ActorError::Request(
+            NoPrimary { .. }
+                | Overloaded { .. }
+                | Behind { .. }
+                | Deadline { .. }
+                | ReplicaFailed { .. }
+                | NotInForce { .. }
+                | SessionEvicted
+                | ReplyGone
+        )
+    )
+}
+
+/// Wakes a task when the group has committed something.
+pub(super) struct Commits {
+    connection: Arc<dyn Connection>,
+    seen: OpNumber,
+    /// Outlives a cancelled `next`, because a remote replica keeps the read until it can answer.
+    waiting: Option<Waiting>,
+}
+
+type Waiting = Pin<Box<dyn Future<Output = Result<OpNumber, RequestError>> + Send>>;
+
+/// The pause after an error.
+pub(super) const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// A task that follows the state reads it at most this often, so that a busy group is read in batches.
+pub(super) const READ_INTERVAL: Duration = Duration::from_millis(2);
+
+impl Commits {
+    pub(super) fn new(connection: Arc<dyn Connection>) -> Self {
+        Self { connection, seen: OpNumber(0), waiting: None }
+    }
+
+    /// Returns once there may be a commit that the last call did not cover. Cancel safe.
+    pub(super) async fn next(&mut self) {
+        let waiting = self.waiting.get_or_insert_with(|| {
+            let (connection, seen) = (self.connection.clone(), self.seen);
+            Box::pin(async move { connection.applied_after(seen).await })
+        });
+        let applied = waiting.await;
+        self.waiting = None;
+        match applied {
+            Ok(op) => self.seen = op,
+            // The caller's next read reports the error, if it lasts.
+            Err(_) => tokio::time::sleep(RETRY_DELAY).await,
+        }
+    }
+}

@@ -1,0 +1,231 @@
+//! What a handler can see and emit.
+
+use super::{
+    Actor, ActorId, ActorLimits, Effect, Encoded, Failure, Publish,
+    limits::{at_most, check_key, nanoseconds},
+    summary::Summary,
+    types::{Find, check_active},
+    value::{check_size, encode, encode_checked},
+};
+use crate::Commit;
+use serde::{Serialize, de::DeserializeOwned};
+use smol_str::SmolStr;
+use std::{
+    fmt,
+    marker::PhantomData,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
+
+/// The context of one message. Everything emitted through it is committed together with the actor's changes.
+///
+/// The methods return no errors. A value that exceeds a [limit](ActorLimits) or cannot be encoded fails the
+/// whole message once the handler has returned.
+///
+/// ```
+/// use std::time::Duration;
+/// use vsr_actor::actors::{ActorId, prelude::*};
+///
+/// #[derive(Default, Serialize, Deserialize)]
+/// struct Player;
+///
+/// #[derive(Serialize, Deserialize)]
+/// enum Message { Serve { to: String }, Ball, GiveUp }
+///
+/// impl Actor for Player {
+///     const NAME: &str = "player";
+///     type Message = Message;
+///     type Reply = ();
+///
+///     fn handle_commit(&mut self, cx: &mut ActorContext<Self>, message: Message) {
+///         match message {
+///             Message::Serve { to } => {
+///                 cx.send::<Player>(&to, Message::Ball);
+///                 cx.set_timer("patience", Duration::from_secs(60), Message::GiveUp);
+///                 cx.set_timer_at("dusk", cx.now() + Duration::from_secs(3600), Message::GiveUp);
+///             }
+///             Message::Ball => {
+///                 cx.cancel_timer("patience");
+///                 let sender: Option<&ActorId> = cx.sender().filter(|it| it.type_name() == Player::NAME);
+///                 if let Some(other) = sender.filter(|it| it.key() != cx.key() && cx.random() % 10 > 0) {
+///                     cx.send::<Player>(other.key(), Message::Ball);
+///                 }
+///             }
+///             Message::GiveUp => cx.delete(),
+///         }
+///     }
+/// }
+/// ```
+pub struct ActorContext<'a, A> {
+    pub(super) call: Call<'a>,
+    actor: PhantomData<fn(A)>,
+}
+
+/// The part of a context that does not depend on the actor's type.
+pub(super) struct Call<'a> {
+    pub(super) commit: &'a Commit,
+    pub(super) actor: &'a ActorId,
+    pub(super) sender: Option<&'a ActorId>,
+    pub(super) limits: &'a ActorLimits,
+    pub(super) find: Find,
+    pub(super) seed: std::cell::Cell<u64>,
+    pub(super) outputs: &'a mut Outputs,
+}
+
+/// What a handler has emitted. The buffers are reused for the next message.
+#[derive(Default)]
+pub(super) struct Outputs {
+    pub(super) list: Vec<Output>,
+    pub(super) deletes: bool,
+    pub(super) failure: Option<Failure>,
+    /// Holds the actor's new state when the handler is done.
+    pub(super) bytes: Vec<u8>,
+}
+
+pub(super) enum Output {
+    Send(ActorId, Encoded),
+    SetTimer { name: SmolStr, due: u64, size: u64, message: Encoded },
+    CancelTimer(SmolStr),
+    Effect(&'static str, Encoded),
+    Event(Encoded),
+}
+
+impl<'a, A: Actor> ActorContext<'a, A> {
+    pub(super) fn new(call: Call<'a>) -> Self {
+        Self { call, actor: PhantomData }
+    }
+
+    /// Returns this actor's key.
+    #[must_use]
+    pub fn key(&self) -> &'a str {
+        self.call.actor.key()
+    }
+
+    /// Returns the actor that sent the message, or `None` if it came from a caller, a timer or an effect.
+    #[must_use]
+    pub fn sender(&self) -> Option<&'a ActorId> {
+        self.call.sender
+    }
+
+    /// Returns the [replicated time](Commit::timestamp), which is the same on every replica.
+    #[must_use]
+    pub fn now(&self) -> SystemTime {
+        UNIX_EPOCH + Duration::from_nanos(self.call.commit.timestamp)
+    }
+
+    /// Returns the active version of the group's [`Actors`](super::Actors).
+    #[must_use]
+    pub fn version(&self) -> u32 {
+        self.call.commit.version
+    }
+
+    /// Returns the next random number, which is the same on every replica. It is predictable, so do not use
+    /// it for secrets.
+    #[must_use]
+    pub fn random(&self) -> u64 {
+        self.call.seed.set(self.call.seed.get().wrapping_add(0x9e37_79b9_7f4a_7c15));
+        crate::util::random::mix(self.call.seed.get())
+    }
+
+    /// Sends a message to another actor, or to this one.
+    ///
+    /// It is delivered exactly once, after all earlier messages from this actor to the same receiver. Other
+    /// requests may be handled in between. The receiver's reply is dropped, so it answers with a message.
+    pub fn send<B: Actor>(&mut self, key: impl AsRef<str>, message: B::Message) {
+        self.emit(|call| {
+            check_key(key.as_ref())?;
+            Ok(Output::Send(ActorId::of::<B>(key.as_ref()), call.encode_message::<B>(&message)?))
+        });
+    }
+
+    /// Sends `message` to this actor after `delay`. Replaces the actor's timer with the same name.
+    ///
+    /// A timer fires exactly once and never early. If it becomes due while the group is down, it fires when
+    /// the group is back.
+    pub fn set_timer(&mut self, name: impl AsRef<str>, delay: Duration, message: A::Message) {
+        let now = self.call.commit.timestamp;
+        self.emit(|call| {
+            check_key(name.as_ref())?;
+            // A timer that was due now could fire again in the tick that set it, and starve the others.
+            let due = now.saturating_add(nanoseconds(delay).max(1));
+            let encoded = call.encode_message::<A>(&message)?;
+            Ok(Output::SetTimer {
+                name: name.as_ref().into(),
+                due,
+                size: Summary::of(&message)?.size,
+                message: encoded,
+            })
+        });
+    }
+
+    /// Like [`set_timer`](Self::set_timer), at a point in [replicated time](Self::now). A timer for a past
+    /// time is due immediately.
+    pub fn set_timer_at(&mut self, name: impl AsRef<str>, time: SystemTime, message: A::Message) {
+        self.set_timer(name, time.duration_since(self.now()).unwrap_or_default(), message);
+    }
+
+    /// Cancels this actor's timer with that name, if there is one.
+    pub fn cancel_timer(&mut self, name: impl AsRef<str>) {
+        self.emit(|_| Ok(Output::CancelTimer(name.as_ref().into())));
+    }
+
+    /// Requests an effect, which [`Effects`](super::Effects) runs after this message is committed.
+    pub fn effect<E: Effect<Actor = A>>(&mut self, effect: E) {
+        self.emit(|call| Ok(Output::Effect(E::NAME, call.encode(&effect)?)));
+    }
+
+    /// Publishes an event to the [watchers](super::Watch) of this actor and of its type.
+    pub fn publish(&mut self, event: A::Event)
+    where
+        A: Publish,
+    {
+        self.emit(|call| Ok(Output::Event(call.encode(&event)?)));
+    }
+
+    /// Deletes this actor and all its timers when the handler returns.
+    ///
+    /// Its messages, effects and events are still delivered. A later message, including the result of an
+    /// effect, creates the actor again.
+    pub fn delete(&mut self) {
+        self.call.outputs.deletes = true;
+    }
+
+    fn emit(&mut self, output: impl FnOnce(&mut Call<'a>) -> Result<Output, Failure>) {
+        let call = &mut self.call;
+        if call.outputs.failure.is_none() {
+            let has_room =
+                at_most("outputs_max", call.outputs.list.len() as u64 + 1, call.limits.outputs_max);
+            match has_room.and_then(|()| output(call)) {
+                Ok(output) => call.outputs.list.push(output),
+                Err(failure) => call.outputs.failure = Some(failure),
+            }
+        }
+    }
+}
+
+impl Call<'_> {
+    fn encode<T: Serialize + DeserializeOwned>(&mut self, value: &T) -> Result<Encoded, Failure> {
+        encode_checked(value, &mut self.outputs.bytes)?;
+        self.take_encoded(value)
+    }
+
+    /// Checks the message against the type that the group has under the receiver's name, because that type
+    /// will decode it.
+    fn encode_message<B: Actor>(&mut self, message: &B::Message) -> Result<Encoded, Failure> {
+        let receiver = (self.find)(B::NAME)?;
+        encode(message, &mut self.outputs.bytes)?;
+        check_active((receiver.decode_message)(&self.outputs.bytes)?.introduced_in, self.commit.version)?;
+        self.take_encoded(message)
+    }
+
+    fn take_encoded(&self, value: &impl Serialize) -> Result<Encoded, Failure> {
+        let bytes = self.outputs.bytes.as_slice();
+        check_size(value, bytes.len(), 0, ("message_bytes_max", self.limits.message_bytes_max))?;
+        Ok(Encoded(bytes.into()))
+    }
+}
+
+impl<A> fmt::Debug for ActorContext<'_, A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ActorContext").field("actor", self.call.actor).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,113 @@
+//! The limits of the actor layer.
+
+use super::Failure;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// The longest actor key, idempotency key or timer name, in bytes.
+pub const KEY_BYTES_MAX: usize = 1024;
+
+/// Messages between actors were already accepted, so they may fill a queue this many times over.
+pub(super) const OVERFLOW_FACTOR: u64 = 10;
+
+/// The limits of a group's actors.
+///
+/// They are part of the replicated state, so all replicas agree on them. Change them with
+/// [`ActorSystem::set_limits`](super::ActorSystem::set_limits).
+///
+/// The *size* of a value is the length of its strings, plus 8 for each element of a collection (1 for a
+/// `u8`). Field names and single numbers do not count, so a binary with an additional field computes the same
+/// size.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ActorLimits {
+    /// The largest size of an actor together with its timers, and of a reply. The default is 1 MiB.
+    pub state_bytes_max: u64,
+    /// The largest size of a message, an effect or an event. For a caller's message, its encoded length
+    /// counts. The default is 64 KiB.
+    pub message_bytes_max: u64,
+    /// The most messages, timer changes, effects and events that one handler may emit. The default is 4096.
+    pub outputs_max: u64,
+    /// The most timers of one actor. The default is 1024.
+    pub timers_max: u64,
+    /// While this many messages are queued, requests that would send more are refused, and one timer fires
+    /// per tick. At ten times as many, messages that would lengthen the queue become dead letters. The
+    /// default is 100 000.
+    pub queue_max: u64,
+    /// While this many effects are pending, requests that would add more are refused. At ten times as many,
+    /// other messages that would add more become dead letters. The default is 100 000.
+    pub effects_max: u64,
+    /// While there are more dead letters than this, no queued message is delivered and no timer fires. The
+    /// default is 10 000.
+    pub dead_letters_max: u64,
+    /// The most queued messages that are delivered after one request. The default is 16.
+    pub deliveries_per_request: u64,
+    /// The most timers, and the most queued messages, that one tick handles. The default is 1024.
+    pub deliveries_per_tick: u64,
+    /// The memory for recent events, from which watchers resume. The default is 32 MiB.
+    pub event_bytes_max: u64,
+    /// The memory for idempotency keys and their replies. When it is full, new keys are refused. The default
+    /// is 256 MiB, which is about a million keys.
+    pub idempotency_bytes_max: u64,
+    /// How long an idempotency key is remembered at least. The default is one day.
+    #[serde(with = "humantime_serde")]
+    pub idempotency_retention: Duration,
+}
+
+// A log that is replayed from its start runs with these values, so changing one needs a new format.
+impl Default for ActorLimits {
+    fn default() -> Self {
+        Self {
+            state_bytes_max: 1 << 20,
+            message_bytes_max: 64 << 10,
+            outputs_max: 4096,
+            timers_max: 1024,
+            queue_max: 100_000,
+            effects_max: 100_000,
+            dead_letters_max: 10_000,
+            deliveries_per_request: 16,
+            deliveries_per_tick: 1024,
+            event_bytes_max: 32 << 20,
+            idempotency_bytes_max: 256 << 20,
+            idempotency_retention: Duration::from_secs(24 * 3600),
+        }
+    }
+}
+
+impl ActorLimits {
+    /// Rejects values with which the group could make no progress, or would stall in one operation.
+    pub(super) fn check(&self) -> Result<(), Failure> {
+        const PER_OPERATION_MAX: u64 = 1 << 16;
+        let ranges = [
+            ("state_bytes_max", self.state_bytes_max, 1..=1 << 28),
+            ("message_bytes_max", self.message_bytes_max, 1..=1 << 28),
+            ("outputs_max", self.outputs_max, 1..=PER_OPERATION_MAX / 4),
+            ("queue_max", self.queue_max, 1..=u64::from(u32::MAX)),
+            ("effects_max", self.effects_max, 1..=u64::from(u32::MAX)),
+            ("deliveries_per_request", self.deliveries_per_request, 0..=PER_OPERATION_MAX),
+            ("deliveries_per_tick", self.deliveries_per_tick, 1..=PER_OPERATION_MAX),
+        ];
+        match ranges.into_iter().find(|(_, value, range)| !range.contains(value)) {
+            Some((name, value, range)) => Err(Failure::InvalidLimits {
+                reason: format!("{name} is {value}, but must be from {} to {}", range.start(), range.end()),
+            }),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Fails if `size` is above the limit with the name `limit`.
+#[inline]
+pub(super) fn at_most(limit: &str, size: u64, max: u64) -> Result<(), Failure> {
+    if size > max { Err(Failure::TooLarge { limit: limit.into(), size, max }) } else { Ok(()) }
+}
+
+#[inline]
+pub(super) fn check_key(key: &str) -> Result<(), Failure> {
+    at_most("KEY_BYTES_MAX", key.len() as u64, KEY_BYTES_MAX as u64)
+}
+
+pub(super) fn nanoseconds(duration: Duration) -> u64 {
+    duration.as_nanos().try_into().unwrap_or(u64::MAX)
+}

@@ -1,0 +1,184 @@
+//! The state machine that hosts the actors.
+
+use super::{
+    Actor, ActorId, ActorOperation, ActorReply, ActorTypes, Effect, EffectStatus, Stats,
+    operation::Command,
+    read::{Read, ReadAnswer},
+    state::{Buffers, Engine, State, record::Record},
+    types::{find, for_each, load},
+};
+use crate::{Commit, Frozen, Queries, Query, Snapshot, StateMachine};
+use std::{collections::BTreeSet, fmt, hint::black_box, io, marker::PhantomData};
+
+/// The [`StateMachine`] that hosts all actors of the types `T`.
+///
+/// Start it like any other state machine, with `Actors::default` as the factory, and call the actors through
+/// an [`ActorSystem`](super::ActorSystem). `VERSION` is its [`StateMachine::VERSION`]: raise it whenever the
+/// behaviour of an actor changes.
+///
+/// The methods read the whole state at one point in time, for invariants and for closures like that of
+/// [`Client::read_linearizable`](crate::Client::read_linearizable).
+///
+/// ```
+/// use vsr_actor::actors::{Stats, doc_example::*, prelude::*};
+///
+/// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let cluster = Cluster::in_process(3, Actors::<Account>::default).await?;
+/// ActorSystem::new(cluster.client()).actor::<Account>("ada").request(Message::Deposit(5)).await?;
+///
+/// let client = cluster.client();
+/// let money = client.read_linearizable(|bank| {
+///     let stats: Stats = bank.stats();
+///     assert_eq!(stats.actors["account"], 1);
+///     assert!(bank.get::<Account>("bob").is_none() && bank.effects::<Mail>().next().is_none());
+///     let held: u64 = bank.iter::<Account>().map(|(_key, account)| account.cents).sum();
+///     let in_flight = bank.undelivered::<Account>().map(|(_key, message)| match message {
+///         Message::Deposit(cents) => cents,
+///         _ => 0,
+///     });
+///     held + in_flight.sum::<u64>()
+/// });
+/// assert_eq!(money.await?, 5);
+/// # Ok(cluster.shutdown().await?)
+/// # }
+/// ```
+pub struct Actors<T, const VERSION: u32 = 0> {
+    pub(super) state: State,
+    buffers: Buffers,
+    types: PhantomData<fn(T)>,
+}
+
+/// # Panics
+/// If two types have the same name, or if a type's [`SINCE`](Actor::SINCE) is above `VERSION`.
+impl<T: ActorTypes, const VERSION: u32> Default for Actors<T, VERSION> {
+    fn default() -> Self {
+        let mut names = BTreeSet::new();
+        for_each::<T>(|actor_type| {
+            let (name, since) = (actor_type.name, actor_type.since);
+            assert!(names.insert(name), "two actor types are named {name:?}: change one `NAME`");
+            assert!(
+                since <= VERSION,
+                "the actor type {name:?} needs version {since}: write `Actors<_, {since}>`"
+            );
+        });
+        Self { state: State::default(), buffers: Buffers::default(), types: PhantomData }
+    }
+}
+
+impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
+    /// Returns a copy of an actor, or `None` if it does not exist.
+    ///
+    /// # Panics
+    /// If `A` is not the type that the group has under `A::NAME`. The same holds for the other methods.
+    #[must_use]
+    pub fn get<A: Actor>(&self, key: &str) -> Option<A> {
+        let record = self.state.store.get(&ActorId::of::<A>(key));
+        record.exists().then(|| load(&record, self.state.version))
+    }
+
+    /// Iterates over the keys and copies of all actors of one type.
+    pub fn iter<A: Actor>(&self) -> impl Iterator<Item = (&str, A)> {
+        let records = self.state.store.types.get(A::NAME).into_iter().flatten();
+        records.map(|(key, record)| (key.as_str(), load(&Record::of(record), self.state.version)))
+    }
+
+    /// Iterates over the queued messages and dead letters for one type, each with its receiver's key.
+    pub fn undelivered<A: Actor>(&self) -> impl Iterator<Item = (&str, A::Message)> {
+        let messages = self.state.undelivered().filter(|(to, _)| to.type_name == A::NAME);
+        messages.map(|(to, message)| (to.key(), message.decode().expect("the group has this type")))
+    }
+
+    /// Iterates over the pending effects of one type, each with its actor's key and its status.
+    pub fn effects<E: Effect>(&self) -> impl Iterator<Item = (&str, E, &EffectStatus)> {
+        let effects = self.state.effects.pending.iter().map(|(_, effect)| effect);
+        effects
+            .filter(|it| it.name == E::NAME && it.actor.type_name == <E::Actor>::NAME)
+            .map(|it| (it.actor.key(), it.effect.decode().expect("the group has this type"), &it.status))
+    }
+
+    /// Returns the numbers of actors, messages, timers and effects.
+    #[must_use]
+    pub fn stats(&self) -> Stats {
+        let mut stats = Stats::of(&self.state);
+        for_each::<T>(|actor_type| _ = stats.actors.entry(actor_type.name.into()).or_default());
+        stats
+    }
+}
+
+impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
+    type Operation = ActorOperation<T>;
+    type Reply = ActorReply<T, VERSION>;
+
+    const VERSION: u32 = VERSION;
+    const NAMED_SINCE: Option<u32> = Some(0);
+    const PREFETCH: usize = 16;
+    // The type's name changes with every added actor type, which must not lock out clients.
+    const PORT_NAME: Option<&'static str> = Some("Actors");
+
+    fn handle_commit(&mut self, commit: &Commit, operation: ActorOperation<T>) -> Self::Reply {
+        let engine = Engine::new(&mut self.state, &mut self.buffers, commit, find::<T>);
+        ActorReply(engine.request(operation.0), PhantomData)
+    }
+
+    fn introduced_in(operation: &ActorOperation<T>) -> u32 {
+        operation.0.message.as_ref().map_or(0, |message| message.introduced_in)
+    }
+
+    fn prefetch(&self, operations: &[ActorOperation<T>]) {
+        for (type_name, actors) in &self.state.store.types {
+            let keys = operations.iter().filter_map(|operation| match &operation.0.command {
+                Command::Call { to, .. } if to.type_name == *type_name => Some(to.key()),
+                _ => None,
+            });
+            actors.prefetch(keys, |record| _ = black_box((record.first().copied(), record.last().copied())));
+        }
+    }
+
+    fn next_tick(&self) -> Option<u64> {
+        self.state.next_tick()
+    }
+
+    fn handle_tick(&mut self, commit: &Commit) {
+        Engine::new(&mut self.state, &mut self.buffers, commit, find::<T>).tick();
+    }
+
+    fn port_queries() -> Queries<Self> {
+        Queries::new().query::<Read>()
+    }
+}
+
+impl<T: ActorTypes, const VERSION: u32> Snapshot for Actors<T, VERSION> {
+    fn snapshot(&self) -> Frozen {
+        let state = self.state.clone();
+        Frozen::new(move |to| state.write(to))
+    }
+
+    fn restore(&mut self, from: &mut dyn io::Read) -> io::Result<()> {
+        // The replica stops if this fails, so the old state need not stay in memory meanwhile.
+        self.state = State::default();
+        self.state =
+            State::read(from, find::<T>).map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why))?;
+        Ok(())
+    }
+
+    fn digest(&self) -> Option<u128> {
+        Some(self.state.digest.into())
+    }
+}
+
+impl<T: ActorTypes, const VERSION: u32> Query<Read> for Actors<T, VERSION> {
+    type Answer = Result<ReadAnswer, super::Failure>;
+
+    const NAME: &'static str = "vsr.actors";
+
+    fn query(&self, read: Read) -> Self::Answer {
+        read.run(self)
+    }
+}
+
+impl<T, const VERSION: u32> fmt::Debug for Actors<T, VERSION> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Actors").field(&Stats::of(&self.state)).finish()
+    }
+}

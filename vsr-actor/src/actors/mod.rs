@@ -1,0 +1,120 @@
+//! Durable actors: millions of small objects by key, with timers, messages, effects and events.
+//!
+//! Implement [`Actor`] for each type, run [`Actors`] like any other state machine, and call the actors
+//! through an [`ActorSystem`]. All actors of all types live in the memory of one group.
+//!
+//! - An [`ActorContext`] sends messages to other actors exactly once, and sets durable timers.
+//! - [`Effects`] calls the outside world at least once, and delivers the result to the actor.
+//! - A [`Watch`] streams events, and resumes without a gap.
+//! - [`ActorLimits`] lists the limits.
+//!
+//! ```
+//! use std::time::Duration;
+//! use vsr_actor::actors::prelude::*;
+//!
+//! #[derive(Default, Serialize, Deserialize)]
+//! struct Account { cents: u64 }
+//!
+//! #[derive(Serialize, Deserialize)]
+//! enum Message { Deposit(u64), Pay { to: String, cents: u64 }, Remind, Bounced }
+//!
+//! impl Actor for Account {
+//!     const NAME: &str = "account";
+//!     type Message = Message;
+//!     type Reply = Option<u64>;
+//!
+//!     fn handle_commit(&mut self, cx: &mut ActorContext<Self>, message: Message) -> Option<u64> {
+//!         match message {
+//!             Message::Deposit(cents) => self.cents += cents,
+//!             Message::Pay { to, cents } => {
+//!                 self.cents = self.cents.checked_sub(cents)?;
+//!                 cx.send::<Account>(to, Message::Deposit(cents));
+//!                 cx.set_timer("reminder", Duration::from_secs(86_400), Message::Remind);
+//!             }
+//!             Message::Remind => cx.effect(Mail { to: cx.key().into() }),
+//!             Message::Bounced => cx.cancel_timer("reminder"),
+//!         }
+//!         cx.publish(self.cents);
+//!         Some(self.cents)
+//!     }
+//! }
+//!
+//! impl Publish for Account {
+//!     type Event = u64;
+//! }
+//!
+//! #[derive(Serialize, Deserialize)]
+//! struct Mail { to: String }
+//!
+//! impl Effect for Mail {
+//!     const NAME: &str = "mail";
+//!     type Actor = Account;
+//!     type Output = ();
+//!
+//!     fn into_message(self, result: Result<(), GaveUp>) -> Option<Message> {
+//!         result.err().map(|_| Message::Bounced)
+//!     }
+//! }
+//!
+//! # #[tokio::main(flavor = "current_thread", start_paused = true)]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let cluster = Cluster::in_process(3, Actors::<Account>::default).await?;
+//! let system = ActorSystem::new(cluster.client());
+//! let ada = system.actor::<Account>("ada");
+//! ada.request(Message::Deposit(5)).await?;
+//! assert_eq!(ada.request(Message::Pay { to: "bob".into(), cents: 2 }).await?, Some(3));
+//! # Ok(cluster.shutdown().await?)
+//! # }
+//! ```
+
+mod actor;
+mod actor_ref;
+mod connection;
+mod context;
+#[doc(hidden)]
+pub mod doc_example;
+mod effects;
+mod error;
+mod limits;
+mod machine;
+mod operation;
+mod position;
+mod read;
+mod state;
+mod summary;
+mod system;
+mod types;
+mod value;
+mod watch;
+
+pub use actor::{Actor, ActorId, Effect, GaveUp, Publish};
+pub use actor_ref::ActorRef;
+pub use context::ActorContext;
+pub use effects::{Attempt, EffectConfig, EffectError, Effects};
+pub use error::{ActorError, Failure};
+pub use limits::{ActorLimits, KEY_BYTES_MAX};
+pub use machine::Actors;
+pub use operation::{ActorOperation, ActorReply};
+pub use position::{InvalidPosition, Position};
+pub use read::{PAGE_MAX, Stats, StoredActor, StoredTimer};
+pub use state::{
+    DeadLetter,
+    effects::{EffectStatus, PendingEffect},
+};
+pub use system::ActorSystem;
+#[doc(hidden)]
+pub use types::ActorType;
+pub use types::ActorTypes;
+pub use value::Encoded;
+pub use watch::{Watch, Watched};
+
+/// The items that most programs with actors need.
+pub mod prelude {
+    pub use super::{
+        Actor, ActorContext, ActorError, ActorSystem, Actors, Effect, Effects, GaveUp, Position, Publish,
+        Watched,
+    };
+    pub use crate::Cluster;
+    pub use serde::{Deserialize, Serialize};
+    pub use tokio;
+}

@@ -1,0 +1,192 @@
+//! The operations and replies of the actor layer, and their encoding.
+//!
+//! An operation is the format number, a [`Command`] in bincode, and the application's message if there is
+//! one. A reply is the format number, four bytes that replicas compare, a status, and the value.
+
+use super::{
+    ActorId, ActorLimits, ActorTypes, Failure, Position,
+    types::{AnyMessage, Find, Reply, find, for_each},
+    value::{decode, encode},
+};
+use crate::{Payload, PayloadError, util::random::mix};
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
+use std::{fmt, marker::PhantomData, ops::Range};
+
+/// The format of operations, replies and snapshots. It also stands for the default limits, and for the order
+/// in which messages and timers are handled.
+pub(super) const FORMAT: u8 = 1;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum Command {
+    Call {
+        to: ActorId,
+        idempotency: Option<Idempotency>,
+    },
+    /// Changes nothing. An effect runner reads only states that contain its claim.
+    Claim,
+    FinishEffect {
+        id: Position,
+        type_name: SmolStr,
+    },
+    FailEffect {
+        id: Position,
+        reason: String,
+    },
+    ResumeEffects,
+    RetryEffects(Option<Position>),
+    DiscardEffects(Option<Position>),
+    RetryDeadLetters(Option<u64>),
+    DiscardDeadLetters(Option<u64>),
+    SetLimits(Box<ActorLimits>),
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Idempotency {
+    pub(super) key: SmolStr,
+    /// The hash of the message. The caller computes it, so that all replicas have the same.
+    pub(super) hash: u64,
+}
+
+/// A command whose message the group's actor types can decode.
+pub(super) struct Request {
+    pub(super) command: Command,
+    pub(super) bytes: Bytes,
+    pub(super) message: Option<AnyMessage>,
+}
+
+impl Request {
+    pub(super) fn new(command: Command, bytes: Bytes, find: Find) -> Result<Self, Failure> {
+        let receiver = match &command {
+            Command::Call { to, .. } => Some(&to.type_name),
+            Command::FinishEffect { type_name, .. } if !bytes.is_empty() => Some(type_name),
+            _ => None,
+        };
+        let message = receiver.map(|name| (find(name)?.decode_message)(&bytes)).transpose()?;
+        Ok(Self { command, bytes, message })
+    }
+}
+
+/// Appends one of the layer's own values in bincode.
+pub(super) fn append(value: &impl Serialize, into: &mut Vec<u8>) {
+    bincode::serde::encode_into_std_write(value, into, bincode::config::standard())
+        .expect("these types can always be encoded");
+}
+
+fn strip_format<T>(bytes: &[u8]) -> Result<&[u8], PayloadError> {
+    match bytes {
+        [FORMAT, rest @ ..] => Ok(rest),
+        _ => Err(invalid::<T>(format!("it does not have format {FORMAT} of the actor layer"))),
+    }
+}
+
+fn invalid<T>(why: impl ToString) -> PayloadError {
+    PayloadError { wanted: std::any::type_name::<T>(), why: why.to_string() }
+}
+
+/// The operation of [`Actors`](super::Actors). An [`ActorSystem`](super::ActorSystem) creates it.
+pub struct ActorOperation<T>(pub(super) Request, PhantomData<fn(T)>);
+
+impl<T> From<Request> for ActorOperation<T> {
+    fn from(request: Request) -> Self {
+        Self(request, PhantomData)
+    }
+}
+
+impl<T: ActorTypes> Payload for ActorOperation<T> {
+    fn encode(&self, into: &mut Vec<u8>) {
+        into.push(FORMAT);
+        append(&self.0.command, into);
+        into.extend_from_slice(&self.0.bytes);
+    }
+
+    fn decode(from: Bytes) -> Result<Self, PayloadError> {
+        Self::decode_part(&from, 0..from.len())
+    }
+
+    fn decode_part(body: &Bytes, part: Range<usize>) -> Result<Self, PayloadError> {
+        // The limit keeps a wrong length from allocating much memory.
+        let config = bincode::config::standard().with_limit::<{ 1 << 20 }>();
+        let bytes = strip_format::<Self>(&body[part.clone()])?;
+        let (command, read) =
+            bincode::serde::borrow_decode_from_slice(bytes, config).map_err(invalid::<Self>)?;
+        let message = body.slice(part.start + 1 + read..part.end);
+        Request::new(command, message, find::<T>).map(Self::from).map_err(invalid::<Self>)
+    }
+}
+
+impl<T> fmt::Debug for ActorOperation<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.command.fmt(f)
+    }
+}
+
+/// The result of an operation.
+#[derive(Debug)]
+pub(super) struct Answer {
+    /// Stands for the result when replicas compare their replies.
+    hash: u32,
+    pub(super) result: Result<Vec<u8>, Failure>,
+}
+
+impl Answer {
+    pub(super) fn replied(reply: Reply) -> Self {
+        Self { hash: mix(reply.summary.hash) as u32, result: Ok(reply.bytes) }
+    }
+
+    /// Another binary may have stored the reply, so its content is not compared again.
+    pub(super) fn repeated(reply: &[u8]) -> Self {
+        Self { hash: 1, result: Ok(reply.into()) }
+    }
+
+    pub(super) fn failed(failure: Failure) -> Self {
+        Self { hash: 2, result: Err(failure) }
+    }
+
+    pub(super) fn count(count: u64) -> Self {
+        let mut bytes = Vec::new();
+        Self { hash: mix(count) as u32, result: encode(&count, &mut bytes).map(|()| bytes) }
+    }
+}
+
+/// The reply of [`Actors`](super::Actors). An [`ActorSystem`](super::ActorSystem) decodes it.
+pub struct ActorReply<T, const VERSION: u32>(pub(super) Answer, pub(super) PhantomData<fn(T)>);
+
+impl<T: ActorTypes, const VERSION: u32> Payload for ActorReply<T, VERSION> {
+    fn encode(&self, into: &mut Vec<u8>) {
+        into.push(FORMAT);
+        into.extend_from_slice(&self.0.hash.to_le_bytes());
+        into.push(self.0.result.is_err().into());
+        match &self.0.result {
+            Ok(reply) => into.extend_from_slice(reply),
+            Err(failure) => crate::codec::encode_unmarked(failure, into).expect("it can always be encoded"),
+        }
+    }
+
+    fn decode(from: Bytes) -> Result<Self, PayloadError> {
+        let (hash, result) = match strip_format::<Self>(&from)?.split_first_chunk() {
+            Some((hash, [0, reply @ ..])) => (hash, Ok(reply.to_vec())),
+            Some((hash, [1, failure @ ..])) => (hash, Err(decode(failure)?)),
+            _ => return Err(invalid::<Self>("it has no status")),
+        };
+        Ok(Self(Answer { hash: u32::from_le_bytes(*hash), result }, PhantomData))
+    }
+
+    fn compared_part(encoded: &[u8]) -> &[u8] {
+        &encoded[..encoded.len().min(6)]
+    }
+
+    /// Only replicas with the same reply types compare their replies.
+    fn named_schema() -> u64 {
+        let mut schema = u64::from(VERSION);
+        for_each::<T>(|actor_type| schema = mix(schema ^ (actor_type.reply_schema)()));
+        schema
+    }
+}
+
+impl<T, const VERSION: u32> fmt::Debug for ActorReply<T, VERSION> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.result.fmt(f)
+    }
+}

@@ -1,0 +1,49 @@
+//! Remembers where the group's history has jumped, to tell which positions it contains.
+
+use crate::{Commit, actors::Position};
+use serde::{Deserialize, Serialize};
+
+/// A restored or forced group skips 2^40 op numbers. Registrations and reconfigurations, which a state
+/// machine does not see, leave far smaller gaps.
+const JUMP_MIN: u64 = 1 << 39;
+
+/// Positions of older eras are reported as unknown.
+const ERAS_MAX: usize = 64;
+
+/// An *era* is a run of operations without a restore or a force in between.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(in crate::actors) struct History {
+    /// The last position of each earlier era.
+    earlier: Vec<Position>,
+    head: Position,
+}
+
+impl History {
+    /// Moves to the next operation. Returns whether it is the first after a restore or a force.
+    pub(super) fn advance(&mut self, commit: &Commit) -> bool {
+        let is_first = self.head == Position::START;
+        let has_jumped = !is_first && commit.op.0.wrapping_sub(self.head.op) >= JUMP_MIN;
+        if has_jumped {
+            self.earlier.drain(..self.earlier.len().saturating_sub(ERAS_MAX - 1));
+            self.earlier.push(self.head);
+        }
+        // The seed depends on the operation's timestamp, so two restores of one backup get different eras.
+        let era = if is_first || has_jumped { commit.seed } else { self.head.era };
+        self.head = Position { op: commit.op.0, index: 0, era };
+        has_jumped
+    }
+
+    pub(super) fn next_position(&mut self) -> Position {
+        self.head.index = self.head.index.saturating_add(1);
+        self.head
+    }
+
+    pub(in crate::actors) fn head(&self) -> Position {
+        self.head
+    }
+
+    pub(super) fn contains(&self, position: Position) -> bool {
+        let mut ends = self.earlier.iter().chain([&self.head]);
+        position == Position::START || ends.any(|end| end.era == position.era && position <= *end)
+    }
+}

@@ -1,0 +1,172 @@
+//! An ordered map that is cheap to clone.
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser::SerializeSeq};
+use std::{collections::VecDeque, fmt, marker::PhantomData, sync::Arc};
+
+const CHUNK_MAX: usize = if cfg!(test) { 4 } else { 128 };
+
+/// A map of sorted chunks that clones share. A write copies one chunk at most. Unlike
+/// [`CowMap`](crate::CowMap) it is ordered by key, and it is fastest as a queue.
+#[derive(Clone, Debug)]
+pub(in crate::actors) struct SortedMap<K, V> {
+    /// No chunk is empty.
+    chunks: VecDeque<Arc<VecDeque<(K, V)>>>,
+    len: usize,
+}
+
+impl<K, V> Default for SortedMap<K, V> {
+    fn default() -> Self {
+        Self { chunks: VecDeque::new(), len: 0 }
+    }
+}
+
+impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
+    pub(in crate::actors) fn len(&self) -> u64 {
+        self.len as u64
+    }
+
+    pub(in crate::actors) fn first(&self) -> Option<&(K, V)> {
+        self.chunks.front()?.front()
+    }
+
+    pub(in crate::actors) fn last(&self) -> Option<&(K, V)> {
+        self.chunks.back()?.back()
+    }
+
+    /// Returns the chunk for `key`, and the index at which the key is or belongs.
+    fn search(&self, key: &K) -> (usize, Result<usize, usize>) {
+        let chunk = self.chunks.partition_point(|chunk| chunk[0].0 <= *key).saturating_sub(1);
+        (
+            chunk,
+            self.chunks.get(chunk).map_or(Err(0), |chunk| chunk.binary_search_by(|(own, _)| own.cmp(key))),
+        )
+    }
+
+    pub(in crate::actors) fn get(&self, key: &K) -> Option<&V> {
+        let (chunk, at) = self.search(key);
+        at.ok().map(|at| &self.chunks[chunk][at].1)
+    }
+
+    pub(in crate::actors) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
+        let (chunk, at) = self.search(key);
+        at.ok().map(|at| &mut Arc::make_mut(&mut self.chunks[chunk])[at].1)
+    }
+
+    pub(in crate::actors) fn insert(&mut self, key: K, value: V) {
+        if self.last().is_none_or(|(last, _)| *last < key) {
+            self.len += 1;
+            return match self.chunks.back_mut().filter(|chunk| chunk.len() < CHUNK_MAX) {
+                Some(chunk) => Arc::make_mut(chunk).push_back((key, value)),
+                None => self.chunks.push_back(Arc::new([(key, value)].into())),
+            };
+        }
+        let (index, at) = self.search(&key);
+        let chunk = Arc::make_mut(&mut self.chunks[index]);
+        let at = match at {
+            Ok(at) => return chunk[at].1 = value,
+            Err(at) => at,
+        };
+        // Doubling would leave a quarter of the memory unused.
+        if chunk.len() == chunk.capacity() {
+            chunk.reserve_exact(CHUNK_MAX / 8 + 1);
+        }
+        chunk.insert(at, (key, value));
+        self.len += 1;
+        if chunk.len() > CHUNK_MAX {
+            let upper = chunk.split_off(CHUNK_MAX / 2);
+            chunk.shrink_to_fit();
+            self.chunks.insert(index + 1, Arc::new(upper));
+        }
+    }
+
+    pub(in crate::actors) fn remove(&mut self, key: &K) -> Option<V> {
+        let (chunk, at) = self.search(key);
+        self.remove_at(chunk, at.ok()?).map(|(_, value)| value)
+    }
+
+    pub(in crate::actors) fn pop_first(&mut self) -> Option<(K, V)> {
+        self.remove_at(0, 0)
+    }
+
+    fn remove_at(&mut self, index: usize, at: usize) -> Option<(K, V)> {
+        let chunk = Arc::make_mut(self.chunks.get_mut(index)?);
+        let removed = chunk.remove(at)?;
+        self.len -= 1;
+        if chunk.is_empty() {
+            self.chunks.remove(index);
+        } else if index > 0 && chunk.len() * 4 < chunk.capacity() {
+            chunk.shrink_to_fit();
+        }
+        Some(removed)
+    }
+
+    pub(in crate::actors) fn iter(&self) -> impl Iterator<Item = &(K, V)> {
+        self.chunks.iter().flat_map(|chunk| chunk.iter())
+    }
+
+    /// Iterates over the entries behind `key`, or over all.
+    pub(in crate::actors) fn iter_after(&self, key: Option<K>) -> impl Iterator<Item = &(K, V)> {
+        let (first, at) = key.map_or((0, Err(0)), |key| self.search(&key));
+        let skipped = at.map_or_else(|at| at, |at| at + 1);
+        self.chunks.range(first..).flat_map(|chunk| chunk.iter()).skip(skipped)
+    }
+}
+
+impl<K: Ord + Clone + Serialize, V: Clone + Serialize> Serialize for SortedMap<K, V> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut list = serializer.serialize_seq(Some(self.len))?;
+        self.iter().try_for_each(|entry| list.serialize_element(entry))?;
+        list.end()
+    }
+}
+
+impl<'de, K: Ord + Clone + Deserialize<'de>, V: Clone + Deserialize<'de>> Deserialize<'de>
+    for SortedMap<K, V>
+{
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Visitor<K, V>(PhantomData<(K, V)>);
+
+        impl<'de, K: Ord + Clone + Deserialize<'de>, V: Clone + Deserialize<'de>> de::Visitor<'de> for Visitor<K, V> {
+            type Value = SortedMap<K, V>;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a list of entries")
+            }
+
+            fn visit_seq<A: de::SeqAccess<'de>>(self, mut list: A) -> Result<Self::Value, A::Error> {
+                let mut map = SortedMap::default();
+                while let Some((key, value)) = list.next_element()? {
+                    map.insert(key, value);
+                }
+                Ok(map)
+            }
+        }
+
+        deserializer.deserialize_seq(Visitor(PhantomData))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::util::random::mix;
+    use std::collections::BTreeMap;
+
+    #[test]
+    fn it_behaves_like_a_btree_map_and_leaves_its_clones_unchanged() {
+        let (mut map, mut model, mut clones) = (SortedMap::default(), BTreeMap::new(), Vec::new());
+        for step in 0..5000 {
+            let (choice, key) = (mix(step) % 8, mix(!step) % 80);
+            match choice {
+                0..=3 => (map.insert(key, step), model.insert(key, step)).0,
+                4 => assert_eq!(map.remove(&key), model.remove(&key)),
+                5 => assert_eq!(map.pop_first(), model.pop_first()),
+                6 => assert_eq!(map.get_mut(&key).map(|it| *it += 1), model.get_mut(&key).map(|it| *it += 1)),
+                _ => clones.push((map.clone(), model.clone())),
+            }
+            assert_eq!((map.get(&key), map.len()), (model.get(&key), model.len() as u64));
+            assert!(map.iter_after(Some(key)).map(|(key, value)| (key, value)).eq(model.range(key + 1..)));
+        }
+        assert!(clones.into_iter().all(|(map, model)| map.iter().copied().eq(model)));
+    }
+}

@@ -1,0 +1,236 @@
+//! The client of a group's actors.
+
+use super::{
+    Actor, ActorError, ActorId, ActorLimits, ActorRef, ActorTypes, Actors, DeadLetter, PendingEffect,
+    Position, Publish, Stats, StoredActor, Watch,
+    connection::Connection,
+    limits::check_key,
+    operation::Command,
+    read::{Read, ReadAnswer},
+    state::events::Filter,
+    value::decode,
+    watch::Feed,
+};
+use crate::{Client, PayloadError, RemoteClient, TraceContext};
+use bytes::Bytes;
+use std::{fmt, sync::Arc, time::Duration};
+
+/// Calls, reads and watches the actors of one group. Clones share one session.
+///
+/// It works the same with a local and a remote client, and its type does not depend on the actor types.
+///
+/// ```
+/// use std::time::Duration;
+/// use vsr_actor::actors::{PAGE_MAX, doc_example::*, prelude::*};
+/// use vsr_actor::{ClientSecurity, RemoteClient, TraceContext};
+///
+/// type Bank = Actors<Account>;
+///
+/// async fn in_another_process(security: ClientSecurity, trace: TraceContext) -> Option<ActorSystem> {
+///     let client = RemoteClient::<Bank>::connect(["bank-0:7500", "bank-1:7500"], security).await.ok()?;
+///     Some(ActorSystem::remote(client).with_deadline(Duration::from_secs(2)).with_trace(trace))
+/// }
+///
+/// # #[tokio::main(flavor = "current_thread", start_paused = true)]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let cluster = Cluster::in_process(3, Bank::default).await?;
+/// let system = ActorSystem::new(cluster.client());
+/// system.actor::<Account>("ada").request(Message::Deposit(5)).await?;
+///
+/// let page = system.list::<Account>(None).await?;
+/// assert!(page == ["ada"] && page.len() <= PAGE_MAX);
+/// assert!(system.list::<Account>(Some("ada")).await?.is_empty());
+/// # Ok(cluster.shutdown().await?)
+/// # }
+/// ```
+#[derive(Clone)]
+pub struct ActorSystem {
+    pub(super) connection: Arc<dyn Connection>,
+    pub(super) feed: Arc<Feed>,
+}
+
+/// Runs a read, and extracts the answer of its kind.
+macro_rules! read {
+    ($system:expr, $read:expr, $answer:pat => $value:expr) => {
+        match $system.connection.read($read).await? {
+            $answer => Ok($value),
+            _ => Err(wrong_answer()),
+        }
+    };
+}
+
+pub(super) fn wrong_answer() -> ActorError {
+    PayloadError { wanted: "the answer to a read", why: "it answers another kind of read".into() }.into()
+}
+
+impl ActorSystem {
+    /// Creates a system for a group that has a replica in this process.
+    #[must_use]
+    pub fn new<T: ActorTypes, const VERSION: u32>(client: Client<Actors<T, VERSION>>) -> Self {
+        Self::over(Arc::new(client))
+    }
+
+    /// Creates a system for a group in other processes. `T` needs only the types that this process calls.
+    #[must_use]
+    pub fn remote<T: ActorTypes, const VERSION: u32>(client: RemoteClient<Actors<T, VERSION>>) -> Self {
+        Self::over(Arc::new(client))
+    }
+
+    fn over(connection: Arc<dyn Connection>) -> Self {
+        Self { feed: Arc::new(Feed::new(connection.clone())), connection }
+    }
+
+    /// Returns a clone whose calls and reads have another [deadline](Client::with_deadline).
+    #[must_use]
+    pub fn with_deadline(&self, deadline: Duration) -> Self {
+        Self { connection: self.connection.with_deadline(deadline), feed: self.feed.clone() }
+    }
+
+    /// Returns a clone whose calls belong to a [trace](Client::with_trace).
+    #[must_use]
+    pub fn with_trace(&self, trace: TraceContext) -> Self {
+        Self { connection: self.connection.with_trace(trace), feed: self.feed.clone() }
+    }
+
+    /// Returns a reference to the actor with this key, which need not exist yet.
+    #[must_use]
+    pub fn actor<A: Actor>(&self, key: impl AsRef<str>) -> ActorRef<A> {
+        ActorRef::new(self.clone(), ActorId::of::<A>(key.as_ref()))
+    }
+
+    /// Returns the next page of the keys of one type, which is empty at the end.
+    ///
+    /// Pass the last key of a page as `after`. The keys are in hash order. An actor that exists during the
+    /// whole listing appears exactly once.
+    ///
+    /// # Errors
+    /// The errors of a linearizable read.
+    pub async fn list<A: Actor>(&self, after: Option<&str>) -> Result<Vec<String>, ActorError> {
+        self.list_by_name(A::NAME, after).await
+    }
+
+    /// Returns the events of all actors of one type after `position`.
+    #[must_use]
+    pub fn watch<A: Publish>(&self, position: Position) -> Watch<A::Event> {
+        Watch::new(self.feed.clone(), Filter::Type(A::NAME.into()), position)
+    }
+
+    /// Returns the latest position, for a watch that starts now.
+    ///
+    /// # Errors
+    /// The errors of a linearizable read.
+    pub async fn position(&self) -> Result<Position, ActorError> {
+        Ok(self.stats().await?.position)
+    }
+
+    pub(super) async fn read_actor(
+        &self,
+        actor: ActorId,
+    ) -> Result<(Option<StoredActor>, Position), ActorError> {
+        check_key(actor.key())?;
+        read!(self, Read::Actor(actor), ReadAnswer::Actor(actor, position) => (actor, position))
+    }
+}
+
+/// The methods for operators. They fail with the errors of a request or of a linearizable read.
+///
+/// ```
+/// use vsr_actor::actors::{doc_example::*, *};
+///
+/// async fn repair(system: &ActorSystem) -> Result<(), ActorError> {
+///     for key in system.list_by_name("account", None).await? {
+///         let Some(StoredActor { state, timers, .. }) = system.inspect("account", &key).await? else { continue };
+///         let (state, first): (Encoded, Option<&StoredTimer>) = (state, timers.first());
+///         println!("{key}: {} cents, {first:?}", state.decode::<Account>()?.cents);
+///     }
+///     for DeadLetter { id, to, reason, .. } in system.dead_letters(None).await? {
+///         println!("{to}: {reason}");
+///         system.retry_dead_letters(Some(id)).await?;
+///     }
+///     system.discard_dead_letters(None).await?;
+///
+///     let effects: Vec<PendingEffect> = system.effects(None).await?;
+///     for effect in effects.iter().filter(|it| it.name() == "mail" && it.status == EffectStatus::Active) {
+///         system.discard_effects(Some(effect.id)).await?;
+///     }
+///     system.retry_effects(None).await?;
+///     system.resume_effects().await?;
+///
+///     let mut limits: ActorLimits = system.stats().await?.limits;
+///     limits.message_bytes_max = 100 * KEY_BYTES_MAX as u64;
+///     system.set_limits(limits).await
+/// }
+/// ```
+impl ActorSystem {
+    /// Returns the numbers of actors, messages, timers and effects, and the limits.
+    pub async fn stats(&self) -> Result<Stats, ActorError> {
+        read!(self, Read::Stats, ReadAnswer::Stats(stats) => *stats)
+    }
+
+    /// Like [`list`](Self::list), for the type with this name.
+    pub async fn list_by_name(
+        &self,
+        type_name: &str,
+        after: Option<&str>,
+    ) -> Result<Vec<String>, ActorError> {
+        let keys = Read::Keys { type_name: type_name.into(), after: after.map(Into::into) };
+        read!(self, keys, ReadAnswer::Keys(keys) => keys)
+    }
+
+    /// Returns an actor of any type with its timers, or `None` if it does not exist.
+    pub async fn inspect(&self, type_name: &str, key: &str) -> Result<Option<StoredActor>, ActorError> {
+        Ok(self.read_actor(ActorId { key: key.into(), type_name: type_name.into() }).await?.0)
+    }
+
+    /// Returns the next page of dead letters behind the one with the id `after`. It is empty at the end.
+    pub async fn dead_letters(&self, after: Option<u64>) -> Result<Vec<DeadLetter>, ActorError> {
+        read!(self, Read::DeadLetters { after }, ReadAnswer::DeadLetters(letters) => letters)
+    }
+
+    /// Queues one dead letter again, or all for `None`, and returns their number. One that fails again gets a
+    /// new id.
+    pub async fn retry_dead_letters(&self, id: Option<u64>) -> Result<u64, ActorError> {
+        self.execute(Command::RetryDeadLetters(id)).await
+    }
+
+    /// Deletes one dead letter, or all for `None`, and returns their number.
+    pub async fn discard_dead_letters(&self, id: Option<u64>) -> Result<u64, ActorError> {
+        self.execute(Command::DiscardDeadLetters(id)).await
+    }
+
+    /// Returns the next page of pending effects behind the one with the id `after`. It is empty at the end.
+    pub async fn effects(&self, after: Option<Position>) -> Result<Vec<PendingEffect>, ActorError> {
+        read!(self, Read::Effects { after }, ReadAnswer::Effects(effects) => effects)
+    }
+
+    /// Lets effects run again after a restore or a force.
+    pub async fn resume_effects(&self) -> Result<(), ActorError> {
+        self.execute(Command::ResumeEffects).await.map(drop)
+    }
+
+    /// Runs one failed effect again, or all for `None`, and returns their number.
+    pub async fn retry_effects(&self, id: Option<Position>) -> Result<u64, ActorError> {
+        self.execute(Command::RetryEffects(id)).await
+    }
+
+    /// Gives up one effect, or for `None` all that are failed or held, and returns their number. Their actors
+    /// receive the [message](super::Effect::into_message) for that.
+    pub async fn discard_effects(&self, id: Option<Position>) -> Result<u64, ActorError> {
+        self.execute(Command::DiscardEffects(id)).await
+    }
+
+    /// Changes the limits of the group. Nothing stored is dropped, except for old events and expired keys.
+    pub async fn set_limits(&self, limits: ActorLimits) -> Result<(), ActorError> {
+        self.execute(Command::SetLimits(Box::new(limits))).await.map(drop)
+    }
+
+    async fn execute(&self, command: Command) -> Result<u64, ActorError> {
+        Ok(decode(&self.connection.execute(command, Bytes::new()).await?)?)
+    }
+}
+
+impl fmt::Debug for ActorSystem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ActorSystem").finish_non_exhaustive()
+    }
+}

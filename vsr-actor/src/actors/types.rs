@@ -1,0 +1,190 @@
+//! The list of a group's actor types, and the code that is specific to each type.
+
+use super::{
+    Actor, ActorContext, Encoded, Failure,
+    context::Call,
+    limits::at_most,
+    state::record::Record,
+    summary::Summary,
+    value::{check_size, decode, encode, encode_checked},
+};
+use crate::{Payload, PayloadError, util::panics::caught};
+use std::any::Any;
+
+/// The actor types of a group: one [`Actor`], or a tuple of up to twelve. Tuples can be nested.
+///
+/// Their order has no meaning, and may change between versions.
+///
+/// ```
+/// use vsr_actor::actors::{ActorOperation, ActorReply, ActorTypes, Actors};
+///
+/// /// The client that an `ActorSystem` wraps, for any list of types.
+/// async fn call<T: ActorTypes>(client: vsr_actor::Client<Actors<T>>, operation: ActorOperation<T>) {
+///     let _reply: Result<ActorReply<T, 0>, _> = client.request(operation).await;
+/// }
+/// ```
+pub trait ActorTypes: 'static {
+    #[doc(hidden)]
+    fn find_by(is_wanted: &mut impl FnMut(&ActorType) -> bool) -> Option<&'static ActorType>;
+}
+
+impl<A: Actor> ActorTypes for A {
+    #[inline]
+    fn find_by(is_wanted: &mut impl FnMut(&ActorType) -> bool) -> Option<&'static ActorType> {
+        let this = const {
+            &ActorType {
+                name: A::NAME,
+                since: A::SINCE,
+                decode_message: decode_message::<A>,
+                check_state: |state| decode::<A>(state).map(drop),
+                current_state: current_state::<A>,
+                handle: handle::<A>,
+                reply_schema: <A::Reply as Payload>::named_schema,
+            }
+        };
+        is_wanted(this).then_some(this)
+    }
+}
+
+macro_rules! tuples {
+    () => {};
+    ($first:ident $($rest:ident)*) => {
+        impl<$first: ActorTypes, $($rest: ActorTypes),*> ActorTypes for ($first, $($rest,)*) {
+            #[inline]
+            fn find_by(is_wanted: &mut impl FnMut(&ActorType) -> bool) -> Option<&'static ActorType> {
+                $first::find_by(is_wanted)$(.or_else(|| $rest::find_by(is_wanted)))*
+            }
+        }
+        tuples!($($rest)*);
+    };
+}
+
+tuples!(A B C D E F G H I J K L);
+
+/// Looks up a type by its name.
+pub(super) type Find = fn(&str) -> Result<&'static ActorType, Failure>;
+
+pub(super) fn find<T: ActorTypes>(name: &str) -> Result<&'static ActorType, Failure> {
+    let unknown = || Failure::UnknownType { name: name.chars().take(100).collect() };
+    T::find_by(&mut |it| it.name == name).ok_or_else(unknown)
+}
+
+pub(super) fn for_each<T: ActorTypes>(mut visit: impl FnMut(&ActorType)) {
+    T::find_by(&mut |it| {
+        visit(it);
+        false
+    });
+}
+
+/// The functions of one actor type.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct ActorType {
+    pub(super) name: &'static str,
+    pub(super) since: u32,
+    pub(super) decode_message: fn(&[u8]) -> Result<AnyMessage, Failure>,
+    pub(super) check_state: fn(&[u8]) -> Result<(), PayloadError>,
+    /// Returns the state as of the given version.
+    pub(super) current_state: fn(&Record<'_>, u32) -> Result<Encoded, Failure>,
+    pub(super) handle: Handle,
+    pub(super) reply_schema: fn() -> u64,
+}
+
+/// Runs the handler and updates the timers of the record. The new state is left in the call's outputs.
+type Handle = fn(Call<'_>, &mut Record<'_>, AnyMessage, Option<&mut Reply>) -> Result<(), Failed>;
+
+/// A decoded message.
+pub(super) struct AnyMessage {
+    message: Box<dyn Any + Send>,
+    /// The version that introduced the message and its actor type.
+    pub(super) introduced_in: u32,
+}
+
+/// The reply to a caller.
+#[derive(Default)]
+pub(super) struct Reply {
+    pub(super) bytes: Vec<u8>,
+    pub(super) summary: Summary,
+}
+
+/// A failure, with the details that only operators may see.
+pub(super) struct Failed {
+    pub(super) failure: Failure,
+    pub(super) panic: Option<String>,
+}
+
+impl From<Failure> for Failed {
+    fn from(failure: Failure) -> Self {
+        Self { failure, panic: None }
+    }
+}
+
+pub(super) fn check_active(needed: u32, active: u32) -> Result<(), Failure> {
+    if needed > active { Err(Failure::NotActive { needed, active }) } else { Ok(()) }
+}
+
+fn decode_message<A: Actor>(bytes: &[u8]) -> Result<AnyMessage, Failure> {
+    let message = decode(bytes).map_err(|error| Failure::unencodable::<A::Message>(error.why))?;
+    Ok(AnyMessage { introduced_in: A::introduced_in(&message).max(A::SINCE), message: Box::new(message) })
+}
+
+/// Decodes a stored actor, which was checked when it was written or restored.
+///
+/// # Panics
+/// If it cannot be decoded anyway. That stops the replica, whereas failing the message could make it diverge.
+fn stored<A: Actor>(record: &Record<'_>) -> A {
+    decode(record.state).unwrap_or_else(|error| panic!("a stored actor {:?} is unreadable: {error}", A::NAME))
+}
+
+fn upgraded<A: Actor>(mut actor: A, from: u32, to: u32) -> A {
+    if from < to {
+        actor.upgrade(from + 1..=to);
+    }
+    actor
+}
+
+/// Returns a stored actor as of `version`.
+pub(super) fn load<A: Actor>(record: &Record<'_>, version: u32) -> A {
+    upgraded(stored(record), record.version, version)
+}
+
+fn current_state<A: Actor>(record: &Record<'_>, version: u32) -> Result<Encoded, Failure> {
+    if record.version == version {
+        return Ok(Encoded(record.state.into()));
+    }
+    let mut bytes = Vec::new();
+    caught(|| encode(&load::<A>(record, version), &mut bytes)).map_err(|_| Failure::Panicked)??;
+    Ok(Encoded(bytes.into()))
+}
+
+fn handle<A: Actor>(
+    call: Call<'_>,
+    record: &mut Record<'_>,
+    message: AnyMessage,
+    reply: Option<&mut Reply>,
+) -> Result<(), Failed> {
+    let message = *message.message.downcast::<A::Message>().expect("the same type has decoded it");
+    let stored = record.exists().then(|| stored::<A>(record));
+    let (version, limits) = (call.commit.version, call.limits);
+    let handled = caught(|| {
+        let mut actor = stored.map_or_else(A::default, |actor| upgraded(actor, record.version, version));
+        let mut cx = ActorContext::new(call);
+        let replied = actor.handle_commit(&mut cx, message);
+        let outputs = cx.call.outputs;
+        outputs.failure.take().map_or(Ok(()), Err)?;
+        if let Some(reply) = reply {
+            encode(&replied, &mut reply.bytes)?;
+            reply.summary = Summary::of(&replied)?;
+            at_most("state_bytes_max", reply.summary.size, limits.state_bytes_max)?;
+        }
+        if outputs.deletes {
+            return Ok(());
+        }
+        record.change_timers(&outputs.list);
+        at_most("timers_max", record.timers.len() as u64, limits.timers_max)?;
+        encode_checked(&actor, &mut outputs.bytes)?;
+        let limit = ("state_bytes_max", limits.state_bytes_max);
+        check_size(&actor, outputs.bytes.len(), record.size_of_timers(), limit)
+    });
+    Ok(handled.map_err(|panic| Failed { failure: Failure::Panicked, panic: Some(panic) })??)
+}

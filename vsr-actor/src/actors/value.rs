@@ -1,0 +1,101 @@
+//! Encodes the application's values.
+
+use super::{
+    Failure,
+    limits::at_most,
+    summary::{SIZE_PER_BYTE_MAX, Summary},
+};
+use crate::{PayloadError, codec};
+use serde::{
+    Deserialize, Deserializer, Serialize, Serializer,
+    de::{self, DeserializeOwned},
+};
+use std::{fmt, ops::Deref, sync::Arc};
+
+/// A state, message, effect or event in its stored form: MessagePack with field and variant names.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Encoded(pub(super) Arc<[u8]>);
+
+impl Encoded {
+    /// Decodes the value.
+    ///
+    /// # Errors
+    /// If it is not a `T`.
+    pub fn decode<T: DeserializeOwned>(&self) -> Result<T, PayloadError> {
+        decode(&self.0)
+    }
+}
+
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, PayloadError> {
+    codec::decode_unmarked(bytes)
+}
+
+/// Replaces the contents of `into` with the encoding of `value`.
+pub(super) fn encode<T: Serialize>(value: &T, into: &mut Vec<u8>) -> Result<(), Failure> {
+    into.clear();
+    codec::encode_unmarked(value, into).map_err(Failure::unencodable::<T>)
+}
+
+/// Like [`encode`], and checks that the bytes can be decoded. The codec's usual check remembers the shapes
+/// that it has seen in this process, so its result could differ between replicas.
+pub(super) fn encode_checked<T: Serialize + DeserializeOwned>(
+    value: &T,
+    into: &mut Vec<u8>,
+) -> Result<(), Failure> {
+    encode(value, into)?;
+    decode::<T>(into).map(drop).map_err(|error| Failure::unencodable::<T>(error.why))
+}
+
+/// Checks the size of a value whose encoding has `bytes` bytes, together with `more`.
+pub(super) fn check_size<T: Serialize>(
+    value: &T,
+    bytes: usize,
+    more: u64,
+    (limit, max): (&str, u64),
+) -> Result<(), Failure> {
+    // Most values are too small to need measuring.
+    if bytes as u64 * SIZE_PER_BYTE_MAX + more <= max {
+        return Ok(());
+    }
+    at_most(limit, Summary::of(value)?.size + more, max)
+}
+
+impl Deref for Encoded {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl fmt::Debug for Encoded {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Encoded({} bytes)", self.len())
+    }
+}
+
+impl Serialize for Encoded {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for Encoded {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Visitor;
+
+        impl de::Visitor<'_> for Visitor {
+            type Value = Encoded;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("bytes")
+            }
+
+            fn visit_bytes<E>(self, bytes: &[u8]) -> Result<Encoded, E> {
+                Ok(Encoded(bytes.into()))
+            }
+        }
+
+        deserializer.deserialize_byte_buf(Visitor)
+    }
+}

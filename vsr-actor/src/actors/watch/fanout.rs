@@ -1,0 +1,136 @@
+//! Distributes the events of one reader to many watchers, without I/O.
+
+use crate::actors::{
+    ActorId, Encoded, Position,
+    read::Read,
+    state::events::{BUCKETS, Batch, Event, Filter, bucket_of},
+};
+use smol_str::SmolStr;
+use std::{collections::HashMap, mem};
+use tokio::sync::mpsc;
+
+/// A watcher with this many unread notices is dropped, and continues from its cursor.
+pub(in crate::actors) const NOTICES_MAX: usize = 16;
+
+/// Events and progress travel through one queue, so progress never overtakes an event.
+pub(in crate::actors) enum Notice {
+    /// The subscription will deliver all events after this position.
+    Attached(Position),
+    /// All further events through this position, which may be none.
+    Events(Vec<(Position, Event)>, Position),
+}
+
+struct Subscriber {
+    notices: mpsc::Sender<Notice>,
+    /// The position of the last notice.
+    told: Position,
+}
+
+#[derive(Default)]
+struct Topic {
+    subscribers: Vec<Subscriber>,
+    /// The events of the batch that is being distributed.
+    events: Vec<(Position, Event)>,
+}
+
+impl Topic {
+    fn notify(&mut self, through: Position) {
+        let events = mem::take(&mut self.events);
+        self.subscribers.retain_mut(|subscriber| {
+            if mem::replace(&mut subscriber.told, through) == through {
+                return !subscriber.notices.is_closed();
+            }
+            subscriber.notices.try_send(Notice::Events(events.clone(), through)).is_ok()
+        });
+    }
+}
+
+pub(in crate::actors) struct Fanout {
+    /// The end of the last batch, and the era of the history at that time.
+    cursor: Option<(Position, u64)>,
+    actors: HashMap<ActorId, Topic>,
+    types: HashMap<SmolStr, Topic>,
+    /// Subscriptions that start with the next batch, because the last read did not include their events.
+    new: Vec<(Filter, mpsc::Sender<Notice>)>,
+    buckets: Vec<u8>,
+}
+
+impl Default for Fanout {
+    fn default() -> Self {
+        let (actors, types, new) = Default::default();
+        Self { cursor: None, actors, types, new, buckets: vec![0; BUCKETS / 8] }
+    }
+}
+
+fn select(buckets: &mut [u8], actor: &ActorId) {
+    let bucket = bucket_of(actor);
+    buckets[bucket / 8] |= 1 << (bucket % 8);
+}
+
+impl Fanout {
+    pub(in crate::actors) fn is_empty(&self) -> bool {
+        self.actors.is_empty() && self.types.is_empty() && self.new.is_empty()
+    }
+
+    pub(in crate::actors) fn subscribe(&mut self, filter: Filter, notices: mpsc::Sender<Notice>) {
+        self.new.push((filter, notices));
+    }
+
+    /// Returns the next read, which must be linearizable.
+    pub(in crate::actors) fn next_read(&self) -> Read {
+        let buckets = Encoded(self.buckets.as_slice().into());
+        let filter = Filter::Many { types: self.types.keys().cloned().collect(), buckets };
+        Read::Events { after: self.cursor.map(|(position, _)| position), filter }
+    }
+
+    /// Takes the answer to the last read. Returns whether more events can be read immediately.
+    pub(in crate::actors) fn on_batch(&mut self, batch: Option<Batch>) -> bool {
+        let is_same_era = |batch: &Batch| self.cursor.is_none_or(|(_, era)| era == batch.head.era);
+        let Some(Batch { events, through, head }) = batch.filter(is_same_era) else {
+            // Each watcher finds out by its own read whether it has missed anything.
+            *self = Self { new: mem::take(&mut self.new), ..Self::default() };
+            return true;
+        };
+        for (position, event) in &events {
+            let topics = [self.actors.get_mut(&event.actor), self.types.get_mut(&event.actor.type_name)];
+            topics.into_iter().flatten().for_each(|topic| topic.events.push((*position, event.clone())));
+        }
+        for (_, event) in &events {
+            let topics = [self.actors.get_mut(&event.actor), self.types.get_mut(&event.actor.type_name)];
+            topics.into_iter().flatten().filter(|it| !it.events.is_empty()).for_each(|it| it.notify(through));
+        }
+        self.cursor = Some((through, head.era));
+        self.attach(through);
+        through != head
+    }
+
+    fn attach(&mut self, start: Position) {
+        for (filter, notices) in self.new.drain(..) {
+            let topic = match filter {
+                Filter::Actor(actor) => {
+                    select(&mut self.buckets, &actor);
+                    self.actors.entry(actor).or_default()
+                }
+                Filter::Type(name) => self.types.entry(name).or_default(),
+                Filter::Many { .. } => unreachable!("a watcher follows one actor or one type"),
+            };
+            if notices.try_send(Notice::Attached(start)).is_ok() {
+                topic.subscribers.push(Subscriber { notices, told: start });
+            }
+        }
+    }
+
+    /// Advances the positions of quiet watchers, and forgets those that were dropped.
+    pub(in crate::actors) fn report_progress(&mut self) {
+        self.new.retain(|(_, notices)| !notices.is_closed());
+        let Some((through, _)) = self.cursor else { return };
+        let keep = |topic: &mut Topic| {
+            topic.notify(through);
+            !topic.subscribers.is_empty()
+        };
+        self.actors.retain(|_, topic| keep(topic));
+        self.types.retain(|_, topic| keep(topic));
+        self.buckets.fill(0);
+        self.actors.keys().for_each(|actor| select(&mut self.buckets, actor));
+    }
+}

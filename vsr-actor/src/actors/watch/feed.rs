@@ -1,0 +1,107 @@
+//! The task that reads new events for all watchers of one `ActorSystem`.
+
+use super::fanout::{Fanout, NOTICES_MAX, Notice};
+use crate::actors::{
+    ActorError,
+    connection::{Commits, Connection, READ_INTERVAL, RETRY_DELAY, is_temporary},
+    read::{Read, ReadAnswer},
+    state::events::{Batch, Filter},
+    system::wrong_answer,
+};
+use std::{
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+use tokio::{
+    select,
+    sync::mpsc,
+    time::{Instant, sleep, sleep_until},
+};
+
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+
+type Subscription = (Filter, mpsc::Sender<Notice>);
+
+pub(in crate::actors) struct Feed {
+    pub(super) connection: Arc<dyn Connection>,
+    /// The task starts with the first subscription, and ends when this sender is dropped.
+    task: Mutex<Option<mpsc::UnboundedSender<Subscription>>>,
+}
+
+impl Feed {
+    pub(in crate::actors) fn new(connection: Arc<dyn Connection>) -> Self {
+        Self { connection, task: Mutex::default() }
+    }
+
+    pub(super) fn subscribe(&self, filter: Filter) -> mpsc::Receiver<Notice> {
+        let (sender, notices) = mpsc::channel(NOTICES_MAX);
+        let mut task = self.task.lock().unwrap_or_else(PoisonError::into_inner);
+        // The runtime of an earlier watcher may have shut down.
+        task.take_if(|task| task.is_closed());
+        let task = task.get_or_insert_with(|| {
+            let (task, subscriptions) = mpsc::unbounded_channel();
+            tokio::spawn(run(self.connection.clone(), subscriptions));
+            task
+        });
+        // If the task has just ended, the watcher sees a closed queue and subscribes again.
+        let _ = task.send((filter, sender));
+        notices
+    }
+}
+
+/// Reads events. Returns `Ok(None)` if the group is unavailable for now.
+pub(super) async fn read_events(
+    connection: &dyn Connection,
+    read: Read,
+) -> Result<Option<Option<Batch>>, ActorError> {
+    match connection.read(read).await {
+        Ok(ReadAnswer::Events(batch)) => Ok(Some(batch)),
+        Ok(_) => Err(wrong_answer()),
+        Err(error) if is_temporary(&error) => {
+            sleep(RETRY_DELAY).await;
+            Ok(None)
+        }
+        Err(error) => Err(error),
+    }
+}
+
+async fn run(connection: Arc<dyn Connection>, mut subscriptions: mpsc::UnboundedReceiver<Subscription>) {
+    let (mut fanout, mut commits) = (Fanout::default(), Commits::new(connection.clone()));
+    let (mut has_more, mut progress_at) = (false, Instant::now());
+    loop {
+        if fanout.is_empty() {
+            (fanout, has_more) = (Fanout::default(), false);
+        }
+        select! {
+            biased;
+            subscription = subscriptions.recv() => {
+                let Some((filter, notices)) = subscription else { return };
+                fanout.subscribe(filter, notices);
+            }
+            () = async {}, if has_more => {}
+            () = commits.next(), if !fanout.is_empty() => {}
+            () = sleep_until(progress_at), if !fanout.is_empty() => {}
+        }
+        while let Ok((filter, notices)) = subscriptions.try_recv() {
+            fanout.subscribe(filter, notices);
+        }
+        // The read is linearizable, so a replica that is cut off cannot make the group look quiet.
+        let started = Instant::now();
+        has_more = match read_events(&*connection, fanout.next_read()).await {
+            Ok(batch) => batch.is_none_or(|batch| fanout.on_batch(batch)),
+            Err(_) => {
+                // The watchers get the error from their own reads.
+                fanout = Fanout::default();
+                sleep(RETRY_DELAY).await;
+                false
+            }
+        };
+        if started >= progress_at {
+            fanout.report_progress();
+            progress_at = started + PROGRESS_INTERVAL;
+        }
+        if !has_more {
+            sleep_until(started + READ_INTERVAL).await;
+        }
+    }
+}
