@@ -19,6 +19,7 @@
 //! - For a port with your own protocol, use [`Running::add_port`], with [`sockets`], [`tls`] and [`auth`].
 #![deny(missing_docs)]
 
+mod actors;
 mod admin;
 mod admin_client;
 pub mod auth;
