@@ -193,7 +193,9 @@ impl Page<'_> {
         let answer = self.ask("Page.captureScreenshot", json!({ "format": "png" }));
         let bytes = BASE64_STANDARD.decode(answer["data"].as_str().expect("text")).expect("Base64");
         // Tests run in the directory of their package.
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(directory).join(name);
+        let root =
+            Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().find(|it| it.join("Cargo.lock").exists());
+        let path = root.expect("a workspace").join(directory).join(name);
         fs::write(path, bytes).expect("a directory");
     }
 
