@@ -1,0 +1,149 @@
+//! All rules of the site. Money moves between wallets and auctions in messages, which arrive exactly once.
+
+use std::time::{Duration, SystemTime};
+use vsr_actor::actors::prelude::*;
+
+/// One item for sale. It holds the money of the best bid until that bid is beaten or the seller is paid.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Auction {
+    pub title: String,
+    pub seller: String,
+    pub closes_at: Option<SystemTime>,
+    pub is_open: bool,
+    pub best: Option<Bid>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Bid {
+    pub bidder: String,
+    pub cents: u32,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub enum AuctionMessage {
+    Open { title: String, seller: String, duration: Duration },
+    Bid(Bid),
+    Close,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Change {
+    Opened,
+    Accepted(Bid),
+    Refunded(Bid),
+    Closed,
+}
+
+impl Actor for Auction {
+    const NAME: &str = "auction";
+    type Message = AuctionMessage;
+    type Reply = Result<(), String>;
+
+    fn handle_commit(&mut self, cx: &mut ActorContext<Self>, message: AuctionMessage) -> Self::Reply {
+        let change = match message {
+            AuctionMessage::Open { .. } if self.closes_at.is_some() => return Err("the id is taken".into()),
+            AuctionMessage::Open { title, seller, duration } => {
+                let closes_at = cx.now() + duration;
+                *self = Self { title, seller, closes_at: Some(closes_at), is_open: true, best: None };
+                cx.set_timer_at("close", closes_at, AuctionMessage::Close);
+                Change::Opened
+            }
+            AuctionMessage::Bid(bid) if self.accepts(&bid, cx.now()) => {
+                if let Some(outbid) = self.best.replace(bid.clone()) {
+                    cx.send::<Wallet>(outbid.bidder, WalletMessage::Credit(outbid.cents));
+                }
+                Change::Accepted(bid)
+            }
+            AuctionMessage::Bid(bid) => {
+                cx.send::<Wallet>(&bid.bidder, WalletMessage::Credit(bid.cents));
+                Change::Refunded(bid)
+            }
+            AuctionMessage::Close => {
+                self.is_open = false;
+                if let Some(best) = &self.best {
+                    cx.send::<Wallet>(&self.seller, WalletMessage::Credit(best.cents));
+                }
+                cx.effect(Webhook(self.clone()));
+                Change::Closed
+            }
+        };
+        cx.publish((change, self.clone()));
+        Ok(())
+    }
+}
+
+impl Auction {
+    /// After an outage, a late bid can arrive before the overdue timer fires, so the time is checked too.
+    fn accepts(&self, bid: &Bid, now: SystemTime) -> bool {
+        let is_highest = bid.cents > self.best.as_ref().map_or(0, |best| best.cents);
+        is_highest && self.is_open && self.closes_at.is_some_and(|end| now < end)
+    }
+}
+
+impl Publish for Auction {
+    type Event = (Change, Auction);
+}
+
+/// Reports a closed auction to the outside world.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Webhook(pub Auction);
+
+impl Effect for Webhook {
+    const NAME: &str = "webhook";
+    type Actor = Auction;
+    type Output = ();
+}
+
+/// The money that one user can spend. The key is the user's name.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Wallet {
+    pub cents: u64,
+    pub declined_top_ups: u64,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub enum WalletMessage {
+    TopUp(u32),
+    Declined,
+    Credit(u32),
+    Bid { auction: String, cents: u32 },
+}
+
+impl Actor for Wallet {
+    const NAME: &str = "wallet";
+    type Message = WalletMessage;
+    type Reply = Result<(), String>;
+
+    fn handle_commit(&mut self, cx: &mut ActorContext<Self>, message: WalletMessage) -> Self::Reply {
+        match message {
+            WalletMessage::TopUp(cents) => cx.effect(Charge(cents)),
+            WalletMessage::Declined => self.declined_top_ups += 1,
+            WalletMessage::Credit(cents) => self.cents += u64::from(cents),
+            WalletMessage::Bid { auction, cents } => {
+                self.cents = self.cents.checked_sub(cents.into()).ok_or("not enough money: top up first")?;
+                cx.send::<Auction>(auction, AuctionMessage::Bid(Bid { bidder: cx.key().into(), cents }));
+            }
+        }
+        cx.publish(self.clone());
+        Ok(())
+    }
+}
+
+impl Publish for Wallet {
+    type Event = Wallet;
+}
+
+/// Asks the payment provider for this many cents. The output tells whether they were paid.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Charge(pub u32);
+
+impl Effect for Charge {
+    const NAME: &str = "charge";
+    type Actor = Wallet;
+    type Output = bool;
+
+    fn into_message(self, result: Result<bool, GaveUp>) -> Option<WalletMessage> {
+        let is_paid = result.ok()?;
+        Some(if is_paid { WalletMessage::Credit(self.0) } else { WalletMessage::Declined })
+    }
+}

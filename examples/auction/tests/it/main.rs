@@ -1,0 +1,27 @@
+//! Tests the auction site as real processes.
+#![cfg(unix)]
+
+mod api;
+mod browser;
+mod chaos;
+mod http;
+mod process;
+mod readme;
+
+const DOMAIN: &str = include_str!("../../src/domain.rs");
+
+#[test]
+fn the_domain_code_has_under_150_lines() {
+    assert!(DOMAIN.lines().count() < 150, "{} lines", DOMAIN.lines().count());
+    assert!(!DOMAIN.contains("rustfmt"), "the lines must be those that rustfmt writes");
+}
+
+/// Retrying and polling need a loop or an await, and deduplication needs a collection of what was seen.
+#[test]
+fn the_domain_code_has_no_retry_polling_or_deduplication() {
+    for line in DOMAIN.lines().filter(|line| !line.trim_start().starts_with("//")) {
+        for word in ["loop", "while", " in ", "await", "retr", "attempt", "Vec", "Set", "Map", "crate::"] {
+            assert!(!line.contains(word), "{word:?} in {line}");
+        }
+    }
+}

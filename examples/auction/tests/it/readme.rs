@@ -1,0 +1,63 @@
+//! Runs the commands of the README.
+
+use crate::{
+    http::{await_webhook, fund, sell_lamp},
+    process::{CURRENT, Site},
+};
+
+const README: &str = include_str!("../../README.md");
+
+fn commands(block: usize) -> impl Iterator<Item = &'static str> {
+    let block = README.split("```console\n").nth(block + 1).and_then(|rest| rest.split("```").next());
+    block.expect("the block exists").lines().map(|line| line.strip_prefix("$ ").expect(line))
+}
+
+/// Sells an item, which needs both effects and the timer.
+fn sell(fronts: [u16; 2], mock: u16) {
+    fund(fronts[0], "buyer", 500);
+    await_webhook(mock, &sell_lamp(fronts), 1);
+}
+
+#[test]
+fn the_readme_is_short() {
+    assert!(README.lines().count() <= 60);
+}
+
+#[test]
+fn one_command_runs_everything() {
+    let [line] = commands(0).collect::<Vec<_>>()[..] else { panic!("there is one command") };
+    let site = Site::new(0);
+    let mut all = site.spawn(CURRENT, line.strip_prefix("cargo run -p auction").expect(line));
+    let port = all.port_after("Auctions: ");
+    sell([port, port], all.port_after("webhooks: "));
+    assert!(all.output().contains("no login"));
+    all.stop();
+}
+
+#[test]
+fn the_same_binary_runs_as_three_servers_and_two_front_ends() {
+    let site = Site::new(3);
+    let mut ports = vec![(3100, site.mock), (3001, site.fronts[0]), (3002, site.fronts[1])];
+    for (first, row) in [(7400, &site.peers), (7500, &site.clients), (8400, &site.admins)] {
+        ports.extend((first..).zip(row.iter().copied()));
+    }
+    let (mut variables, mut processes) = (String::new(), Vec::new());
+    for line in commands(1) {
+        let replace =
+            |line: String, (old, new): &(u16, u16)| line.replace(&format!(":{old}"), &format!(":{new}"));
+        let line = ports.iter().fold(line.to_owned(), replace);
+        if let Some(more) = line.strip_prefix("export") {
+            variables += more;
+        } else {
+            let arguments = line.strip_prefix("auction ").and_then(|it| it.strip_suffix(" &")).expect(&line);
+            processes.push(site.spawn(CURRENT, &format!("{variables} {arguments}")));
+        }
+    }
+    (0..3).for_each(|id| _ = site.await_ready(id));
+    processes.remove(1).kill();
+    sell(site.fronts, site.mock);
+    for mut process in processes.into_iter().rev() {
+        assert!(!process.output().contains("is not a setting"), "{}", process.output());
+        process.stop();
+    }
+}
