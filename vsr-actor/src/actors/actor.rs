@@ -16,7 +16,7 @@ use std::{fmt, ops::RangeInclusive};
 /// [`Actors`](super::Actors), and put new behaviour behind [`ActorContext::version`]. Until that version is
 /// active, a new `#[serde(default)]` field must hold no strings or elements, because they would count towards
 /// the [limits](super::ActorLimits) on the new replicas only. A binary that cannot decode a stored actor,
-/// timer or queued message refuses to start.
+/// timer or queued message stops when it loads the snapshot, and changes nothing.
 ///
 /// ```
 /// use std::ops::RangeInclusive;

@@ -99,7 +99,7 @@ impl State {
     }
 
     /// Reads a snapshot, and decodes every actor and message in it. A value that only some replicas can
-    /// decode must never decide the outcome of a message, so such a replica does not start.
+    /// decode must never decide the outcome of a message, so such a replica stops here.
     pub(super) fn read(from: &mut dyn Read, find: Find) -> Result<Self, String> {
         let (mut from, mut header) = (BufReader::with_capacity(64 << 10, from), [0; MAGIC.len() + 1]);
         let [magic @ .., format] = from.read_exact(&mut header).map_or([0; _], |()| header);

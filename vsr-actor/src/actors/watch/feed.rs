@@ -3,7 +3,7 @@
 use super::fanout::{Fanout, NOTICES_MAX, Notice};
 use crate::actors::{
     ActorError,
-    connection::{Commits, Connection, READ_INTERVAL, RETRY_DELAY, is_temporary},
+    connection::{Commits, Connection, READ_INTERVAL, RETRY_DELAY},
     read::{Read, ReadAnswer},
     state::events::{Batch, Filter},
     system::wrong_answer,
@@ -49,19 +49,14 @@ impl Feed {
     }
 }
 
-/// Reads events. Returns `Ok(None)` if the group is unavailable for now.
+/// Reads events. Returns `None` if some may be missing.
 pub(super) async fn read_events(
     connection: &dyn Connection,
     read: Read,
-) -> Result<Option<Option<Batch>>, ActorError> {
-    match connection.read(read).await {
-        Ok(ReadAnswer::Events(batch)) => Ok(Some(batch)),
-        Ok(_) => Err(wrong_answer()),
-        Err(error) if is_temporary(&error) => {
-            sleep(RETRY_DELAY).await;
-            Ok(None)
-        }
-        Err(error) => Err(error),
+) -> Result<Option<Batch>, ActorError> {
+    match connection.read(read).await? {
+        ReadAnswer::Events(batch) => Ok(batch),
+        _ => Err(wrong_answer()),
     }
 }
 
@@ -88,7 +83,7 @@ async fn run(connection: Arc<dyn Connection>, mut subscriptions: mpsc::Unbounded
         // The read is linearizable, so a replica that is cut off cannot make the group look quiet.
         let started = Instant::now();
         has_more = match read_events(&*connection, fanout.next_read()).await {
-            Ok(batch) => batch.is_none_or(|batch| fanout.on_batch(batch)),
+            Ok(batch) => fanout.on_batch(batch),
             Err(_) => {
                 // The watchers get the error from their own reads.
                 fanout = Fanout::default();

@@ -6,7 +6,7 @@ pub(super) mod follower;
 
 pub(super) use feed::Feed;
 
-use super::{ActorError, Position, read::Read, state::events::Filter};
+use super::{ActorError, Position, connection::is_temporary, read::Read, state::events::Filter};
 use fanout::Notice;
 use follower::{Follower, Item, Phase};
 use futures_core::Stream;
@@ -44,11 +44,15 @@ pub enum Watched<E> {
 
 /// A [`Stream`] of the committed events of one actor or one type, in order and without gaps or repeats.
 ///
-/// It continues across failovers and reconnects, and waits while the group is unavailable. A slow consumer
-/// holds up nothing, and gets [`Reset`](Watched::Reset) once its events are no longer
-/// [kept](super::ActorLimits::event_bytes_max). An event that this binary cannot decode is an
-/// [`Unreadable`](ActorError::Unreadable) error, and the stream continues behind it. Any other error ends the
-/// stream. It must be polled within a tokio runtime.
+/// It continues across failovers and reconnects. A slow consumer holds up nothing, and gets
+/// [`Reset`](Watched::Reset) once its events are no longer [kept](super::ActorLimits::event_bytes_max). It
+/// must be polled within a tokio runtime.
+///
+/// # Errors
+/// If the group cannot be reached for twice the client's deadline, the stream yields the read's error, so
+/// that an outage does not look like a quiet actor. Keep polling to continue without a gap, or resume in
+/// another process. It also continues after an event that is [`Unreadable`](ActorError::Unreadable) for this
+/// binary. It ends after an error that is permanent, such as an unknown type or a replica that was shut down.
 ///
 /// ```
 /// use vsr_actor::actors::{Watch, doc_example::*, prelude::*};
@@ -88,7 +92,9 @@ impl Watcher {
     async fn next(mut self: Box<Self>) -> Next {
         while self.follower.items.is_empty() && self.follower.phase != Phase::Ended {
             if let Err(error) = self.step().await {
-                self.follower.phase = Phase::Ended;
+                if !is_temporary(&error) {
+                    self.follower.phase = Phase::Ended;
+                }
                 return (self, Some(Err(error)));
             }
         }
@@ -101,9 +107,7 @@ impl Watcher {
             (Phase::Attach | Phase::Live, Some(notices)) => self.follower.on_notice(notices.recv().await),
             (Phase::CatchUp | Phase::Join(_), _) => {
                 let read = Read::Events { after: Some(self.follower.cursor), filter: self.filter.clone() };
-                if let Some(batch) = feed::read_events(&*self.feed.connection, read).await? {
-                    self.follower.on_batch(batch);
-                }
+                self.follower.on_batch(feed::read_events(&*self.feed.connection, read).await?);
             }
             _ => {
                 self.notices = Some(self.feed.subscribe(self.filter.clone()));
