@@ -130,7 +130,8 @@ impl Function {
         let (unmistakable, ways) = match owner {
             "" => (false, vec![format!("{name}("), format!("{name}::<")]),
             _ if in_trait || signature.contains("self") => {
-                (false, vec![format!(".{name}("), format!("fn {name}("), format!("::{name}(")])
+                let ways = [".{}(", ".{}::<", "fn {}(", "::{}("];
+                (false, ways.map(|way| way.replace("{}", name)).into())
             }
             _ => (true, vec![format!("{owner}::{name}")]),
         };

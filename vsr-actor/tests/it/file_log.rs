@@ -205,7 +205,7 @@ async fn a_write_may_be_larger_than_a_segment() {
     let sizes: Vec<_> = restored.entries.iter().map(Entry::bytes).filter(|bytes| *bytes > 50).collect();
     assert!(sizes[0] > 3 << 20 && sizes[1] > 100 << 10 && sizes.len() == 2, "{sizes:?}");
     drop(storage);
-    assert_eq!(read(&start().await.expect("it is good").client()).await, []);
+    assert_eq!(read(&start().await.expect("it is good").client()).await, [0; 0]);
 }
 
 /// Defaults of a later program, or other flags, are for new groups.

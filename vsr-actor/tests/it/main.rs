@@ -1,6 +1,7 @@
 //! Integration tests of the runtime through its public API. Most run on tokio's paused clock; those with
 //! sockets or threads use real time.
 
+mod actors;
 mod backups;
 mod batches;
 mod busy_client;

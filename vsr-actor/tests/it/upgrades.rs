@@ -96,24 +96,24 @@ mod second {
     }
 }
 
-const IDS: [ReplicaId; 3] = [ReplicaId(0), ReplicaId(1), ReplicaId(2)];
+pub(crate) const IDS: [ReplicaId; 3] = [ReplicaId(0), ReplicaId(1), ReplicaId(2)];
 
-struct Machines {
+pub(crate) struct Machines {
     network: InProcessNetwork,
     directory: Directory,
     pumps: JoinSet<()>,
-    config: Config,
+    pub(crate) config: Config,
 }
 
 impl Machines {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let mut config = Config::default();
         (config.limits.snapshot_interval_ops, config.limits.log_keep_ops) = (8, 4);
         let (network, directory) = (InProcessNetwork::default(), Directory::new());
         Self { network, directory, pumps: JoinSet::new(), config }
     }
 
-    async fn start<M: StateMachine + Default>(&mut self, id: ReplicaId) -> Handle<M> {
+    pub(crate) async fn start<M: StateMachine + Default>(&mut self, id: ReplicaId) -> Handle<M> {
         let (transport, arrived) = self.network.connect(id, 1024);
         let builder = ReplicaBuilder::new(id, IDS, M::default()).config(self.config.clone());
         let directory = self.directory.0.join(id.to_string());

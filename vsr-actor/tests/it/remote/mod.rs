@@ -3,7 +3,7 @@
 mod edge_cases;
 mod faults;
 mod groups;
-mod network;
+pub(crate) mod network;
 mod rules;
 mod strangers;
 mod tcp;

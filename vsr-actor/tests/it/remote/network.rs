@@ -54,7 +54,7 @@ type Rule = Box<dyn FnMut(Frame) -> Fault + Send>;
 type Serve = Box<dyn Fn(ReplicaId, DuplexStream) -> io::Result<()> + Send>;
 
 #[derive(Clone)]
-pub(super) struct Network(Arc<Mutex<State>>);
+pub(crate) struct Network(Arc<Mutex<State>>);
 
 struct State {
     serve: Serve,
@@ -63,7 +63,7 @@ struct State {
 }
 
 impl Network {
-    pub(super) fn new<M: StateMachine>(
+    pub(crate) fn new<M: StateMachine>(
         cluster: &Arc<Cluster<M>>,
         port: fn(ClientPort<M>) -> ClientPort<M>,
     ) -> Self {
@@ -184,7 +184,7 @@ impl Network {
     }
 
     /// Connects a client that knows only replica 0 at first.
-    pub(super) async fn connect<M: StateMachine>(&self) -> RemoteClient<M> {
+    pub(crate) async fn connect<M: StateMachine>(&self) -> RemoteClient<M> {
         self.connect_with(RemoteClient::builder()).await.unwrap()
     }
 }

@@ -1,0 +1,96 @@
+//! Each limit admits its value, and refuses more with a typed error.
+
+use super::*;
+use vsr_actor::actors::KEY_BYTES_MAX;
+
+fn too_large(limit: &str, size: u64, max: u64) -> Failure {
+    Failure::TooLarge { limit: limit.into(), size, max }
+}
+
+#[tokio::test(start_paused = true)]
+async fn keys_and_names_are_limited() {
+    let (_cluster, system) = start().await;
+    let (longest, long) = ("k".repeat(KEY_BYTES_MAX), "k".repeat(KEY_BYTES_MAX + 1));
+    let expected = too_large("KEY_BYTES_MAX", 1025, 1024);
+    assert_eq!(system.failure(&long, []).await, expected);
+    assert_eq!(system.failure("ada", [send(&long, [])]).await, expected);
+    assert_eq!(system.failure("ada", [timer(&long, 1, [])]).await, expected);
+    assert_eq!(system.probe(&long).exists().await, Err(expected.clone().into()));
+    assert_eq!(system.probe("ada").with_idempotency_key(&long).request(vec![]).await, Err(expected.into()));
+    assert_eq!(system.stats().await.unwrap().actors["probe"], 0);
+
+    let steps = vec![send(&longest, []), timer(&longest, 1, [])];
+    system.probe(&longest).with_idempotency_key(&longest).request(steps).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_actor_is_limited_together_with_its_timers() {
+    let (_cluster, system) = start().await;
+    const MAX: u64 = 1 << 20;
+    system.run("ada", [Grow(MAX as usize - 8), Note(1)]).await;
+    assert_eq!(system.failure("ada", [Grow(1)]).await, too_large("state_bytes_max", MAX + 1, MAX));
+    assert_eq!(
+        system.failure("ada", [timer("abc", 1, [])]).await,
+        too_large("state_bytes_max", MAX + 3, MAX)
+    );
+
+    system.limit(|it| it.state_bytes_max = 100).await;
+    assert_eq!(system.notes("ada").await, [1], "a lower limit drops nothing");
+    system.run("ada", [Delete]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn messages_are_limited() {
+    let (_cluster, system) = start().await;
+    let failure = system.failure("ada", [Pad("x".repeat(64 << 10))]).await;
+    assert!(matches!(&failure, Failure::TooLarge { limit, max: 65_536, .. } if limit == "message_bytes_max"));
+    system.run("ada", [Pad("x".repeat(63 << 10))]).await;
+
+    // Each step counts 8, but takes 6 bytes in the caller's message.
+    system.limit(|it| it.message_bytes_max = 800).await;
+    system.run("ada", [send("bob", vec![Panic; 100])]).await;
+    for step in [send("bob", vec![Panic; 101]), timer("t", 1, vec![Panic; 101])] {
+        assert_eq!(system.failure("ada", [step]).await, too_large("message_bytes_max", 808, 800));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn outputs_and_timers_are_limited() {
+    let (_cluster, system) = start().await;
+    system.limit(|it| (it.outputs_max, it.timers_max) = (3, 2)).await;
+    system.run("ada", [Publish(1), timer("a", 60_000, []), timer("b", 60_000, [])]).await;
+    assert_eq!(system.failure("ada", vec![Publish(1); 4]).await, too_large("outputs_max", 4, 3));
+    assert_eq!(system.failure("ada", [timer("c", 1, [])]).await, too_large("timers_max", 3, 2));
+    system.run("ada", [timer("c", 60_000, []), CancelTimer("a".into())]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn pending_effects_are_limited_and_an_accepted_message_is_not_lost() {
+    let (_cluster, system) = start().await;
+    system.limit(|it| it.effects_max = 1).await;
+    system.run("ada", [Mail(1)]).await;
+    assert_eq!(system.failure("ada", [Mail(2)]).await, Failure::Overloaded { limit: "effects_max".into() });
+    system.run("ada", vec![send("bob", [Mail(3)]); 12]).await;
+    let stats = system.stats().await.unwrap();
+    assert_eq!((stats.pending_effects, stats.dead_letters), (10, 3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn limits_are_replicated_state_and_must_allow_progress() {
+    let (cluster, system) = start().await;
+    let mut limits = ActorLimits::default();
+    limits.deliveries_per_tick = 0;
+    let error = system.set_limits(limits).await.unwrap_err().to_string();
+    assert_eq!(error, "invalid limits: deliveries_per_tick is 0, but must be from 1 to 65536");
+
+    let lagging = cluster.ids()[2];
+    cluster.crash(lagging).await.unwrap();
+    system.limit(|it| it.timers_max = 7).await;
+    for _ in 0..100 {
+        system.run("ada", []).await;
+    }
+    cluster.restart(lagging).await.unwrap();
+    cluster.await_convergence().await.unwrap();
+    let client = cluster.handle(lagging).unwrap().client();
+    assert_eq!(client.read_stale(|all| all.stats().limits.timers_max).await.unwrap().value, 7);
+}

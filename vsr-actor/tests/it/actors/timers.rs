@@ -1,0 +1,117 @@
+//! Durable timers.
+
+use super::*;
+
+#[tokio::test(start_paused = true)]
+async fn a_timer_fires_once_and_on_time_after_a_failover() {
+    let (cluster, system) = start().await;
+    system.run("ada", [NoteTime, timer("t", 5000, [NoteTime])]).await;
+    cluster.crash(cluster.primary().await.unwrap()).await.unwrap();
+    sleep(10 * SECOND).await;
+    let notes = system.notes("ada").await;
+    assert!(notes.len() == 2 && (5000..5100).contains(&(notes[1] - notes[0])), "{notes:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_timer_is_replaced_and_cancelled_by_its_name() {
+    let (_cluster, system) = start().await;
+    let names = ["later", "earlier", "cancelled"];
+    system.run("ada", names.map(|name| timer(name, 2000, [Note(0)]))).await;
+    system.run("bob", [timer("cancelled", 2000, [Note(3)])]).await;
+    let cancel = |name: &str| CancelTimer(name.into());
+    let changes = [timer("later", 3000, [Note(2)]), timer("earlier", 1000, [Note(1)]), cancel("cancelled")];
+    system.run("ada", changes).await;
+    system.run("ada", [cancel("unknown"), timer("brief", 1, [Note(0)]), cancel("brief")]).await;
+
+    let timers = system.inspect("probe", "ada").await.unwrap().unwrap().timers;
+    assert_eq!(timers.iter().map(|timer| timer.name.as_str()).collect::<Vec<_>>(), ["earlier", "later"]);
+    assert_eq!(system.stats().await.unwrap().timers, 3);
+    system.until(|stats| stats.timers == 0).await;
+    assert_eq!((system.notes("ada").await, system.notes("bob").await), (vec![1, 2], vec![3]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn timers_in_the_past_and_in_the_far_future_are_accepted() {
+    let (_cluster, system) = start().await;
+    system
+        .run("ada", [SetTimerAt("past".into(), 0, vec![Note(1)]), timer("never", u64::MAX, [Note(2)])])
+        .await;
+    sleep(5 * SECOND).await;
+    assert_eq!((system.notes("ada").await, system.stats().await.unwrap().timers), (vec![1], 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn ten_thousand_timers_at_one_instant_all_fire_without_another_request() {
+    let (_cluster, system) = start().await;
+    system.limit(|it| it.deliveries_per_tick = 256).await;
+    system.run("clock", [NoteTime]).await;
+    let due = system.notes("clock").await[0] + 5000;
+    for batch in 0..20 {
+        let set = |at| send(&format!("{batch}-{at}"), [SetTimerAt("t".into(), due, vec![])]);
+        system.run("clock", (0..500).map(set).collect::<Vec<_>>()).await;
+    }
+    system.until(|stats| stats.timers == 10_000).await;
+    sleep(6 * SECOND).await;
+    assert_eq!(system.stats().await.unwrap().timers, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_an_outage_a_fixed_number_of_timers_fire_per_tick_by_time_key_and_name() {
+    let (cluster, system) = start().await;
+    system.limit(|it| it.deliveries_per_tick = 2).await;
+    system.run("clock", [NoteTime]).await;
+    let now = system.notes("clock").await[0];
+    let timers = [(3, "a", "a", 5), (2, "b", "b", 4), (2, "b", "a", 3), (2, "a", "z", 2), (1, "c", "a", 1)];
+    for (seconds, key, name, event) in timers {
+        system.run(key, [SetTimerAt(name.into(), now + seconds * 1000, vec![Publish(event)])]).await;
+    }
+    let mut watch = system.watch::<Probe>(system.position().await.unwrap());
+    for id in cluster.ids() {
+        cluster.crash(*id).await.unwrap();
+    }
+    sleep(10 * SECOND).await;
+    for id in cluster.ids() {
+        cluster.restart(*id).await.unwrap();
+    }
+    let mut fired = Vec::new();
+    for _ in timers {
+        // The text of a position ends with its index in the operation.
+        let (event, position) = take(&mut watch, 1).await;
+        fired.push((event[0], position.to_string().pop().unwrap()));
+    }
+    assert_eq!(fired, [(1, '1'), (2, '2'), (3, '1'), (4, '2'), (5, '1')]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn deleting_an_actor_removes_its_timers_but_not_its_messages() {
+    let (_cluster, system) = start().await;
+    system.run("ada", [Note(1), timer("old", 1000, [Note(2)])]).await;
+    system.run("ada", [Delete, timer("new", 1000, [Note(3)]), send("bob", [Note(4)])]).await;
+    assert_eq!(system.stats().await.unwrap().timers, 0);
+    sleep(3 * SECOND).await;
+    assert_eq!((system.probe("ada").exists().await, system.notes("bob").await), (Ok(false), vec![4]));
+    assert_eq!(system.run("ada", [Note(5)]).await, 1, "it starts from the default again");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_that_caught_up_by_snapshot_fires_the_timers() {
+    let (cluster, system) = start().await;
+    let [first, second, third] = cluster.ids().try_into().unwrap();
+    cluster.crash(second).await.unwrap();
+    for note in 0..100 {
+        system.run("ada", [timer(&note.to_string(), 10_000 + note, [Note(note)])]).await;
+    }
+    cluster.restart(second).await.unwrap();
+    cluster.await_convergence().await.unwrap();
+    cluster.crash(first).await.unwrap();
+    assert_eq!(system.stats().await.unwrap().timers, 100);
+    system.until(|stats| stats.timers == 0).await;
+    cluster.await_convergence().await.unwrap();
+    for id in [second, third] {
+        let client = cluster.handle(id).unwrap().client();
+        assert_eq!(
+            client.read_stale(|all| all.get::<Probe>("ada").unwrap().notes).await.unwrap().value,
+            numbers(0..100)
+        );
+    }
+}
