@@ -52,3 +52,10 @@ fn the_readme_shows_the_counter_as_it_is() {
     assert!(include_str!("../README.md").contains(code), "README.md and examples/counter.rs differ");
     assert!(include_str!("../vsr-actor/README.md").contains(code), "vsr-actor/README.md differs");
 }
+
+#[test]
+fn the_readme_shows_the_accounts_as_they_are() {
+    let source = include_str!("accounts.rs");
+    let code = &source[source.find("use vsr_actor").expect("the first line of code")..];
+    assert!(include_str!("../README.md").contains(code), "README.md and examples/accounts.rs differ");
+}
