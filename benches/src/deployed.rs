@@ -1,39 +1,25 @@
 //! The library as it is deployed: three processes, TCP, a `FileLog` each, plain serde types and default
 //! settings. The callers run in the primary's process and use `Client::request`, or in a fourth process,
 //! where they share one `RemoteClient`.
-//!
-//! The primary's process starts the others and talks to them in lines over stdin and stdout. A backup exits
-//! when its stdin is closed, so it cannot outlive the primary.
 
 use crate::{
     callers::{self, Figures},
+    deployment::{Backup, Deployment, Fallible, Replica, TIMEOUT, serve_backup},
     rounds::{OURS, Rounds, Subject, current_binary},
     workload::{Client, Put, Table},
 };
 use serde::{Deserialize, Serialize};
 use std::{
-    error::Error,
-    io::{self, BufRead, BufReader, Write},
     net::SocketAddr,
-    path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    path::PathBuf,
+    process::{Command, Stdio},
     time::Duration,
 };
-use tokio::{net::TcpListener, runtime::Runtime, time::timeout};
-use vsr_actor::{
-    ClientListener, ClientPort, ClientSecurity, Commit, FileLog, Handle, RemoteClient, ReplicaBuilder,
-    ReplicaId, StateMachine, StaticAddresses, Tcp, TcpConfig, ViewNumber,
-};
-
-/// The first replica is the primary of a new group.
-const IDS: [ReplicaId; 3] = [ReplicaId(0), ReplicaId(1), ReplicaId(2)];
-/// The limit for forming the group, and for a backup to catch up at the end.
-const TIMEOUT: Duration = Duration::from_secs(30);
+use tokio::runtime::Runtime;
+use vsr_actor::{ClientSecurity, Commit, RemoteClient, StateMachine};
 
 /// The name of the measurements with the callers in a fourth process.
 const REMOTE: &str = "vsr, remote callers";
-
-type Fallible<T> = Result<T, Box<dyn Error>>;
 
 #[derive(Debug, clap::Args)]
 pub struct Options {
@@ -66,14 +52,6 @@ pub struct Callers {
     clients: usize,
     #[arg(long)]
     seconds: f64,
-}
-
-#[derive(Debug, clap::Args)]
-pub struct Backup {
-    #[arg(long)]
-    directory: PathBuf,
-    #[arg(long, value_parser = clap::value_parser!(u8).range(1..=2))]
-    index: u8,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -125,35 +103,18 @@ pub fn run(options: &Options) -> Result<(), String> {
 pub fn primary(options: &Primary) -> Fallible<()> {
     let directory = tempfile::tempdir_in(&options.directory)?;
     let runtime = Runtime::new()?;
-    let listeners = runtime.block_on(Listeners::bind())?;
-    let mut backups =
-        [BackupProcess::start(1, directory.path())?, BackupProcess::start(2, directory.path())?];
-    let [second, third] = [backups[0].receive()?, backups[1].receive()?];
-    let addresses = [listeners.addresses()?, serde_json::from_str(&second)?, serde_json::from_str(&third)?];
-    for backup in &mut backups {
-        backup.send(&serde_json::to_string(&addresses)?)?;
-    }
-    let replica = runtime.block_on(Replica::start(IDS[0], listeners, addresses, directory.path()))?;
-    for backup in &mut backups {
-        backup.receive()?;
-    }
-    if !replica.handle.status().protocol.is_primary {
-        return Err("the view changed while the group was starting".into());
-    }
+    let mut group = runtime.block_on(Deployment::<Store>::start(&["deployed-backup"], directory.path()))?;
 
     let (figures, acknowledged) = if options.remote {
-        run_remote_callers(addresses[0].clients, options)?
+        run_remote_callers(group.address, options)?
     } else {
-        let clients = vec![replica.handle.client(); options.clients];
+        let clients = vec![group.primary.handle.client(); options.clients];
         runtime.block_on(callers::run(clients, Duration::try_from_secs_f64(options.seconds)?, None))?
     };
 
-    runtime.block_on(replica.check(acknowledged))?;
-    for backup in &mut backups {
-        backup.send(&acknowledged.to_string())?;
-        backup.receive()?;
-    }
-    runtime.block_on(replica.handle.shutdown())?;
+    runtime.block_on(check(&group.primary, acknowledged))?;
+    group.ask_backups(&acknowledged.to_string())?;
+    runtime.block_on(group.primary.handle.shutdown())?;
     println!("{}", serde_json::to_string(&figures)?);
     Ok(())
 }
@@ -194,119 +155,27 @@ pub fn remote_callers(options: &Callers) -> Fallible<()> {
 /// # Errors
 /// The replica did not start or did not apply every operation, or the view changed.
 pub fn backup(options: &Backup) -> Fallible<()> {
-    let receive = || io::stdin().lines().next().unwrap_or(Err(io::Error::other("the primary has exited")));
-    let runtime = Runtime::new()?;
-    let listeners = runtime.block_on(Listeners::bind())?;
-    println!("{}", serde_json::to_string(&listeners.addresses()?)?);
-    let (id, addresses) = (IDS[usize::from(options.index)], serde_json::from_str(&receive()?)?);
-    let replica = runtime.block_on(Replica::start(id, listeners, addresses, &options.directory))?;
-    println!("ready");
-    runtime.block_on(replica.check(receive()?.parse()?))?;
-    println!("checked");
-    // Stay in the group until the other backup has been checked, too.
-    io::stdin().lines().next();
+    serve_backup(options, async |replica, acknowledged| {
+        check(replica, acknowledged.parse()?).await?;
+        Ok("checked".to_owned())
+    })
+}
+
+/// Checks that the replica applied exactly the acknowledged operations, all in one view.
+async fn check(replica: &Replica<Store>, acknowledged: u64) -> Fallible<()> {
+    let (id, client) = (replica.handle.id(), replica.handle.client());
+    let mut applied = 0;
+    let deadline = tokio::time::Instant::now() + TIMEOUT;
+    // A backup learns of the last commit with the next heartbeat.
+    while applied < acknowledged && tokio::time::Instant::now() < deadline {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+        applied = client.read_stale(|store| store.0.puts).await?.value;
+    }
+    if applied != acknowledged {
+        return Err(format!("{id} applied {applied} operations, but {acknowledged} were acknowledged").into());
+    }
+    if replica.view_changes() > 0 {
+        return Err(format!("{id} changed its view during the run; repeat it on an idle machine").into());
+    }
     Ok(())
-}
-
-struct Listeners {
-    peers: TcpListener,
-    clients: TcpListener,
-}
-
-#[derive(Clone, Copy, Serialize, Deserialize)]
-struct Addresses {
-    peers: SocketAddr,
-    clients: SocketAddr,
-}
-
-impl Listeners {
-    async fn bind() -> io::Result<Self> {
-        let any = "127.0.0.1:0";
-        Ok(Self { peers: TcpListener::bind(any).await?, clients: TcpListener::bind(any).await? })
-    }
-
-    fn addresses(&self) -> io::Result<Addresses> {
-        Ok(Addresses { peers: self.peers.local_addr()?, clients: self.clients.local_addr()? })
-    }
-}
-
-struct Replica {
-    handle: Handle<Store>,
-    first_view: ViewNumber,
-    _tcp: Tcp,
-    _port: ClientListener,
-}
-
-impl Replica {
-    /// Starts a replica and waits until it is ready.
-    async fn start(
-        id: ReplicaId,
-        listeners: Listeners,
-        addresses: [Addresses; 3],
-        directory: &Path,
-    ) -> Fallible<Self> {
-        let peers = StaticAddresses::new(IDS.into_iter().zip(addresses.map(|it| it.peers)));
-        let tcp = Tcp::listen(listeners.peers, TcpConfig::new(id, IDS), peers)?;
-        let log = FileLog::new(directory.join(format!("replica-{}", id.0)));
-        let handle = tcp.start(ReplicaBuilder::new(id, IDS, Store::default()).storage(log)).await?;
-        let port = ClientPort::new(&handle)
-            .addresses(move |id| addresses.get(id.0 as usize).map(|it| it.clients.to_string()))
-            .listen_on(listeners.clients, ClientSecurity::none())?;
-        let ready = async {
-            while !handle.status().is_ready() {
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
-        };
-        timeout(TIMEOUT, ready).await.map_err(|_| format!("{id} is not ready after {TIMEOUT:?}"))?;
-        Ok(Self { first_view: handle.status().protocol.view, handle, _tcp: tcp, _port: port })
-    }
-
-    /// Checks that the replica applied exactly the acknowledged operations, all in one view.
-    async fn check(&self, acknowledged: u64) -> Fallible<()> {
-        let (id, client) = (self.handle.id(), self.handle.client());
-        let mut applied = 0;
-        let deadline = tokio::time::Instant::now() + TIMEOUT;
-        // A backup learns of the last commit with the next heartbeat.
-        while applied < acknowledged && tokio::time::Instant::now() < deadline {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-            applied = client.read_stale(|store| store.0.puts).await?.value;
-        }
-        if applied != acknowledged {
-            return Err(
-                format!("{id} applied {applied} operations, but {acknowledged} were acknowledged").into()
-            );
-        }
-        if self.handle.status().protocol.view != self.first_view {
-            return Err(format!("{id} changed its view during the run; repeat it on an idle machine").into());
-        }
-        Ok(())
-    }
-}
-
-struct BackupProcess(Child);
-
-impl BackupProcess {
-    fn start(index: u8, directory: &Path) -> Fallible<Self> {
-        let mut command = Command::new(current_binary()?);
-        command.args(["deployed-backup", "--index", &index.to_string(), "--directory"]).arg(directory);
-        Ok(Self(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?))
-    }
-
-    fn send(&mut self, line: &str) -> Fallible<()> {
-        Ok(writeln!(self.0.stdin.as_mut().ok_or("a backup has no stdin")?, "{line}")?)
-    }
-
-    /// Reads one line. A backup writes one line per line that it receives, so no buffered input is lost.
-    fn receive(&mut self) -> Fallible<String> {
-        let stdout = self.0.stdout.as_mut().ok_or("a backup has no stdout")?;
-        Ok(BufReader::new(stdout).lines().next().ok_or("a backup has exited")??)
-    }
-}
-
-impl Drop for BackupProcess {
-    fn drop(&mut self) {
-        // The backup must be gone before its directory is removed. It may have exited already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
 }

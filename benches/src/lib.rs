@@ -1,7 +1,8 @@
 //! The benchmarks of the library, and the code that the two binaries of this package share.
 
-mod callers;
+pub mod callers;
 pub mod deployed;
+pub mod deployment;
 pub mod memory;
 pub mod openraft;
 pub mod report;

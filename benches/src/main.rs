@@ -27,7 +27,7 @@ mod view_change;
 
 use clap::{Parser, Subcommand};
 use std::process::ExitCode;
-use vsr_benches::{deployed, memory, openraft::node};
+use vsr_benches::{deployed, deployment, memory, openraft::node};
 
 #[derive(Debug, Parser)]
 #[command(name = "vsr-benches")]
@@ -46,7 +46,7 @@ enum Command {
     DeployedPrimary(deployed::Primary),
     /// A backup of one `deployed` measurement.
     #[command(hide = true)]
-    DeployedBackup(deployed::Backup),
+    DeployedBackup(deployment::Backup),
     /// The remote callers of one `deployed` measurement.
     #[command(hide = true)]
     DeployedCallers(deployed::Callers),

@@ -29,31 +29,13 @@ impl Table {
     }
 }
 
-/// The operations of one client: spread over the keys, the same in every run.
-#[derive(Debug)]
-pub(crate) struct Puts {
-    state: u64,
-}
-
-impl Puts {
-    #[must_use]
-    pub(crate) fn of(client: u64) -> Self {
-        Self { state: client.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1 }
-    }
-}
-
-impl Iterator for Puts {
-    type Item = Put;
-
-    fn next(&mut self) -> Option<Put> {
-        // Xorshift.
-        self.state ^= self.state << 13;
-        self.state ^= self.state >> 7;
-        self.state ^= self.state << 17;
+impl Put {
+    /// Returns the operation for a random number.
+    pub(crate) fn new(random: u64) -> Self {
         let mut key = [0; 16];
-        key[..8].copy_from_slice(&(self.state % KEYS).to_le_bytes());
-        let byte = self.state as u8;
-        Some(Put { key, value: ([byte; 32], [byte; 32]) })
+        key[..8].copy_from_slice(&(random % KEYS).to_le_bytes());
+        let byte = random as u8;
+        Self { key, value: ([byte; 32], [byte; 32]) }
     }
 }
 

@@ -1,0 +1,193 @@
+//! A group as it is deployed: three processes, TCP, a `FileLog` each, and default settings.
+//!
+//! The primary's process starts the others and talks to them in lines over stdin and stdout. A backup exits
+//! when its stdin is closed, so it cannot outlive the primary.
+
+use crate::rounds::current_binary;
+use serde::{Deserialize, Serialize};
+use std::{
+    error::Error,
+    io::{self, BufRead, BufReader, Write},
+    net::SocketAddr,
+    path::{Path, PathBuf},
+    process::{Child, Command, Stdio},
+    time::Duration,
+};
+use tokio::{net::TcpListener, runtime::Runtime, time::timeout};
+use vsr_actor::{
+    ClientListener, ClientPort, ClientSecurity, FileLog, Handle, ReplicaBuilder, ReplicaId, StateMachine,
+    StaticAddresses, Tcp, TcpConfig, ViewNumber,
+};
+
+/// The first replica is the primary of a new group.
+const IDS: [ReplicaId; 3] = [ReplicaId(0), ReplicaId(1), ReplicaId(2)];
+/// The limit for forming the group, and for a backup to catch up at the end.
+pub const TIMEOUT: Duration = Duration::from_secs(30);
+
+pub type Fallible<T> = Result<T, Box<dyn Error>>;
+
+/// The arguments of a subcommand that runs [`serve_backup`].
+#[derive(Debug, clap::Args)]
+pub struct Backup {
+    #[arg(long)]
+    directory: PathBuf,
+    #[arg(long, value_parser = clap::value_parser!(u8).range(1..=2))]
+    index: u8,
+}
+
+/// The primary, which runs in this process, and its two backups. Dropping this kills the backups.
+pub struct Deployment<M: StateMachine> {
+    pub primary: Replica<M>,
+    /// The primary's client port.
+    pub address: SocketAddr,
+    backups: [BackupProcess; 2],
+}
+
+impl<M: StateMachine + Default> Deployment<M> {
+    /// Starts a new group in an empty directory and waits until it is ready. `subcommand` makes the current
+    /// binary run [`serve_backup`] for the same state machine.
+    ///
+    /// # Errors
+    /// A replica did not start, or the view changed.
+    pub async fn start(subcommand: &[&str], directory: &Path) -> Fallible<Self> {
+        let listeners = Listeners::bind().await?;
+        let start = |index| BackupProcess::start(subcommand, index, directory);
+        let mut backups = [start(1)?, start(2)?];
+        let [second, third] = [backups[0].receive()?, backups[1].receive()?];
+        let addresses =
+            [listeners.addresses()?, serde_json::from_str(&second)?, serde_json::from_str(&third)?];
+        for backup in &mut backups {
+            backup.send(&serde_json::to_string(&addresses)?)?;
+        }
+        let primary = Replica::start(IDS[0], listeners, addresses, directory).await?;
+        for backup in &mut backups {
+            backup.receive()?;
+        }
+        if !primary.handle.status().protocol.is_primary {
+            return Err("the view changed while the group was starting".into());
+        }
+        Ok(Self { primary, address: addresses[0].clients, backups })
+    }
+
+    /// Sends a line to both backups, and blocks the thread until they have answered.
+    ///
+    /// # Errors
+    /// A backup has exited.
+    pub fn ask_backups(&mut self, question: &str) -> Fallible<[String; 2]> {
+        for backup in &mut self.backups {
+            backup.send(question)?;
+        }
+        Ok([self.backups[0].receive()?, self.backups[1].receive()?])
+    }
+}
+
+/// Runs a backup for [`Deployment::start`], and answers its questions until the primary's process exits.
+///
+/// # Errors
+/// The replica did not start, or `answer` failed.
+pub fn serve_backup<M: StateMachine + Default>(
+    options: &Backup,
+    answer: impl AsyncFn(&Replica<M>, &str) -> Fallible<String>,
+) -> Fallible<()> {
+    let mut lines = io::stdin().lines();
+    let runtime = Runtime::new()?;
+    let listeners = runtime.block_on(Listeners::bind())?;
+    println!("{}", serde_json::to_string(&listeners.addresses()?)?);
+    let addresses = serde_json::from_str(&lines.next().ok_or("the primary has exited")??)?;
+    let id = IDS[usize::from(options.index)];
+    let replica = runtime.block_on(Replica::start(id, listeners, addresses, &options.directory))?;
+    println!("ready");
+    for question in lines {
+        println!("{}", runtime.block_on(answer(&replica, &question?))?);
+    }
+    Ok(())
+}
+
+struct Listeners {
+    peers: TcpListener,
+    clients: TcpListener,
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+struct Addresses {
+    peers: SocketAddr,
+    clients: SocketAddr,
+}
+
+impl Listeners {
+    async fn bind() -> io::Result<Self> {
+        let any = "127.0.0.1:0";
+        Ok(Self { peers: TcpListener::bind(any).await?, clients: TcpListener::bind(any).await? })
+    }
+
+    fn addresses(&self) -> io::Result<Addresses> {
+        Ok(Addresses { peers: self.peers.local_addr()?, clients: self.clients.local_addr()? })
+    }
+}
+
+/// A running replica with its listeners.
+pub struct Replica<M: StateMachine> {
+    pub handle: Handle<M>,
+    first_view: ViewNumber,
+    _tcp: Tcp,
+    _port: ClientListener,
+}
+
+impl<M: StateMachine + Default> Replica<M> {
+    /// Starts a replica and waits until it is ready.
+    async fn start(
+        id: ReplicaId,
+        listeners: Listeners,
+        addresses: [Addresses; 3],
+        directory: &Path,
+    ) -> Fallible<Self> {
+        let peers = StaticAddresses::new(IDS.into_iter().zip(addresses.map(|it| it.peers)));
+        let tcp = Tcp::listen(listeners.peers, TcpConfig::new(id, IDS), peers)?;
+        let log = FileLog::new(directory.join(format!("replica-{}", id.0)));
+        let handle = tcp.start(ReplicaBuilder::new(id, IDS, M::default()).storage(log)).await?;
+        let port = ClientPort::new(&handle)
+            .addresses(move |id| addresses.get(id.0 as usize).map(|it| it.clients.to_string()))
+            .listen_on(listeners.clients, ClientSecurity::none())?;
+        let ready = async {
+            while !handle.status().is_ready() {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        };
+        timeout(TIMEOUT, ready).await.map_err(|_| format!("{id} is not ready after {TIMEOUT:?}"))?;
+        Ok(Self { first_view: handle.status().protocol.view, handle, _tcp: tcp, _port: port })
+    }
+
+    /// Returns the number of views since the replica became ready.
+    #[must_use]
+    pub fn view_changes(&self) -> u64 {
+        self.handle.status().protocol.view.0 - self.first_view.0
+    }
+}
+
+struct BackupProcess(Child);
+
+impl BackupProcess {
+    fn start(subcommand: &[&str], index: u8, directory: &Path) -> Fallible<Self> {
+        let mut command = Command::new(current_binary()?);
+        command.args(subcommand).args(["--index", &index.to_string(), "--directory"]).arg(directory);
+        Ok(Self(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?))
+    }
+
+    fn send(&mut self, line: &str) -> Fallible<()> {
+        Ok(writeln!(self.0.stdin.as_mut().ok_or("a backup has no stdin")?, "{line}")?)
+    }
+
+    /// Reads one line. A backup writes one line per line that it receives, so no buffered input is lost.
+    fn receive(&mut self) -> Fallible<String> {
+        let stdout = self.0.stdout.as_mut().ok_or("a backup has no stdout")?;
+        Ok(BufReader::new(stdout).lines().next().ok_or("a backup has exited")??)
+    }
+}
+
+impl Drop for BackupProcess {
+    fn drop(&mut self) {
+        // The backup must be gone before its directory is removed. It may have exited already.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
