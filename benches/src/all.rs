@@ -17,8 +17,9 @@ pub(crate) struct Options {
 }
 
 /// Each subcommand, with its arguments for `--quick`.
-const BENCHES: [(&str, &str); 11] = [
+const BENCHES: [(&str, &str); 12] = [
     ("deployed", "--rounds 1 --seconds 0.2"),
+    ("actors", "--modes calls,timers,watchers --rounds 1 --timer-rounds 1 --seconds 0.2"),
     ("memory", "--rounds 1 --seconds 0.2"),
     ("durable", "--rounds 1 --seconds 1"),
     ("resp", "--rounds 1 --requests 5000"),

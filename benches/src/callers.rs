@@ -148,7 +148,9 @@ fn histogram() -> Result<Histogram<u32>, String> {
     Histogram::new_with_bounds(8, 10_000_000_000, 2).map_err(|error| error.to_string())
 }
 
-fn processor_time() -> Duration {
+/// Returns the user and system time of this process.
+#[must_use]
+pub fn processor_time() -> Duration {
     let time = clock_gettime(ClockId::ProcessCPUTime);
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }

@@ -3,21 +3,31 @@
 use crate::group::Figures;
 use std::{
     io::{BufRead, BufReader, Lines, Write},
+    path::Path,
     process::{Child, ChildStdin, ChildStdout, Command, Stdio},
 };
 
-fn this(arguments: &[String]) -> Result<Command, String> {
+fn this(wrapper: &[&str], arguments: &[String]) -> Result<Command, String> {
     let program =
         std::env::current_exe().map_err(|error| format!("cannot find the current binary: {error}"))?;
-    let mut command = Command::new(program);
+    let mut command = Command::new(wrapper.first().map_or(program.as_path(), Path::new));
+    if let [_, flags @ ..] = wrapper {
+        command.args(flags).arg(program);
+    }
     command.args(arguments).stderr(Stdio::inherit());
     Ok(command)
 }
 
 /// Runs a hidden subcommand, which prints its figures as one line of JSON.
 pub(crate) fn figures(arguments: &[String]) -> Result<Figures, String> {
-    let output =
-        this(arguments)?.output().map_err(|error| format!("cannot start a child process: {error}"))?;
+    figures_under(&[], arguments)
+}
+
+/// Like [`figures`], but starts this binary through the command `wrapper`.
+pub(crate) fn figures_under(wrapper: &[&str], arguments: &[String]) -> Result<Figures, String> {
+    let output = this(wrapper, arguments)?
+        .output()
+        .map_err(|error| format!("cannot start a child process: {error}"))?;
     if !output.status.success() {
         return Err(format!("{} failed: {}", arguments.join(" "), output.status));
     }
@@ -43,7 +53,7 @@ impl Asked {
     pub(crate) fn start(arguments: &[String]) -> Result<Self, String> {
         let failed = |error| format!("cannot start a child process: {error}");
         let mut process =
-            this(arguments)?.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map_err(failed)?;
+            this(&[], arguments)?.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map_err(failed)?;
         let (Some(questions), Some(answers)) = (process.stdin.take(), process.stdout.take()) else {
             return Err("the child process has no pipes".to_owned());
         };

@@ -1,6 +1,7 @@
 //! Benchmarks of this project against other systems. The systems are interleaved, and only ratios within one
 //! run are comparable.
 
+mod actors;
 mod all;
 mod catch_up;
 mod child;
@@ -50,6 +51,19 @@ enum Command {
     /// The remote callers of one `deployed` measurement.
     #[command(hide = true)]
     DeployedCallers(deployed::Callers),
+    /// Durable actors, deployed in the same way: calls, transfers, millions of actors, timers and watchers,
+    /// and Restate if it is installed.
+    ///
+    /// Each measurement starts a new group, and ends with a check that every replica holds exactly the money
+    /// and the changes of the acknowledged calls. The CPU time is that of all three processes, including the
+    /// callers. Figures are printed beside their targets; a missed target is not an error.
+    Actors(actors::Options),
+    /// The primary and the callers of one `actors` measurement.
+    #[command(hide = true)]
+    ActorsOnce(actors::once::Options),
+    /// A backup of one `actors` measurement.
+    #[command(hide = true)]
+    ActorsBackup(actors::Backup),
     /// Durable writes with three processes on loopback: vsr-kv against etcd, a single Redis, and a baseline
     /// without a protocol (the floor).
     Durable(durable::Options),
@@ -103,6 +117,9 @@ fn main() -> ExitCode {
         Command::DeployedCallers(options) => {
             deployed::remote_callers(&options).map_err(|error| error.to_string())
         }
+        Command::Actors(options) => actors::run(&options),
+        Command::ActorsOnce(options) => actors::once::run(&options).map_err(|error| error.to_string()),
+        Command::ActorsBackup(options) => actors::backup(&options).map_err(|error| error.to_string()),
         Command::Durable(options) => on_runtime(durable::run(options)),
         Command::Memory(options) => memory::run(&options),
         Command::MemoryOnce(options) => return memory::once::run(&options, None),

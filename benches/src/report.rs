@@ -50,7 +50,7 @@ impl Table {
     }
 
     /// A figure by rounds.
-    pub(crate) fn rounds(&self, system: &str, load: &str, figure: &str) -> BTreeMap<usize, f64> {
+    pub fn rounds(&self, system: &str, load: &str, figure: &str) -> BTreeMap<usize, f64> {
         let of_both = self.measured.iter().filter(|it| it.system == system && (self.load)(it) == load);
         of_both.map(|it| (it.round, it.figure(figure))).filter(|(_, value)| value.is_finite()).collect()
     }
@@ -61,7 +61,7 @@ impl Table {
 
     /// Returns the ratio of two systems' figures in each round. Within a round the machine is about equally
     /// busy for both.
-    pub(crate) fn ratios(&self, ours: &str, theirs: &str, load: &str, figure: &str) -> Vec<f64> {
+    pub fn ratios(&self, ours: &str, theirs: &str, load: &str, figure: &str) -> Vec<f64> {
         let theirs = self.rounds(theirs, load, figure);
         let ours = self.rounds(ours, load, figure);
         ours.iter().filter_map(|(round, value)| Some(value / theirs.get(round)?)).collect()
@@ -120,7 +120,7 @@ impl Table {
 }
 
 /// Formats a figure, or a dash if it was not measured.
-pub(crate) fn cell(value: f64, decimals: usize) -> String {
+pub fn cell(value: f64, decimals: usize) -> String {
     if value.is_finite() { format!("{value:.decimals$}") } else { "–".to_owned() }
 }
 

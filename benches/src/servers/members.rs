@@ -42,7 +42,7 @@ impl Members {
 }
 
 /// Retries `attempt` until it succeeds or the start timeout expires.
-pub(super) async fn eventually<T, F>(what: &str, mut attempt: impl FnMut() -> F) -> Result<T, String>
+pub(crate) async fn eventually<T, F>(what: &str, mut attempt: impl FnMut() -> F) -> Result<T, String>
 where
     F: Future<Output = Result<T, String>>,
 {

@@ -11,7 +11,7 @@ mod system;
 mod vsr_kv;
 
 pub(crate) use group::{Endpoints, Failed, Group};
-pub(crate) use members::Timers;
+pub(crate) use members::{Timers, eventually};
 pub(crate) use openraft::TimeoutIs;
 pub(crate) use running::Running;
 pub(crate) use system::{Absent, System, installed};

@@ -1,0 +1,210 @@
+//! Durable actors as they are deployed: three processes, TCP, a log on disk and default settings.
+//!
+//! Each measurement starts a new group. The callers and watchers run in the primary's process.
+
+mod accounts;
+mod bank;
+pub(crate) mod once;
+mod replicas;
+mod report;
+mod restate;
+
+use crate::{child, options::Places};
+use once::Subject;
+use restate::Restate;
+use vsr_benches::results::{Machine, Measured, Results};
+
+pub(crate) use replicas::{Backup, backup};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum Mode {
+    /// A plain state machine, calls to actors, and transfers between actors.
+    Calls,
+    /// Memory, snapshots and throughput with millions of actors that have a timer each.
+    Scale,
+    /// Timers that are all due at one instant.
+    Timers,
+    /// Calls that publish an event, with and without watchers: to all accounts, and only to watched ones.
+    Watchers,
+    /// Calls and transfers against Restate, if it is installed. It runs in a network namespace with only
+    /// loopback, which needs `unshare` and `ip`.
+    Restate,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Options {
+    /// The modes to run.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "calls,scale,timers,watchers,restate")]
+    modes: Vec<Mode>,
+    /// Number of rounds of `calls` and `watchers`.
+    #[arg(long, default_value_t = 7)]
+    rounds: usize,
+    /// Duration of each measurement, after a warm-up of 0.4 s. `scale` continues until every replica has
+    /// taken a snapshot, and `timers` ends with the last timer.
+    #[arg(long, default_value_t = 1.5)]
+    seconds: f64,
+    /// Number of concurrent callers.
+    #[arg(long, default_value_t = 256)]
+    clients: usize,
+    /// Number of accounts in `calls`, `watchers` and `restate`.
+    #[arg(long, default_value_t = 100_000)]
+    accounts: u64,
+    /// Numbers of accounts in `scale`. The first is the baseline.
+    #[arg(long, value_delimiter = ',', default_values_t = [1_000_000, 5_000_000])]
+    scale: Vec<u64>,
+    /// Number of rounds of `scale`.
+    #[arg(long, default_value_t = 1)]
+    scale_rounds: usize,
+    /// Number of timers in `timers`, each of a different account.
+    #[arg(long, default_value_t = 100_000)]
+    timers: u64,
+    /// Number of rounds of `timers`.
+    #[arg(long, default_value_t = 3)]
+    timer_rounds: usize,
+    /// Number of watchers, each of a different account.
+    #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(2..))]
+    watchers: u64,
+    /// Number of rounds of `restate`.
+    #[arg(long, default_value_t = 2)]
+    restate_rounds: usize,
+    /// Duration of each measurement of Restate, whose calls take longer.
+    #[arg(long, default_value_t = 5.0)]
+    restate_seconds: f64,
+    #[command(flatten)]
+    restate: Restate,
+    #[command(flatten)]
+    places: Places,
+}
+
+/// One row of a mode's table.
+#[derive(Clone, Debug)]
+struct Case {
+    name: String,
+    subject: Subject,
+    accounts: u64,
+    watchers: u64,
+}
+
+impl Mode {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Calls => "calls",
+            Self::Scale => "scale",
+            Self::Timers => "timers",
+            Self::Watchers => "watchers",
+            Self::Restate => "restate",
+        }
+    }
+}
+
+impl Options {
+    /// Returns the number of rounds and the cases of a mode.
+    fn plan(&self, mode: Mode) -> (usize, Vec<Case>) {
+        let case = |name: &str, subject| Case {
+            name: name.to_owned(),
+            subject,
+            accounts: self.accounts,
+            watchers: 0,
+        };
+        let (calls, transfers) =
+            (case("actor calls", Subject::Calls), case("actor transfers", Subject::Transfers));
+        match mode {
+            Mode::Calls => (self.rounds, vec![case("plain state machine", Subject::Plain), calls, transfers]),
+            Mode::Scale => {
+                let sized =
+                    |&accounts| Case { accounts, ..case(&format!("{accounts} actors"), Subject::Scale) };
+                (self.scale_rounds, self.scale.iter().map(sized).collect())
+            }
+            Mode::Timers => {
+                let timers = case(&format!("{} timers", self.timers), Subject::Timers);
+                (self.timer_rounds, vec![Case { accounts: self.timers, ..timers }])
+            }
+            Mode::Watchers => {
+                let sized = |accounts, watchers| Case {
+                    accounts,
+                    watchers,
+                    ..case(&format!("{watchers} of {accounts} watched"), Subject::Events)
+                };
+                let mut sizes = vec![self.accounts, self.watchers];
+                sizes.dedup();
+                let pair = |accounts| [sized(accounts, 0), sized(accounts, self.watchers)];
+                (self.rounds, sizes.into_iter().flat_map(pair).collect())
+            }
+            Mode::Restate => {
+                let their_calls = case("Restate calls", Subject::RestateCalls);
+                let their_transfers = case("Restate transfers", Subject::RestateTransfers);
+                (self.restate_rounds, vec![their_calls, calls, their_transfers, transfers])
+            }
+        }
+    }
+
+    /// Measures a case in a new process.
+    fn measure(&self, mode: Mode, case: &Case, round: usize) -> Result<Measured, String> {
+        let is_restate = matches!(case.subject, Subject::RestateCalls | Subject::RestateTransfers);
+        let parameters = [
+            ("subject", case.subject.name()),
+            ("accounts", case.accounts.to_string()),
+            ("watchers", case.watchers.to_string()),
+            ("clients", self.clients.to_string()),
+            ("seconds", if is_restate { self.restate_seconds } else { self.seconds }.to_string()),
+        ];
+        let directory = self.places.fresh()?;
+        let mut arguments =
+            vec!["actors-once".to_owned(), format!("--directory={}", directory.path().display())];
+        arguments.extend(parameters.iter().map(|(name, value)| format!("--{name}={value}")));
+        let figures = if is_restate { self.restate.figures(arguments)? } else { child::figures(&arguments)? };
+        let parameters = parameters.into_iter().chain([("mode", mode.name().to_owned())]);
+        Ok(Measured {
+            bench: "actors".to_owned(),
+            system: case.name.clone(),
+            parameters: parameters.map(|(name, value)| (name.to_owned(), value)).collect(),
+            figures,
+            round,
+        })
+    }
+}
+
+/// Continues after a failed measurement, so that it does not cost the rest of a long run, and fails at the
+/// end.
+pub(crate) fn run(options: &Options) -> Result<(), String> {
+    let mut results = Results { machine: Machine::this(), measured: Vec::new() };
+    println!("{}", results.machine);
+    println!(
+        "3 processes, TCP, FileLog; {} callers in a closed loop, in the primary's process",
+        options.clients
+    );
+    println!("Medians of interleaved rounds; ratios are taken within each round");
+    let mut failures = 0;
+    for &mode in &options.modes {
+        if mode == Mode::Restate
+            && let Err(reason) = options.restate.check()
+        {
+            println!("\nRestate is skipped: {reason}");
+            continue;
+        }
+        let (rounds, cases) = options.plan(mode);
+        let (mut order, mut measured) = (cases.clone(), Vec::new());
+        for round in 1..=rounds {
+            eprintln!("{}: round {round} of {rounds}", mode.name());
+            for case in &order {
+                match options.measure(mode, case, round) {
+                    Ok(one) => measured.push(one),
+                    Err(error) => {
+                        eprintln!("error: {error}");
+                        failures += 1;
+                    }
+                }
+            }
+            // Running first or last must not favour a case.
+            order.reverse();
+        }
+        report::print(mode, &cases, &measured);
+        results.measured.append(&mut measured);
+        options.places.write(&results)?;
+    }
+    if failures == 0 {
+        Ok(())
+    } else {
+        Err(format!("{failures} measurements failed and are not in the results"))
+    }
+}

@@ -1,0 +1,305 @@
+//! One measurement on a new group.
+
+use super::{
+    accounts::{Plain, PlainCustomer, Totals, WithTotals},
+    bank::{Action, Bank, Customer, Watchers},
+    replicas::Replicas,
+    restate::{self, Restate},
+};
+use crate::{
+    child,
+    group::{Figures, said, seconds},
+};
+use clap::ValueEnum;
+use std::{
+    path::PathBuf,
+    time::{Duration, Instant, SystemTime},
+};
+use tokio::{runtime::Runtime, task::JoinSet};
+use vsr_actor::actors::{ActorSystem, Stats};
+use vsr_benches::{
+    callers::{self, Caller, WARM_UP},
+    deployment::Fallible,
+    results::median,
+};
+
+/// The number of concurrent calls while the accounts are created.
+const CREATORS: u64 = 1024;
+/// The limit for a snapshot, for all timers to fire, and for the queue to drain. It is far above the targets,
+/// so that a missed target still has a figure.
+const PATIENCE: Duration = Duration::from_secs(180);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum Subject {
+    Plain,
+    Calls,
+    Transfers,
+    Scale,
+    Timers,
+    Events,
+    RestateCalls,
+    RestateTransfers,
+}
+
+impl Subject {
+    pub(super) fn name(self) -> String {
+        self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+    }
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Options {
+    #[arg(long, value_enum)]
+    pub(super) subject: Subject,
+    /// An empty directory.
+    #[arg(long)]
+    pub(super) directory: PathBuf,
+    #[arg(long, value_parser = clap::value_parser!(u64).range(2..))]
+    pub(super) accounts: u64,
+    #[arg(long)]
+    pub(super) watchers: u64,
+    #[arg(long)]
+    pub(super) clients: usize,
+    #[arg(long)]
+    pub(super) seconds: f64,
+    #[command(flatten)]
+    pub(super) restate: Restate,
+}
+
+/// Measures once, checks the result on every replica, and prints the figures.
+pub(crate) fn run(options: &Options) -> Fallible<()> {
+    // Not spawned: questions to the backups block, and must not hold up a worker thread.
+    let figures = Runtime::new()?.block_on(async {
+        match options.subject {
+            Subject::Plain => plain(options).await,
+            Subject::Calls => calls(options).await,
+            Subject::Transfers => transfers(options).await,
+            Subject::Scale => scale(options).await,
+            Subject::Timers => timers(options).await,
+            Subject::Events => events(options).await,
+            Subject::RestateCalls | Subject::RestateTransfers => restate::measure(options).await,
+        }
+    })?;
+    Ok(child::tell(&figures)?)
+}
+
+async fn plain(options: &Options) -> Fallible<Figures> {
+    let (accounts, time) = (options.accounts, seconds(options.seconds)?);
+    let mut replicas = Replicas::<Plain>::start(&options.directory).await?;
+    let customer = PlainCustomer { client: replicas.client(), accounts };
+    call_each(&customer, accounts).await?;
+    let customers = vec![customer; options.clients];
+    let (figures, calls) = load(&mut replicas, customers, WARM_UP, async |_| wait(time).await).await?;
+    finish(replicas, figures, Totals::after_deposits(accounts, accounts + calls)).await
+}
+
+async fn calls(options: &Options) -> Fallible<Figures> {
+    let (accounts, time) = (options.accounts, seconds(options.seconds)?);
+    let (mut replicas, customer) = start_bank(options, Action::Deposit).await?;
+    let customers = vec![customer; options.clients];
+    let (figures, calls) = load(&mut replicas, customers, WARM_UP, async |_| wait(time).await).await?;
+    finish(replicas, figures, Totals::after_deposits(accounts, accounts + calls)).await
+}
+
+async fn transfers(options: &Options) -> Fallible<Figures> {
+    let (accounts, time) = (options.accounts, seconds(options.seconds)?);
+    let (mut replicas, customer) = start_bank(options, Action::Deposit).await?;
+    let system = customer.system.clone();
+    let mut backlog = 0;
+    let measurement = async |_: &mut _| {
+        let before = system.stats().await.map_err(said)?.queued_messages;
+        tokio::time::sleep(time).await;
+        backlog = system.stats().await.map_err(said)?.queued_messages.saturating_sub(before);
+        Ok(())
+    };
+    let payers = vec![Customer { action: Action::Transfer, ..customer }; options.clients];
+    let (mut figures, transfers) = load(&mut replicas, payers, WARM_UP, measurement).await?;
+    // The reply confirms only the debit. A transfer is complete when its deposit has left the queue.
+    let completed = figures["operations"] - backlog as f64;
+    figures.insert("operations_per_second".to_owned(), completed / figures["measured_seconds"]);
+    figures.insert("operations".to_owned(), completed);
+    wait_for(&system, "the queue has not drained", |stats| stats.queued_messages == 0).await?;
+    let expected = Totals { changes: accounts + 2 * transfers, ..Totals::after_deposits(accounts, accounts) };
+    finish(replicas, figures, expected).await
+}
+
+/// Measures until every replica has begun and completed a snapshot, so that the throughput includes its cost.
+async fn scale(options: &Options) -> Fallible<Figures> {
+    let (accounts, time) = (options.accounts, seconds(options.seconds)?);
+    let tomorrow = SystemTime::now() + Duration::from_secs(24 * 3600);
+    let (mut replicas, customer) = start_bank(options, Action::RemindAt(tomorrow)).await?;
+    require_timers(&customer).await?;
+    let filled = replicas.samples()?;
+
+    let mut resident: [Vec<f64>; 3] = Default::default();
+    let mut snapshots: [Vec<u64>; 3] = Default::default();
+    let measurement = async |replicas: &mut Replicas<Bank>| {
+        let (begun, first) = (Instant::now(), replicas.samples().map_err(said)?);
+        while begun.elapsed() < time || snapshots.iter().any(Vec::is_empty) {
+            if begun.elapsed() > time + PATIENCE {
+                return Err(format!("a replica took no snapshot under load in {:.0?}", begun.elapsed()));
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            for (index, sample) in replicas.samples().map_err(said)?.into_iter().enumerate() {
+                resident[index].push(sample.resident_mib);
+                if sample.snapshot > *snapshots[index].last().unwrap_or(&first[index].applied) {
+                    snapshots[index].push(sample.snapshot);
+                }
+            }
+        }
+        Ok(())
+    };
+    let customers = vec![Customer { action: Action::Deposit, ..customer }; options.clients];
+    let (mut figures, calls) = load(&mut replicas, customers, WARM_UP, measurement).await?;
+
+    let memory = [
+        ("filled_mib", filled.map(|it| it.resident_mib)),
+        ("steady_mib", resident.map(median)),
+        ("peak_mib", replicas.samples()?.map(|it| it.peak_mib)),
+    ];
+    for (name, [first, second, third]) in memory {
+        figures.insert(name.to_owned(), first.max(second).max(third));
+        // Without the callers and their client.
+        figures.insert(format!("backup_{name}"), second.max(third));
+    }
+    figures.insert("snapshots".to_owned(), snapshots.iter().map(Vec::len).min().unwrap_or(0) as f64);
+    finish(replicas, figures, Totals::after_deposits(accounts, calls)).await
+}
+
+/// Measures from the instant at which the timers are due until the last one has fired.
+async fn timers(options: &Options) -> Fallible<Figures> {
+    let (accounts, begun) = (options.accounts, Instant::now());
+    let (mut replicas, customer) = start_bank(options, Action::Deposit).await?;
+    // Setting the timers takes about as long as creating the accounts did.
+    let due = SystemTime::now() + 3 * begun.elapsed() + Duration::from_secs(1);
+    let until_due = || {
+        let late = "the timers were due before all were set; repeat the run on an idle machine";
+        due.duration_since(SystemTime::now()).map_err(|_| late)
+    };
+    call_each(&Customer { action: Action::RemindAt(due), ..customer.clone() }, accounts).await?;
+    until_due()?;
+    require_timers(&customer).await?;
+    tokio::time::sleep(until_due()?.saturating_sub(WARM_UP)).await;
+
+    let (system, mut all_fired) = (customer.system.clone(), Duration::ZERO);
+    let measurement = async |_: &mut _| {
+        wait_for(&system, "timers have not fired", |stats| stats.timers == 0).await?;
+        all_fired = due.elapsed().map_err(|_| "the timers fired early")?;
+        Ok(())
+    };
+    let customers = vec![customer; options.clients];
+    let (mut figures, calls) = load(&mut replicas, customers, until_due()?, measurement).await?;
+    figures.insert("all_fired_seconds".to_owned(), all_fired.as_secs_f64());
+    let expected = Totals { reminders: accounts, ..Totals::after_deposits(accounts, accounts + calls) };
+    finish(replicas, figures, expected).await
+}
+
+async fn events(options: &Options) -> Fallible<Figures> {
+    let (accounts, time) = (options.accounts, seconds(options.seconds)?);
+    if options.watchers > accounts {
+        return Err("each watcher needs its own account: lower --watchers or raise --accounts".into());
+    }
+    let (mut replicas, customer) = start_bank(options, Action::DepositAndPublish).await?;
+    let system = customer.system.clone();
+    let mut watchers = Watchers::start(&system, options.watchers).await?;
+    // One event for each watcher, so that all are running before the measurement starts.
+    call_each(&customer, options.watchers).await?;
+    let earlier = watchers.catch_up(&system).await?;
+
+    let customers = vec![customer; options.clients];
+    let (mut figures, calls) = load(&mut replicas, customers, WARM_UP, async |_| wait(time).await).await?;
+    let stopped = Instant::now();
+    figures.insert("events".to_owned(), (watchers.catch_up(&system).await? - earlier) as f64);
+    // A long time would mean that the watchers were cheap only because they fell behind.
+    figures.insert("settled_ms".to_owned(), stopped.elapsed().as_secs_f64() * 1e3);
+    finish(replicas, figures, Totals::after_deposits(accounts, accounts + options.watchers + calls)).await
+}
+
+/// Runs the callers until `measurement` completes. Returns their figures and the number of all their calls.
+async fn load<M: WithTotals>(
+    replicas: &mut Replicas<M>,
+    callers: Vec<impl Caller>,
+    warm_up: Duration,
+    measurement: impl AsyncFnOnce(&mut Replicas<M>) -> Result<(), String>,
+) -> Fallible<(Figures, u64)> {
+    let before = replicas.cpu_seconds()?;
+    let (figures, calls) = callers::run_during(callers, warm_up, measurement(replicas), None).await?;
+    let mut figures = named(&figures);
+    figures.insert("cpu_us".to_owned(), (replicas.cpu_seconds()? - before) * 1e6 / calls as f64);
+    Ok((figures, calls))
+}
+
+/// Starts a group of actors, and creates each account with `action`.
+async fn start_bank(options: &Options, action: Action) -> Fallible<(Replicas<Bank>, Customer)> {
+    let replicas = Replicas::<Bank>::start(&options.directory).await?;
+    let customer =
+        Customer { system: ActorSystem::new(replicas.client()), accounts: options.accounts, action };
+    call_each(&customer, options.accounts).await?;
+    Ok((replicas, customer))
+}
+
+async fn require_timers(Customer { system, accounts, .. }: &Customer) -> Fallible<()> {
+    let timers = system.stats().await?.timers;
+    if timers == *accounts { Ok(()) } else { Err(format!("{accounts} accounts have {timers} timers").into()) }
+}
+
+async fn wait_for(system: &ActorSystem, failure: &str, is_done: fn(&Stats) -> bool) -> Result<(), String> {
+    let begun = Instant::now();
+    while !is_done(&system.stats().await.map_err(said)?) {
+        if begun.elapsed() > PATIENCE {
+            return Err(format!("{failure} after {PATIENCE:?}"));
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    Ok(())
+}
+
+/// Makes one call to each account.
+async fn call_each(caller: &(impl Caller + Clone), accounts: u64) -> Fallible<()> {
+    let mut tasks = JoinSet::new();
+    for first in 0..CREATORS {
+        let mut caller = caller.clone();
+        tasks.spawn(async move {
+            for account in (first..accounts).step_by(CREATORS as usize) {
+                caller.call(account).await?;
+            }
+            Ok::<_, String>(())
+        });
+    }
+    while let Some(ended) = tasks.join_next().await {
+        ended??;
+    }
+    Ok(())
+}
+
+/// Adds the view changes to the figures, and checks the totals.
+async fn finish<M: WithTotals>(
+    mut replicas: Replicas<M>,
+    mut figures: Figures,
+    expected: Totals,
+) -> Fallible<Figures> {
+    // Before the check, which can block a replica long enough to change the view.
+    let view_changes = replicas.samples()?.iter().map(|it| it.view_changes).max().unwrap_or(0);
+    figures.insert("view_changes".to_owned(), view_changes as f64);
+    replicas.check(expected).await?;
+    Ok(figures)
+}
+
+/// A measurement of a fixed duration.
+pub(super) async fn wait(time: Duration) -> Result<(), String> {
+    tokio::time::sleep(time).await;
+    Ok(())
+}
+
+/// Returns the callers' figures by their names in the results.
+pub(super) fn named(figures: &callers::Figures) -> Figures {
+    let named = [
+        ("operations", figures.operations as f64),
+        ("measured_seconds", figures.seconds),
+        ("operations_per_second", figures.operations as f64 / figures.seconds),
+        ("p50_us", figures.p50_us),
+        ("p99_us", figures.p99_us),
+        ("max_us", figures.max_us),
+    ];
+    named.map(|(name, value)| (name.to_owned(), value)).into()
+}
