@@ -135,6 +135,7 @@ macro_rules! machine {
     };
 }
 
+mod actors;
 mod snapshots;
 mod upgrades;
 

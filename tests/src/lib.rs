@@ -1,9 +1,10 @@
 //! Deterministic simulation and conformance tests for `vsr-actor`.
 //!
-//! Add this crate as a dev-dependency, without default features. It tests three kinds of user code:
+//! Add this crate as a dev-dependency, without default features. It tests four kinds of user code:
 //!
 //! - [`Simulation`] runs your state machine on simulated replicas, disks, networks and clients. A seed
 //!   determines the whole run, so failures are reproducible.
+//! - [`ActorSimulation`] does the same for durable actors, with their messages, timers, effects and events.
 //! - [`transport_conformance`](mod@transport_conformance) tests a custom transport.
 //! - [`storage_conformance`](mod@storage_conformance) tests a custom storage.
 //!
@@ -49,5 +50,5 @@ pub mod world;
 
 pub use faults::Faults;
 pub use prng::Prng;
-pub use user::{Answered, Failure, Report, Simulation};
+pub use user::{ActorRequest, ActorSimulation, Answered, Failure, Report, Simulation};
 pub use vsr_actor::linearizability;

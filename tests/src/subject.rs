@@ -1,9 +1,9 @@
 //! The interface between the simulator and the state machine under test. The simulator treats operations as
 //! opaque bytes.
 
-use crate::{checkers::Violation, machine::Machine, prng::Prng};
+use crate::{checkers::Violation, host::Host, machine::Machine, prng::Prng, trace::Trace};
 use bytes::Bytes;
-use std::fmt;
+use std::{any::Any, fmt};
 use vsr_core::{Entry, OpNumber, Origin};
 
 /// A state machine as a host sees it. Errors and panics in its code are returned as a [`Violation`].
@@ -51,6 +51,12 @@ pub trait Hosted: fmt::Debug {
     /// Returns a named value of the state, for the claims of scenarios.
     fn value(&self, name: &str) -> Option<String> {
         let _ = name;
+        None
+    }
+
+    /// Returns the user's state machine, for [`Tasks`] that read it.
+    #[doc(hidden)]
+    fn as_any(&self) -> Option<&dyn Any> {
         None
     }
 
@@ -107,6 +113,27 @@ pub trait Subject: fmt::Debug {
         let _ = answered;
         self.operation(prng, client)
     }
+
+    /// Creates the tasks that run beside the replicas during one run.
+    #[doc(hidden)]
+    fn tasks(&self, seed: u64) -> Option<Box<dyn Tasks>> {
+        let _ = seed;
+        None
+    }
+}
+
+/// Code that runs beside the replicas, reads their states, and submits operations through the clients.
+#[doc(hidden)]
+pub trait Tasks: fmt::Debug {
+    /// Advances the tasks by one unit of their time, and returns whether they have finished. `is_ending`
+    /// means that all faults are healed and that the workload has stopped.
+    ///
+    /// # Errors
+    /// Fails if a check fails, or if the tasks cannot finish.
+    fn step(&mut self, hosts: &[Host], trace: &mut Trace, is_ending: bool) -> Result<bool, Violation>;
+
+    /// Returns an operation that a client sends instead of one from the workload.
+    fn next_operation(&mut self) -> Option<Bytes>;
 }
 
 /// The subject of the protocol's own tests, a map from names to integers.

@@ -131,7 +131,16 @@ impl Course {
         let burst = if draining { 0 } else { self.prng.range(1, 3) };
         for _ in 0..burst {
             if person.client.outstanding() < self.swarm.window {
-                let operation = self.subject.next_operation(&mut self.prng, client, &person.answered);
+                let operation = match &mut self.tasks {
+                    Some(_) if person.client.session().is_none() => break,
+                    Some(running) => match running.tasks.next_operation() {
+                        None if running.is_ending => break,
+                        operation => operation,
+                    },
+                    None => None,
+                };
+                let operation = operation
+                    .unwrap_or_else(|| self.subject.next_operation(&mut self.prng, client, &person.answered));
                 requests.extend(person.client.invoke(operation, floor));
             }
         }

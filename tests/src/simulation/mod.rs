@@ -16,6 +16,7 @@ mod queue;
 mod reads;
 mod storage;
 mod swarm;
+mod tasks;
 
 pub use phases::{Report, messages, picture, run};
 pub(crate) use phases::{draw_subject, record, run_subject};
@@ -175,6 +176,7 @@ pub struct Course {
     sites: Vec<Site>,
     network: Network,
     workload: Workload,
+    tasks: Option<tasks::Running>,
     queue: EventQueue,
     swarm: Swarm,
     prng: Prng,
@@ -227,6 +229,7 @@ impl Course {
             sites: (0..swarm.hosts()).map(|_| site(&mut prng)).collect(),
             network: Network::new(swarm.hosts()),
             workload: Workload::new(&swarm, &mut prng),
+            tasks: subject.tasks(seed).map(tasks::Running::new),
             queue: EventQueue::default(),
             subject,
             world,
@@ -285,6 +288,7 @@ impl Course {
                 format!("the run has not ended after {} events", self.events),
             ));
         }
+        self.step_tasks()?;
         if let Some(replica) = event.replica() {
             let paused_until = self.sites[replica].paused_until;
             if paused_until > self.now {

@@ -152,6 +152,7 @@ impl Course {
             })?;
         }
         self.reads_go_on_without_room()?;
+        self.finish_tasks()?;
         self.workload.draining = true;
         self.come_to_rest()?;
         self.drill()

@@ -119,6 +119,10 @@ impl<M: StateMachine> Hosted for Actor<M> {
         self.restored
     }
 
+    fn as_any(&self) -> Option<&dyn Any> {
+        Some(&self.machine)
+    }
+
     fn describe_operation(&self, operation: &Bytes) -> String {
         self.parts.describe_operation(operation)
     }

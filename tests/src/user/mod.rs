@@ -1,12 +1,14 @@
 //! [`Simulation`], the entry point for testing a user's state machine.
 
 mod actor;
+mod actors;
 mod answered;
 mod outcome;
 mod parts;
 mod shadow;
 
 pub(crate) use actor::message;
+pub use actors::{ActorRequest, ActorSimulation};
 pub use answered::Answered;
 pub use outcome::{Failure, Report};
 
@@ -148,10 +150,14 @@ impl<M: StateMachine> Simulation<M> {
     ///
     /// # Panics
     /// Panics if the [version](StateMachine::VERSION) of `Old` is not lower than that of `M`.
-    pub fn upgraded_from<Old: StateMachine>(mut self, factory: impl Fn() -> Old + 'static) -> Self {
+    pub fn upgraded_from<Old: StateMachine>(self, factory: impl Fn() -> Old + 'static) -> Self {
+        self.upgraded_from_parts(Parts::new(factory))
+    }
+
+    fn upgraded_from_parts<Old: StateMachine>(mut self, parts: Parts<Old>) -> Self {
         let version = Old::VERSION;
         assert!(version < M::VERSION, "the new VERSION must be above {version}, but it is {}", M::VERSION);
-        let parts = Rc::new(Parts::new(factory));
+        let parts = Rc::new(parts);
         let machine = Box::new(move || Box::new(Actor::new(&parts)) as Box<dyn Hosted>);
         self.parts.former = Some(Former { version, machine });
         self

@@ -1,7 +1,7 @@
 //! The results of a simulation: [`Report`] and [`Failure`].
 
 use crate::{checkers::Violation, prng::mix, simulation};
-use std::{env, error::Error, fmt, path::Path, process::Command, thread};
+use std::{collections::BTreeMap, env, error::Error, fmt, path::Path, process::Command, thread};
 
 /// The environment variable that selects a single seed.
 pub(super) const SEED_VARIABLE: &str = "VSR_SEED";
@@ -42,6 +42,9 @@ pub struct Report {
     pub unknown: u64,
     /// A hash of all events. The same seeds, state machine and settings produce the same hash.
     pub trace_hash: u64,
+    /// How often each situation of an [`ActorSimulation`](crate::ActorSimulation) occurred, such as
+    /// `"timer fired"` or `"restore"`. Print it to see what a workload reaches. The names may change.
+    pub situations: BTreeMap<&'static str, u64>,
 }
 
 impl Report {

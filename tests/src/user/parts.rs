@@ -6,8 +6,9 @@ use super::{
     shadow::Shadow,
 };
 use crate::{
+    checkers::Violation,
     prng::Prng,
-    subject::{Hosted, Subject},
+    subject::{Hosted, Subject, Tasks},
 };
 use bytes::Bytes;
 use std::{
@@ -24,6 +25,8 @@ pub(super) type Specification<M> =
     dyn FnMut(&Commit, &<M as StateMachine>::Operation, &<M as StateMachine>::Reply) -> Result<(), Bytes>;
 pub(super) type Invariant<M> = dyn Fn(&M) -> Result<(), String>;
 type Next<M> = dyn Fn(&mut Prng, &Answered<'_, M>) -> <M as StateMachine>::Operation;
+type Observer<M> = dyn Fn(&M) -> Result<(), Violation>;
+type StartTasks = dyn Fn(u64) -> Box<dyn Tasks>;
 type Describe = dyn Fn(Bytes) -> Option<String>;
 
 /// The old version of the state machine, with which the replicas start.
@@ -51,6 +54,10 @@ pub(super) struct Parts<M: StateMachine> {
     pub(super) specification: Option<Box<dyn Fn() -> Box<Specification<M>>>>,
     /// Format operations and replies, if the user called `readable`.
     pub(super) text: Option<(Box<Describe>, Box<Describe>)>,
+    /// Examines the reference instance after each operation and tick.
+    pub(super) observer: Option<Box<Observer<M>>>,
+    /// Creates the tasks for a seed.
+    pub(super) tasks: Option<Box<StartTasks>>,
 }
 
 /// How many operations a client generates at most to find one that the active version supports.
@@ -67,6 +74,8 @@ impl<M: StateMachine> Parts<M> {
             invariants: Vec::new(),
             specification: None,
             text: None,
+            observer: None,
+            tasks: None,
         }
     }
 
@@ -136,6 +145,10 @@ impl<M: StateMachine> Subject for Own<M> {
 
     fn operation(&self, prng: &mut Prng, client: usize) -> Bytes {
         self.next_operation(prng, client, &[])
+    }
+
+    fn tasks(&self, seed: u64) -> Option<Box<dyn Tasks>> {
+        self.0.tasks.as_ref().map(|start| start(seed))
     }
 
     fn heeds_replies(&self) -> bool {

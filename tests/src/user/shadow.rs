@@ -185,6 +185,11 @@ impl<M: StateMachine> Hosted for Shadow<M> {
     fn apply(&mut self, entry: &Entry, index: usize) -> Result<Bytes, Violation> {
         let wanted = self.first.next_tick()?;
         let shown = self.first.show(entry, index)?;
+        if let Some(observer) = &self.parts.observer {
+            observer(&self.first.machine).map_err(|Violation { property, what }| {
+                Violation::new(property, format!("{}: {what}", self.what(entry, index)))
+            })?;
+        }
         let commit = Commit::of(entry, index);
         if commit.request.is_some() {
             self.check_payloads(entry, index, &shown.reply)?;

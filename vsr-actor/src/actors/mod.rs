@@ -75,6 +75,9 @@ mod context;
 pub mod doc_example;
 mod effects;
 mod error;
+#[cfg(feature = "inject")]
+#[doc(hidden)]
+pub mod inject;
 mod limits;
 mod machine;
 mod operation;

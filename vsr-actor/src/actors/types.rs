@@ -170,6 +170,8 @@ fn handle<A: Actor>(
         let mut actor = stored.map_or_else(A::default, |actor| upgraded(actor, record.version, version));
         let mut cx = ActorContext::new(call);
         let replied = actor.handle_commit(&mut cx, message);
+        #[cfg(feature = "inject")]
+        super::inject::may_panic();
         let outputs = cx.call.outputs;
         outputs.failure.take().map_or(Ok(()), Err)?;
         if let Some(reply) = reply {

@@ -53,6 +53,10 @@ pub(super) fn check_size<T: Serialize>(
     more: u64,
     (limit, max): (&str, u64),
 ) -> Result<(), Failure> {
+    #[cfg(feature = "inject")]
+    if super::inject::has(super::inject::Bug::LimitEncodedBytes) {
+        return at_most(limit, bytes as u64 + more, max);
+    }
     // Most values are too small to need measuring.
     if bytes as u64 * SIZE_PER_BYTE_MAX + more <= max {
         return Ok(());

@@ -83,6 +83,8 @@ fn modules() -> Vec<Module> {
     let mut all = sources(&root);
     // `pki` is hidden: it is public only so that vsr-kv can share it.
     all.retain(|path| !path.starts_with(root.join("transport/pki")));
+    // `inject` is hidden, and only `vsr-test` enables it.
+    all.retain(|path| !path.starts_with(root.join("actors/inject")));
     let name = |path: &Path| {
         let within = path.strip_prefix(&root).expect("beneath it");
         let depth = if SPLIT_FOLDERS.iter().any(|folder| within.starts_with(folder)) { 2 } else { 1 };

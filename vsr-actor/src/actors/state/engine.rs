@@ -8,6 +8,8 @@ use super::{
     record::Record,
     store::Timers,
 };
+#[cfg(feature = "inject")]
+use crate::actors::inject::{self, Bug};
 use crate::{
     Commit,
     actors::{
@@ -50,6 +52,10 @@ impl<'a> Engine<'a> {
         if state.history.advance(commit) {
             // The original group may have run these effects, or may still be running beside this copy.
             state.effects.set_held(true);
+            #[cfg(feature = "inject")]
+            if inject::has(Bug::RunAfterRestore) {
+                state.effects.set_held(false);
+            }
         }
         Self { state, buffers, commit, find }
     }
@@ -69,7 +75,15 @@ impl<'a> Engine<'a> {
             if self.state.is_paused() || fired > 0 && self.state.queue.len() >= limits.queue_max {
                 break;
             }
+            #[cfg(feature = "inject")]
+            let now = if inject::has(Bug::FireEarly) { now + 1_000_000_000 } else { now };
             let Some((to, message)) = self.state.store.take_due(now, &mut self.buffers.record) else { break };
+            #[cfg(feature = "inject")]
+            if fired == 1 && inject::has(Bug::LoseTimer) {
+                continue;
+            }
+            #[cfg(feature = "inject")]
+            inject::fires();
             self.deliver(Envelope { to, from: None, message });
         }
         self.deliver_queued(limits.deliveries_per_tick);
@@ -152,6 +166,15 @@ impl<'a> Engine<'a> {
     fn finish_effect(&mut self, id: Position, type_name: &str, message: Option<Encoded>) -> u64 {
         let effects = &mut self.state.effects;
         let is_pending = effects.pending.get(&id).is_some_and(|effect| effect.actor.type_name == type_name);
+        #[cfg(feature = "inject")]
+        if !is_pending
+            && inject::has(Bug::DeliverSecondResult)
+            && let Some(message) = message
+        {
+            let to = ActorId { key: "late".into(), type_name: type_name.into() };
+            self.state.enqueue(Envelope { to, from: None, message });
+            return 0;
+        }
         let Some(effect) = is_pending.then(|| effects.remove(id)).flatten() else { return 0 };
         if let Some(message) = message {
             self.state.enqueue(Envelope { to: effect.actor, from: None, message });
@@ -175,12 +198,18 @@ impl<'a> Engine<'a> {
         for _ in 0..count {
             let next = if self.state.is_paused() { None } else { self.state.queue.pop_first() };
             let Some((_, envelope)) = next else { return };
+            #[cfg(feature = "inject")]
+            if self.state.queue.len() == 0 && inject::has(Bug::DoubleDelivery) {
+                self.deliver(envelope.clone());
+            }
             self.deliver(envelope);
         }
     }
 
     /// Handles a message for which no caller waits.
     fn deliver(&mut self, Envelope { to, from, message }: Envelope) {
+        #[cfg(feature = "inject")]
+        inject::delivers(&message);
         let decoded = (self.find)(&to.type_name).and_then(|receiver| (receiver.decode_message)(&message));
         // It was checked when it was stored or restored. A dead letter on this replica alone would be worse.
         let decoded = decoded.unwrap_or_else(|failure| panic!("a stored message for {to}: {failure}"));
@@ -206,6 +235,13 @@ impl<'a> Engine<'a> {
         outputs.list.clear();
         (outputs.deletes, outputs.failure) = (false, None);
         let handled = self.run_handler(to, from, message, reply);
+        #[cfg(feature = "inject")]
+        inject::handled(
+            to,
+            from,
+            handled.is_ok().then_some(&self.buffers.outputs),
+            self.state.history.head(),
+        );
         self.state.digest = mix(self.state.digest ^ to.stable_hash()) ^ u64::from(handled.is_ok());
         match handled {
             Ok(()) => self.commit_outputs(to),

@@ -80,6 +80,12 @@ impl State {
 
     pub(super) fn next_tick(&self) -> Option<u64> {
         let delivery = if self.queue.len() > 0 { Some(0) } else { self.store.first_due() };
+        #[cfg(feature = "inject")]
+        let delivery = if super::inject::has(super::inject::Bug::ForgetQueue) {
+            self.store.first_due()
+        } else {
+            delivery
+        };
         let expiry = self.idempotency_keys.next_expiry(nanoseconds(self.limits.idempotency_retention));
         let due = delivery.filter(|_| !self.is_paused()).into_iter().chain(expiry).min()?;
         // A replica asks for another tick only if this value has changed.

@@ -1,5 +1,7 @@
 //! Distributes the events of one reader to many watchers, without I/O.
 
+#[cfg(feature = "inject")]
+use crate::actors::inject::{self, Bug};
 use crate::actors::{
     ActorId, Encoded, Position,
     read::Read,
@@ -91,6 +93,8 @@ impl Fanout {
             *self = Self { new: mem::take(&mut self.new), ..Self::default() };
             return true;
         };
+        #[cfg(feature = "inject")]
+        let events = events[usize::from(events.len() > 1 && inject::has(Bug::SkipEvent))..].to_vec();
         for (position, event) in &events {
             let topics = [self.actors.get_mut(&event.actor), self.types.get_mut(&event.actor.type_name)];
             topics.into_iter().flatten().for_each(|topic| topic.events.push((*position, event.clone())));

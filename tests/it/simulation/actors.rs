@@ -1,0 +1,140 @@
+//! Checks that `ActorSimulation` accepts the actor layer, reaches the situations that it draws, and finds
+//! planted bugs.
+
+mod bank;
+
+use bank::{OldBank, Vault, is_sound, request, simulation};
+use std::env;
+use vsr_actor::actors::{
+    Actors,
+    inject::{Bug, with_bug},
+};
+use vsr_test::{ActorRequest, ActorSimulation, Failure, Faults, Report};
+
+/// A planted bug must be found within so many seeds.
+const SEEDS_MAX: u64 = 40;
+
+fn assert_occurred(report: &Report, situations: &[&str]) {
+    let missing: Vec<_> = situations.iter().filter(|it| !report.situations.contains_key(*it)).collect();
+    assert!(missing.is_empty(), "{missing:?} did not occur: {:#?}", report.situations);
+}
+
+#[track_caller]
+fn assert_failure(result: Result<Report, Failure>, property: &str, text: &str) -> Failure {
+    let failure = result.expect_err("the bug is found");
+    assert!(failure.property == property && failure.what.contains(text), "{failure}");
+    assert_eq!(failure.again, None, "the seed fails the same way again");
+    failure
+}
+
+#[track_caller]
+fn assert_found(bug: Bug, property: &str, text: &str) {
+    assert_failure(with_bug(bug, || simulation(1).seeds(SEEDS_MAX).run()), property, text);
+}
+
+#[test]
+fn correct_actors_pass_and_every_situation_occurs() {
+    let report = simulation(1).invariant(is_sound).seeds(16).run().unwrap();
+    assert!(report.crashes > 0 && report.view_changes > 0 && report.snapshots_installed > 0);
+    let requests = ["request repeated", "request panicked", "request overloaded", "request refused"];
+    let messages = ["message delivered", "dead letter retried", "dead letter discarded", "deliveries paused"];
+    let timers = ["timers with equal due times", "timer replaced", "timer cancelled", "actor deleted"];
+    let attempts = ["attempt failed", "attempt hung", "effect run twice", "second result of an effect"];
+    let operators = ["effect given up", "effect discarded", "effects held", "actor too large"];
+    let watchers = ["event seen", "progress seen", "watcher moved", "watcher dropped by its feed"];
+    let resets = ["watcher too slow", "watcher reset by a restore"];
+    assert_occurred(
+        &report,
+        &[&requests[..], &messages, &timers, &attempts, &operators, &watchers, &resets].concat(),
+    );
+}
+
+#[test]
+fn an_added_field_and_an_added_message_pass_near_the_size_limit() {
+    let upgrade = simulation(1).upgraded_from(OldBank::default).invariant(is_sound).seeds(6);
+    let report =
+        upgrade.limits(|random, limits| limits.state_bytes_max = random.range(40, 70)).run().unwrap();
+    assert!(report.change_overs > 0);
+    assert_occurred(&report, &["actor too large", "restore"]);
+}
+
+/// Half of the seeds are upgrades. `ACTOR_SEEDS` sets their total number.
+#[test]
+#[ignore = "slow"]
+fn many_seeds_pass() {
+    let half = env::var("ACTOR_SEEDS").map_or(200, |seeds| seeds.parse::<u64>().unwrap()) / 2;
+    let many = |first| simulation(first).invariant(is_sound).seeds(half);
+    for simulation in [many(1000), many(1000 + half).upgraded_from(OldBank::default)] {
+        let report = simulation.run().unwrap();
+        println!("{report}; {} upgrades\n{:#?}", report.change_overs, report.situations);
+    }
+}
+
+#[test]
+fn a_seed_gives_the_same_run_again() {
+    assert_eq!(simulation(7).run(), simulation(7).run());
+}
+
+#[test]
+fn a_doubled_delivery_is_found() {
+    assert_found(Bug::DoubleDelivery, "delivery", "twice or out of order");
+}
+
+#[test]
+fn a_queue_that_does_not_drain_is_found() {
+    assert_found(Bug::ForgetQueue, "drain", "messages");
+}
+
+#[test]
+fn a_lost_timer_is_found() {
+    assert_found(Bug::LoseTimer, "timer", "");
+}
+
+#[test]
+fn an_early_timer_is_found() {
+    assert_found(Bug::FireEarly, "timer", "early");
+}
+
+#[test]
+fn a_skipped_event_is_found() {
+    assert_found(Bug::SkipEvent, "watch", "skipped the event");
+}
+
+#[test]
+fn effects_that_are_not_held_after_a_restore_are_found() {
+    assert_found(Bug::RunAfterRestore, "effect", "effects_held is false");
+}
+
+#[test]
+fn a_second_result_of_an_effect_is_found() {
+    assert_found(Bug::DeliverSecondResult, "delivery", "FinishEffect");
+}
+
+#[test]
+fn a_size_limit_in_encoded_bytes_is_found_in_an_upgrade() {
+    let upgrade = || simulation(1).upgraded_from(OldBank::default).seeds(SEEDS_MAX).run();
+    assert_failure(with_bug(Bug::LimitEncodedBytes, upgrade), "determinism", "");
+}
+
+#[test]
+fn a_broken_invariant_names_its_seed_and_its_request() {
+    let result = ActorSimulation::new(5, Actors::<Vault>::default)
+        .workload(|_, _| ActorRequest::new::<Vault>("gold", 17))
+        .invariant(|bank| bank.get::<Vault>("gold").map_or(Ok(()), |_| Err("it exists".into())))
+        .run();
+    let failure = assert_failure(result, "invariant", r#"vault "gold" 17: it exists"#);
+    assert!(failure.seed == 5 && failure.replay.starts_with("VSR_SEED=5 cargo test"), "{failure}");
+}
+
+#[test]
+fn an_effect_without_an_outcome_is_reported() {
+    let result = ActorSimulation::new(1, Actors::<bank::Types, 1>::default).workload(request).run();
+    assert_failure(result, "panic", r#"the effect "payout" has no simulated outcome"#);
+}
+
+#[test]
+fn no_message_fails_without_panics_and_with_the_default_limits() {
+    let calm = simulation(1).without_panics().limits(|_, limits| *limits = Default::default());
+    let report = calm.faults(Faults::none()).replicas(5).clients(2).seeds(2).run().unwrap();
+    assert!(!report.situations.contains_key("dead letter") && report.crashes == 0, "{report:?}");
+}

@@ -1,0 +1,251 @@
+//! [`ActorSimulation`], the entry point for testing a user's actors.
+
+mod effects;
+mod group;
+mod model;
+mod operator;
+mod tasks;
+mod watchers;
+
+use super::{Failure, Report, Simulation};
+use crate::{Faults, Prng};
+use group::{Action, Group, Operation, Submitted};
+use model::Model;
+use std::{cell::RefCell, fmt, path::PathBuf, rc::Rc};
+use tasks::{ActorTasks, Settings};
+use vsr_actor::actors::{
+    Actor, ActorId, ActorLimits, ActorTypes, Actors, Effect, Encoded,
+    inject::{self, Input, View},
+};
+
+/// A deterministic simulation of durable [actors](vsr_actor::actors), with their messages, timers, effects
+/// and events.
+///
+/// It has the faults and checks of a [`Simulation`]. In addition, each seed draws small
+/// [limits](ActorLimits), handlers that panic, jumps in time, effects that fail, hang and run twice, watchers
+/// that stall and move, restores from a backup, and an operator who retries and discards dead letters and
+/// effects. It checks that:
+/// - each message is delivered exactly once, in order for each sender and receiver;
+/// - each timer fires exactly once and never early, unless it is replaced or cancelled;
+/// - a request with an idempotency key is handled at most once;
+/// - an effect keeps its key, is held after a restore, and delivers at most one result;
+/// - watchers see the committed events without a gap, or get a reset;
+/// - pending work gets done once the faults are healed;
+/// - your [invariants](Self::invariant) hold.
+///
+/// ```
+/// use vsr_actor::actors::prelude::*;
+/// use vsr_test::{ActorRequest, ActorSimulation};
+///
+/// #[derive(Default, Serialize, Deserialize)]
+/// struct Account { cents: i64 }
+///
+/// #[derive(Debug, Serialize, Deserialize)]
+/// enum Message { Pay { to: String, cents: i64 }, Receive(i64) }
+///
+/// impl Actor for Account {
+///     const NAME: &str = "account";
+///     type Message = Message;
+///     type Reply = i64;
+///
+///     fn handle_commit(&mut self, cx: &mut ActorContext<Self>, message: Message) -> i64 {
+///         match message {
+///             Message::Pay { to, cents } => {
+///                 self.cents -= cents;
+///                 cx.send::<Account>(to, Message::Receive(cents));
+///             }
+///             Message::Receive(cents) => self.cents += cents,
+///         }
+///         self.cents
+///     }
+/// }
+///
+/// let report = ActorSimulation::new(1, Actors::<Account>::default)
+///     .workload(|random, _client| {
+///         let [from, to] = [(); 2].map(|()| random.pick(&["ada", "bob", "eve"]));
+///         ActorRequest::new::<Account>(from, Message::Pay { to: to.into(), cents: 5 })
+///     })
+///     .invariant(|bank| {
+///         let held: i64 = bank.iter::<Account>().map(|(_key, account)| account.cents).sum();
+///         let in_flight = 5 * bank.undelivered::<Account>().count() as i64;
+///         if held + in_flight == 0 { Ok(()) } else { Err(format!("the sum is {}", held + in_flight)) }
+///     })
+///     .seeds(2)
+///     .run()?;
+/// assert!(report.situations["message delivered"] > 0);
+/// # Ok::<(), vsr_test::Failure>(())
+/// ```
+#[must_use = "nothing is simulated until `run` is called"]
+pub struct ActorSimulation<T: ActorTypes, const VERSION: u32 = 0> {
+    simulation: Simulation<Group<T, VERSION>>,
+    settings: Settings,
+}
+
+/// Defines the settings that are the same as those of a [`Simulation`].
+macro_rules! same_settings {
+    ($($(#[$doc:meta])* $name:ident($value:ident: $type:ty);)*) => {$(
+        $(#[$doc])*
+        #[doc = concat!("See [`Simulation::", stringify!($name), "`].")]
+        pub fn $name(self, $value: $type) -> Self {
+            Self { simulation: self.simulation.$name($value), ..self }
+        }
+    )*};
+}
+
+impl<T: ActorTypes, const VERSION: u32> ActorSimulation<T, VERSION> {
+    /// Creates a simulation of the actors that `factory` hosts, which is usually `Actors::<_>::default`.
+    ///
+    /// To reproduce a failure, set the environment variable `VSR_SEED`. It overrides `seed`, and only that
+    /// seed runs.
+    pub fn new(seed: u64, factory: impl Fn() -> Actors<T, VERSION> + 'static) -> Self {
+        let simulation = Simulation::new(seed, move || Group::new(factory())).readable().operations(100);
+        Self {
+            simulation,
+            settings: Settings { probes: vec![Group::<T, VERSION>::probe], ..Settings::default() },
+        }
+    }
+
+    /// Sets the function that generates each client's next request.
+    ///
+    /// The function receives a random number generator and the index of the client. To keep runs
+    /// reproducible, it must use no other source of randomness.
+    pub fn workload(self, request: impl Fn(&mut Prng, usize) -> ActorRequest + 'static) -> Self {
+        let operation = move |prng: &mut Prng, client| request(prng, client).into_operation();
+        Self { simulation: self.simulation.workload(operation), ..self }
+    }
+
+    /// Sets the function that generates the output of one type of effect. Each type needs one.
+    ///
+    /// The simulation adds failures and timeouts, and gives some effects up. Every attempt at one effect gets
+    /// the same random numbers, like a receiver that honours the effect's key.
+    pub fn effect<E: Effect>(mut self, output: impl Fn(&mut Prng, &E) -> E::Output + 'static) -> Self {
+        self.settings.outcomes.insert(output);
+        self
+    }
+
+    /// Adds an invariant over all actors, which is checked on each replica after each operation.
+    ///
+    /// To count what is in flight, use [`Actors::undelivered`] and [`Actors::effects`]. In a quarter of the
+    /// seeds the operator may discard dead letters. That loses messages on purpose, so the invariants are not
+    /// checked from then on.
+    pub fn invariant(self, holds: impl Fn(&Actors<T, VERSION>) -> Result<(), String> + 'static) -> Self {
+        let holds = move |group: &Group<T, VERSION>| {
+            if group.status.has_discarded_letters { Ok(()) } else { holds(&group.actors) }
+        };
+        Self { simulation: self.simulation.invariant(holds), ..self }
+    }
+
+    /// Simulates a rolling upgrade from the older actors that `factory` hosts. See
+    /// [`Simulation::upgraded_from`]. The workload, the effects and the invariants use the new types.
+    ///
+    /// # Panics
+    /// Panics if `OLD` is not lower than `VERSION`.
+    pub fn upgraded_from<Old: ActorTypes, const OLD: u32>(
+        mut self,
+        factory: impl Fn() -> Actors<Old, OLD> + 'static,
+    ) -> Self {
+        self.settings.probes.push(Group::<Old, OLD>::probe);
+        let old = Simulation::new(0, move || Group::new(factory())).readable();
+        Self { simulation: self.simulation.upgraded_from_parts(old.parts), ..self }
+    }
+
+    /// Sets a function that changes the limits each time the simulation has drawn new ones. A run starts and
+    /// ends with the default limits, and a fifth of the seeds keep them throughout.
+    pub fn limits(mut self, adjust: impl Fn(&mut Prng, &mut ActorLimits) + 'static) -> Self {
+        self.settings.limits = Some(Box::new(adjust));
+        self
+    }
+
+    /// Turns off the simulated panics of handlers.
+    ///
+    /// A message whose handler fails becomes a dead letter, and later messages overtake it. If an invariant
+    /// does not allow for that, call this method, and restore the defaults in [`limits`](Self::limits).
+    pub fn without_panics(mut self) -> Self {
+        self.settings.has_no_panics = true;
+        self
+    }
+
+    same_settings! {
+        /// Sets the number of consecutive seeds to run.
+        seeds(count: u64);
+        /// Sets the number of replicas.
+        replicas(count: usize);
+        /// Sets the number of clients.
+        clients(count: usize);
+        /// Sets the minimum number of operations that each seed executes. The default is 100 here.
+        operations(count: u64);
+        /// Sets the faults of replicas, disks, clocks and the network.
+        faults(faults: Faults);
+        /// Writes an HTML diagram of the first failing seed to `file`.
+        picture(file: impl Into<PathBuf>);
+    }
+
+    /// Runs the simulation for each seed, and returns statistics about the runs.
+    ///
+    /// # Errors
+    /// Returns the first check that fails.
+    ///
+    /// # Panics
+    /// Panics if [`workload`](Self::workload) was not called, or if `VSR_SEED` is set to something other than
+    /// a number.
+    pub fn run(self) -> Result<Report, Failure> {
+        let (mut simulation, settings) = (self.simulation, Rc::new(self.settings));
+        let model = Rc::new(RefCell::new(Model::default()));
+        let (observed, shared) = (Rc::clone(&model), Rc::clone(&model));
+        simulation.parts.observer = Some(Box::new(move |group| {
+            observed.borrow_mut().observe(group.status, &group.last, View::of(&group.actors))
+        }));
+        simulation.parts.tasks = Some(Box::new(move |seed| {
+            Box::new(ActorTasks::new(seed, Rc::clone(&settings), Rc::clone(&shared)))
+        }));
+        let report = simulation.run()?;
+        Ok(Report { situations: model.take().situations, ..report })
+    }
+}
+
+impl<T: ActorTypes, const VERSION: u32> fmt::Debug for ActorSimulation<T, VERSION> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("ActorSimulation").field(&self.simulation).finish()
+    }
+}
+
+/// A request of the [workload](ActorSimulation::workload) to one actor.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ActorRequest {
+    to: ActorId,
+    message: Encoded,
+    hash: u64,
+    introduced_in: u32,
+    idempotency_key: Option<String>,
+    text: String,
+}
+
+impl ActorRequest {
+    /// Creates a request to the actor of type `A` with this key.
+    ///
+    /// # Panics
+    /// Panics if the message cannot be encoded.
+    #[must_use]
+    pub fn new<A: Actor<Message: fmt::Debug>>(key: impl AsRef<str>, message: A::Message) -> Self {
+        let to = inject::actor_id::<A>(key.as_ref());
+        let encoded = inject::encoded(&message).and_then(|bytes| Ok((bytes, inject::hash_of(&message)?)));
+        let (bytes, hash) = encoded.unwrap_or_else(|failure| panic!("{failure}"));
+        let (text, introduced_in) = (format!("{to} {message:?}"), A::introduced_in(&message).max(A::SINCE));
+        Self { to, message: bytes, hash, introduced_in, idempotency_key: None, text }
+    }
+
+    /// Adds an [idempotency key](vsr_actor::actors::ActorRef::with_idempotency_key). The simulation sends
+    /// some of these requests again, as a caller does after a restart.
+    #[must_use]
+    pub fn with_idempotency_key(self, key: impl Into<String>) -> Self {
+        let key = key.into();
+        Self { text: format!("{} with key {key:?}", self.text), idempotency_key: Some(key), ..self }
+    }
+
+    fn into_operation(self) -> Operation {
+        let Self { to, message, hash, introduced_in, idempotency_key, text } = self;
+        let call = Input::Call { to, message, idempotency: idempotency_key.map(|key| (key, hash)) };
+        Operation(Submitted { action: Action::Actors(call), ticket: None, introduced_in, text: Some(text) })
+    }
+}

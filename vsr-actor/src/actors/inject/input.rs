@@ -1,0 +1,117 @@
+//! Creates operations and reads states without a client.
+
+use crate::actors::{
+    Actor, ActorId, ActorLimits, ActorOperation, ActorReply, ActorTypes, Actors, DeadLetter, Encoded,
+    Failure, GaveUp, PendingEffect, Position, Stats,
+    operation::{Command, Idempotency, Request},
+    state::{State, record::Record},
+    summary::Summary,
+    types::find,
+    value::encode,
+};
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+/// An operation whose type does not depend on the actor types.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Input {
+    /// `idempotency` holds the key and the hash of the message.
+    Call {
+        to: ActorId,
+        message: Encoded,
+        idempotency: Option<(String, u64)>,
+    },
+    Claim,
+    FinishEffect {
+        id: Position,
+        actor: ActorId,
+        message: Option<Encoded>,
+    },
+    FailEffect(Position),
+    ResumeEffects,
+    RetryEffects(Option<Position>),
+    DiscardEffects(Option<Position>),
+    RetryDeadLetters(Option<u64>),
+    DiscardDeadLetters(Option<u64>),
+    SetLimits(Box<ActorLimits>),
+}
+
+impl Input {
+    /// Returns the operation, or an error if the types `T` cannot decode its message.
+    pub fn operation<T: ActorTypes>(&self) -> Result<ActorOperation<T>, Failure> {
+        let (command, message) = self.clone().into_command();
+        let bytes = message.map_or_else(Bytes::new, |message| Bytes::copy_from_slice(&message));
+        Request::new(command, bytes, find::<T>).map(ActorOperation::from)
+    }
+
+    fn into_command(self) -> (Command, Option<Encoded>) {
+        let command = match self {
+            Self::Call { to, message, idempotency } => {
+                let idempotency = idempotency.map(|(key, hash)| Idempotency { key: key.into(), hash });
+                return (Command::Call { to, idempotency }, Some(message));
+            }
+            Self::FinishEffect { id, actor, message } => {
+                return (Command::FinishEffect { id, type_name: actor.type_name }, message);
+            }
+            Self::Claim => Command::Claim,
+            Self::FailEffect(id) => Command::FailEffect { id, reason: "simulated".into() },
+            Self::ResumeEffects => Command::ResumeEffects,
+            Self::RetryEffects(id) => Command::RetryEffects(id),
+            Self::DiscardEffects(id) => Command::DiscardEffects(id),
+            Self::RetryDeadLetters(id) => Command::RetryDeadLetters(id),
+            Self::DiscardDeadLetters(id) => Command::DiscardDeadLetters(id),
+            Self::SetLimits(limits) => Command::SetLimits(limits),
+        };
+        (command, None)
+    }
+}
+
+pub fn actor_id<A: Actor>(key: &str) -> ActorId {
+    ActorId::of::<A>(key)
+}
+
+pub fn encoded<T: Serialize>(value: &T) -> Result<Encoded, Failure> {
+    let mut bytes = Vec::new();
+    encode(value, &mut bytes).map(|()| Encoded(bytes.into()))
+}
+
+/// Returns the hash that is stored with an idempotency key.
+pub fn hash_of<T: Serialize>(message: &T) -> Result<u64, Failure> {
+    Summary::of(message).map(|summary| summary.hash)
+}
+
+pub fn gave_up(reason: &str) -> GaveUp {
+    GaveUp { reason: reason.into() }
+}
+
+pub fn result_of<T, const VERSION: u32>(reply: ActorReply<T, VERSION>) -> Result<Vec<u8>, Failure> {
+    reply.0.result
+}
+
+/// The state of one replica, whatever its actor types are.
+#[derive(Clone, Copy)]
+pub struct View<'a>(pub(super) &'a State);
+
+impl<'a> View<'a> {
+    pub fn of<T, const VERSION: u32>(actors: &'a Actors<T, VERSION>) -> Self {
+        Self(&actors.state)
+    }
+
+    pub fn stats(self) -> Stats {
+        Stats::of(self.0)
+    }
+
+    pub fn dead_letters(self) -> impl Iterator<Item = &'a DeadLetter> {
+        self.0.dead_letters.iter().map(|(_, letter)| letter)
+    }
+
+    pub fn effects(self) -> impl Iterator<Item = &'a PendingEffect> {
+        self.0.effects.pending.iter().map(|(_, effect)| effect)
+    }
+
+    /// Returns the encoded length of the largest actor.
+    pub fn largest_actor(self) -> u64 {
+        let records = self.0.store.types.values().flatten();
+        records.map(|(_, record)| Record::of(record).state.len() as u64).max().unwrap_or(0)
+    }
+}

@@ -1,0 +1,111 @@
+//! Records which handlers ran and what they emitted, and makes some of them panic.
+
+use crate::{
+    actors::{
+        ActorId, Encoded, Position,
+        context::{Output, Outputs},
+    },
+    util::random::mix,
+};
+use smol_str::SmolStr;
+use std::{cell::RefCell, mem, panic::resume_unwind};
+
+/// One run of a handler.
+pub struct Handling {
+    pub to: ActorId,
+    pub from: Option<ActorId>,
+    pub source: Source,
+    /// `None` if the handler failed.
+    pub emitted: Option<Vec<Emitted>>,
+}
+
+/// The origin of a message.
+#[derive(Default)]
+pub enum Source {
+    #[default]
+    Request,
+    Timer(Encoded),
+    Queue(Encoded),
+}
+
+/// One output of a handler.
+pub enum Emitted {
+    Send(ActorId, Encoded),
+    SetTimer { name: SmolStr, due: u64, message: Encoded },
+    CancelTimer(SmolStr),
+    Effect(Position, &'static str),
+    Event(Position, Encoded),
+    Delete,
+}
+
+#[derive(Default)]
+struct Journal {
+    seed: u64,
+    panics_per_mille: u64,
+    is_timer: bool,
+    source: Source,
+    handlings: Vec<Handling>,
+}
+
+thread_local! {
+    static JOURNAL: RefCell<Option<Journal>> = const { RefCell::new(None) };
+}
+
+/// Runs one operation or tick, and returns its handlings. `seed` decides which handlers panic.
+pub fn observed<R>(seed: u64, panics_per_mille: u64, code: impl FnOnce() -> R) -> (R, Vec<Handling>) {
+    JOURNAL.set(Some(Journal { seed, panics_per_mille, ..Journal::default() }));
+    (code(), JOURNAL.take().unwrap_or_default().handlings)
+}
+
+fn with_journal<R>(change: impl FnOnce(&mut Journal) -> R) -> Option<R> {
+    JOURNAL.with_borrow_mut(|journal| journal.as_mut().map(change))
+}
+
+/// Notes that the next delivery is that of a timer.
+pub(in crate::actors) fn fires() {
+    with_journal(|journal| journal.is_timer = true);
+}
+
+/// Notes the message of the next handling.
+pub(in crate::actors) fn delivers(message: &Encoded) {
+    with_journal(|journal| {
+        let source = if mem::take(&mut journal.is_timer) { Source::Timer } else { Source::Queue };
+        journal.source = source(message.clone());
+    });
+}
+
+/// Unwinds without calling the panic hook, which would flood the output of a test.
+pub(in crate::actors) fn may_panic() {
+    let draw = |it: &mut Journal| mix(it.seed ^ it.handlings.len() as u64) % 1000 < it.panics_per_mille;
+    if with_journal(draw) == Some(true) {
+        resume_unwind(Box::new("simulated"));
+    }
+}
+
+/// Notes a handler's outputs before they are committed behind the position `last`.
+pub(in crate::actors) fn handled(
+    to: &ActorId,
+    from: Option<&ActorId>,
+    outputs: Option<&Outputs>,
+    mut last: Position,
+) {
+    let mut next_position = || {
+        last.index += 1;
+        last
+    };
+    let mut copy = |output: &Output| match output {
+        Output::Send(to, message) => Emitted::Send(to.clone(), message.clone()),
+        Output::SetTimer { name, due, message, .. } => {
+            Emitted::SetTimer { name: name.clone(), due: *due, message: message.clone() }
+        }
+        Output::CancelTimer(name) => Emitted::CancelTimer(name.clone()),
+        Output::Effect(name, _) => Emitted::Effect(next_position(), name),
+        Output::Event(event) => Emitted::Event(next_position(), event.clone()),
+    };
+    with_journal(|journal| {
+        let emitted = outputs
+            .map(|it| it.list.iter().map(&mut copy).chain(it.deletes.then_some(Emitted::Delete)).collect());
+        let source = mem::take(&mut journal.source);
+        journal.handlings.push(Handling { to: to.clone(), from: from.cloned(), source, emitted });
+    });
+}
