@@ -168,7 +168,7 @@ async fn front<T: ActorTypes, const VERSION: u32>(routes: Routes, flags: Front) 
         None => ClientSecurity::none(),
     };
     let client = RemoteClient::<Actors<T, VERSION>>::connect(flags.servers, security).await?;
-    let system = ActorSystem::remote(client).with_deadline(flags.deadline);
+    let system = ActorSystem::remote(client.with_deadline(flags.deadline));
     serve_site(bind(flags.listen).await?, routes().with_state(system)).await
 }
 

@@ -95,8 +95,8 @@ fn the_page_shows_earlier_auctions_and_other_users_bids() {
 
 #[test]
 #[ignore = "needs Chromium: see .ci/browser"]
-fn the_page_resumes_after_a_front_end_restarts_or_is_reset() {
-    let (site, [_mock, _server, mut front]) = Site::small();
+fn the_page_resumes_after_an_outage_or_is_reset() {
+    let (site, [_mock, mut server, mut front]) = Site::small();
     let (_second, [port, other]) = (site.start_front(CURRENT, 1), site.fronts);
     let bid = |cents: u32| {
         submit(
@@ -124,6 +124,11 @@ fn the_page_resumes_after_a_front_end_restarts_or_is_reset() {
     await_text(&mut page, "#balance", "47.00");
     let seen = json!(["Lamp opened", "b bid 1.00 on Lamp", "b bid 2.00 on Lamp", "a bid 3.00 on Lamp"]);
     assert_eq!(page.value(activity), seen);
+
+    server.kill();
+    await_text(&mut page, "#status", "reconnecting");
+    let _server = site.start_server(CURRENT, 0);
+    await_text(&mut page, "#status", "live");
 
     // These bids are not kept as events, so only a reset can show the new price.
     front.kill();
