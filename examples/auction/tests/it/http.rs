@@ -1,4 +1,4 @@
-//! A blocking client for the processes of a test. HTTP/1.0 spares it chunked bodies.
+//! A blocking client for the processes of a test.
 
 use crate::process::{PATIENCE, until};
 use serde_json::{Value, json};
@@ -14,7 +14,7 @@ pub(crate) const HOSTILE: &str = "<b>\"é/../?&#%0a+\r\n\r\nid: 1\ndata: 💥";
 fn start(port: u16, line: &str, headers: &str, body: &str) -> io::Result<(u16, BufReader<TcpStream>)> {
     let mut stream = TcpStream::connect(("127.0.0.1", port))?;
     stream.set_read_timeout(Some(PATIENCE))?;
-    let head = format!("{line} HTTP/1.0\r\nHost: localhost\r\n{headers}Content-Length: {}", body.len());
+    let head = format!("{line}\r\nHost: localhost\r\n{headers}Content-Length: {}", body.len());
     stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes())?;
     let mut reader = BufReader::new(stream);
     let status = read_line(&mut reader)?.split(' ').nth(1).and_then(|it| it.parse().ok()).expect("a status");
@@ -31,7 +31,9 @@ fn read_line(reader: &mut impl BufRead) -> io::Result<String> {
 }
 
 pub(crate) fn send(port: u16, line: &str, headers: &str, body: &str) -> io::Result<(u16, String)> {
-    let ((status, mut reader), mut text) = (start(port, line, headers, body)?, String::new());
+    let headers = format!("Connection: close\r\n{headers}");
+    let (status, mut reader) = start(port, &format!("{line} HTTP/1.1"), &headers, body)?;
+    let mut text = String::new();
     reader.read_to_string(&mut text)?;
     Ok((status, text))
 }
@@ -131,7 +133,8 @@ pub(crate) struct Events(BufReader<TcpStream>);
 impl Events {
     pub(crate) fn open(port: u16, query: &str, last: Option<&str>) -> io::Result<Self> {
         let header = last.map(|id| format!("Last-Event-ID: {id}\r\n")).unwrap_or_default();
-        let (status, reader) = start(port, &format!("GET /api/events{query}"), &header, "")?;
+        // With HTTP/1.0, the stream is not split into chunks.
+        let (status, reader) = start(port, &format!("GET /api/events{query} HTTP/1.0"), &header, "")?;
         assert_eq!(status, 200, "a browser would not reconnect");
         Ok(Self(reader))
     }

@@ -88,7 +88,9 @@ impl Site {
         mock
     }
 
-    /// Starts a server with short timeouts and frequent snapshots. It may not be ready yet.
+    /// Starts a server with frequent snapshots. It may not be ready yet.
+    ///
+    /// With a shorter heartbeat timeout, a busy machine causes one view change after another.
     pub(crate) fn start_server(&self, binary: &str, id: usize) -> Process {
         let peers = self.peers.iter().enumerate().map(|(id, port)| format!(" --peer {id}=127.0.0.1:{port}"));
         let (peers, mock) = (peers.collect::<String>(), format!("http://127.0.0.1:{}", self.mock));
@@ -97,7 +99,7 @@ impl Site {
             "AUCTION_AUTO_REPLACE={is_group} serve --id {id} --data data-{id} {peers}
              --clients 127.0.0.1:{clients} --admin 127.0.0.1:{admin} --client-secret-file secret
              --payment-url {mock}/charges --webhook-url {mock}/webhooks
-             --heartbeat-interval 30ms --heartbeat-timeout 300ms --snapshot-interval 500"
+             --heartbeat-timeout 1s --snapshot-interval 500"
         );
         self.spawn(binary, &line)
     }

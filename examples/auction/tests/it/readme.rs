@@ -1,7 +1,7 @@
 //! Runs the commands of the README.
 
 use crate::{
-    http::{await_webhook, fund, sell_lamp},
+    http::{await_webhook, fund, sell_lamp, send},
     process::{CURRENT, Site},
 };
 
@@ -24,11 +24,14 @@ fn the_readme_is_short() {
 }
 
 #[test]
-fn one_command_runs_everything() {
+fn one_command_runs_everything_and_survives_a_crash() {
     let [line] = commands(0).collect::<Vec<_>>()[..] else { panic!("there is one command") };
     let site = Site::new(0);
     let mut all = site.spawn(CURRENT, line.strip_prefix("cargo run -p auction").expect(line));
     let port = all.port_after("Auctions: ");
+    // The first replica starts as the primary.
+    let crash = send(all.port_after("crash: "), "POST /do", "", "crash 0").expect("it listens");
+    assert_eq!(crash, (200, "done".into()));
     sell([port, port], all.port_after("webhooks: "));
     assert!(all.output().contains("no login"));
     all.stop();
@@ -50,10 +53,13 @@ fn the_same_binary_runs_as_three_servers_and_two_front_ends() {
             variables += more;
         } else {
             let arguments = line.strip_prefix("auction ").and_then(|it| it.strip_suffix(" &")).expect(&line);
+            // A front end waits only ten seconds for its servers, which a busy machine may exceed.
+            if arguments.starts_with("front") {
+                (0..3).for_each(|id| _ = site.await_ready(id));
+            }
             processes.push(site.spawn(CURRENT, &format!("{variables} {arguments}")));
         }
     }
-    (0..3).for_each(|id| _ = site.await_ready(id));
     processes.remove(1).kill();
     sell(site.fronts, site.mock);
     for mut process in processes.into_iter().rev() {

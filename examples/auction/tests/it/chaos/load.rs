@@ -1,6 +1,6 @@
 //! The users of the site: a seller, bidders and watchers. They use only the HTTP API.
 
-use super::{Bug, Random};
+use super::Random;
 use crate::{
     http::{Events, Frame, HOSTILE, post},
     process::PATIENCE,
@@ -28,7 +28,9 @@ pub(super) fn wallet(index: u64) -> String {
 #[derive(Default)]
 pub(super) struct Load {
     pub(super) fronts: [u16; 2],
-    pub(super) bug: Option<Bug>,
+    /// Makes users retry with a new key, and watchers reconnect without `Last-Event-ID`. The checker must
+    /// detect both mistakes.
+    pub(super) is_careless: bool,
     /// The path and the body of each request that succeeded.
     pub(super) acknowledged: Mutex<Vec<(&'static str, Value)>>,
     /// The id and a plausible next price of each auction.
@@ -64,7 +66,7 @@ impl Load {
         // Kills rarely hit the moment between a commit and its answer, so some answers are dropped as well.
         let mut drops_answer = random.below(20) == 0;
         for attempt in (first..).take_while(|_| !self.is_aborted.load(SeqCst)) {
-            let is_fresh = self.bug == Some(Bug::FreshKeys) && path != "auctions";
+            let is_fresh = self.is_careless && path != "auctions";
             let key = if is_fresh { format!("{key}-{attempt}") } else { key.to_owned() };
             let answer = post(self.fronts[attempt as usize % 2], path, &key, &body);
             assert!(began.elapsed() < PATIENCE, "{path} {body}: {answer:?}");

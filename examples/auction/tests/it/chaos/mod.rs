@@ -17,13 +17,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::{sync::atomic::Ordering::SeqCst, thread};
 
-/// A deliberate mistake of the users, which the checker must detect.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Bug {
-    FreshKeys,
-    ResumeFromNow,
-}
-
 /// SplitMix64.
 struct Random(u64);
 
@@ -69,11 +62,11 @@ fn await_idle(site: &Site) {
 }
 
 /// Runs the users during `script`. Returns the history, and the number of interrupted requests.
-fn run(bug: Option<Bug>, script: impl FnOnce(&mut Faults<'_>, &mut Random)) -> (History, u64) {
+fn run(is_careless: bool, script: impl FnOnce(&mut Faults<'_>, &mut Random)) -> (History, u64) {
     let seed = std::env::var("CHAOS_SEED").map_or(1, |seed| seed.parse().expect("CHAOS_SEED is a number"));
     println!("CHAOS_SEED={seed}");
     let (site, mut random) = (Site::new(3), Random(seed));
-    let (_mock, load) = (site.start_mock(), &Load { fronts: site.fronts, bug, ..Load::default() });
+    let (_mock, load) = (site.start_mock(), &Load { fronts: site.fronts, is_careless, ..Load::default() });
     let mut faults = Faults::start(&site, load);
     let start = &until(|| {
         let mut events = Events::open(site.fronts[0], "", None).expect("it listens");
@@ -86,8 +79,7 @@ fn run(bug: Option<Bug>, script: impl FnOnce(&mut Faults<'_>, &mut Random)) -> (
 
     let (watchers, events) = thread::scope(|scope| {
         let _abort = Abort(load);
-        let resumes = bug != Some(Bug::ResumeFromNow);
-        let watchers = [0, 1, 0].map(|front| scope.spawn(move || load.watch(front, start, resumes)));
+        let watchers = [0, 1, 0].map(|front| scope.spawn(move || load.watch(front, start, !is_careless)));
         let users = (0..=BIDDERS).map(|index| {
             let random = random.fork();
             scope.spawn(move || if index < BIDDERS { load.bid(random, index) } else { load.sell(random) })
@@ -126,15 +118,15 @@ fn run(bug: Option<Bug>, script: impl FnOnce(&mut Faults<'_>, &mut Random)) -> (
     let history = History { acknowledged, charges, webhooks, events, watchers, auctions, wallets };
     let findings = history.check().0;
     // Failing here keeps the logs.
-    assert!(bug.is_some() || findings.is_empty(), "{findings:#?}");
+    assert!(is_careless || findings.is_empty(), "{findings:#?}");
     (history, load.interrupted.load(SeqCst))
 }
 
 #[test]
 #[ignore = "takes a minute: see .ci/run"]
-fn auction_survives_kills_a_lost_disk_and_an_upgrade() {
+fn the_site_survives_kills_a_lost_disk_and_an_upgrade() {
     let (mut kills, mut failovers) = ([0; 5], 0);
-    let (history, interrupted) = run(None, |faults, random| {
+    let (history, interrupted) = run(false, |faults, random| {
         faults.crash_each_role(random);
         faults.replace_disk();
         faults.crash_each_role(random);
@@ -189,24 +181,20 @@ fn auction_survives_kills_a_lost_disk_and_an_upgrade() {
 
 #[test]
 fn the_checker_finds_each_kind_of_damage() {
-    run(None, |_, _| {}).0.expect_damage_to_be_found();
-}
-
-/// Returns the violations after both front ends have crashed.
-fn violations_with(bug: Bug) -> Vec<Violation> {
-    let (history, _) = run(Some(bug), |faults, _| FRONTS.into_iter().for_each(|front| faults.crash(front)));
-    history.check().0.into_keys().collect()
+    run(false, |_, _| {}).0.expect_damage_to_be_found();
 }
 
 #[test]
 #[ignore = "part of the chaos test: see .ci/run"]
-fn auction_clients_that_retry_with_a_fresh_key_are_detected() {
-    let found = violations_with(Bug::FreshKeys);
-    assert!(found.contains(&Violation::BidDoubled) && !found.contains(&Violation::WatcherGap), "{found:?}");
-}
-
-#[test]
-#[ignore = "part of the chaos test: see .ci/run"]
-fn auction_watchers_that_resume_from_now_are_detected() {
-    assert_eq!(violations_with(Bug::ResumeFromNow), [Violation::WatcherGap, Violation::WatcherOrder]);
+fn careless_users_are_detected() {
+    let (history, _) = run(true, |faults, _| FRONTS.into_iter().for_each(|front| faults.crash(front)));
+    let found = history.check().0;
+    assert!(
+        found.contains_key(&Violation::BidDoubled) && found.contains_key(&Violation::WatcherGap),
+        "{found:#?}"
+    );
+    assert!(
+        !found.contains_key(&Violation::BidLost) && !found.contains_key(&Violation::MoneyNotConserved),
+        "{found:#?}"
+    );
 }
