@@ -21,10 +21,11 @@ pub(crate) struct ClientTls {
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) cacert: Option<PathBuf>,
     /// The client certificate, for a replica that runs with --tls-ca-cert-file.
-    #[arg(long, global = true, value_name = "FILE", requires_all = ["key", "cacert"])]
+    #[arg(long, global = true, value_name = "FILE", requires_all = ["tls-key", "cacert"])]
     pub(crate) cert: Option<PathBuf>,
     /// The private key of the client certificate.
-    #[arg(long, global = true, value_name = "FILE", requires = "cert")]
+    // With the id `key`, clap panics in a command that has its own argument of that name.
+    #[arg(id = "tls-key", long = "key", global = true, value_name = "FILE", requires = "cert")]
     pub(crate) key: Option<PathBuf>,
 }
 
