@@ -256,3 +256,37 @@ tests:
       - expr: *firing
         eval_time: 4m
         exp_samples: []
+
+  - name: actors need an operator until the primary reports that they are repaired
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="shop", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_transport_info{job="shop", instance="a", cluster="1", replica="0"}', values: 1x20 }
+      - { series: 'vsr_is_primary{job="shop", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_actor_dead_letters{job="shop", instance="a", group="0", replica="0"}', values: 0 3x8 0x10 }
+      - { series: 'vsr_actor_deliveries_paused{job="shop", instance="a", group="0", replica="0"}', values: 0x3 1x5 0x10 }
+      - { series: 'vsr_actor_failed_effects{job="shop", instance="a", group="0", replica="0"}', values: 0 2x8 0x10 }
+      - { series: 'vsr_actor_effects_held{job="shop", instance="a", group="0", replica="0"}', values: 0 1x8 0x10 }
+      # This backup is cut off, and keeps an old state.
+      - { series: 'vsr_transport_info{job="shop", instance="b", cluster="1", replica="1"}', values: 1x20 }
+      - { series: 'vsr_is_primary{job="shop", instance="b", group="0", replica="1"}', values: 0x20 }
+      - { series: 'vsr_actor_dead_letters{job="shop", instance="b", group="0", replica="1"}', values: 3x20 }
+      - { series: 'vsr_actor_deliveries_paused{job="shop", instance="b", group="0", replica="1"}', values: 1x20 }
+      - { series: 'vsr_actor_failed_effects{job="shop", instance="b", group="0", replica="1"}', values: 2x20 }
+      - { series: 'vsr_actor_effects_held{job="shop", instance="b", group="0", replica="1"}', values: 1x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+        exp_samples:
+          - { labels: '{alertname="VsrDeadLetters", job="shop", cluster="1"}', value: 1 }
+          - { labels: '{alertname="VsrEffectsFailed", job="shop", cluster="1"}', value: 1 }
+      - expr: *firing
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="VsrDeadLetters", job="shop", cluster="1"}', value: 1 }
+          - { labels: '{alertname="VsrDeliveriesPaused", job="shop", cluster="1"}', value: 1 }
+          - { labels: '{alertname="VsrEffectsFailed", job="shop", cluster="1"}', value: 1 }
+          - { labels: '{alertname="VsrEffectsHeld", job="shop", cluster="1"}', value: 1 }
+      - expr: *firing
+        eval_time: 12m
+        exp_samples: []

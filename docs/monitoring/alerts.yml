@@ -163,3 +163,36 @@ groups:
         annotations:
           summary: The client port certificate ({{ $labels.certificate }}) of replica {{ $labels.replica }} expires within a day, or has expired
           description: Clients reject an expired certificate. Renew it as described in docs/security.md.
+
+      # Durable actors. Only the primary counts, because a replica that is cut off reports an old state.
+      - alert: VsrDeadLetters
+        expr: max by (job, cluster, group) ((vsr_actor_dead_letters and vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: Group {{ $labels.group }} has {{ $value }} dead letters
+          description: Messages to actors have failed. The command `dead-letters list` shows why. Retry or discard them.
+
+      - alert: VsrDeliveriesPaused
+        expr: max by (job, cluster, group) ((vsr_actor_deliveries_paused and vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Group {{ $labels.group }} delivers no queued messages and fires no timers
+          description: It has more than dead_letters_max dead letters. Retry or discard them, or raise the limit with the command `actors limits`.
+
+      - alert: VsrEffectsFailed
+        expr: max by (job, cluster, group) ((vsr_actor_failed_effects and vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: Group {{ $labels.group }} has {{ $value }} failed effects
+          description: They were given up. The command `effects list` shows why. Retry or discard them.
+
+      - alert: VsrEffectsHeld
+        expr: max by (job, cluster, group) ((vsr_actor_effects_held and vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Group {{ $labels.group }} runs no effects
+          description: It was restored or forced. Check them with the command `effects list`, then run `effects resume`.

@@ -80,6 +80,7 @@ mod error;
 pub mod inject;
 mod limits;
 mod machine;
+mod metrics;
 mod operation;
 mod position;
 mod read;

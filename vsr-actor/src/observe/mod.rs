@@ -4,6 +4,7 @@
 //! An [`Observer`] receives each event as a typed value, and can also read its fields by name.
 //!
 //! ```
+//! use vsr_actor::observe::{ACTOR_METRICS, ACTOR_PROCESS_METRICS};
 //! use vsr_actor::observe::{EVENTS, Event, FieldDefinition, METRICS, Metric, MetricKind, Role};
 //!
 //! for row in EVENTS {
@@ -12,6 +13,7 @@
 //! }
 //! let counters = METRICS.iter().filter(|metric: &&Metric| metric.kind == MetricKind::Counter);
 //! assert!(counters.count() > 0);
+//! assert!(ACTOR_METRICS.iter().chain(ACTOR_PROCESS_METRICS).all(|it| it.name.starts_with("vsr_actor")));
 //!
 //! fn role_of(event: &Event<'_>) -> Option<Role> {
 //!     match event {
@@ -24,6 +26,7 @@
 //! }
 //! ```
 
+mod actors;
 mod client;
 mod common;
 mod definition;
@@ -43,6 +46,8 @@ pub(crate) mod tests;
 mod transport;
 mod value;
 
+pub use actors::{ACTOR_METRICS, ACTOR_PROCESS_METRICS};
+pub(crate) use actors::{ActorGauges, AttemptCounters, count_watch_reset};
 pub use client::{CLIENT_EVENTS, CLIENT_METRICS, ClientEvent};
 pub(crate) use client::{ClientTelemetry, RequestTimer};
 pub use common::{COMMON_FIELDS, Common};

@@ -320,7 +320,7 @@ impl<M: StateMachine> ReplicaBuilder<M> {
                 (machine, Some(host), server)
             }
         };
-        let pause = Arc::new(Pause::default());
+        let (group, pause) = (config.group, Arc::new(Pause::default()));
         let joining = JoiningReplica {
             config,
             formed_with: local_client.formed_with.clone(),
@@ -357,6 +357,7 @@ impl<M: StateMachine> ReplicaBuilder<M> {
         };
         let task = local_client.runtime.spawn(work).abort_handle();
         Ok(Handle::new(Inner {
+            group,
             peers,
             local_client,
             server,

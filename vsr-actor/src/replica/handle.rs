@@ -49,6 +49,7 @@ pub struct Handle<M: StateMachine> {
 }
 
 pub(crate) struct Inner<M: StateMachine> {
+    pub(crate) group: vsr_core::GroupId,
     pub(crate) peers: mpsc::Sender<Message>,
     pub(crate) local_client: Arc<LocalClient<M>>,
     pub(crate) server: ServerRef<M>,
@@ -176,6 +177,10 @@ impl<M: StateMachine> Handle<M> {
     #[must_use]
     pub fn client(&self) -> Client<M> {
         self.inner.local_client.client()
+    }
+
+    pub(crate) fn group(&self) -> vsr_core::GroupId {
+        self.inner.group
     }
 
     /// Returns the group's limits, or the configured ones until the group has formed.

@@ -134,8 +134,19 @@ impl Effects {
     }
 
     /// Runs effects whenever `replica` is the primary, until the replica stops. Spawn this beside every
-    /// replica.
+    /// replica. It also keeps the replica's [actor metrics](crate::observe::ACTOR_METRICS) up to date.
     pub async fn run<T: ActorTypes, const VERSION: u32>(self, replica: Handle<Actors<T, VERSION>>) {
+        tokio::select! {
+            biased;
+            () = self.run_while_primary(&replica) => {}
+            never = super::metrics::record(&replica) => match never {},
+        }
+    }
+
+    async fn run_while_primary<T: ActorTypes, const VERSION: u32>(
+        self,
+        replica: &Handle<Actors<T, VERSION>>,
+    ) {
         // The log of a primary that was replaced in between may be far behind, so each view needs a claim.
         let view = |status: Status| {
             (status.health.is_running() && status.protocol.is_primary).then_some(status.protocol.view)

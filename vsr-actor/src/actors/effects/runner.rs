@@ -11,6 +11,7 @@ use crate::{
         connection::{Commits, Connection, READ_INTERVAL, RETRY_DELAY, is_temporary},
         operation::Command,
     },
+    observe::AttemptCounters,
     util::{panics::caught_future, timers::after},
 };
 use bytes::Bytes;
@@ -35,6 +36,7 @@ pub(super) async fn run<T: ActorTypes, const VERSION: u32>(
     let mut scheduler =
         Scheduler::new(effects.handlers.iter().map(|(kind, (config, _))| (kind.clone(), *config)));
     let (mut commits, mut jobs, origin) = (Commits::new(connection.clone()), JoinSet::new(), Instant::now());
+    let counters = Arc::new(AttemptCounters::new());
     loop {
         let started = Instant::now();
         match client.read_after(client.token(), |actors| actors.state.effects.clone()).await {
@@ -47,9 +49,9 @@ pub(super) async fn run<T: ActorTypes, const VERSION: u32>(
         }
         while let Some(job) = scheduler.next_job(origin.elapsed()) {
             let handler = effects.handlers.get(&kind_of(&job.effect)).map(|(_, handler)| handler.clone());
-            let connection = connection.clone();
+            let (connection, counters) = (connection.clone(), counters.clone());
             jobs.spawn(async move {
-                let has_failed = run_job(&job, handler, &*connection).await.inspect_err(|reason| {
+                let has_failed = run_job(&job, handler, &*connection, &counters).await.inspect_err(|reason| {
                     let (effect, attempt) = (&job.effect, job.attempt);
                     let (name, key, actor) = (effect.name(), effect.id, &effect.actor);
                     tracing::warn!(target: "vsr::actors", name, %key, %actor, attempt, reason, "an effect failed");
@@ -77,6 +79,7 @@ async fn run_job(
     job: &Job,
     handler: Option<Arc<dyn Handler>>,
     connection: &dyn Connection,
+    counters: &AttemptCounters,
 ) -> Result<(), String> {
     let Job { effect, config, .. } = job;
     let (id, is_discarded) = (effect.id, effect.status == EffectStatus::Discarded);
@@ -85,11 +88,15 @@ async fn run_job(
         None => Err("no function is registered for it: add one with `Effects::on`".into()),
         Some(handler) => {
             let attempt = Attempt { key: id.to_string(), actor: effect.actor.clone(), number: job.attempt };
-            match timeout(config.timeout, caught_future(handler.run(&effect.effect, attempt))).await {
-                Ok(Ok(result)) => result.map_err(|error| ErrorChain(&*error).to_string()),
-                Ok(Err(panic)) => Err(format!("panic: {panic}")),
-                Err(_) => Err(format!("no result within {:?}", config.timeout)),
-            }
+            let (outcome, result) =
+                match timeout(config.timeout, caught_future(handler.run(&effect.effect, attempt))).await {
+                    Ok(Ok(Ok(message))) => (&counters.succeeded, Ok(message)),
+                    Ok(Ok(Err(error))) => (&counters.failed, Err(ErrorChain(&*error).to_string())),
+                    Ok(Err(panic)) => (&counters.panicked, Err(format!("panic: {panic}"))),
+                    Err(_) => (&counters.timed_out, Err(format!("no result within {:?}", config.timeout))),
+                };
+            outcome.take(1);
+            result
         }
     };
     let result = match attempted {

@@ -142,7 +142,10 @@ impl<E: DeserializeOwned> Stream for Watch<E> {
                     Watched::Event { key: event.actor.key.into(), event: event.bytes.decode()?, position }
                 }
                 Item::Progress(position) => Watched::Progress(position),
-                Item::Reset => Watched::Reset,
+                Item::Reset => {
+                    crate::observe::count_watch_reset();
+                    Watched::Reset
+                }
             })
         }))
     }

@@ -1,5 +1,6 @@
 //! Checks that the reported events and metrics match their tables.
 
+mod actors;
 mod capture;
 mod direct;
 mod life;
@@ -13,8 +14,8 @@ mod traces;
 mod transport;
 
 use super::{
-    CLIENT_EVENTS, CLIENT_METRICS, COMMON_FIELDS, EVENTS, METRICS, MetricKind, PORT_EVENTS, PORT_METRICS,
-    TRANSPORT_EVENTS, TRANSPORT_METRICS, Value,
+    ACTOR_METRICS, ACTOR_PROCESS_METRICS, CLIENT_EVENTS, CLIENT_METRICS, COMMON_FIELDS, EVENTS, METRICS,
+    MetricKind, PORT_EVENTS, PORT_METRICS, TRANSPORT_EVENTS, TRANSPORT_METRICS, Value,
 };
 use crate::prelude::*;
 use capture::Capture;
@@ -91,7 +92,10 @@ fn names_are_unique_and_follow_the_conventions() {
         assert!(COMMON_FIELDS.iter().all(|common| !special.contains(common)), "{}", definition.name);
     }
     names.clear();
-    for metric in [METRICS, TRANSPORT_METRICS, PORT_METRICS, CLIENT_METRICS].concat() {
+    for metric in
+        [METRICS, TRANSPORT_METRICS, PORT_METRICS, CLIENT_METRICS, ACTOR_METRICS, ACTOR_PROCESS_METRICS]
+            .concat()
+    {
         assert!(names.insert(metric.name), "{} is there twice", metric.name);
         let plain = |byte: u8| byte.is_ascii_lowercase() || byte == b'_';
         assert!(metric.name.starts_with("vsr_") && metric.name.bytes().all(plain), "{}", metric.name);

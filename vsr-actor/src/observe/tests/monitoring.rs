@@ -1,6 +1,6 @@
 //! Checks that the dashboard and the alert rules query existing metrics, according to their types.
 
-use crate::observe::{METRICS, Metric, MetricKind, TRANSPORT_METRICS};
+use crate::observe::{ACTOR_METRICS, METRICS, Metric, MetricKind, TRANSPORT_METRICS};
 use std::{fs, path::Path};
 
 /// The dashboard, and the alarms.
@@ -10,7 +10,7 @@ fn texts() -> [String; 2] {
 }
 
 fn metric(name: &str) -> Option<&'static Metric> {
-    METRICS.iter().chain(TRANSPORT_METRICS).find(|metric| metric.name == name)
+    METRICS.iter().chain(TRANSPORT_METRICS).chain(ACTOR_METRICS).find(|metric| metric.name == name)
 }
 
 /// What is wrong with each metric in a text that has queries.

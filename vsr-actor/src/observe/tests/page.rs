@@ -1,8 +1,8 @@
 //! Generates the tables of docs/telemetry.md. The text above them is written by hand.
 
 use crate::observe::{
-    CLIENT_EVENTS, CLIENT_METRICS, Definition, EVENTS, METRICS, Metric, PORT_EVENTS, PORT_METRICS,
-    TRANSPORT_EVENTS, TRANSPORT_METRICS,
+    ACTOR_METRICS, ACTOR_PROCESS_METRICS, CLIENT_EVENTS, CLIENT_METRICS, Definition, EVENTS, METRICS, Metric,
+    PORT_EVENTS, PORT_METRICS, TRANSPORT_EVENTS, TRANSPORT_METRICS,
 };
 use std::{fmt::Write as _, fs, path::Path};
 
@@ -26,6 +26,12 @@ fn tables() -> String {
     events(CLIENT_EVENTS, &mut text);
     text += "\n## Metrics of a remote client\n\nAll have the label `machine`.\n";
     metrics(CLIENT_METRICS, &mut text);
+    text += "\n## Metrics of durable actors\n\nThe gauges have the labels `group` and `replica`. `Effects::run` \
+             samples them once a second, so spawn it beside\nevery replica, even if there are no effects. \
+             `Server::with_actors` does that.\n";
+    metrics(ACTOR_METRICS, &mut text);
+    text += "\nThe counters cover the whole process that runs the effects or the watches.\n";
+    metrics(ACTOR_PROCESS_METRICS, &mut text);
     text
 }
 

@@ -1,0 +1,93 @@
+//! The metrics of durable actors.
+
+use super::meters::{By, Counter, Gauge, Handle, Labels, Metric, handle, handle_type, meters};
+use crate::actors::Stats;
+use vsr_core::{GroupId, ReplicaId};
+
+meters! {
+    /// The state of the actors at one replica.
+    StateMeters in ACTOR_METRICS;
+
+    /// Actors, by the name of their type.
+    actors: Gauge by "type": &'static str;
+    /// Messages that wait for delivery.
+    actor_queued_messages: Gauge;
+    /// Timers that have not fired yet.
+    actor_timers: Gauge;
+    /// Messages whose handler failed, and that wait for an operator.
+    actor_dead_letters: Gauge;
+    /// 1 while no queued message is delivered and no timer fires because there are more than
+    /// `dead_letters_max` dead letters, otherwise 0.
+    actor_deliveries_paused: Gauge;
+    /// Effects without a result, including failed and held ones.
+    actor_pending_effects: Gauge;
+    /// Effects that were given up, and that wait for an operator.
+    actor_failed_effects: Gauge;
+    /// 1 while no effect runs because the group was restored or forced, otherwise 0.
+    actor_effects_held: Gauge;
+    /// The memory of idempotency keys. New keys are refused at `idempotency_bytes_max`.
+    actor_idempotency_bytes: Gauge;
+}
+
+meters! {
+    /// The work that one process does for actors.
+    ProcessMeters in ACTOR_PROCESS_METRICS;
+
+    /// Attempts at effects that ended, by outcome: `succeeded`, `failed`, `panicked` or `timed_out`.
+    actor_effect_attempts_total: Counter by "outcome": &'static str;
+    /// Watches that ended with `Reset`.
+    actor_watch_resets_total: Counter;
+}
+
+/// The gauges of the actors at one replica.
+pub(crate) struct ActorGauges(StateMeters);
+
+impl ActorGauges {
+    /// Registers the metrics with the current recorder.
+    pub(crate) fn new(group: GroupId, replica: ReplicaId) -> Self {
+        let labels = [("group", group.0.to_string()), ("replica", replica.0.to_string())];
+        Self(StateMeters::register(&labels.into()))
+    }
+
+    pub(crate) fn set(&mut self, types: &[&'static str], stats: &Stats) {
+        let Self(meters) = self;
+        for name in types {
+            meters.actors.take(name, stats.actors.get(*name).map_or(0.0, |count| *count as f64));
+        }
+        for (gauge, value) in [
+            (&meters.actor_queued_messages, stats.queued_messages),
+            (&meters.actor_timers, stats.timers),
+            (&meters.actor_dead_letters, stats.dead_letters),
+            (&meters.actor_deliveries_paused, stats.deliveries_paused.into()),
+            (&meters.actor_pending_effects, stats.pending_effects),
+            (&meters.actor_failed_effects, stats.failed_effects),
+            (&meters.actor_effects_held, stats.effects_held.into()),
+            (&meters.actor_idempotency_bytes, stats.idempotency_bytes),
+        ] {
+            gauge.take(value as f64);
+        }
+    }
+}
+
+/// Counts the attempts at effects by their outcome.
+pub(crate) struct AttemptCounters {
+    pub(crate) succeeded: Counter,
+    pub(crate) failed: Counter,
+    pub(crate) panicked: Counter,
+    pub(crate) timed_out: Counter,
+}
+
+impl AttemptCounters {
+    /// Registers the metrics with the current recorder.
+    pub(crate) fn new() -> Self {
+        let mut attempts = ProcessMeters::register(&[].into()).actor_effect_attempts_total;
+        let [succeeded, failed, panicked, timed_out] =
+            ["succeeded", "failed", "panicked", "timed_out"].map(|outcome| attempts.handle(outcome));
+        Self { succeeded, failed, panicked, timed_out }
+    }
+}
+
+/// Counts a reset. A watch has at most one, so it keeps no handle.
+pub(crate) fn count_watch_reset() {
+    ProcessMeters::register(&[].into()).actor_watch_resets_total.take(1);
+}

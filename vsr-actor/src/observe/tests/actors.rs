@@ -1,0 +1,63 @@
+//! The metrics of durable actors.
+
+use super::{Capture, alone};
+use crate::{
+    actors::{Attempt, EffectConfig, doc_example::*, prelude::*},
+    observe::{ACTOR_METRICS, ACTOR_PROCESS_METRICS},
+};
+use std::{future::pending, time::Duration};
+
+/// Waits for a condition on the paused clock.
+async fn until(is_met: impl Fn() -> bool) {
+    let mut times = tokio::time::interval(Duration::from_millis(100));
+    for _ in 0..100 {
+        if is_met() {
+            return;
+        }
+        times.tick().await;
+    }
+    panic!("the metrics did not change");
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_replica_reports_its_actors_and_attempts_and_resets_are_counted() {
+    let _alone = alone().await;
+    let capture = Capture::default();
+    let _recorder = metrics::set_default_local_recorder(&capture);
+    let cluster = Cluster::in_process(2, Actors::<Account>::default).await.unwrap();
+    let config =
+        EffectConfig { attempts_max: Some(3), timeout: Duration::from_secs(1), ..Default::default() };
+    let effects = Effects::new().on_with(config, |mail: Mail, attempt: Attempt| async move {
+        match (mail.to.as_str(), attempt.number) {
+            ("ada", _) => Ok(()),
+            (_, 1) => Err("refused".into()),
+            (_, 2) => panic!("asked to"),
+            _ => pending().await,
+        }
+    });
+    for id in cluster.ids() {
+        tokio::spawn(effects.clone().run(cluster.handle(*id).unwrap()));
+    }
+    let system = ActorSystem::new(cluster.client());
+    for key in ["ada", "bob"] {
+        system.actor::<Account>(key).request(Message::Remind).await.unwrap();
+    }
+    for replica in ["0", "1"] {
+        let labels = [("group", "0"), ("replica", replica), ("type", "account")];
+        until(|| capture.gauge("vsr_actor_failed_effects", &labels[..2]) == Some(1.0)).await;
+        assert_eq!(capture.gauge("vsr_actor_pending_effects", &labels[..2]), Some(1.0));
+        assert_eq!(capture.gauge("vsr_actor_effects_held", &labels[..2]), Some(0.0));
+        assert_eq!(capture.gauge("vsr_actors", &labels), Some(2.0));
+    }
+    let series = capture.series();
+    for outcome in ["succeeded", "failed", "panicked", "timed_out"] {
+        let labels = [("outcome".into(), outcome.into())].into();
+        assert_eq!(series[&("vsr_actor_effect_attempts_total".to_owned(), labels)], 1, "{outcome}");
+    }
+
+    let mut watch = system.watch::<Account>("1-1-0".parse().unwrap());
+    assert!(matches!(watch.next().await, Some(Ok(Watched::Reset))));
+    assert_eq!(capture.total("vsr_actor_watch_resets_total"), 1);
+    let described = capture.described();
+    assert!(ACTOR_METRICS.iter().chain(ACTOR_PROCESS_METRICS).all(|it| described.contains(it.name)));
+}
