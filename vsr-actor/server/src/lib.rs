@@ -13,6 +13,7 @@
 //! The binary then has the commands `dev`, `serve`, `members`, `backup`, `verify`, `restore`, `inspect`,
 //! `force` and `top`.
 //!
+//! - For durable actors, use [`Server::with_actors`], which adds `actors`, `dead-letters` and `effects`.
 //! - To extend it, add [tasks](Server::task), [admin routes](Server::route), [commands](Server::command) and
 //!   [panels](Server::panel).
 //! - To keep your own `main`, flatten [`Settings`] into your flags, and call [`Server::start`].

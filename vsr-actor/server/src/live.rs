@@ -8,10 +8,11 @@ mod replicas;
 mod update;
 
 pub(crate) use journal::Journal;
-pub(crate) use update::{EventLine, ReplicaInfo, Second, Tolerance, Update};
+pub(crate) use update::{EventLine, PanelInfo, ReplicaInfo, Second, Tolerance, Update};
 
 use crate::{
     Program,
+    actors::monitor::Monitor,
     group::Group,
     http::{Caller, ResponseBody, TEXT, full_response, response},
     members::MembersReport,
@@ -33,7 +34,7 @@ use tokio::{
     sync::Semaphore,
     time::{Instant, MissedTickBehavior, interval},
 };
-use update::{ConsoleInfo, PanelInfo};
+use update::ConsoleInfo;
 use vsr_actor::{ReplicaId, Tcp, TcpConnection, TcpPeer, observe::prometheus::Metrics};
 
 const HTML: HeaderValue = HeaderValue::from_static("text/html; charset=utf-8");
@@ -110,13 +111,15 @@ impl Live {
     pub(crate) async fn keep_up(self) {
         let mut times = interval(Duration::from_secs(1));
         times.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut last = Instant::now();
+        let (mut last, mut actors, program) = (Instant::now(), Monitor::default(), &self.0.program);
         loop {
             times.tick().await;
             let metrics = self.0.metrics.as_ref().map(Metrics::render).unwrap_or_default();
             let now = Instant::now();
             self.rates(|rates| rates.sample(self::now(), now - last, self.committed(), &metrics));
-            *lock(&self.0.panels) = figures::read(&self.0.program.panels, &metrics);
+            actors.sample(program, self.group()).await;
+            *lock(&self.0.panels) =
+                [actors.panels(program), figures::read(&program.panels, &metrics)].concat();
             last = now;
         }
     }

@@ -1,5 +1,6 @@
 //! How an application presents itself to its operator: its name, and the wording of its messages.
 
+use crate::actors::{self, monitor::ReadStats};
 use std::{
     env,
     error::Error,
@@ -34,6 +35,8 @@ pub struct Program {
     pub(crate) rename: fn(&str) -> Option<String>,
     pub(crate) panels: Vec<Panel>,
     pub(crate) console: Option<Console>,
+    /// `None` unless the state machine hosts actors.
+    pub(crate) actors: Option<ReadStats>,
 }
 
 /// A section of the live page that shows metrics.
@@ -61,6 +64,7 @@ impl Program {
             rename: |_| None,
             panels: Vec::new(),
             console: None,
+            actors: None,
         }
     }
 
@@ -73,9 +77,10 @@ impl Program {
 
     /// Puts the name of the binary before each command that `text` names in backticks.
     pub(crate) fn message(&self, text: &str) -> String {
+        let is_known =
+            |name| COMMANDS.contains(&name) || self.actors.is_some() && actors::COMMANDS.contains(&name);
         let parts = text.split('`').enumerate().map(|(index, part)| {
-            let is_command =
-                index % 2 == 1 && part.split(' ').next().is_some_and(|it| COMMANDS.contains(&it));
+            let is_command = index % 2 == 1 && part.split(' ').next().is_some_and(is_known);
             if is_command {
                 (self.rename)(part).unwrap_or_else(|| format!("{} {part}", self.name))
             } else {
@@ -83,6 +88,11 @@ impl Program {
             }
         });
         parts.collect::<Vec<_>>().join("`")
+    }
+
+    /// Adds what every new group needs to the advice of `restore` or `force`.
+    pub(crate) fn after_new_group(&self, advice: String) -> String {
+        if self.actors.is_some() { format!("{advice}\n{}", self.message(actors::HELD)) } else { advice }
     }
 
     /// Returns the name in the form that starts the names of metrics and, in upper case, of variables.

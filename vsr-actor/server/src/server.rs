@@ -47,7 +47,7 @@ use vsr_actor::{
 /// ```
 #[must_use = "nothing runs before `run` or `start`"]
 pub struct Server<M: StateMachine> {
-    program: Program,
+    pub(crate) program: Program,
     config: Config,
     port_config: PortConfig,
     machine: Typed<M>,

@@ -1,11 +1,15 @@
 //! Tests of `vsr-server`, with the example servers as real processes.
 #![cfg(unix)]
 
+mod actors;
 mod admin_port;
 mod auto_replace;
+mod browser;
 mod client_port;
 mod commands;
 mod guide;
 mod mistakes;
 mod process;
 mod settings;
+#[path = "../../shop/actors.rs"]
+mod shop;

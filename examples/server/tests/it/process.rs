@@ -24,6 +24,8 @@ pub(crate) struct Binary {
 pub(crate) const BANK: Binary = Binary { name: "bank", path: env!("CARGO_BIN_EXE_bank") };
 pub(crate) const BANK_CLIENT: Binary =
     Binary { name: "bank-client", path: env!("CARGO_BIN_EXE_bank-client") };
+/// Durable actors.
+pub(crate) const SHOP: Binary = Binary { name: "shop", path: env!("CARGO_BIN_EXE_shop") };
 /// A `VsrServer`.
 pub(crate) const TALLY: Binary = Binary { name: "tally", path: env!("CARGO_BIN_EXE_tally") };
 

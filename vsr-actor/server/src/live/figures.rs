@@ -11,6 +11,7 @@ pub(super) fn read(panels: &[Panel], metrics: &str) -> Vec<PanelInfo> {
     let fill = |panel: &Panel| PanelInfo {
         title: panel.title,
         figures: panel.figures.iter().flat_map(|(label, name)| rows(label, name, metrics)).collect(),
+        warning: None,
     };
     panels.iter().map(fill).filter(|panel| !panel.figures.is_empty()).collect()
 }

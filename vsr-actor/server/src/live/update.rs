@@ -23,7 +23,7 @@ pub(crate) struct Update {
     pub(crate) seconds: Vec<Second>,
     /// The new events.
     pub(crate) events: Vec<EventLine>,
-    /// The application's own figures.
+    /// The figures of the actors, and the application's own.
     #[serde(skip_deserializing)]
     pub(crate) panels: Vec<PanelInfo>,
     /// `None` if the page has no console.
@@ -31,12 +31,15 @@ pub(crate) struct Update {
     pub(crate) console: Option<ConsoleInfo>,
 }
 
-/// A section of the page with the application's own figures.
+/// A section of the page with figures.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(crate) struct PanelInfo {
     pub(crate) title: &'static str,
     /// Each label with its value.
     pub(crate) figures: Vec<(String, String)>,
+    /// A condition that needs an operator.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) warning: Option<String>,
 }
 
 /// The commands of the page's console.

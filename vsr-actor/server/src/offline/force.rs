@@ -116,9 +116,9 @@ fn consequences(found: &Inspection, others: &[ReplicaId], data: &Path) -> String
 async fn force(app: &App, log: &FileLog) -> Result<String, OfflineError> {
     let _spinner = progress::spinner("applying the log");
     let record = app.machine.force(log).await?;
-    Ok(format!(
+    Ok(app.program.after_new_group(format!(
         "{} is now a group of one{}. Start it as before, and let other replicas join it.",
         record.replica,
         with_history(&record)
-    ))
+    )))
 }

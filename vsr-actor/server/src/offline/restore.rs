@@ -49,11 +49,11 @@ pub(super) async fn restore_from(
     let record = app.machine.restore(&log, input_path(from), id, &choose).await?;
     let (cluster, history) = (record.cluster, with_history(&record));
     let flag = if cluster == usual { String::new() } else { format!(" --cluster-id {}", cluster.0) };
-    Ok(format!(
+    Ok(app.program.after_new_group(format!(
         "The new group is {cluster}{history}.\n\
          - Restore on this machine only. The other replicas start on empty directories, with --join.\n\
          - Peer certificates name the cluster, so those of the original group do not work: issue new ones with the DNS name {cluster}, or r<ID>.{cluster} for a single replica.\n\
          Start it with `{} serve --id {} --peer {peer} --data '{shown}'{flag}`, and with other ports if the default ones are in use.",
         app.program.name, id.0,
-    ))
+    )))
 }

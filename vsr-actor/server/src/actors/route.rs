@@ -1,0 +1,188 @@
+//! The admin route behind the actor commands. Requests travel as JSON in the body, so any key is safe.
+
+use super::{
+    HELD, json,
+    monitor::PAUSED,
+    table::{self, Row},
+};
+use crate::Program;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::error::Error;
+use vsr_actor::{
+    ErrorChain,
+    actors::{ActorLimits, ActorSystem, Position, Stats},
+};
+
+pub(super) const PATH: &str = "/actors";
+
+/// In a change, an id of `None` means all.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub(super) enum Request {
+    List { list: List, json: bool },
+    Show { type_name: String, key: String },
+    Limits(Vec<(String, String)>),
+    RetryDeadLetters(Option<u64>),
+    DiscardDeadLetters(Option<u64>),
+    ResumeEffects,
+    RetryEffects(Option<Position>),
+    DiscardEffects(Option<Position>),
+}
+
+/// One page of a list.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub(super) enum List {
+    Types,
+    Keys { type_name: String, after: Option<String> },
+    DeadLetters { after: Option<u64> },
+    Effects { after: Option<Position> },
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Answer {
+    /// The text for standard output.
+    pub(super) output: String,
+    /// The text for standard error.
+    pub(super) note: Option<String>,
+    /// The request for the next page.
+    pub(super) next: Option<Request>,
+}
+
+type Outcome<T = Answer> = Result<T, Box<dyn Error + Send + Sync>>;
+
+/// Answers a request. The command puts the binary's name before the commands that an error names.
+pub(super) async fn answer(program: Program, system: ActorSystem, body: String) -> Result<String, String> {
+    let request = serde_json::from_str(&body).map_err(|error| {
+        format!("the request is invalid ({error}): use the commands of the binary that the replica runs")
+    })?;
+    let mut answer = execute(&system, request).await.map_err(|error| ErrorChain(&*error).to_string())?;
+    answer.note = answer.note.map(|note| program.message(&note));
+    serde_json::to_string(&answer).map_err(|error| error.to_string())
+}
+
+async fn execute(system: &ActorSystem, request: Request) -> Outcome {
+    const NO_LETTER: &str = "does not exist: see `dead-letters list`. One that fails again gets a new id";
+    const NOT_FAILED: &str = "does not exist or has not failed: see `effects list`";
+    const NOT_PENDING: &str = "has ended or does not exist: see `effects list`";
+    let stats = system.stats().await?;
+    let held = stats.effects_held.then(|| HELD.to_owned());
+    let (output, note) = match request {
+        Request::List { list, json } => return page(system, &stats, list, json).await,
+        Request::Show { type_name, key } => {
+            check_type(&stats, &type_name)?;
+            let Some(actor) = system.inspect(&type_name, &key).await? else {
+                return Err(format!("no actor has this key: `actors list {type_name}` lists the keys").into());
+            };
+            (table::actor(&type_name, &key, &actor), None)
+        }
+        Request::Limits(changes) => (limits(system, stats.limits, changes).await?, None),
+        Request::RetryDeadLetters(id) => {
+            (changed("queued", "dead letter", id, system.retry_dead_letters(id).await?, NO_LETTER)?, None)
+        }
+        Request::DiscardDeadLetters(id) => {
+            let count = system.discard_dead_letters(id).await?;
+            (changed("discarded", "dead letter", id, count, NO_LETTER)?, None)
+        }
+        Request::ResumeEffects => {
+            system.resume_effects().await?;
+            (if stats.effects_held { "resumed the effects\n" } else { "effects are not held\n" }.into(), None)
+        }
+        Request::RetryEffects(id) => {
+            (changed("queued", "effect", id, system.retry_effects(id).await?, NOT_FAILED)?, held)
+        }
+        Request::DiscardEffects(id) => {
+            (changed("discarded", "effect", id, system.discard_effects(id).await?, NOT_PENDING)?, held)
+        }
+    };
+    Ok(Answer { output, note, next: None })
+}
+
+/// Describes a change. An id that matched nothing is an error.
+fn changed(verb: &str, noun: &str, id: Option<impl ToString>, count: u64, why: &str) -> Outcome<String> {
+    match (id.map(|id| id.to_string()), count) {
+        (Some(id), 0) => Err(format!("{noun} {id} {why}").into()),
+        (Some(id), _) => Ok(format!("{verb} {noun} {id}\n")),
+        (None, _) => Ok(format!("{verb} {count} {noun}{}\n", if count == 1 { "" } else { "s" })),
+    }
+}
+
+fn check_type(stats: &Stats, name: &str) -> Outcome<()> {
+    if stats.actors.contains_key(name) {
+        return Ok(());
+    }
+    let known: Vec<_> = stats.actors.keys().map(|name| json::word(name)).collect();
+    Err(format!("there is no actor type {}: use one of {}", json::string(name), known.join(", ")).into())
+}
+
+async fn page(system: &ActorSystem, stats: &Stats, list: List, json: bool) -> Outcome {
+    let (is_first, header, rows, next, warning): (_, _, Vec<Row>, _, _) = match list {
+        List::Types => {
+            (true, table::TYPE_HEADER, stats.actors.iter().map(table::actor_type).collect(), None, None)
+        }
+        List::Keys { type_name, after } => {
+            check_type(stats, &type_name)?;
+            let mut keys = system.list_by_name(&type_name, after.as_deref()).await?;
+            let rows = keys.iter().map(|key| table::key(key)).collect();
+            let next = keys.pop().map(|last| List::Keys { type_name, after: Some(last) });
+            (after.is_none(), &[][..], rows, next, None)
+        }
+        List::DeadLetters { after } => {
+            let letters = system.dead_letters(after).await?;
+            let rows = letters.iter().map(table::dead_letter).collect();
+            let next = letters.last().map(|last| List::DeadLetters { after: Some(last.id) });
+            (
+                after.is_none(),
+                table::DEAD_LETTER_HEADER,
+                rows,
+                next,
+                stats.deliveries_paused.then_some(PAUSED),
+            )
+        }
+        List::Effects { after } => {
+            let effects = system.effects(after).await?;
+            let rows = effects.iter().map(|effect| table::effect(effect, stats.effects_held)).collect();
+            let next = effects.last().map(|last| List::Effects { after: Some(last.id) });
+            (after.is_none(), table::EFFECT_HEADER, rows, next, stats.effects_held.then_some(HELD))
+        }
+    };
+    let output = if json {
+        rows.into_iter().map(|row| row.json + "\n").collect()
+    } else {
+        let header =
+            (is_first && !header.is_empty()).then(|| header.iter().map(|it| it.to_string()).collect());
+        table::columns(&header.into_iter().chain(rows.into_iter().map(|row| row.cells)).collect::<Vec<_>>())
+    };
+    Ok(Answer { output, note: warning.map(Into::into), next: next.map(|list| Request::List { list, json }) })
+}
+
+/// Applies the changes, if there are any, and returns the table of the limits.
+async fn limits(
+    system: &ActorSystem,
+    limits: ActorLimits,
+    changes: Vec<(String, String)>,
+) -> Outcome<String> {
+    let mut fields = serde_json::to_value(limits)?;
+    for (name, text) in &changes {
+        let Some(field) = fields.get_mut(name.replace('-', "_")) else {
+            return Err(
+                format!("there is no limit {}: `actors limits` lists them", json::string(name)).into()
+            );
+        };
+        let invalid = |wanted| format!("{name} cannot be {}: give {wanted}", json::string(text));
+        *field = if field.is_number() {
+            text.parse::<u64>().map_err(|_| invalid("a whole number"))?.into()
+        } else {
+            let duration = humantime::parse_duration(text).map_err(|_| invalid("a duration such as 12h"))?;
+            humantime::format_duration(duration).to_string().into()
+        };
+    }
+    if !changes.is_empty() {
+        system.set_limits(serde_json::from_value(fields.clone())?).await?;
+    }
+    let line = |(name, value): (&String, &Value)| {
+        vec![name.clone(), value.as_str().map_or_else(|| value.to_string(), Into::into)]
+    };
+    Ok(table::columns(&fields.as_object().into_iter().flatten().map(line).collect::<Vec<_>>()))
+}
