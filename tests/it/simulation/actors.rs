@@ -11,7 +11,7 @@ use vsr_actor::actors::{
 };
 use vsr_test::{ActorRequest, ActorSimulation, Failure, Faults, Report};
 
-/// A planted bug must be found within so many seeds.
+/// A planted bug must be found within this many seeds.
 const SEEDS_MAX: u64 = 40;
 
 fn assert_occurred(report: &Report, situations: &[&str]) {

@@ -174,8 +174,8 @@ impl Operator {
 
 fn draw_limits(cx: &mut Context<'_>, view: View<'_>) -> ActorLimits {
     let (mut limits, prng) = (ActorLimits::default(), &mut *cx.prng);
-    // Each limit has a unit, and is small in so many draws of a thousand. Those that a handler can exceed by
-    // itself are rarely small, because little else happens while every message fails.
+    // Each row has a limit, its unit, and the probability per mille that it is small. Limits that one handler
+    // can exceed are rarely small, because little else happens while every message fails.
     let bounds = [
         (&mut limits.queue_max, 1, 600),
         (&mut limits.effects_max, 1, 600),
