@@ -7,6 +7,7 @@ mod chaos;
 mod http;
 mod process;
 mod readme;
+mod restore;
 
 const DOMAIN: &str = include_str!("../../src/domain.rs");
 

@@ -64,8 +64,10 @@ impl Site {
     /// Starts the mock, one server and the first front end.
     pub(crate) fn small() -> (Self, [Process; 3]) {
         let site = Self::new(1);
-        let processes = [site.start_mock(), site.start_server(CURRENT, 0), site.start_front(CURRENT, 0)];
-        (site, processes)
+        let (mock, server) = (site.start_mock(), site.start_server(CURRENT, 0));
+        site.await_ready(0);
+        let front = site.start_front(CURRENT, 0);
+        (site, [mock, server, front])
     }
 
     /// Starts a process. As in a shell, words like `NAME=value` at the start of `line` are variables.
@@ -82,6 +84,13 @@ impl Site {
         Process { child: command.spawn().expect("the binary starts"), log }
     }
 
+    /// Runs a command that must succeed, and returns its output.
+    pub(crate) fn run(&self, line: &str) -> String {
+        let mut command = self.spawn(CURRENT, line);
+        assert!(command.wait().success(), "{}", command.output());
+        command.output()
+    }
+
     pub(crate) fn start_mock(&self) -> Process {
         let mock = self.spawn(CURRENT, &format!("mock --flaky --listen 127.0.0.1:{}", self.mock));
         mock.port_after("Mock: ");
@@ -92,6 +101,10 @@ impl Site {
     ///
     /// With a shorter heartbeat timeout, a busy machine causes one view change after another.
     pub(crate) fn start_server(&self, binary: &str, id: usize) -> Process {
+        self.start_server_with(binary, id, "")
+    }
+
+    pub(crate) fn start_server_with(&self, binary: &str, id: usize, flags: &str) -> Process {
         let peers = self.peers.iter().enumerate().map(|(id, port)| format!(" --peer {id}=127.0.0.1:{port}"));
         let (peers, mock) = (peers.collect::<String>(), format!("http://127.0.0.1:{}", self.mock));
         let (clients, admin, is_group) = (self.clients[id], self.admins[id], self.peers.len() > 1);
@@ -99,7 +112,7 @@ impl Site {
             "AUCTION_AUTO_REPLACE={is_group} serve --id {id} --data data-{id} {peers}
              --clients 127.0.0.1:{clients} --admin 127.0.0.1:{admin} --client-secret-file secret
              --payment-url {mock}/charges --webhook-url {mock}/webhooks
-             --heartbeat-timeout 1s --snapshot-interval 500"
+             --heartbeat-timeout 1s --snapshot-interval 500 {flags}"
         );
         self.spawn(binary, &line)
     }

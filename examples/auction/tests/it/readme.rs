@@ -62,6 +62,9 @@ fn the_same_binary_runs_as_three_servers_and_two_front_ends() {
     }
     processes.remove(1).kill();
     sell(site.fronts, site.mock);
+    let show = README.split('`').find_map(|code| code.strip_prefix("auction actors ")).expect("it is shown");
+    let show = show.replace("NAME", "seller").replace(":8402", &format!(":{}", site.admins[2]));
+    assert!(site.run(&format!("actors {show}")).contains("\"cents\": 200"));
     for mut process in processes.into_iter().rev() {
         assert!(!process.output().contains("is not a setting"), "{}", process.output());
         process.stop();
