@@ -1,6 +1,9 @@
 //! Kills, replaces and upgrades the processes. Each fault is confirmed by what the site reports.
 
-use super::{Random, load::Load};
+use super::{
+    Random,
+    load::{BIDDERS, Load},
+};
 use crate::{
     http::{await_value, post, try_get},
     process::{CURRENT, NEXT, Process, Site, until},
@@ -11,6 +14,9 @@ use std::{collections::BTreeSet, sync::atomic::Ordering::SeqCst, time::Instant};
 /// Processes 0 to 2 are the servers.
 pub(super) const FRONTS: [usize; 2] = [3, 4];
 const NAMES: [&str; 5] = ["server 0", "server 1", "server 2", "front end 0", "front end 1"];
+
+/// More bids than can have been in flight, so some of them were sent after the last fault.
+const PROOF_OF_SERVICE: usize = BIDDERS as usize + 4;
 
 pub(super) struct Faults<'a> {
     site: &'a Site,
@@ -53,7 +59,7 @@ impl<'a> Faults<'a> {
         until(|| (0..3).filter_map(view).max_by_key(|(_, view)| *view).ok_or("no primary".into()))
     }
 
-    /// Waits for more acknowledged bids than can have been in flight.
+    /// Waits until `count` further bids are acknowledged.
     pub(super) fn await_bids(&self, count: usize) {
         let goal = self.load.count("bids") + count;
         until(|| if self.load.count("bids") >= goal { Ok(()) } else { Err("no bid succeeds".into()) });
@@ -73,13 +79,13 @@ impl<'a> Faults<'a> {
             };
         }
         indexes.iter().filter(|index| **index < 3).for_each(|id| _ = self.site.await_ready(*id));
-        self.await_bids(20);
+        self.await_bids(PROOF_OF_SERVICE);
     }
 
     /// Kills one process, and restarts it once the site has served bids without it.
     pub(super) fn crash(&mut self, index: usize) {
         self.kill(index);
-        self.await_bids(20);
+        self.await_bids(PROOF_OF_SERVICE);
         self.restart(&[index]);
     }
 
@@ -132,7 +138,7 @@ impl<'a> Faults<'a> {
         let mut releases = BTreeSet::new();
         for _ in 0..20 {
             let primary = self.primary();
-            self.await_bids(20);
+            self.await_bids(PROOF_OF_SERVICE);
             if self.primary() == primary {
                 releases.insert(self.site.await_ready(primary.0)["version"].to_string());
             }
