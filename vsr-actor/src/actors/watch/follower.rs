@@ -52,8 +52,8 @@ impl Follower {
         };
         self.advance(events, through);
         self.phase = match self.phase {
-            Phase::Join(start) if through >= start => Phase::Live,
-            // A subscription that starts beyond the head belongs to a history that was replaced.
+            Phase::Join(start) if through.era == start.era && through >= start => Phase::Live,
+            // A subscription of another era, or beyond the head, belongs to a history that was replaced.
             _ if through == head => Phase::Subscribe,
             phase => phase,
         };
@@ -78,5 +78,29 @@ impl Follower {
             self.items.push_back(Item::Progress(through));
         }
         self.cursor = cursor.max(through);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(op: u64, era: u64) -> Position {
+        Position { op, index: 0, era }
+    }
+
+    /// Returns the phase of a watcher whose subscription starts at `start`, after a read up to `head`.
+    fn joined(start: Position, head: Position) -> Phase {
+        let mut follower = Follower::new(at(5, 1));
+        follower.on_notice(Some(Notice::Attached(start)));
+        follower.on_batch(Some(Batch { events: Vec::new(), through: head, head }));
+        follower.phase
+    }
+
+    #[test]
+    fn a_subscription_of_a_replaced_history_is_not_used() {
+        // Two restores of one backup continue at the same op numbers.
+        assert_eq!(joined(at(100, 2), at(101, 3)), Phase::Subscribe);
+        assert_eq!(joined(at(100, 2), at(101, 2)), Phase::Live);
     }
 }
