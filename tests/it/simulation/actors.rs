@@ -58,16 +58,23 @@ fn an_added_field_and_an_added_message_pass_near_the_size_limit() {
     assert_occurred(&report, &["actor too large", "restore"]);
 }
 
-/// Half of the seeds are upgrades. `ACTOR_SEEDS` sets their total number.
+/// Runs 100 seeds, or as many as `ACTOR_SEEDS` says.
+fn run_many(simulation: ActorSimulation<bank::Types, 1>) {
+    let seeds = env::var("ACTOR_SEEDS").map_or(100, |seeds| seeds.parse().unwrap());
+    let report = simulation.invariant(is_sound).seeds(seeds).run().unwrap();
+    println!("{report}; {} upgrades\n{:#?}", report.change_overs, report.situations);
+}
+
 #[test]
 #[ignore = "slow"]
 fn many_seeds_pass() {
-    let half = env::var("ACTOR_SEEDS").map_or(200, |seeds| seeds.parse::<u64>().unwrap()) / 2;
-    let many = |first| simulation(first).invariant(is_sound).seeds(half);
-    for simulation in [many(1000), many(1000 + half).upgraded_from(OldBank::default)] {
-        let report = simulation.run().unwrap();
-        println!("{report}; {} upgrades\n{:#?}", report.change_overs, report.situations);
-    }
+    run_many(simulation(1000));
+}
+
+#[test]
+#[ignore = "slow"]
+fn many_seeds_pass_with_an_upgrade() {
+    run_many(simulation(2000).upgraded_from(OldBank::default));
 }
 
 #[test]
