@@ -103,3 +103,24 @@ impl<'de> Deserialize<'de> for Encoded {
         deserializer.deserialize_byte_buf(Visitor)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_with_missing_or_additional_bytes_is_refused() {
+        type Value = (String, Vec<u32>, Option<bool>);
+        let (value, mut bytes): (Value, _) = (("ada".into(), vec![1, 70_000], None), Vec::new());
+        encode(&value, &mut bytes).unwrap();
+        assert_eq!(decode::<Value>(&bytes).unwrap(), value);
+        for length in 0..bytes.len() {
+            assert!(decode::<Value>(&bytes[..length]).is_err(), "the first {length} bytes");
+        }
+        for byte in 0..=u8::MAX {
+            for more in [&[byte][..], &[byte, 0], &[byte, 1, 1, 1, 1]] {
+                assert!(decode::<Value>(&[&bytes, more].concat()).is_err(), "followed by {more:?}");
+            }
+        }
+    }
+}

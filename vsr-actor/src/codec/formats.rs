@@ -12,7 +12,7 @@ use bincode::{
     serde::{DecodeError as SerdeDecodeError, EncodeError as SerdeEncodeError, OwnedSerdeDecoder},
 };
 use serde::{
-    Serialize,
+    Deserialize, Serialize,
     de::{DeserializeOwned, DeserializeSeed},
 };
 use std::{
@@ -127,6 +127,22 @@ impl Named {
         depth: DepthLimit<'_>,
     ) -> Result<T, String> {
         Self::read_from(BufReader::new(from), depth, ())
+    }
+
+    /// Like [`Format::read`], but without copying each name and string into a buffer first.
+    pub(super) fn read_in_place<T: DeserializeOwned>(
+        from: &[u8],
+        depth: DepthLimit<'_>,
+    ) -> Result<T, String> {
+        let mut decoder = rmp_serde::Deserializer::from_read_ref(from);
+        decoder.set_max_depth(READ_MAX as usize);
+        let seed = Guarded::seed(depth, Forwarded, ());
+        let value = seed.deserialize(&mut decoder).map_err(|error| error.to_string())?;
+        // This decoder does not reveal its position. It is at the end if it cannot read another marker.
+        match bool::deserialize(&mut decoder) {
+            Err(rmp_serde::decode::Error::InvalidMarkerRead(_)) => Ok(value),
+            _ => Err("bytes are left over".into()),
+        }
     }
 
     fn read_from<T: DeserializeOwned>(

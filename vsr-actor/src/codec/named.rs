@@ -124,7 +124,7 @@ pub(crate) fn encode_unmarked<T: Serialize>(value: &T, into: &mut Vec<u8>) -> Re
 }
 
 pub(crate) fn decode_unmarked<T: DeserializeOwned>(from: &[u8]) -> Result<T, PayloadError> {
-    read_nested(|depth| Named::read(from, depth, ())).map_err(PayloadError::of::<T>)
+    read_nested(|depth| Named::read_in_place(from, depth)).map_err(PayloadError::of::<T>)
 }
 
 fn verify<T: Serialize + DeserializeOwned>(unverified: Unverified, bytes: &[u8]) -> Result<(), String> {
