@@ -8,7 +8,7 @@ use crate::actors::{
     state::events::{BUCKETS, Batch, Event, Filter, bucket_of},
 };
 use smol_str::SmolStr;
-use std::{collections::HashMap, mem};
+use std::{collections::HashMap, iter, mem};
 use tokio::sync::mpsc;
 
 /// A watcher with this many unread notices is dropped, and continues from its cursor.
@@ -37,12 +37,14 @@ struct Topic {
 
 impl Topic {
     fn notify(&mut self, through: Position) {
-        let events = mem::take(&mut self.events);
+        // The last subscriber, which is usually the only one, gets the events without a copy.
+        let mut copies = iter::repeat_n(mem::take(&mut self.events), self.subscribers.len());
         self.subscribers.retain_mut(|subscriber| {
+            let events = copies.next().expect("there is one copy for each subscriber");
             if mem::replace(&mut subscriber.told, through) == through {
                 return !subscriber.notices.is_closed();
             }
-            subscriber.notices.try_send(Notice::Events(events.clone(), through)).is_ok()
+            subscriber.notices.try_send(Notice::Events(events, through)).is_ok()
         });
     }
 }
