@@ -37,10 +37,9 @@ pub(crate) struct Options {
     #[arg(long, value_enum, value_delimiter = ',', default_value = "calls,scale,timers,watchers,restate")]
     modes: Vec<Mode>,
     /// Number of rounds of `calls` and `watchers`.
-    #[arg(long, default_value_t = 7)]
+    #[arg(long, default_value_t = 5)]
     rounds: usize,
-    /// Duration of each measurement, after a warm-up of 0.4 s. `scale` continues until every replica has
-    /// taken a snapshot, and `timers` ends with the last timer.
+    /// Duration of each measurement, after a warm-up of 0.4 s. `timers` ends with the last timer instead.
     #[arg(long, default_value_t = 1.5)]
     seconds: f64,
     /// Number of concurrent callers.
@@ -55,6 +54,10 @@ pub(crate) struct Options {
     /// Number of rounds of `scale`.
     #[arg(long, default_value_t = 1)]
     scale_rounds: usize,
+    /// Shortest duration of each measurement in `scale`. It continues until every replica has begun and
+    /// completed a snapshot.
+    #[arg(long, default_value_t = 15.0)]
+    scale_seconds: f64,
     /// Number of timers in `timers`, each of a different account.
     #[arg(long, default_value_t = 100_000)]
     timers: u64,
@@ -141,12 +144,17 @@ impl Options {
     /// Measures a case in a new process.
     fn measure(&self, mode: Mode, case: &Case, round: usize) -> Result<Measured, String> {
         let is_restate = matches!(case.subject, Subject::RestateCalls | Subject::RestateTransfers);
+        let seconds = match case.subject {
+            _ if is_restate => self.restate_seconds,
+            Subject::Scale => self.scale_seconds,
+            _ => self.seconds,
+        };
         let parameters = [
             ("subject", case.subject.name()),
             ("accounts", case.accounts.to_string()),
             ("watchers", case.watchers.to_string()),
             ("clients", self.clients.to_string()),
-            ("seconds", if is_restate { self.restate_seconds } else { self.seconds }.to_string()),
+            ("seconds", seconds.to_string()),
         ];
         let directory = self.places.fresh()?;
         let mut arguments =

@@ -202,9 +202,12 @@ async fn events(options: &Options) -> Fallible<Figures> {
     let (mut replicas, customer) = start_bank(options, Action::DepositAndPublish).await?;
     let system = customer.system.clone();
     let mut watchers = Watchers::start(&system, options.watchers).await?;
-    // One event for each watcher, so that all are running before the measurement starts.
-    call_each(&customer, options.watchers).await?;
-    let earlier = watchers.catch_up(&system).await?;
+    // A watcher may read its first event by itself, and subscribes after that. Starting is not measured.
+    let mut earlier = 0;
+    for _ in 0..2 {
+        call_each(&customer, options.watchers).await?;
+        earlier = watchers.catch_up(&system).await?;
+    }
 
     let customers = vec![customer; options.clients];
     let (mut figures, calls) = load(&mut replicas, customers, WARM_UP, async |_| wait(time).await).await?;
@@ -212,7 +215,7 @@ async fn events(options: &Options) -> Fallible<Figures> {
     figures.insert("events".to_owned(), (watchers.catch_up(&system).await? - earlier) as f64);
     // A long time would mean that the watchers were cheap only because they fell behind.
     figures.insert("settled_ms".to_owned(), stopped.elapsed().as_secs_f64() * 1e3);
-    finish(replicas, figures, Totals::after_deposits(accounts, accounts + options.watchers + calls)).await
+    finish(replicas, figures, Totals::after_deposits(accounts, accounts + 2 * options.watchers + calls)).await
 }
 
 /// Runs the callers until `measurement` completes. Returns their figures and the number of all their calls.
