@@ -28,6 +28,9 @@ pub struct Options {
     /// Where the replicas keep their logs: the disk that is measured.
     #[arg(long, default_value = ".")]
     directory: PathBuf,
+    /// Also measure hiqlite: the path of a release build of the package in `benches/hiqlite`.
+    #[arg(long, conflicts_with = "against")]
+    hiqlite: Option<PathBuf>,
 }
 
 #[derive(Debug, clap::Args)]
@@ -91,6 +94,10 @@ pub fn run(options: &Options) -> Result<(), String> {
         let mut remote = Subject { name: REMOTE, ..subjects[0].clone() };
         remote.arguments.push("--remote".into());
         subjects.push(remote);
+    }
+    if let Some(program) = options.hiqlite.clone() {
+        let arguments = vec!["--directory".into(), options.directory.clone().into()];
+        subjects.push(Subject { name: "hiqlite", program, arguments });
     }
     let measured = options.rounds.measure("deployed", subjects, &[])?;
     options.rounds.report(measured)
