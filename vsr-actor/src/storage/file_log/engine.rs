@@ -8,9 +8,9 @@
 //!   removed.
 //! - A frame is fsynced with `Durability::Sync`, if it contains a record, or if it is the first of its
 //!   segment. In the last two cases both copies of the record are then written, each followed by an fsync.
-//! - A background thread prepares the next segment. It removes the obsolete segments, oldest first, and
-//!   reuses the last of them. It writes zeros and the header, fsyncs, and only then gives the file its name.
-//!   The directory is fsynced after each removal and rename.
+//! - Preparing a segment removes the obsolete segments, oldest first, and reuses the last of them. It writes
+//!   zeros and the header, fsyncs, and only then gives the file its name. The directory is fsynced after each
+//!   removal and rename. A busy log does this in advance, on a background thread.
 //! - A log that replaces a lost one starts in a new segment. The old files are removed after its first frame
 //!   is fsynced.
 
@@ -33,12 +33,22 @@ use std::{
 };
 use vsr_core::{Entry, OpNumber, Record, Write};
 
+/// Each segment is this many times as large as the previous one, up to `Options::segment_bytes`.
+pub(super) const GROWTH: u64 = 4;
+
 /// The settings of an open directory.
 #[derive(Clone, Debug)]
 pub(super) struct Options {
     pub(super) durability: Durability,
+    /// The size to which segments grow. It also limits the next two sizes.
     pub(super) segment_bytes: u64,
-    /// Whether a background thread prepares the next segment while the current one is in use.
+    /// The size of a new log's first segment.
+    pub(super) first_segment_bytes: u64,
+    /// The most empty space that an idle log keeps, and the largest size from which it grows again.
+    pub(super) small_segment_bytes: u64,
+    /// A log is idle after this time without a write.
+    pub(super) idle_after: Duration,
+    /// Whether a background thread prepares the next segment while a large or full-size one is in use.
     pub(super) prepare_ahead: bool,
     /// The boot id of the machine.
     pub(super) boot: Option<String>,
@@ -78,6 +88,8 @@ pub(super) struct Engine {
     pub(super) now: FrameSummary,
     /// The number of the next segment that is prepared.
     pub(super) next_number: u64,
+    /// Its size, before `Options::segment_bytes` limits it.
+    pub(super) next_bytes: u64,
     /// Obsolete segments, which are removed when the next one is prepared.
     pub(super) retired: Vec<String>,
     /// Whether there are files that the first frame of a new log makes obsolete.
@@ -155,7 +167,7 @@ pub(super) enum NextSegment {
 
 impl NextSegment {
     /// Takes the segment, and waits for it if it is being prepared.
-    fn take(&mut self) -> Option<io::Result<Segment>> {
+    pub(super) fn take(&mut self) -> Option<io::Result<Segment>> {
         match mem::replace(self, Self::None) {
             Self::None => None,
             Self::Ready(segment) => Some(Ok(segment)),
@@ -252,6 +264,9 @@ impl Engine {
         }
         self.flush()?;
         let segment = self.next_segment(SECTOR as u64 + bytes as u64, identity)?;
+        self.next_bytes = segment.bytes.saturating_mul(GROWTH);
+        let is_busy =
+            segment.bytes > self.options.small_segment_bytes || segment.bytes >= self.options.segment_bytes;
         let (offset, flushed) = (SECTOR as u64, SECTOR as u64);
         let mut tail = Tail { segment, offset, flushed, op: OpNumber(0), chain: 0, older: VecDeque::new() };
         if let Journal::Open(before) = mem::replace(&mut self.journal, Journal::None { lost: false }) {
@@ -261,7 +276,7 @@ impl Engine {
         }
         self.journal = Journal::Open(tail);
         self.begins = true;
-        if self.options.prepare_ahead {
+        if self.options.prepare_ahead && is_busy {
             let (plan, files) = (self.plan(identity), self.files.clone());
             self.ahead = match thread::Builder::new()
                 .name("vsr-log-ahead".into())
@@ -281,10 +296,11 @@ impl Engine {
         if ready.is_some() {
             self.retired.clear();
         }
-        let segment = match ready {
-            Some(segment) if segment.bytes >= needed => segment,
-            // A single frame may be larger than a segment is by default.
-            _ => {
+        // A segment that is too small for the frame is closed here, before another one takes its name.
+        let fitting = ready.filter(|segment| segment.bytes >= needed);
+        let segment = match fitting {
+            Some(segment) => segment,
+            None => {
                 let mut plan = self.plan(identity);
                 plan.bytes = plan.bytes.max(needed).next_multiple_of(SECTOR as u64);
                 let prepared = plan.prepare(&*self.files);
@@ -297,15 +313,28 @@ impl Engine {
         Ok(segment)
     }
 
-    fn not_prepared(&mut self, error: io::Error) -> Fault {
-        if let Journal::Open(tail) = &self.journal {
-            self.log_from = self.log_from.max(tail.first());
-        }
+    pub(super) fn not_prepared(&mut self, error: io::Error) -> Fault {
+        self.exclude_retired();
         self.fault("prepare a segment in", "", error)
     }
 
-    /// Plans the next segment, and decides which segments are obsolete.
+    /// Makes the next record exclude the retired segments, whose removal may not become durable.
+    pub(super) fn exclude_retired(&mut self) {
+        if let Journal::Open(tail) = &self.journal {
+            self.log_from = self.log_from.max(tail.first());
+        }
+    }
+
+    /// Plans the next segment.
     fn plan(&mut self, identity: Identity) -> SegmentPlan {
+        self.retire_obsolete();
+        let bytes = self.next_bytes.min(self.options.segment_bytes);
+        let bytes = bytes.next_multiple_of(SECTOR as u64).max(2 * SECTOR as u64);
+        SegmentPlan { identity, number: self.next_number, bytes, retired: self.retired.clone() }
+    }
+
+    /// Moves the obsolete segments to `retired`.
+    pub(super) fn retire_obsolete(&mut self) {
         // The log after the older snapshot is kept, because the newer one may turn out to be damaged.
         let keep = self.now.trim.min(self.snapshots.older());
         if let Journal::Open(tail) = &mut self.journal {
@@ -318,8 +347,6 @@ impl Engine {
                 tail.older.pop_front();
             }
         }
-        let bytes = self.options.segment_bytes.next_multiple_of(SECTOR as u64).max(2 * SECTOR as u64);
-        SegmentPlan { identity, number: self.next_number, bytes, retired: self.retired.clone() }
     }
 
     /// Writes a frame.
@@ -383,7 +410,7 @@ impl Engine {
     }
 
     /// Writes the record to its own file, which survives the loss of the log.
-    fn keep_record(&mut self, record: Record) -> Result<(), Fault> {
+    pub(super) fn keep_record(&mut self, record: Record) -> Result<(), Fault> {
         let slot = Slot { sequence: self.sequence, log_from: self.log_from, record };
         let kept = self.record_file.write(&*self.files, &slot);
         kept.map_err(|error| self.fault("write", "record", error))?;
@@ -420,7 +447,7 @@ impl Engine {
         marked.map_err(|error| failed(&*self.files, "record a clean shutdown in", "", error))
     }
 
-    fn fault(&self, what: &str, name: &str, error: io::Error) -> Fault {
+    pub(super) fn fault(&self, what: &str, name: &str, error: io::Error) -> Fault {
         let is_lack = is_lack(&error);
         let error = failed(&*self.files, what, name, error);
         if is_lack { Fault::Lack(error) } else { Fault::Failed(error) }

@@ -37,6 +37,13 @@ pub(super) trait DataFile: fmt::Debug + Send + Sync {
     fn sync(&self) -> io::Result<()>;
 }
 
+/// `ENFILE` and `EMFILE` on every Unix, and `ERROR_TOO_MANY_OPEN_FILES` on Windows.
+const TOO_MANY_FILES: &[i32] = if cfg!(windows) { &[4] } else { &[23, 24] };
+
+fn lacks_descriptors(error: &io::Error) -> bool {
+    error.raw_os_error().is_some_and(|code| TOO_MANY_FILES.contains(&code))
+}
+
 /// Returns the error for a failed operation on a file. `what` completes "cannot …".
 pub(super) fn failed(files: &dyn Files, what: &str, name: &str, error: io::Error) -> StorageError {
     failed_at(&files.path(name), what, error)
@@ -54,6 +61,7 @@ pub(super) fn failed_at(path: &dyn fmt::Display, what: &str, error: io::Error) -
         ReadOnlyFilesystem => " (check how the volume is mounted)",
         QuotaExceeded | StorageFull => " (free some disk space)",
         _ if cfg!(unix) && error.raw_os_error() == Some(EIO) => " (check the disk)",
+        _ if lacks_descriptors(&error) => " (raise `ulimit -n`: each replica needs about 5 open files)",
         _ => "",
     };
     // Wrong permissions and file types persist until an operator fixes them.
@@ -66,10 +74,8 @@ pub(super) fn failed_at(path: &dyn fmt::Display, what: &str, error: io::Error) -
 /// mean that data is lost.
 pub(super) fn is_lack(error: &io::Error) -> bool {
     use io::ErrorKind::{Interrupted, OutOfMemory, QuotaExceeded, ResourceBusy, StorageFull, WouldBlock};
-    /// `ENFILE` and `EMFILE` on every Unix, and `ERROR_TOO_MANY_OPEN_FILES` on Windows.
-    const TOO_MANY_FILES: &[i32] = if cfg!(windows) { &[4] } else { &[23, 24] };
     let kinds = [Interrupted, OutOfMemory, QuotaExceeded, ResourceBusy, StorageFull, WouldBlock];
-    kinds.contains(&error.kind()) || error.raw_os_error().is_some_and(|it| TOO_MANY_FILES.contains(&it))
+    kinds.contains(&error.kind()) || lacks_descriptors(error)
 }
 
 /// A directory of the file system.
@@ -364,6 +370,12 @@ mod tests {
         for code in [2, 5, 9, 13, 27, 30] {
             assert!(!is_lack(&io::Error::from_raw_os_error(code)), "{code}");
         }
+    }
+
+    #[test]
+    fn the_error_for_too_many_open_files_names_the_limit() {
+        let error = failed_at(&"data/lock", "open", io::Error::from_raw_os_error(24));
+        assert!(error.to_string().starts_with("cannot open data/lock (raise `ulimit -n`"), "{error}");
     }
 
     #[test]

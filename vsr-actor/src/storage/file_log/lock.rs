@@ -12,7 +12,7 @@ use std::{
 
 pub(super) const NAME: &str = "lock";
 
-/// How long to wait for the lock. A writer thread that is exiting holds it for at most one more fsync.
+/// How long to wait for the lock. A log that was dropped holds it for at most one more fsync.
 const PATIENCE: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(5);
 

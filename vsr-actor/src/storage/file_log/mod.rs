@@ -13,10 +13,12 @@ mod marker;
 mod names;
 mod opening;
 mod paused;
+mod pool;
 mod record_file;
 mod replacement;
 mod scan;
 mod segment;
+mod shrinking;
 mod snapshots;
 mod stage;
 #[cfg(test)]
@@ -36,6 +38,7 @@ use stage::Stages;
 use std::{
     path::{Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 use vsr_core::{Record, Restored, Write};
 use work::Work;
@@ -48,6 +51,9 @@ use writer::Writer;
 /// has lost its record. If the log is damaged, the replica recovers it from the other replicas.
 ///
 /// Snapshots are streamed into files, and restored from them, so they may be larger than memory.
+///
+/// An idle log is cheap. It has no thread of its own, because all logs of a process share their writer
+/// threads. After 30 s without a write, it keeps at most 512 KiB of empty space on disk.
 ///
 /// ```
 /// use vsr_actor::{ReplicaBuilder, FileLog, ReplicaId, prelude::*};
@@ -110,8 +116,9 @@ impl FileLog {
         self
     }
 
-    /// Sets the size of the log's segment files. A write that does not fit gets a larger segment. There are
-    /// at least two segments, because the next one is prepared in advance. Default: 16 MiB.
+    /// Sets the size to which the log's segment files grow. The first segment has at most 32 KiB, and each
+    /// later one is four times as large as the previous one. A write that does not fit gets a larger segment.
+    /// Default: 16 MiB.
     #[must_use]
     pub fn segment_bytes(mut self, bytes: u64) -> Self {
         self.segment_bytes = bytes;
@@ -198,7 +205,15 @@ impl FileLog {
 
     fn options(&self) -> Options {
         let Self { durability, segment_bytes, .. } = *self;
-        Options { durability, segment_bytes, prepare_ahead: true, boot: marker::boot() }
+        Options {
+            durability,
+            segment_bytes,
+            first_segment_bytes: 32 << 10,
+            small_segment_bytes: 512 << 10,
+            idle_after: Duration::from_secs(30),
+            prepare_ahead: true,
+            boot: marker::boot(),
+        }
     }
 }
 
@@ -222,7 +237,7 @@ impl LogStorage for FileLog {
         if open.writer.append(write) {
             Ok(Appended::Pending)
         } else {
-            Err(StorageError::new("the log's writer thread has exited"))
+            Err(StorageError::new("the log's writer has stopped"))
         }
     }
 
@@ -267,7 +282,7 @@ fn open(
         left.close();
         drop(lock);
     };
-    let writer = Writer::start(Work::new(opened.engine, persisted, hold.clone()), release);
+    let writer = Writer::start(&pool::POOL, Work::new(opened.engine, persisted, hold.clone()), release);
     let writer = writer.map_err(|error| failed("start a thread for", error))?;
     Ok((Open { writer, hold, stages }, opened.restored))
 }

@@ -7,18 +7,18 @@
 
 use super::{
     Durability,
-    engine::{Engine, FrameSummary, Journal, NextSegment, Options, Tail},
+    engine::{Engine, FrameSummary, GROWTH, Journal, NextSegment, Options, Tail},
     files::{Files, failed, ignore_not_found, is_lack},
     format::{Identity, SECTOR, SnapshotName, check_counter},
     marker,
     names::{self, ERASING},
     record_file::{Found, Newest, RecordFile, Slot},
     scan::{self, Log, Scan, Scanned},
-    segment,
+    segment::{self, Segment},
     snapshots::{self, Snapshots},
 };
 use crate::StorageError;
-use std::{collections::VecDeque, io, sync::Arc};
+use std::{io, sync::Arc};
 use vsr_core::{Entry, LogState, OpNumber, Record, Restored, Snapshot};
 
 /// An open directory.
@@ -134,6 +134,7 @@ impl Reading {
         let (log_from, sequence) = self.slot().map_or((0, 0), |slot| (slot.log_from, slot.sequence));
         Engine {
             files,
+            next_bytes: options.first_segment_bytes,
             options,
             record_file: self.record_file,
             record: None,
@@ -243,7 +244,7 @@ fn check_identity(files: &dyn Files, log: &Log, identity: &Identity) -> Result<(
     match log.segments.iter().find(|scanned| !scanned.identity.is_same(identity)) {
         None => Ok(()),
         Some(other) => {
-            let (path, found) = (files.path(&names::segment(other.segment.number)), other.identity);
+            let (path, found) = (files.path(&names::segment(other.number)), other.identity);
             let what = format!(
                 "{path} belongs to {found}, but the file `record` belongs to {identity}. Files of two \
                  directories were mixed: move each file back to its own directory"
@@ -312,7 +313,14 @@ pub(super) fn stand_on(log: &Log, snapshot: Option<Arc<Snapshot>>) -> Option<Log
 impl Engine {
     /// Continues at the end of an intact log.
     fn continue_on(&mut self, log: Log, snapshot: Option<SnapshotName>) -> Result<(), StorageError> {
-        self.write_again(&log)?;
+        let open = |&Scanned { number, bytes, .. }| {
+            let name = names::segment(number);
+            let file = self.files.open(&name).map_err(|error| failed(&*self.files, "open", &name, error))?;
+            Ok(Segment { number, bytes, file })
+        };
+        let from_last =
+            log.segments.iter().skip(log.end.0).map(open).collect::<Result<Vec<_>, StorageError>>()?;
+        self.write_again(&log, &from_last)?;
         let Log { segments, contents, sequence, chain, end: (last, offset), .. } = log;
         (self.sequence, self.flushed) = (sequence, sequence);
         self.now = FrameSummary {
@@ -320,28 +328,24 @@ impl Engine {
             trim: contents.trim,
             snapshot: snapshot.unwrap_or_default(),
         };
-        let mut older = VecDeque::new();
-        let mut tail = None;
-        for (index, scanned) in segments.into_iter().enumerate() {
-            if index < last {
-                // This segment was fsynced before the next one was used.
-                older.push_back((scanned.segment.number, scanned.op));
-            } else if index == last {
-                let (segment, op) = (scanned.segment, scanned.op);
-                let older = std::mem::take(&mut older);
-                tail = Some(Tail { segment, offset, flushed: offset, op, chain, older });
-            } else if index == last + 1 {
-                // The segment that was prepared in advance.
-                self.next_number = scanned.segment.number;
-                self.ahead = NextSegment::Ready(scanned.segment);
-            } else {
-                // A second prepared segment, if the last process exited before it wrote to the first.
-                let name = names::segment(scanned.segment.number);
-                ignore_not_found(self.files.remove(&name))
-                    .map_err(|error| failed(&*self.files, "remove", &name, error))?;
-            }
+        let mut from_last = from_last.into_iter();
+        let tail = from_last.next().map(|segment| {
+            // Each of these segments was fsynced before the next one was used.
+            let older = segments[..last].iter().map(|scanned| (scanned.number, scanned.op)).collect();
+            Tail { segment, offset, flushed: offset, op: segments[last].op, chain, older }
+        });
+        if let Some(prepared) = from_last.next() {
+            self.next_number = prepared.number;
+            self.ahead = NextSegment::Ready(prepared);
+        }
+        // A second prepared segment exists if the last process exited before it wrote to the first.
+        for name in from_last.map(|segment| names::segment(segment.number)) {
+            ignore_not_found(self.files.remove(&name))
+                .map_err(|error| failed(&*self.files, "remove", &name, error))?;
         }
         if let Some(tail) = tail {
+            // The log may have been idle, however large its last segment is.
+            self.next_bytes = tail.segment.bytes.saturating_mul(GROWTH).min(self.options.small_segment_bytes);
             self.log_from = self.log_from.max(tail.first());
             self.journal = Journal::Open(tail);
             self.stale = false;
@@ -365,23 +369,23 @@ impl Engine {
     /// Makes the end of the log durable by writing it again. An earlier fsync may have failed, after which
     /// the operating system considers the pages clean. Also erases a torn frame, because the sectors of the
     /// next frame must be zero before it is written.
-    fn write_again(&self, log: &Log) -> Result<(), StorageError> {
-        let (last, end) = log.end;
+    fn write_again(&self, log: &Log, from_last: &[Segment]) -> Result<(), StorageError> {
+        let (_, end) = log.end;
         let erases = log.torn.is_some() || self.files.open(ERASING).is_ok();
         if erases {
             // Without the marker, data is at risk only if the disk also fails during the erasure.
             let _ = self.files.create(ERASING);
         }
-        for (index, Scanned { segment, .. }) in log.segments.iter().enumerate().skip(last) {
+        for (index, segment) in from_last.iter().enumerate() {
             let write = || {
-                if index == last {
+                if index == 0 {
                     segment.file.write_at(log.unflushed.0, &log.unflushed.1)?;
                 }
                 if erases {
-                    let from = if index == last { end } else { SECTOR as u64 };
+                    let from = if index == 0 { end } else { SECTOR as u64 };
                     segment.file.write_at(from, &vec![0; (segment.bytes - from) as usize])?;
                 }
-                if index == last || erases { segment.file.sync() } else { Ok(()) }
+                if index == 0 || erases { segment.file.sync() } else { Ok(()) }
             };
             write().map_err(|error| {
                 if !is_lack(&error) {

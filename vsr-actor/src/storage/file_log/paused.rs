@@ -1,7 +1,7 @@
 //! Keeps tokio's paused clock from advancing during a write.
 //!
 //! In tests, a paused clock jumps to the next timer whenever the runtime is idle, so timeouts would expire
-//! during each fsync. Only a blocking task prevents that, so one runs while the writer thread has work.
+//! during each fsync. Only a blocking task prevents that, so one runs while the log has writes in flight.
 
 use std::{
     fmt,
@@ -35,7 +35,7 @@ enum HoldState {
         /// The task ends when this is dropped.
         _task: mpsc::Sender<()>,
     },
-    /// The writer has exited, so a new hold would never be released.
+    /// The log has ended, so a new hold would never be released.
     Over,
 }
 

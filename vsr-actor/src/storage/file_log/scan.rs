@@ -13,7 +13,6 @@ use super::{
         is_zero,
     },
     names,
-    segment::Segment,
 };
 use crate::StorageError;
 use std::collections::VecDeque;
@@ -40,10 +39,11 @@ pub(super) struct Log {
     pub(super) torn: Option<(usize, u64)>,
 }
 
-/// A segment that was read.
+/// A segment that was read. Its file is closed, because a log may have hundreds.
 #[derive(Debug)]
 pub(super) struct Scanned {
-    pub(super) segment: Segment,
+    pub(super) number: u64,
+    pub(super) bytes: u64,
     pub(super) identity: Identity,
     /// The highest op in the segment.
     pub(super) op: OpNumber,
@@ -106,7 +106,7 @@ impl Log {
         let name = names::segment(number);
         let at = files.path(&name);
         if let Some(before) = self.segments.last()
-            && before.segment.number + 1 != number
+            && before.number + 1 != number
         {
             return Err(Stop::Suspect(format!("the segment before {at} is missing")));
         }
@@ -133,8 +133,12 @@ impl Log {
             );
             return Err(Stop::Suspect(what));
         }
-        let segment = Segment { number, bytes: header.bytes, file };
-        self.segments.push(Scanned { segment, identity: header.identity, op: OpNumber(0) });
+        self.segments.push(Scanned {
+            number,
+            bytes: header.bytes,
+            identity: header.identity,
+            op: OpNumber(0),
+        });
         self.read_frames(&at, &bytes)
     }
 

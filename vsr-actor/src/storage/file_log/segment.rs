@@ -26,8 +26,7 @@ pub(super) struct SegmentPlan {
     pub(super) identity: Identity,
     pub(super) number: u64,
     pub(super) bytes: u64,
-    /// Obsolete segments, oldest first. They are removed in this order, so that a crash leaves no gap. The
-    /// last one is reused if it has the right size.
+    /// Obsolete segments, oldest first. The last one is reused if it has the right size.
     pub(super) retired: Vec<String>,
 }
 
@@ -47,10 +46,7 @@ impl SegmentPlan {
     fn try_prepare(&self, files: &dyn Files, spare: &str) -> io::Result<Segment> {
         let mut reused = false;
         if let Some((last, rest)) = self.retired.split_last() {
-            for name in rest {
-                ignore_not_found(files.remove(name))?;
-                files.sync_names()?;
-            }
+            remove_in_order(files, rest)?;
             reused = ignore_not_found(files.rename(last, spare))?;
             files.sync_names()?;
         }
@@ -72,6 +68,15 @@ impl SegmentPlan {
         files.sync_names()?;
         Ok(Segment { number, bytes, file })
     }
+}
+
+/// Removes segments. Each removal is durable before the next one, so that a crash leaves no gap.
+pub(super) fn remove_in_order(files: &dyn Files, names: &[String]) -> io::Result<()> {
+    for name in names {
+        ignore_not_found(files.remove(name))?;
+        files.sync_names()?;
+    }
+    Ok(())
 }
 
 /// Repeats the rename of an empty segment, because an earlier process may have failed to make it durable. The

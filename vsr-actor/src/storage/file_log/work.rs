@@ -1,15 +1,18 @@
-//! The writer thread's loop. All queued writes become one frame with one fsync.
+//! What a log does in its turns on a writer thread. All queued writes become one frame with one fsync.
 
 use super::{
     Durability,
     engine::{Engine, Fault},
     paused::Hold,
+    pool::Next,
 };
 use crate::{Persisted, StorageError};
 use std::{
+    mem,
     sync::{
-        Arc, Condvar, Mutex, PoisonError,
-        mpsc::{Receiver, RecvTimeoutError},
+        Arc,
+        atomic::{AtomicBool, Ordering},
+        mpsc::{Receiver, TryRecvError},
     },
     time::{Duration, Instant},
 };
@@ -21,31 +24,18 @@ pub(super) const LACK_RETRY: Duration = Duration::from_millis(200);
 /// A frame takes no more writes once it has this many bytes.
 const BATCH_BYTES: usize = 4 << 20;
 
-/// Set when the `FileLog` is dropped.
-#[derive(Default)]
-pub(super) struct Abandoned {
-    is: Mutex<bool>,
-    told: Condvar,
-}
-
-impl Abandoned {
-    pub(super) fn tell(&self) {
-        *self.is.lock().unwrap_or_else(PoisonError::into_inner) = true;
-        self.told.notify_all();
-    }
-
-    /// Waits for at most `time`, and returns whether the log was dropped.
-    fn wait(&self, time: Duration) -> bool {
-        let guard = self.is.lock().unwrap_or_else(PoisonError::into_inner);
-        *self.told.wait_timeout_while(guard, time, |is| !*is).unwrap_or_else(PoisonError::into_inner).0
-    }
-}
-
-/// The state of the writer thread.
+/// The state of a log between its turns.
 pub(super) struct Work {
     engine: Engine,
     pub(super) persisted: Persisted,
-    pub(super) abandoned: Arc<Abandoned>,
+    /// Set when the `FileLog` is dropped.
+    pub(super) abandoned: Arc<AtomicBool>,
+    /// Writes that were taken from the queue and are not complete.
+    batch: Vec<Write>,
+    /// When `batch` is retried, while the storage is stalled.
+    pub(super) retry_at: Option<Instant>,
+    /// When the log counts as idle and shrinks. `None` once it has.
+    pub(super) shrink_at: Option<Instant>,
     /// When the next fsync is due, with `Durability::Interval`.
     pub(super) flush_at: Option<Instant>,
     /// The last write that was reported.
@@ -53,7 +43,7 @@ pub(super) struct Work {
     hold: Option<Hold>,
 }
 
-/// Releases a paused clock, however the thread exits.
+/// Releases a paused clock, however the log ends.
 impl Drop for Work {
     fn drop(&mut self) {
         self.hold.iter().for_each(Hold::end);
@@ -62,28 +52,70 @@ impl Drop for Work {
 
 impl Work {
     pub(super) fn new(engine: Engine, persisted: Persisted, hold: Option<Hold>) -> Self {
-        Self { engine, persisted, abandoned: Arc::default(), flush_at: None, last: None, hold }
+        Self {
+            shrink_at: Some(Instant::now() + engine.options.idle_after),
+            engine,
+            persisted,
+            abandoned: Arc::default(),
+            batch: Vec::new(),
+            retry_at: None,
+            flush_at: None,
+            last: None,
+            hold,
+        }
     }
 
-    /// Writes batches and fsyncs at each interval, until the channel is closed.
-    pub(super) fn run(&mut self, waiting: &Receiver<Write>) -> Result<(), StorageError> {
-        loop {
-            let next = match self.flush_at {
-                // `recv_timeout` prefers a queued write, so a busy log would never reach its fsync.
-                Some(at) if at <= Instant::now() => Err(RecvTimeoutError::Timeout),
-                Some(at) => waiting.recv_timeout(at.saturating_duration_since(Instant::now())),
-                None => waiting.recv().map_err(Into::into),
-            };
-            match next {
-                Ok(first) => {
-                    if !self.write(&batch(first, waiting))? {
-                        return Ok(());
-                    }
+    /// Writes at most one batch, and does what is due. Ends the log when the channel is closed. Waits only
+    /// for the disk, because other logs need the thread.
+    pub(super) fn turn(&mut self, waiting: &Receiver<Write>) -> Result<Next, StorageError> {
+        let is_due = |at: Option<Instant>| at.is_some_and(|at| at <= Instant::now());
+        // This comes before the writes, or a busy log would never reach its fsync.
+        if self.retry_at.is_none() && is_due(self.flush_at) {
+            self.flush()?;
+        }
+        if self.batch.is_empty() {
+            match waiting.try_recv() {
+                Ok(first) => self.batch = batch(first, waiting),
+                Err(TryRecvError::Disconnected) => return self.close().map(|()| Next::Never),
+                Err(TryRecvError::Empty) if is_due(self.shrink_at) => {
+                    return self.shrink(waiting).map(|()| Next::Now);
                 }
-                Err(RecvTimeoutError::Timeout) => self.flush()?,
-                Err(RecvTimeoutError::Disconnected) => return self.close(),
+                Err(TryRecvError::Empty) => {
+                    let next = self.flush_at.into_iter().chain(self.shrink_at).min();
+                    return Ok(next.map_or(Next::WhenWoken, Next::At));
+                }
             }
         }
+        if self.abandoned.load(Ordering::Acquire) {
+            return Ok(Next::Never);
+        }
+        if self.retry_at.is_none() || is_due(self.retry_at) {
+            let batch = mem::take(&mut self.batch);
+            (self.batch, self.retry_at) = match self.write(&batch)? {
+                true => (Vec::new(), None),
+                false => (batch, Some(Instant::now() + LACK_RETRY)),
+            };
+        }
+        Ok(self.retry_at.map_or(Next::Now, Next::At))
+    }
+
+    /// Frees unused disk space, unless a write or the end of the log interrupts that.
+    fn shrink(&mut self, waiting: &Receiver<Write>) -> Result<(), StorageError> {
+        self.shrink_at = None;
+        let is_needed = || match waiting.try_recv() {
+            Ok(write) => {
+                self.batch.push(write);
+                true
+            }
+            Err(error) => error == TryRecvError::Disconnected,
+        };
+        match self.engine.shrink(is_needed) {
+            Ok(()) => self.report(),
+            // No write waits for this, so it is not a stall.
+            Err(Fault::Lack(_)) => self.shrink_at = Some(Instant::now() + self.engine.options.idle_after),
+            Err(Fault::Failed(error)) => return Err(error),
+        }
+        Ok(())
     }
 
     /// Runs the fsync that is due.
@@ -112,19 +144,8 @@ impl Work {
         Ok(())
     }
 
-    /// Writes a batch, retrying while the storage is stalled. Returns false if the log was dropped first.
+    /// Writes a batch. Returns false if the storage is stalled. The next call must then pass the same batch.
     pub(super) fn write(&mut self, batch: &[Write]) -> Result<bool, StorageError> {
-        while !self.abandoned.wait(Duration::ZERO) {
-            if self.attempt(batch)? {
-                return Ok(true);
-            }
-            self.abandoned.wait(LACK_RETRY);
-        }
-        Ok(false)
-    }
-
-    /// Returns false if the storage is stalled. The next attempt must then pass the same batch.
-    fn attempt(&mut self, batch: &[Write]) -> Result<bool, StorageError> {
         match self.engine.write(batch) {
             Ok(()) => {
                 let last = batch.last().expect("a batch has a first write").id;
@@ -132,6 +153,7 @@ impl Work {
                 self.report();
                 self.persisted.advance(last);
                 self.hold.iter().for_each(|hold| hold.done(last));
+                self.shrink_at = Some(Instant::now() + self.engine.options.idle_after);
                 if let Durability::Interval(interval) = self.engine.options.durability
                     && self.engine.unflushed > 0
                 {

@@ -1,56 +1,74 @@
-//! Starts and stops the log's writer thread.
+//! Passes a log's writes to the shared writer threads, and ends the log.
 
-use super::work::{Abandoned, Work};
+use super::{
+    pool::{Next, Pool, Task},
+    work::Work,
+};
 use crate::StorageError;
 use std::{
     fmt, io,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{
         Arc,
+        atomic::{AtomicBool, Ordering},
         mpsc::{self, Sender},
     },
-    thread,
 };
 use tokio::sync::oneshot;
 use vsr_core::Write;
 
-/// Owns the writer thread. Dropping it discards the queued writes. The thread then exits after the fsync in
+/// The handle to a log's task. Dropping it discards the queued writes. The task then ends after the fsync in
 /// flight, and the directory stays locked until it has.
 pub(super) struct Writer {
     writes: Option<Sender<Write>>,
-    abandoned: Arc<Abandoned>,
+    task: Arc<Task>,
+    abandoned: Arc<AtomicBool>,
     ended: Option<oneshot::Receiver<()>>,
 }
 
 impl Writer {
-    /// Starts the thread. It calls `release` after its last write.
-    pub(super) fn start(work: Work, release: impl FnOnce() + Send + 'static) -> io::Result<Self> {
+    /// Starts the task. It calls `release` after its last write.
+    pub(super) fn start(
+        pool: &'static Pool,
+        work: Work,
+        release: impl FnOnce() + Send + 'static,
+    ) -> io::Result<Self> {
         let (writes, waiting) = mpsc::channel();
         let (end, ended) = oneshot::channel();
-        let (abandoned, persisted) = (work.abandoned.clone(), work.persisted.clone());
-        thread::Builder::new().name("vsr-log".into()).spawn(move || {
-            let mut work = work;
+        let abandoned = work.abandoned.clone();
+        let mut running = Some((work, waiting, release, end));
+        let task = pool.task(move || {
+            let Some((work, waiting, ..)) = &mut running else { return Next::Never };
             let panicked = |_| Err(StorageError::new("the log's writer panicked: please report this bug"));
-            if let Err(error) = catch_unwind(AssertUnwindSafe(|| work.run(&waiting))).unwrap_or_else(panicked)
-            {
-                persisted.fail(error);
+            match catch_unwind(AssertUnwindSafe(|| work.turn(waiting))).unwrap_or_else(panicked) {
+                Ok(Next::Never) => {}
+                Ok(next) => return next,
+                Err(error) => work.persisted.fail(error),
             }
-            drop((work, waiting));
-            release();
-            drop(end);
+            if let Some((work, waiting, release, end)) = running.take() {
+                drop((work, waiting));
+                release();
+                drop(end);
+            }
+            Next::Never
         })?;
-        Ok(Self { writes: Some(writes), abandoned, ended: Some(ended) })
+        // The first turn sets the timer for a log that stays idle.
+        task.wake();
+        Ok(Self { writes: Some(writes), task, abandoned, ended: Some(ended) })
     }
 
-    /// Queues a write. Returns false if the thread has exited.
+    /// Queues a write. Returns false if the task has ended.
     pub(super) fn append(&mut self, write: Write) -> bool {
-        self.writes.as_ref().is_some_and(|writes| writes.send(write).is_ok())
+        let is_queued = self.writes.as_ref().is_some_and(|writes| writes.send(write).is_ok());
+        self.task.wake();
+        is_queued
     }
 
     /// Waits until all writes are durable. A paused clock does not advance meanwhile.
     pub(super) async fn close(&mut self, is_paused: bool) {
         self.writes = None;
-        // The thread sends nothing on this channel; it only drops the sender.
+        self.task.wake();
+        // The task sends nothing on this channel; it only drops the sender.
         match self.ended.take() {
             Some(ended) if is_paused => drop(tokio::task::spawn_blocking(|| ended.blocking_recv()).await),
             Some(ended) => drop(ended.await),
@@ -61,7 +79,9 @@ impl Writer {
 
 impl Drop for Writer {
     fn drop(&mut self) {
-        self.abandoned.tell();
+        self.abandoned.store(true, Ordering::Release);
+        self.writes = None;
+        self.task.wake();
     }
 }
 

@@ -4,9 +4,9 @@
 
 use super::{
     super::{engine::Options, format::SECTOR, record_file::RecordFile},
-    holds,
+    growing, holds,
     memory::Memory,
-    models, open, open_with, options, same_entries, script,
+    models, open, open_with, options, same_entries, script, write,
 };
 use std::{
     collections::BTreeMap,
@@ -21,10 +21,14 @@ fn directory() -> (BTreeMap<String, Vec<u8>>, Vec<Restored>) {
 }
 
 fn directory_of(segment_bytes: u64) -> (BTreeMap<String, Vec<u8>>, Vec<Restored>) {
+    directory_with(Options { segment_bytes, ..options() })
+}
+
+fn directory_with(options: Options) -> (BTreeMap<String, Vec<u8>>, Vec<Restored>) {
     let batches: Vec<Vec<Write>> = script::short_story();
     let disk = Memory::default();
-    let (mut engine, _) = open_with(&disk, Options { segment_bytes, ..options() }).expect("it is empty");
-    batches.iter().for_each(|batch| engine.write(batch).expect("the disk is good"));
+    let (mut engine, _) = open_with(&disk, options).expect("it is empty");
+    batches.iter().for_each(|batch| write(&mut engine, batch).expect("the disk is good"));
     drop(engine);
     (disk.contents(), models(&batches))
 }
@@ -244,8 +248,10 @@ fn a_damaged_copy_of_the_record_is_written_again() {
 #[test]
 fn every_sector_of_the_log_that_is_not_there() {
     let stamp = |sector: &[u8]| u32::from_le_bytes(sector[..4].try_into().expect("it is a sector"));
-    for segment_bytes in [2048, 1 << 14] {
-        let (files, models) = directory_of(segment_bytes);
+    // With growing segments the last frame is the first of its segment, so the record proves it complete.
+    let directories =
+        [(directory_of(2048), true), (directory_of(1 << 14), true), (directory_with(growing()), false)];
+    for ((files, models), may_be_torn) in directories {
         let logs = || files.iter().filter(|(name, _)| name.starts_with("log-"));
         let frames = || logs().flat_map(|(_, bytes)| bytes[SECTOR..].chunks(SECTOR)).map(stamp);
         let newest = frames().max().expect("there are frames");
@@ -254,7 +260,7 @@ fn every_sector_of_the_log_that_is_not_there() {
             for (index, sector) in bytes.chunks(SECTOR).enumerate() {
                 let mut damaged = files.clone();
                 damaged.get_mut(name).expect("it is there")[index * SECTOR..][..SECTOR].fill(0);
-                if index > 0 && stamp(sector) == newest {
+                if may_be_torn && index > 0 && stamp(sector) == newest {
                     let (_, found) = open(&Memory::with(&damaged)).expect("the record is good");
                     assert_eq!(end_of(&found, &models[..models.len() - 1]), Ok(End::AsItWas));
                     cut += 1;
@@ -264,7 +270,7 @@ fn every_sector_of_the_log_that_is_not_there() {
                 assert_eq!(judge(&damaged, &models, name), expected, "sector {index} of {name}");
             }
         }
-        assert!(cut > 0, "no frame was cut");
+        assert!(cut > 0 || !may_be_torn, "no frame was cut");
     }
 }
 

@@ -10,7 +10,7 @@ use super::{
     },
     Memory, SEGMENT, holds,
     memory::Step,
-    models, open, open_with, options, script,
+    models, open, open_with, options, script, sizings, write,
 };
 use bytes::BufMut;
 use std::{
@@ -57,41 +57,43 @@ fn an_error_of_the_disk_is_final() {
 
 #[test]
 fn without_room_nothing_is_written_and_with_room_it_goes_on() {
-    let batches = script::story();
-    let models = models(&batches);
-    // For a segment, and for a snapshot; when the file is made, when it is filled, when that is flushed.
-    for prefix in ["spare-", "stage-"] {
-        for step in [Step::Create, Step::Write, Step::Sync] {
-            let disk = Memory::default();
-            let (mut engine, _) = open(&disk).expect("it is empty");
-            let mut stalls = 0;
-            for batch in &batches {
-                disk.rule(move |is, name| {
-                    (is == step && name.starts_with(prefix)).then_some(ErrorKind::StorageFull)
-                });
-                for _ in 0..2 {
-                    match engine.write(batch) {
-                        Ok(()) => break,
-                        Err(Fault::Lack(error)) => {
-                            assert!(error.to_string().contains("memory/"), "{error}");
-                            let left = disk.contents().into_keys().find(|name| name.starts_with(prefix));
-                            assert_eq!(left, None, "it takes the room that is missing");
-                            stalls += 1;
+    for sizing in sizings() {
+        let batches = script::story();
+        let models = models(&batches);
+        // For a segment, and for a snapshot; when the file is made, when it is filled, when that is flushed.
+        for prefix in ["spare-", "stage-"] {
+            for step in [Step::Create, Step::Write, Step::Sync] {
+                let disk = Memory::default();
+                let (mut engine, _) = open_with(&disk, sizing.clone()).expect("it is empty");
+                let mut stalls = 0;
+                for batch in &batches {
+                    disk.rule(move |is, name| {
+                        (is == step && name.starts_with(prefix)).then_some(ErrorKind::StorageFull)
+                    });
+                    for _ in 0..2 {
+                        match write(&mut engine, batch) {
+                            Ok(()) => break,
+                            Err(Fault::Lack(error)) => {
+                                assert!(error.to_string().contains("memory/"), "{error}");
+                                let left = disk.contents().into_keys().find(|name| name.starts_with(prefix));
+                                assert_eq!(left, None, "it takes the room that is missing");
+                                stalls += 1;
+                            }
+                            Err(Fault::Failed(error)) => panic!("{error}"),
                         }
-                        Err(Fault::Failed(error)) => panic!("{error}"),
+                        if stalls % 2 == 0 {
+                            disk.no_rule();
+                            write(&mut engine, batch).expect("there is room");
+                            break;
+                        }
                     }
-                    if stalls % 2 == 0 {
-                        disk.no_rule();
-                        engine.write(batch).expect("there is room");
-                        break;
-                    }
+                    disk.no_rule();
                 }
-                disk.no_rule();
+                assert!(stalls >= 2, "{prefix} {step:?}: {stalls}");
+                drop(engine);
+                let (_, found) = open(&disk).expect("it was left in order");
+                holds(&found, models.last().expect("there is one")).unwrap();
             }
-            assert!(stalls >= 2, "{prefix} {step:?}: {stalls}");
-            drop(engine);
-            let (_, found) = open(&disk).expect("it was left in order");
-            holds(&found, models.last().expect("there is one")).unwrap();
         }
     }
 }
@@ -100,42 +102,48 @@ fn without_room_nothing_is_written_and_with_room_it_goes_on() {
 /// operating system takes for written after a flush that failed is written again.
 #[test]
 fn what_is_missing_is_waited_for_at_every_step() {
-    let batches = script::story();
-    let model = models(&batches).pop().expect("there is one");
-    for durability in [Durability::Sync, Durability::None] {
-        let (mut missed, mut step) = (0, 0);
-        loop {
-            let disk = Memory::default();
-            disk.forget();
-            let (mut engine, _) = open_with(&disk, Options { durability, ..options() }).expect("it is empty");
-            let mut steps = 0;
-            disk.rule(move |_, _| {
-                steps += 1;
-                (steps == step + 1).then_some(ErrorKind::StorageFull)
-            });
-            let before = missed;
-            for batch in &batches {
-                while let Err(fault) = engine.write(batch) {
-                    assert!(matches!(fault, Fault::Lack(_)) && missed == before, "step {step}: {fault:?}");
-                    missed += 1;
+    for sizing in sizings() {
+        let batches = script::story();
+        let model = models(&batches).pop().expect("there is one");
+        for durability in [Durability::Sync, Durability::None] {
+            let (mut missed, mut step) = (0, 0);
+            loop {
+                let disk = Memory::default();
+                disk.forget();
+                let (mut engine, _) =
+                    open_with(&disk, Options { durability, ..sizing.clone() }).expect("it is empty");
+                let mut steps = 0;
+                disk.rule(move |_, _| {
+                    steps += 1;
+                    (steps == step + 1).then_some(ErrorKind::StorageFull)
+                });
+                let before = missed;
+                for batch in &batches {
+                    while let Err(fault) = write(&mut engine, batch) {
+                        assert!(
+                            matches!(fault, Fault::Lack(_)) && missed == before,
+                            "step {step}: {fault:?}"
+                        );
+                        missed += 1;
+                    }
                 }
+                if engine.close().is_err() {
+                    missed += 1;
+                    engine.close().expect("the disk is good");
+                }
+                drop(engine);
+                disk.record();
+                disk.mark(0);
+                let left = disk.moments().first().expect("it was marked").flushed();
+                let (_, found) = open(&left).expect("it was left in order");
+                holds(&found, &model).unwrap_or_else(|wrong| panic!("{durability:?}, step {step}: {wrong}"));
+                if missed == before && step > 500 {
+                    break;
+                }
+                step += 1;
             }
-            if engine.close().is_err() {
-                missed += 1;
-                engine.close().expect("the disk is good");
-            }
-            drop(engine);
-            disk.record();
-            disk.mark(0);
-            let left = disk.moments().first().expect("it was marked").flushed();
-            let (_, found) = open(&left).expect("it was left in order");
-            holds(&found, &model).unwrap_or_else(|wrong| panic!("{durability:?}, step {step}: {wrong}"));
-            if missed == before && step > 500 {
-                break;
-            }
-            step += 1;
+            assert!(missed > 50, "{missed}");
         }
-        assert!(missed > 50, "{missed}");
     }
 }
 

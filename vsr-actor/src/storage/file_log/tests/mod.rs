@@ -9,27 +9,60 @@ mod forcing;
 mod memory;
 mod mixtures;
 mod offline;
+mod pool;
 mod script;
+mod sizes;
 mod stages;
 mod writer;
 
 use super::{
     Durability,
-    engine::{Engine, Options},
+    engine::{Engine, Fault, Options},
     files::Files,
     opening,
 };
 use crate::{LogStorage, MemoryStorage, Persisted, StorageError};
 use memory::Memory;
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 use vsr_core::{Entry, LogState, Restored, Write};
 
 /// Small enough to look at every bit: a header and a few frames.
 const SEGMENT: u64 = 8 * 512;
 
 fn options() -> Options {
-    let boot = Some("this boot".into());
-    Options { durability: Durability::Sync, segment_bytes: SEGMENT, prepare_ahead: false, boot }
+    Options {
+        durability: Durability::Sync,
+        segment_bytes: SEGMENT,
+        first_segment_bytes: u64::MAX,
+        small_segment_bytes: u64::MAX,
+        idle_after: Duration::from_secs(3600),
+        prepare_ahead: false,
+        boot: Some("this boot".into()),
+    }
+}
+
+/// Segments of 2, 8 and then 10 sectors. After an idle time they start again with 3.
+fn growing() -> Options {
+    Options {
+        segment_bytes: 10 * 512,
+        first_segment_bytes: 2 * 512,
+        small_segment_bytes: 3 * 512,
+        ..options()
+    }
+}
+
+/// Segments of a fixed size, and segments that grow and shrink.
+fn sizings() -> [Options; 2] {
+    [options(), growing()]
+}
+
+/// Writes a batch. A log with [`growing`] segments is first idle before every fourth frame.
+fn write(engine: &mut Engine, batch: &[Write]) -> Result<(), Fault> {
+    let is_stalled = engine.begun || engine.begins;
+    if engine.options.small_segment_bytes < u64::MAX && engine.sequence % 4 == 3 && !is_stalled {
+        engine.shrink(|| false)?;
+    }
+    engine.write(batch)
 }
 
 fn open(disk: &Memory) -> Result<(Engine, Restored), StorageError> {

@@ -1,38 +1,44 @@
-//! Runs the writer's loop on the test's thread, and checks what it reports and when.
+//! Runs a log's turns on the test's thread, and checks what it reports and when.
 
 use super::{
-    super::{Durability, engine::Options, work::Work},
-    holds,
+    super::{Durability, engine::Options, pool::Next, work::Work},
+    growing, holds,
     memory::{Memory, Step},
     models, open, open_with, options, script,
 };
-use crate::Persisted;
+use crate::{Persisted, StorageError};
 use std::{
     io::ErrorKind,
     sync::{
         Arc, Mutex,
         atomic::{AtomicUsize, Ordering},
-        mpsc::channel,
+        mpsc::{Receiver, channel},
     },
-    time::Duration,
+    time::{Duration, Instant},
 };
 use vsr_core::{Restored, Write, WriteId};
 
 /// The writer of an empty directory.
-fn work(disk: &Memory, options: Options) -> (Work, Persisted) {
+pub(super) fn work(disk: &Memory, options: Options) -> (Work, Persisted) {
     let (engine, _) = open_with(disk, options).expect("it is empty");
     let persisted = Persisted::default();
     (Work::new(engine, persisted.clone(), None), persisted)
 }
 
 /// The story, its writes numbered as those of one boot are; and what it comes to.
-fn story() -> (Vec<Vec<Write>>, Restored) {
+pub(super) fn story() -> (Vec<Vec<Write>>, Restored) {
     let mut batches = script::story();
     for (write, sequence) in batches.iter_mut().flatten().zip(1..) {
         write.id = WriteId { boot: 1, sequence };
     }
     let model = models(&batches).pop().expect("there is one");
     (batches, model)
+}
+
+/// Runs turns until the log ends.
+fn run(work: &mut Work, waiting: &Receiver<Write>) -> Result<(), StorageError> {
+    while work.turn(waiting)? != Next::Never {}
+    Ok(())
 }
 
 fn last(batch: &[Write]) -> u64 {
@@ -72,7 +78,7 @@ fn what_waits_is_written_in_its_order_and_a_clean_end_flushes_it() {
         let all = batches.iter().flatten();
         all.for_each(|write| writes.send(write.clone()).expect("it is taken"));
         drop(writes);
-        work.run(&waiting).expect("the disk is good");
+        run(&mut work, &waiting).expect("the disk is good");
         assert_eq!(persisted.sequence(), last(batches.last().expect("there are some")));
         disk.record();
         disk.mark(0);
@@ -102,7 +108,7 @@ fn what_was_not_flushed_is_flushed_after_the_interval() {
         }
         None
     });
-    work.run(&waiting).expect("the disk is good");
+    run(&mut work, &waiting).expect("the disk is good");
 }
 
 #[test]
@@ -120,7 +126,7 @@ fn queued_writes_do_not_postpone_an_fsync_that_is_due() {
     drop(writes);
     let (report, steps) = channel();
     disk.rule(move |step, name| report.send((step, name.to_owned())).ok().and(None));
-    work.run(&waiting).expect("the disk is good");
+    run(&mut work, &waiting).expect("the disk is good");
     let first = steps.try_recv().expect("the disk was used");
     assert!(first.0 == Step::Sync && first.1.starts_with("log-"), "{first:?}");
 }
@@ -144,7 +150,7 @@ fn after_an_error_nothing_is_tried_again() {
         });
         batches[1..3].iter().flatten().for_each(|write| writes.send(write.clone()).expect("it is taken"));
         drop(writes);
-        let told = work.run(&waiting).expect_err("the disk has failed").to_string();
+        let told = run(&mut work, &waiting).expect_err("the disk has failed").to_string();
         assert!(told.contains(&format!("memory/{prefix}")), "{told}");
         assert_eq!((tried.load(Ordering::Relaxed), persisted.sequence()), (1, last(&batches[0])));
         assert!(persisted.why_stalled().is_none());
@@ -156,10 +162,7 @@ fn who_waits_for_room_is_told_why_and_nothing_is_reported() {
     let disk = Memory::default();
     let (mut work, persisted) = work(&disk, options());
     let (batches, _) = story();
-    let abandoned = work.abandoned.clone();
     disk.rule(move |step, name| {
-        // Its owner does not wait for it.
-        abandoned.tell();
         (step == Step::Create && name.starts_with("spare-")).then_some(ErrorKind::StorageFull)
     });
     assert!(!work.write(&batches[0]).expect("there may be room again"));
@@ -168,4 +171,86 @@ fn who_waits_for_room_is_told_why_and_nothing_is_reported() {
     assert_eq!(persisted.sequence(), 0);
     disk.no_rule();
     assert_eq!(open(&disk).expect("nothing was written").1.record, None);
+}
+
+#[test]
+fn a_stalled_log_returns_its_thread_and_retries_the_same_batch() {
+    let disk = Memory::default();
+    let (mut work, persisted) = work(&disk, options());
+    let ((batches, _), (writes, waiting)) = (story(), channel());
+    disk.rule(|step, _| (step == Step::Create).then_some(ErrorKind::StorageFull));
+    writes.send(batches[0][0].clone()).expect("the receiver exists");
+    let next = work.turn(&waiting).expect("a stall is no failure");
+    assert_eq!(Some(next), work.retry_at.map(Next::At));
+    disk.no_rule();
+    writes.send(batches[1][0].clone()).expect("the receiver exists");
+    let later = Instant::now() + Duration::from_secs(3600);
+    work.retry_at = Some(later);
+    assert_eq!(work.turn(&waiting).expect("nothing is tried"), Next::At(later));
+    work.retry_at = Some(Instant::now());
+    for sequence in [1, 2] {
+        assert_eq!(work.turn(&waiting).expect("the disk has room"), Next::Now);
+        assert_eq!(persisted.sequence(), sequence);
+    }
+}
+
+#[test]
+fn a_dropped_log_ends_while_it_is_stalled() {
+    let disk = Memory::default();
+    let (mut work, persisted) = work(&disk, options());
+    let (writes, waiting) = channel();
+    disk.rule(|step, _| (step == Step::Create).then_some(ErrorKind::StorageFull));
+    writes.send(story().0[0][0].clone()).expect("the receiver exists");
+    work.turn(&waiting).expect("a stall is no failure");
+    work.abandoned.store(true, Ordering::Release);
+    assert_eq!(work.turn(&waiting).expect("nothing is tried"), Next::Never);
+    assert_eq!(persisted.sequence(), 0);
+}
+
+/// A log whose last segment is mostly empty, and that is due to shrink.
+fn idle(disk: &Memory) -> (Work, Persisted, Write) {
+    let options = Options { first_segment_bytes: 1 << 14, segment_bytes: 1 << 14, ..growing() };
+    let (mut work, persisted) = work(disk, options);
+    let (batches, _) = story();
+    work.write(&batches[0]).expect("the disk is good");
+    work.shrink_at = Some(Instant::now());
+    (work, persisted, batches[1][0].clone())
+}
+
+#[test]
+fn an_idle_log_shrinks_once_and_then_needs_no_timer() {
+    let disk = Memory::default();
+    let ((mut work, _, write), (writes, waiting)) = (idle(&disk), channel());
+    assert_eq!(work.turn(&waiting).expect("the disk is good"), Next::Now);
+    assert_eq!(disk.contents()["log-0000000000000001"].len(), 1024);
+    assert_eq!(work.turn(&waiting).expect("nothing is due"), Next::WhenWoken);
+    writes.send(write).expect("the receiver exists");
+    assert_eq!(work.turn(&waiting).expect("the disk is good"), Next::Now);
+    assert_eq!(work.turn(&waiting).ok(), work.shrink_at.map(Next::At));
+}
+
+#[test]
+fn a_write_interrupts_the_shrinking() {
+    let disk = Memory::default();
+    let ((mut work, persisted, write), (writes, waiting)) = (idle(&disk), channel());
+    let before = disk.contents();
+    disk.rule(move |step, _| (step == Step::Create).then(|| writes.send(write.clone())).and(None));
+    assert_eq!(work.turn(&waiting).expect("the disk is good"), Next::Now);
+    assert!(disk.contents() == before);
+    work.turn(&waiting).expect("the disk is good");
+    assert_eq!(persisted.sequence(), 2);
+}
+
+#[test]
+fn shrinking_is_postponed_on_a_full_disk_and_fails_on_a_broken_one() {
+    let disk = Memory::default();
+    let ((mut work, persisted, _), (_writes, waiting)) = (idle(&disk), channel());
+    let before = disk.contents();
+    disk.rule(|step, _| (step == Step::Write).then_some(ErrorKind::StorageFull));
+    work.turn(&waiting).expect("a full disk is no failure");
+    assert!(work.shrink_at.is_some() && persisted.why_stalled().is_none() && disk.contents() == before);
+    disk.rule(|step, _| (step == Step::Sync).then_some(ErrorKind::Other));
+    work.shrink_at = Some(Instant::now());
+    let error = work.turn(&waiting).expect_err("the disk has failed").to_string();
+    assert!(error.contains("cannot shorten the last segment in memory/"), "{error}");
 }
