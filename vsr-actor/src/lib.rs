@@ -45,7 +45,9 @@ pub use config::{ClientConfig, Config, ConfigError, Mailboxes};
 pub use cow_map::{CowMap, CowMapIter, MapKey};
 pub use error::{AlreadyRunning, ClusterError, ErrorChain, Outcome, ReplicaError, RequestError};
 pub use hosting::cluster::{Cluster, ClusterBuilder};
-pub use hosting::node::{Node, NodeError, NodeNetwork, NodeTransport, Registry, RegistryError, Routed};
+pub use hosting::node::{
+    Node, NodeError, NodeNetwork, NodeTransport, Registry, RegistryError, Reopened, Routed, StoredGroup,
+};
 pub use hosting::supervisor::{
     Child, Handles, Restart, Supervisor, SupervisorBuilder, SupervisorConfig, SupervisorError,
 };

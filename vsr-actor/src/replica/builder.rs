@@ -8,6 +8,7 @@ use crate::{
         local_client::LocalClient,
     },
     config::MAILBOX_MAX,
+    hosting::node::group_directory,
     observe::{Listeners, Observer},
     replica::{
         control::Pause,
@@ -269,7 +270,7 @@ impl<M: StateMachine> ReplicaBuilder<M> {
         data_dir: Option<&Path>,
     ) -> Self {
         if let Some(directory) = data_dir {
-            let own = || Box::new(FileLog::new(directory.join(format!("group-{}", group.0)))) as _;
+            let own = || Box::new(FileLog::new(group_directory(directory, group))) as _;
             self.storage.get_or_insert_with(own);
         }
         self.config.group = group;

@@ -46,6 +46,7 @@ mod server;
 mod settings;
 mod snapshots;
 mod statuses;
+mod stored_groups;
 mod supervisor;
 mod tcp;
 mod threads;

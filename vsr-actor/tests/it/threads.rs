@@ -39,6 +39,7 @@ fn futures_are_send<M: StateMachine>(
         let _ = (handle.join().await, handle.shutdown().await);
         let _ = (node.stop(any()).await, node.shutdown().await);
         let _ = node.start::<M>(any(), any()).await;
+        let _ = node.reopen::<M>(|stored| stored.builder(any())).await;
         let _ = any::<Supervisor>().start("", any::<Restart>(), || any::<ReplicaBuilder<M>>().start()).await;
         let _ = any::<FileLog>().force::<M>(any()).await;
         let _ = Cluster::<M>::in_process(3, any).await;

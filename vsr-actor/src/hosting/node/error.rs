@@ -1,6 +1,7 @@
 //! The errors of nodes and registries.
 
-use crate::ReplicaError;
+use crate::{ErrorChain, ReplicaError, StorageError};
+use std::path::PathBuf;
 use vsr_core::{ChangeError, GroupId, ReplicaId};
 
 /// The reason why a method of a [`Node`](crate::Node) failed.
@@ -64,6 +65,41 @@ pub enum NodeError {
         group: GroupId,
         /// Why the reconfiguration failed.
         error: ChangeError,
+    },
+    /// The node has no data directory, or cannot list it.
+    #[error("{node} cannot list its groups: {}", ErrorChain(error))]
+    #[non_exhaustive]
+    DataDir {
+        /// The node.
+        node: ReplicaId,
+        /// Why the directory cannot be listed.
+        error: StorageError,
+    },
+    /// An entry of the data directory has a name that starts with `group-`, but does not hold this node's
+    /// replica of that group.
+    #[error(
+        "{} is not a group of this node, because {reason}: move it out of the data directory",
+        path.display()
+    )]
+    #[non_exhaustive]
+    Foreign {
+        /// The file or directory.
+        path: PathBuf,
+        /// What is wrong with it.
+        reason: String,
+    },
+    /// The replica stopped before it had stored the members of its group. It holds no operations.
+    #[error(
+        "the members of {group} are unknown, because the replica in {} stopped before it had formed or \
+         joined the group: repeat the `Node::start` that created it",
+        path.display()
+    )]
+    #[non_exhaustive]
+    Incomplete {
+        /// The group.
+        group: GroupId,
+        /// The group's directory.
+        path: PathBuf,
     },
 }
 

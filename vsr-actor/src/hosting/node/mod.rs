@@ -4,10 +4,13 @@ mod error;
 mod hosted;
 mod network;
 mod registry;
+mod stored;
 
 pub use error::{NodeError, RegistryError};
 pub use network::{NodeNetwork, NodeTransport};
 pub use registry::Registry;
+pub(crate) use stored::group_directory;
+pub use stored::{Reopened, StoredGroup};
 
 use crate::{Handle, ReplicaBuilder, StateMachine, Transport};
 use hosted::Hosted;
@@ -15,6 +18,7 @@ use std::{
     collections::HashMap,
     fmt,
     path::PathBuf,
+    pin::{Pin, pin},
     sync::{
         Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -22,8 +26,12 @@ use std::{
     time::Duration,
 };
 use tokio::{
-    sync::mpsc::{self, error::TrySendError},
+    sync::{
+        Semaphore,
+        mpsc::{self, error::TrySendError},
+    },
     task::JoinSet,
+    time::timeout,
 };
 use vsr_core::{ChangeError, GroupId, Message, Place, ReplicaId};
 
@@ -31,8 +39,8 @@ use vsr_core::{ChangeError, GroupId, Message, Place, ReplicaId};
 ///
 /// Every message carries its group id, which [`deliver`](Self::deliver) uses to route it. All replicas of a
 /// node have the node's id. Each replica has its own task, mailboxes, storage and view, so the failure of one
-/// does not stop the others. A replica on disk also has its own writer thread and log files: see
-/// [`data_dir`](Self::data_dir).
+/// does not stop the others. With a [`data_dir`](Self::data_dir), each also has its own log files, from which
+/// [`reopen`](Self::reopen) starts it again.
 ///
 /// A node keeps its replicas alive until you call [`stop`](Self::stop) or [`shutdown`](Self::shutdown), or
 /// until they stop by themselves. Dropping the last clone of the node and a replica's last handle aborts that
@@ -74,6 +82,8 @@ struct Inner {
     routes: RwLock<HashMap<GroupId, Route>>,
     /// Distinguishes successive starts of the same group.
     starts: AtomicU64,
+    /// Limits the concurrent starts.
+    starting: Semaphore,
     unrouted: AtomicU64,
     closed: AtomicBool,
 }
@@ -107,6 +117,14 @@ pub enum Routed {
 /// The `idle_heartbeat_interval` of a node's groups, unless their configuration sets one.
 const IDLE_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 
+/// The number of groups that start at a time. A start uses a thread of tokio's blocking pool, which would
+/// otherwise grow to its limit.
+const STARTS_MAX: usize = 16;
+
+/// A start that takes longer no longer counts, because its disk may hang, or its `init` may wait for another
+/// group.
+const SLOW_START: Duration = Duration::from_secs(1);
+
 impl Node {
     /// Creates a node with the given id. Each replica sends through a clone of `transport`, so clones should
     /// be cheap and share their connections.
@@ -120,6 +138,7 @@ impl Node {
             data_dir: OnceLock::new(),
             routes: RwLock::default(),
             starts: AtomicU64::new(0),
+            starting: Semaphore::new(STARTS_MAX),
             unrouted: AtomicU64::new(0),
             closed: AtomicBool::new(false),
         };
@@ -130,8 +149,8 @@ impl Node {
     /// group's builder has its own storage. Call this before you start the first group. Only the first call
     /// has an effect.
     ///
-    /// Each group gets a [`FileLog`](crate::FileLog) with the default settings, which uses one thread and at
-    /// least two segments of 16 MiB.
+    /// Each group gets a [`FileLog`](crate::FileLog) with the default settings. An idle group has no thread,
+    /// but keeps 3 or 4 files open, so more than about 200 groups need a `ulimit -n` above the usual 1024.
     ///
     /// ```
     /// use vsr_actor::{ReplicaBuilder, NodeNetwork, ReplicaId, prelude::*, vsr_core::GroupId};
@@ -191,6 +210,9 @@ impl Node {
     /// If [`idle_heartbeat_interval`](crate::Config::idle_heartbeat_interval) is unset, the node sets it to 5
     /// s, clamped to the valid range of that setting.
     ///
+    /// Any number of calls may run concurrently. The node starts 16 groups at a time, not counting those that
+    /// have taken more than 1 s.
+    ///
     /// This method is cancel safe: if the future is dropped before it completes, no replica runs and the
     /// group can be started again.
     ///
@@ -213,7 +235,8 @@ impl Node {
         let queues = (queue, arriving);
         let builder =
             builder.on_node(group, IDLE_HEARTBEAT_INTERVAL, &self.inner.transport, queues, data_dir);
-        let handle = builder.start().await.map_err(|error| NodeError::Replica { group, error })?;
+        let started = self.inner.in_turn(pin!(builder.start())).await;
+        let handle = started.map_err(|error| NodeError::Replica { group, error })?;
         reservation.take(Arc::new(handle.clone()));
         // A concurrent `shutdown` skips replicas that are still starting, so stop this one here.
         if self.inner.closed.load(Ordering::SeqCst) {
@@ -419,6 +442,17 @@ impl Node {
 }
 
 impl Inner {
+    /// Runs a start when fewer than `STARTS_MAX` others count.
+    async fn in_turn<T>(&self, mut start: Pin<&mut impl Future<Output = T>>) -> T {
+        let turn = self.starting.acquire().await;
+        let quick = timeout(SLOW_START, &mut start).await;
+        drop(turn);
+        match quick {
+            Ok(started) => started,
+            Err(_) => start.await,
+        }
+    }
+
     fn deliver(&self, message: Message) -> Routed {
         let group = message.group;
         let routes = self.routes();

@@ -154,6 +154,16 @@ impl FileLog {
         Ok(record_file::RecordFile::open(&files, &names)?.newest.map(|newest| newest.slot.record))
     }
 
+    /// Returns the record with which a replica would start here, without writing. It reads the log only if
+    /// the file `record` has no members, because the log may then have a newer record.
+    pub(crate) fn record_for_start(&self) -> Result<Option<Record>, StorageError> {
+        match self.record()? {
+            Some(record) if record.membership.is_some() => Ok(Some(record)),
+            Some(_) => Ok(self.look()?.map(|found| found.record)),
+            None => opening::check_unused(&replacement::current_files(&self.directory)).map(|()| None),
+        }
+    }
+
     /// Removes all files of the log, as if the disk were lost. Other files in the directory stay. The replica
     /// must be stopped. The next replica that starts here is a new incarnation, which the group does not
     /// know. Blocks until the files are removed.

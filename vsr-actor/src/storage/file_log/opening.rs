@@ -230,6 +230,21 @@ impl Reading {
     }
 }
 
+/// Checks that a directory without the file `record` has at most a part of its first write.
+pub(super) fn check_unused(files: &dyn Files) -> Result<(), StorageError> {
+    let names = files.list().map_err(|error| failed(files, "list", "", error))?;
+    let is_new = |scan| matches!(scan, Scan::Clean(log) if log.sequence <= 1);
+    // A replica that is starting may have created the file since the caller looked.
+    let has_record = names.iter().any(|name| name == names::RECORD);
+    if has_record
+        || !names.iter().any(|name| names::is_snapshot(name)) && is_new(scan::scan(files, &names, 0)?)
+    {
+        Ok(())
+    } else {
+        Err(no_record(files))
+    }
+}
+
 fn no_record(files: &dyn Files) -> StorageError {
     StorageError::new(format!(
         "{} holds a log but no file `record`, so the replica's identity and view are unknown. Put that \
