@@ -16,6 +16,7 @@ mod growth;
 mod idle;
 mod load;
 mod machine;
+mod many_groups;
 mod options;
 mod plot;
 mod processes;
@@ -97,6 +98,12 @@ enum Command {
     /// One of the two processes of `idle-groups`.
     #[command(hide = true)]
     IdleOnce(idle::Once),
+    /// Many groups on three nodes with logs on disk: the time to create and restart them, the cost of an idle
+    /// group, and the throughput of groups that share their callers.
+    ManyGroups(many_groups::Options),
+    /// One node of `many-groups`.
+    #[command(hide = true)]
+    ManyGroupsNode(many_groups::NodeOptions),
     /// The duration of a view change with ten thousand uncommitted operations.
     ViewChange(view_change::Options),
     /// A replica catches up, from a 1 GiB snapshot on disk and from ten million operations in memory.
@@ -133,6 +140,8 @@ fn main() -> ExitCode {
         Command::GrowthOnce(options) => growth::once::run(&options),
         Command::IdleGroups(options) => idle::run(&options),
         Command::IdleOnce(options) => idle::once(&options),
+        Command::ManyGroups(options) => many_groups::run(&options).map_err(|error| error.to_string()),
+        Command::ManyGroupsNode(options) => many_groups::node(&options).map_err(|error| error.to_string()),
         Command::ViewChange(options) => on_runtime(view_change::run(options)),
         Command::CatchUp(options) => on_runtime(catch_up::run(options)),
         Command::Machine(options) => machine::run(&options),
