@@ -219,6 +219,31 @@ impl<K: MapKey, V> CowMap<K, V> {
         }
     }
 
+    /// Iterates over the shards that are not empty, with their indices, starting at the index `first`.
+    ///
+    /// ```
+    /// use vsr_actor::CowMap;
+    ///
+    /// let map: CowMap<u64, ()> = (0..10).map(|key| (key, ())).collect();
+    /// let (index, first_page) = map.shards_from(0).next().expect("the map is not empty");
+    /// let rest = map.shards_from(index + 1).flat_map(|(_, entries)| entries);
+    /// assert!(first_page.chain(rest).eq(&map));
+    /// ```
+    pub fn shards_from(&self, first: usize) -> impl Iterator<Item = (usize, CowMapIter<'_, K, V>)> {
+        let mut next = first;
+        std::iter::from_fn(move || {
+            let index = match &self.small {
+                Some(small) => {
+                    let at = small.tags.partition_point(|shard| usize::from(*shard) < next);
+                    usize::from(*small.tags.get(at)?)
+                }
+                None => next + self.shards.get(next..)?.iter().position(Option::is_some)?,
+            };
+            next = index + 1;
+            Some((index, self.shard(index)))
+        })
+    }
+
     /// Loads the entries of the first [`PREFETCH_MAX`](Self::PREFETCH_MAX) keys into the CPU's cache. Their
     /// cache misses overlap, so the lookups that follow are faster in a large map.
     ///
@@ -266,6 +291,10 @@ impl<K: MapKey, V> CowMap<K, V> {
             *found = tags.iter().position(|own| own == tag).map(|at| (&entries[at], *key));
         }
         let found = &found[..count];
+        // Borrowing a string reads the entry, but does not yet wait for the bytes that it points to.
+        for ((own, _), _) in found.iter().flatten() {
+            black_box::<&Q>(own.borrow());
+        }
         for ((_, value), _) in found.iter().flatten() {
             touch(value);
         }

@@ -52,6 +52,13 @@ fn compare_with_a_tree(seed: u64, keys: u64, shards: u64) {
                 assert!(map.iter_after(&any).eq(model.range((Excluded(any), Unbounded))), "seed {seed}");
                 let in_shard = model.iter().filter(|(key, _)| key.shard == any.shard);
                 assert!(map.shard(any.shard as usize).eq(in_shard), "seed {seed}");
+                let mut later: Vec<_> =
+                    model.keys().map(|key| key.shard).filter(|at| *at >= any.shard).collect();
+                later.dedup();
+                assert!(
+                    map.shards_from(any.shard as usize).map(|(at, _)| at as u64).eq(later),
+                    "seed {seed}"
+                );
                 map.prefetch([any, changed].iter(), |_| ());
                 held.push((map.clone(), model.clone()));
             }
@@ -113,7 +120,9 @@ fn the_order_depends_only_on_the_keys() {
     assert_ne!(small, numbers(99));
     assert!(small.keys().is_sorted_by_key(|key| (key.stable_hash() % (1 << 14), key)));
     for map in [CowMap::new(), small, shrunk] {
-        assert!([SHARDS, usize::MAX].iter().all(|index| map.shard(*index).next().is_none()));
+        for index in [SHARDS, usize::MAX] {
+            assert!(map.shard(index).next().is_none() && map.shards_from(index).next().is_none());
+        }
         assert_eq!(map.iter_after(&5).count(), map.keys().skip_while(|key| **key != 5).skip(1).count());
     }
 }

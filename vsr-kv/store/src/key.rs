@@ -1,6 +1,7 @@
 //! A stored key. Its bytes exist once, however many deadlines and snapshots refer to it.
 
 use std::{borrow::Borrow, cmp::Ordering, ops::Deref, sync::Arc};
+use vsr_actor::MapKey;
 
 /// The longest key that needs no allocation. With it, a [`Key`] takes 32 bytes.
 pub(super) const INLINE_BYTES_MAX: usize = 30;
@@ -40,6 +41,12 @@ impl Deref for Key {
 impl Borrow<[u8]> for Key {
     fn borrow(&self) -> &[u8] {
         self
+    }
+}
+
+impl MapKey for Key {
+    fn stable_hash(&self) -> u64 {
+        self.as_slice().stable_hash()
     }
 }
 

@@ -5,7 +5,7 @@ use super::{
     Moment, Version,
     key::Key,
     large_values::Index,
-    map::{Entry, Map, own, shard_of},
+    map::{Entry, Map, own},
 };
 use bytes::Bytes;
 use std::{collections::BTreeSet, mem};
@@ -220,7 +220,6 @@ impl Keyspace {
             self.deadlines.remove(&(at, Key::from_slice(key)));
         }
         self.large.update(key, entry.value.len(), 0);
-        self.entries.note_gone(shard_of(key), entry.changed);
         shown.then_some(entry.value)
     }
 

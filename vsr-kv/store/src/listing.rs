@@ -1,9 +1,6 @@
 //! `KEYS`, `SCAN` and `RANDOMKEY`.
 
-use super::{
-    PART_BYTES, Reply, Store, StoreError,
-    map::{SHARDS, Shard},
-};
+use super::{PART_BYTES, Reply, Store, StoreError, map::SHARDS};
 use crate::glob;
 use bytes::Bytes;
 use std::ops::Range;
@@ -43,7 +40,7 @@ impl Store {
         let Range { start, end: next } = self.scanned_shards(cursor, count);
         let mut bytes = 0;
         let mut keys = Vec::new();
-        for (key, entry) in self.keys.entries().shards().take(next).skip(start).flat_map(Shard::iter) {
+        for (key, entry) in self.keys.entries().in_shards(start..next) {
             if strings && pattern.is_none_or(|pattern| glob::matches(pattern, key)) && self.keys.shows(entry)
             {
                 bytes += key.len() + PART_BYTES;
@@ -59,14 +56,17 @@ impl Store {
     /// Returns the shards that one call of `SCAN` reads.
     pub(super) fn scanned_shards(&self, cursor: u64, count: u64) -> Range<usize> {
         let first = usize::try_from(cursor).unwrap_or(SHARDS).min(SHARDS);
+        if count == 0 {
+            return first..first;
+        }
         let (mut seen, mut seen_bytes) = (0, 0);
-        for (index, shard) in self.keys.entries().shards().enumerate().skip(first) {
-            if seen >= count.min(SCANNED_MAX) || seen_bytes >= SCANNED_BYTES_MAX {
-                return first..index;
-            }
-            for (key, _) in shard.iter() {
+        for (index, shard) in self.keys.entries().shards_from(first) {
+            for (key, _) in shard {
                 seen += 1;
                 seen_bytes += key.len();
+            }
+            if seen >= count.min(SCANNED_MAX) || seen_bytes >= SCANNED_BYTES_MAX {
+                return first..index + 1;
             }
         }
         first..SHARDS
@@ -75,9 +75,10 @@ impl Store {
     /// Returns the key that `seed` selects. All shards are equally likely, regardless of their size.
     pub(super) fn random_key(&self, seed: u64, room: usize) -> Reply {
         let first = seed as usize % SHARDS;
-        let shards = || self.keys.entries().shards();
-        for shard in shards().skip(first).chain(shards().take(first)) {
-            let shown = || shard.iter().filter(|(_, entry)| self.keys.shows(entry));
+        let entries = self.keys.entries();
+        let before = entries.shards_from(0).take_while(|(index, _)| *index < first);
+        for (_, shard) in entries.shards_from(first).chain(before) {
+            let shown = || shard.clone().filter(|(_, entry)| self.keys.shows(entry));
             let count = shown().count();
             if count > 0 {
                 let at = (seed / SHARDS as u64) as usize % count;

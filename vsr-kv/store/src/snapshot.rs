@@ -5,7 +5,7 @@
 use super::{
     Moment, Store, VALUE_BYTES_MAX,
     keyspace::Keyspace,
-    map::{Entry, Map, SHARDS, shard_of},
+    map::{Entry, Map, SHARDS},
 };
 use bytes::Bytes;
 use std::io::{self, Read, Write};
@@ -36,14 +36,14 @@ impl Snapshot for Store {
 
 fn write(entries: &Map, moment: Moment, to: &mut dyn Write) -> io::Result<()> {
     let mut to = io::BufWriter::new(to);
-    let gone = || entries.shards().enumerate().filter(|(_, shard)| shard.gone > 0);
+    let gone = || entries.gone_by_shard().iter().enumerate().filter(|(_, changed)| **changed > 0);
     to.write_all(&[VERSION])?;
     for number in [moment.timestamp, moment.op, gone().count() as u64, entries.len() as u64] {
         to.write_all(&number.to_le_bytes())?;
     }
-    for (index, shard) in gone() {
+    for (index, changed) in gone() {
         to.write_all(&(index as u64).to_le_bytes())?;
-        to.write_all(&shard.gone.to_le_bytes())?;
+        to.write_all(&changed.to_le_bytes())?;
     }
     for (key, entry) in entries.iter() {
         to.write_all(&entry.changed.to_le_bytes())?;
@@ -83,7 +83,7 @@ fn read(from: &mut dyn Read) -> io::Result<Keyspace> {
             [mark] => return Err(invalid(format!("invalid expiry tag {mark}"))),
         };
         let (key, value) = (part(&mut from)?, part(&mut from)?);
-        let place = Some((shard_of(&key), key.clone()));
+        let place = Some((entries.shard_of(&key), key.clone()));
         if place <= last {
             return Err(invalid("the keys of the snapshot are not in order".into()));
         }

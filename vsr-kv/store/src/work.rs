@@ -74,8 +74,7 @@ impl Store {
             Operation::Scan { cursor, count, pattern, .. } => {
                 let pattern = pattern.as_deref().unwrap_or_default();
                 let shards = self.scanned_shards(*cursor, *count);
-                let shards = entries.shards().take(shards.end).skip(shards.start);
-                let stored = shards.flat_map(|shard| shard.iter()).map(|(key, _)| key);
+                let stored = entries.in_shards(shards).map(|(key, _)| key);
                 stored.fold(created, KeyTotals::with).steps(pattern)
             }
             Operation::RandomKey { .. } | Operation::Flush => SHARDS as u64,
