@@ -43,10 +43,10 @@ async fn calls_work_through_a_remote_client() {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct Stranger;
+struct Missing;
 
-impl Actor for Stranger {
-    const NAME: &str = "stranger";
+impl Actor for Missing {
+    const NAME: &str = "missing";
     type Message = ();
     type Reply = ();
 
@@ -71,15 +71,15 @@ impl Actor for Impostor {
 async fn a_message_that_the_group_cannot_decode_never_enters_the_log() {
     let (cluster, local) = start().await;
     let network = Network::new(&cluster, |port| port);
-    let remote = ActorSystem::remote(network.connect::<Actors<(Stranger, Impostor)>>().await);
+    let remote = ActorSystem::remote(network.connect::<Actors<(Missing, Impostor)>>().await);
     for system in [&local, &remote] {
-        let error = system.actor::<Stranger>("ada").request(()).await.unwrap_err();
-        assert!(error.to_string().contains(r#"no actor type "stranger""#), "{error}");
+        let error = system.actor::<Missing>("ada").request(()).await.unwrap_err();
+        assert!(error.to_string().contains(r#"no actor type "missing""#), "{error}");
         assert_eq!(error.outcome(), Outcome::NotExecuted);
         let error = system.actor::<Impostor>("ada").request("text".into()).await.unwrap_err();
         assert_eq!(error.outcome(), Outcome::NotExecuted, "{error}");
-        let error = system.actor::<Stranger>("ada").state().await.unwrap_err();
-        assert_eq!(error, Failure::UnknownType { name: "stranger".into() }.into());
+        let error = system.actor::<Missing>("ada").state().await.unwrap_err();
+        assert_eq!(error, Failure::UnknownType { name: "missing".into() }.into());
     }
     assert_eq!(local.stats().await.unwrap().position, Position::START);
 
@@ -89,8 +89,8 @@ async fn a_message_that_the_group_cannot_decode_never_enters_the_log() {
 
 #[tokio::test(start_paused = true)]
 async fn a_send_to_a_type_that_the_group_lacks_fails_the_sender() {
-    let cluster = Cluster::in_process(1, Actors::<Stranger>::default).await.unwrap();
-    let failed = ActorSystem::new(cluster.client()).actor::<Stranger>("ada").request(()).await;
+    let cluster = Cluster::in_process(1, Actors::<Missing>::default).await.unwrap();
+    let failed = ActorSystem::new(cluster.client()).actor::<Missing>("ada").request(()).await;
     assert_eq!(failed, Err(Failure::UnknownType { name: "counter".into() }.into()));
 }
 

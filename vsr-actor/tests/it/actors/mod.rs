@@ -108,7 +108,7 @@ impl vsr_actor::actors::Publish for Probe {
 /// The note of a `Payment` that was given up.
 const GAVE_UP: u64 = u64::MAX;
 
-/// An effect whose actor notes the result.
+/// An effect that notes its result in its actor.
 #[derive(Serialize, Deserialize)]
 struct Payment(u64);
 
@@ -122,7 +122,7 @@ impl Effect for Payment {
     }
 }
 
-/// An effect whose actor is told nothing.
+/// An effect without a message for its actor.
 #[derive(Serialize, Deserialize)]
 struct Letter(u64);
 
