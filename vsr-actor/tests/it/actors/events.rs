@@ -83,11 +83,12 @@ async fn a_watch_at_a_lagging_replica_waits_for_its_position() {
 
 #[tokio::test(start_paused = true)]
 async fn a_position_of_another_group_gives_a_reset() {
-    let ((_one, first), two) = (start().await, Cluster::builder(3, Machine::default).seed(8).start().await);
-    let two = two.unwrap();
-    let second = ActorSystem::new(two.client());
+    let (_one, first) = start().await;
+    let (_two, second) = start().await;
     publish(&first, "ada", 0..3).await;
     let position = first.position().await.unwrap();
+    // Histories are told apart by the time of their first operation, and the clock is paused.
+    sleep(SECOND).await;
     for count in [0, 10] {
         publish(&second, "ada", 0..count).await;
         let mut watch = second.probe("ada").watch(position);

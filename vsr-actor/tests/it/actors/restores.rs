@@ -25,6 +25,8 @@ async fn back_up(cluster: &Cluster<Machine>) -> Directory {
 }
 
 async fn restore(directory: &Directory, cluster: u8) -> (Handle<Machine>, ActorSystem) {
+    // Histories are told apart by the time of their first operation, and the clock is paused.
+    sleep(SECOND).await;
     let (data, cluster) = (directory.0.join(cluster.to_string()), ClusterId(cluster.into()));
     FileLog::new(&data)
         .force_from(directory.0.join("backup"), ID, cluster, Machine::default())

@@ -42,7 +42,8 @@ async fn timers_in_the_past_and_in_the_far_future_are_accepted() {
 
 #[tokio::test(start_paused = true)]
 async fn ten_thousand_timers_at_one_instant_all_fire_without_another_request() {
-    let (_cluster, system) = start().await;
+    let cluster = Cluster::in_process(1, Machine::default).await.unwrap();
+    let system = ActorSystem::new(cluster.client());
     system.limit(|it| it.deliveries_per_tick = 256).await;
     system.run("clock", [NoteTime]).await;
     let due = system.notes("clock").await[0] + 5000;
