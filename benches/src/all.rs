@@ -17,8 +17,9 @@ pub(crate) struct Options {
 }
 
 /// Each subcommand, with its arguments for `--quick`.
-const BENCHES: [(&str, &str); 12] = [
+const BENCHES: [(&str, &str); 13] = [
     ("deployed", "--rounds 1 --seconds 0.2"),
+    ("sizes", "--rounds 1 --seconds 0.2 --clients 256"),
     ("actors", "--modes calls,timers,watchers --rounds 1 --timer-rounds 1 --seconds 0.2"),
     ("memory", "--rounds 1 --seconds 0.2"),
     ("durable", "--rounds 1 --seconds 1"),

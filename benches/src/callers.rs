@@ -27,7 +27,7 @@ pub struct Figures {
     pub seconds: f64,
     pub p50_us: f64,
     pub p99_us: f64,
-    /// The longest call, including those that were still in flight at the end. Older builds do not report it.
+    /// The longest call, including those that were still in flight at the end. Zero if it is not known.
     #[serde(default)]
     pub max_us: f64,
     /// User and system time of the whole process.

@@ -94,6 +94,9 @@ pub fn run(options: &Options) -> Result<(), String> {
         let mut remote = Subject { name: REMOTE, ..subjects[0].clone() };
         remote.arguments.push("--remote".into());
         subjects.push(remote);
+        let mut floor = Subject { name: "floor, remote callers", ..subjects[0].clone() };
+        floor.arguments[0] = "deployed-floor".into();
+        subjects.push(floor);
     }
     if let Some(program) = options.hiqlite.clone() {
         let arguments = vec!["--directory".into(), options.directory.clone().into()];

@@ -8,4 +8,5 @@ pub mod openraft;
 pub mod report;
 pub mod results;
 mod rounds;
+pub mod sizes;
 mod workload;

@@ -29,7 +29,7 @@ mod view_change;
 
 use clap::{Parser, Subcommand};
 use std::process::ExitCode;
-use vsr_benches::{deployed, deployment, memory, openraft::node};
+use vsr_benches::{deployed, deployment, memory, openraft::node, sizes};
 
 #[derive(Debug, Parser)]
 #[command(name = "vsr-benches")]
@@ -52,6 +52,18 @@ enum Command {
     /// The remote callers of one `deployed` measurement.
     #[command(hide = true)]
     DeployedCallers(deployed::Callers),
+    /// The floor of one `deployed` measurement.
+    #[command(hide = true)]
+    DeployedFloor(floor::Measurement),
+    /// Large states and large values, deployed in the same way, and the disk alone. Each measurement lasts
+    /// until it has included a snapshot, and fails if the view changes.
+    Sizes(sizes::Options),
+    /// The primary and the callers of one `sizes` measurement.
+    #[command(hide = true)]
+    SizesOnce(sizes::Once),
+    /// A backup of one `sizes` measurement.
+    #[command(hide = true)]
+    SizesBackup(sizes::Backup),
     /// Durable actors, deployed in the same way: calls, transfers, millions of actors, timers and watchers,
     /// and Restate if it is installed.
     ///
@@ -124,6 +136,10 @@ fn main() -> ExitCode {
         Command::DeployedCallers(options) => {
             deployed::remote_callers(&options).map_err(|error| error.to_string())
         }
+        Command::DeployedFloor(options) => on_runtime(floor::measure(options)),
+        Command::Sizes(options) => sizes::run(&options),
+        Command::SizesOnce(options) => sizes::once(&options).map_err(|error| error.to_string()),
+        Command::SizesBackup(options) => sizes::backup(&options).map_err(|error| error.to_string()),
         Command::Actors(options) => actors::run(&options),
         Command::ActorsOnce(options) => actors::once::run(&options).map_err(|error| error.to_string()),
         Command::ActorsBackup(options) => actors::backup(&options).map_err(|error| error.to_string()),

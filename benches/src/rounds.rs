@@ -86,18 +86,20 @@ impl Rounds {
                 let load = [("clients", clients.to_string()), ("seconds", self.seconds.to_string())];
                 for subject in &subjects {
                     let figures = subject.measure(clients, self.seconds)?;
+                    let longest = (figures.max_us > 0.0).then_some(("max_ms", figures.max_us / 1e3));
                     let figures = [
                         ("operations_per_second", figures.operations as f64 / figures.seconds),
                         ("p50_us", figures.p50_us),
                         ("p99_us", figures.p99_us),
                         ("cpu_ns_per_operation", figures.cpu_ns_per_operation),
                     ];
+                    let figures = figures.into_iter().chain(longest);
                     let parameters = load.iter().chain(parameters).cloned();
                     measured.push(Measured {
                         bench: bench.to_owned(),
                         system: subject.name.to_owned(),
                         parameters: parameters.map(|(name, value)| (name.to_owned(), value)).collect(),
-                        figures: figures.map(|(name, value)| (name.to_owned(), value)).into(),
+                        figures: figures.map(|(name, value)| (name.to_owned(), value)).collect(),
                         round,
                     });
                 }
@@ -115,8 +117,8 @@ impl Rounds {
         let table = Table::new(&measured, |it| format!("{} clients", it.parameters["clients"]));
         for load in table.loads() {
             println!(
-                "\n{load:<24} {:>8} {:>17} {:>8} {:>8} {:>9} {:>9}   {OURS} / it: ops/s (low–high)   p50   p99   CPU",
-                "ops/s", "(low–high)", "p50 µs", "p99 µs", "CPU ns/op", "allocs/op"
+                "\n{load:<24} {:>8} {:>17} {:>8} {:>8} {:>7} {:>9} {:>9}   {OURS} / it: ops/s (low–high)   p50   p99   CPU",
+                "ops/s", "(low–high)", "p50 µs", "p99 µs", "max ms", "CPU ns/op", "allocs/op"
             );
             table.systems().iter().for_each(|system| print_row(&table, system, &load));
         }
@@ -129,11 +131,12 @@ fn print_row(table: &Table, system: &str, load: &str) {
     let rates: Vec<f64> = table.rounds(system, load, "operations_per_second").into_values().collect();
     let (low, high) = spread(&rates);
     print!(
-        "{system:<24} {:>8.0} {:>17} {:>8.1} {:>8.1} {:>9.0} {:>9}",
+        "{system:<24} {:>8.0} {:>17} {:>8.1} {:>8.1} {:>7} {:>9.0} {:>9}",
         median(rates),
         format!("({low:.0}–{high:.0})"),
         of("p50_us"),
         of("p99_us"),
+        cell(of("max_ms"), 0),
         of("cpu_ns_per_operation"),
         cell(of("allocations_per_operation"), 2),
     );

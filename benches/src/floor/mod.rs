@@ -10,8 +10,13 @@ mod backup;
 mod log;
 mod primary;
 
+use crate::{
+    load::{Load, Work},
+    servers::{Running, System},
+};
 use log::Log;
-use std::{collections::HashMap, net::SocketAddr, path::PathBuf};
+use std::{collections::HashMap, net::SocketAddr, path::PathBuf, time::Duration};
+use vsr_benches::callers::Figures;
 
 /// One process of the floor.
 #[derive(Debug, clap::Args)]
@@ -37,6 +42,37 @@ pub(crate) fn run(options: &Options) -> Result<(), String> {
         backups => primary::run(options.listen, backups, log),
     };
     ended.map_err(|error| format!("{}: {error}", options.listen))
+}
+
+/// One measurement of the floor for `deployed`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Measurement {
+    #[arg(long)]
+    directory: PathBuf,
+    #[arg(long)]
+    clients: usize,
+    #[arg(long)]
+    seconds: f64,
+}
+
+/// Starts the floor, loads it over one connection from this process, and prints the figures as JSON.
+pub(crate) async fn measure(Measurement { directory, clients, seconds }: Measurement) -> Result<(), String> {
+    let directory = tempfile::tempdir_in(directory).map_err(|error| error.to_string())?;
+    let time = Duration::try_from_secs_f64(seconds).map_err(|error| error.to_string())?;
+    let running = Running::start(&System::Floor { zero_filled: true }, directory.path()).await?;
+    let loaded = running.load(Load { work: Work::Put, clients, connections: 1, time }).await?;
+    let own_cpu = loaded.more.get("load_cpu_us_per_operation").ok_or("this system reports no CPU time")?;
+    let figures = Figures {
+        operations: (loaded.operations_per_second * seconds) as u64,
+        seconds,
+        p50_us: loaded.p50_ms * 1e3,
+        p99_us: loaded.p99_ms * 1e3,
+        max_us: 0.0,
+        cpu_ns_per_operation: own_cpu * 1e3,
+        allocations_per_operation: None,
+    };
+    println!("{}", serde_json::to_string(&figures).map_err(|error| error.to_string())?);
+    Ok(())
 }
 
 /// The state that all three processes apply the writes to.
