@@ -111,6 +111,8 @@ pub struct Host {
     pub(crate) storage: Storage,
     /// How its snapshots are written out.
     pub(crate) snapshots: Storage,
+    /// Whether it applies nothing while it writes a snapshot, like a host that lends its state machine.
+    pub(crate) pauses: bool,
     /// How states that arrive are staged.
     pub(crate) stages: Storage,
     pub(crate) states: States,
@@ -161,6 +163,7 @@ impl Host {
             disk: Disk::default(),
             storage,
             snapshots: storage,
+            pauses: false,
             stages: storage,
             states: States::default(),
             stopped: None,
@@ -349,6 +352,7 @@ impl Host {
         let mut effects = mem::take(&mut self.effects);
         if let Some(core) = &mut self.core {
             core.set_writes_at_once(self.storage == Storage::AtOnce);
+            core.set_pauses_at_snapshots(self.pauses);
         }
         let (mut inputs, mut requests) = (inputs.drain(..).peekable(), Vec::new());
         while let (Some(input), Some(core)) = (inputs.next(), &mut self.core) {
@@ -365,6 +369,9 @@ impl Host {
         let mut is_done = false;
         for round in 0.. {
             let Some(core) = &mut self.core else { break };
+            if self.pauses && !effects.iter().any(|effect| matches!(effect, Effect::TakeSnapshot { .. })) {
+                core.set_applying_paused(self.states.is_writing());
+            }
             core.end_turn(now, &mut effects);
             if effects.is_empty() {
                 break;
@@ -424,6 +431,11 @@ impl Host {
         watch: &mut Watch<'_>,
     ) -> Result<(), Violation> {
         let id = self.id();
+        let needs_state =
+            matches!(effect, Effect::Commit { .. } | Effect::Read { .. } | Effect::TakeSnapshot { .. });
+        if needs_state && self.pauses && self.states.is_writing() {
+            return Err(Violation::new("pause", format!("{id}: {effect:?} while applying is paused")));
+        }
         match effect {
             Effect::Send { to, message } => {
                 watch.trace.fold(fingerprint(&message));

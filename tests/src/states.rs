@@ -27,6 +27,10 @@ impl States {
         self.frozen.insert(op, state);
     }
 
+    pub(crate) fn is_writing(&self) -> bool {
+        !self.frozen.is_empty()
+    }
+
     /// The states frozen up to `op` are written out, or there is no room for them.
     pub(crate) fn write_out(&mut self, op: OpNumber, room: bool) -> impl Iterator<Item = Input> + use<> {
         let later = self.frozen.split_off(&op.next());

@@ -27,7 +27,8 @@
 //!    - `Read`: run a client's read on the current state. `ReadRefused`: let the client retry.
 //!    - `TakeSnapshot`: freeze the state, write it out in the background, and then report
 //!      [`Input::SnapshotTaken`]. A host with threads can also encode the [`Replica::protocol_part`] in the
-//!      background, and pass the complete snapshot to [`Replica::snapshot_written`].
+//!      background, and pass the complete snapshot to [`Replica::snapshot_written`]. If freezing is slow, see
+//!      [`Replica::set_pauses_at_snapshots`].
 //!    - `Stage`: store a chunk of an incoming snapshot, and then report [`Input::Staged`]. `Unstage`: discard
 //!      the stored chunks.
 //!    - `InstallSnapshot`: replace the state machine's state.

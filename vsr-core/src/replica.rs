@@ -24,6 +24,7 @@ mod messages;
 mod nonces;
 mod normal;
 mod observing;
+mod pause;
 mod peers;
 mod proposal;
 mod queue;
@@ -83,6 +84,7 @@ pub use links::FaultTolerance;
 use links::Links;
 use membership_gossip::Gossip;
 use normal::{Backup, Primary};
+use pause::Pause;
 use peers::Peers;
 use readiness::Following;
 pub use readiness::Unready;
@@ -169,6 +171,7 @@ pub struct Replica {
     observed: bool,
     /// See [`set_writes_at_once`](Self::set_writes_at_once).
     writes_at_once: bool,
+    pause: Pause,
     rng: Rng,
     /// Generates the values that must differ at each start. `rng` is used if this is `None`.
     identities: Option<Rng>,
@@ -304,6 +307,7 @@ impl Replica {
             leaving: false,
             observed: true,
             writes_at_once: false,
+            pause: Pause::default(),
             rng,
             identities,
             now,

@@ -260,13 +260,16 @@ fn cluster(stage: &mut Stage, count: &str, options: &[&str]) -> Result<(), Strin
     if modes.contains(&"manual-snapshots") {
         stage.world.hosts.iter_mut().for_each(|host| host.snapshots = Storage::Delayed);
     }
+    if modes.contains(&"pausing-snapshots") {
+        stage.world.hosts.iter_mut().for_each(|host| host.pauses = true);
+    }
     if modes.contains(&"manual-stages") {
         stage.world.hosts.iter_mut().for_each(|host| host.stages = Storage::Delayed);
     }
     Ok(())
 }
 
-const MODES: [&str; 8] = [
+const MODES: [&str; 9] = [
     "unformed",
     "view-durable",
     "manual-turns",
@@ -274,6 +277,7 @@ const MODES: [&str; 8] = [
     "at-once-storage",
     "manual-snapshots",
     "manual-stages",
+    "pausing-snapshots",
     "lenient",
 ];
 

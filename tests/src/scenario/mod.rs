@@ -45,6 +45,8 @@
 //! - `settle` delivers messages until only held ones remain. `run 2s` also advances all clocks.
 //! - `expect [not] …` asserts one of the [`claims`].
 //!
+//! With `cluster 3 manual-snapshots pausing-snapshots`, a replica applies nothing while it writes a snapshot.
+//!
 //! Recorded runs (see [`shrink`](crate::shrink)) use finer-grained commands:
 //! - `cluster 3 seed=7 manual-turns manual-storage manual-snapshots manual-stages
 //!   lenient` (or `at-once-storage`) sets the replicas' random seed and disables automatic progress. Inputs

@@ -38,6 +38,9 @@ pub(super) fn lines(configs: &[Config], world: &World, recording: &Recording) ->
     if world.hosts.iter().any(|host| host.snapshots != Storage::Immediate) {
         cluster += " manual-snapshots";
     }
+    if world.hosts.iter().any(|host| host.pauses) {
+        cluster += " pausing-snapshots";
+    }
     if world.hosts.iter().any(|host| host.stages != Storage::Immediate) {
         cluster += " manual-stages";
     }

@@ -213,6 +213,7 @@ impl Course {
         };
         let configs = swarm.configs(options.mutations);
         let mut world = World::new(configs, swarm.storage, trace, prng.bits(), &subject);
+        world.hosts.iter_mut().for_each(|host| host.pauses = swarm.pauses);
         world.checkers.unchecked = options.unchecked;
         let mode = if swarm.forgets { StorageMode::ViewDurable } else { StorageMode::Durable };
         world.equip(mode, options.storage);

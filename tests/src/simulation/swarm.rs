@@ -41,6 +41,8 @@ pub(super) struct Swarm {
     pub(super) storage_mean: u64,
     /// The machine whose disk is [`SLOWER`] than the others.
     pub(super) slow_disk: Option<usize>,
+    /// Replicas apply nothing while they write a snapshot.
+    pub(super) pauses: bool,
     /// How long a snapshot takes to be written out.
     pub(super) snapshot_mean: u64,
     /// Odds that there is no room for a state that is written out, or for a part of one that arrives.
@@ -157,6 +159,7 @@ impl Swarm {
             // A user's simulation, which always chooses the snapshot interval, has operations and invariants
             // that the drills know nothing of.
             drills: options.snapshot_interval_ops.is_none() && Prng::new(programs.bits()).chance(500),
+            pauses: may_differ && programs.chance(600),
             versions,
             replicas,
             newcomers,

@@ -476,6 +476,8 @@ meters! {
 
     /// Snapshots started.
     snapshots_begun_total: Counter;
+    /// Snapshots and backups for which operations waited longer than `slow_callback`.
+    snapshots_slow_total: Counter;
     /// Snapshots taken.
     snapshots_taken_total: Counter;
     /// Total bytes of the snapshots taken.

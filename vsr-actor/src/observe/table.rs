@@ -248,6 +248,9 @@ table! {
         /// Froze the state, to write a snapshot on another thread.
         SnapshotBegun DEBUG "vsr.snapshot.begun"
             { op: OpNumber } [snapshots_begun_total(1)];
+        /// Operations waited longer than `slow_callback` while the state was encoded.
+        SnapshotSlow WARN "vsr.snapshot.slow"
+            { duration: Duration, advice: &'static str } [snapshots_slow_total(1)];
         /// Took a snapshot. `duration` is measured from freezing the state.
         SnapshotTaken DEBUG "vsr.snapshot.taken"
             { op: OpNumber, bytes: u64, duration: Option<Duration> }

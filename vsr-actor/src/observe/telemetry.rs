@@ -448,7 +448,13 @@ impl Telemetry {
         self.tell_last(&Event::CallbackSlow { callback, message, duration });
     }
 
-    /// Reports that the state is frozen for a snapshot.
+    /// Reports that operations waited for a snapshot, and how to avoid that.
+    pub(crate) fn snapshot_slow(&mut self, duration: Duration) {
+        let advice = "make the state cheap to clone, for example with `CowMap`, and set `StateMachine::CLONE_FOR_SNAPSHOT`";
+        self.tell_last(&Event::SnapshotSlow { duration, advice });
+    }
+
+    /// Reports that a snapshot begins.
     pub(crate) fn snapshot_begun(&mut self, core: &Replica, op: OpNumber) {
         self.freezing = Some((op, self.now()));
         self.tell(Source::Now(core), &Event::SnapshotBegun { op });

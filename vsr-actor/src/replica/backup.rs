@@ -128,7 +128,7 @@ impl<M: StateMachine> Handle<M> {
         let FrozenBackup { record, part, frozen, types } = loop {
             match self.ask(Control::FreezeForBackup).await? {
                 Some(copy) => break copy,
-                // The replica is between two epochs, or is restoring a snapshot.
+                // The replica is between two epochs, or is restoring or encoding a snapshot.
                 None => self.timers().sleep(self.heartbeat_timeout() / 10).await,
             }
         };

@@ -126,7 +126,7 @@ impl<M: StateMachine> ReplicaTask<M> {
 
     pub(super) fn callback_took(&mut self, callback: &'static str, of: &'static str, took: Duration) {
         if took > self.config.heartbeat_interval && callback == "handle_commit" {
-            self.was_held_by_operations(took);
+            self.was_held(took);
         }
         if took > self.config.slow_callback {
             self.telemetry.callback_slow(callback, of, took);

@@ -5,7 +5,7 @@ use crate::{
     Appended, LogStorage, Persisted, ReplicaError, StateMachine, StorageError,
     replica::{
         background::{Job, write_state},
-        state_machine::{Machine, restore},
+        state_machine::{Machine, freeze, restore},
         state_reader::StateReader,
         types::Description,
     },
@@ -84,7 +84,8 @@ pub(crate) async fn found<M: StateMachine>(
                 range.start += machine.applied().replies.len();
             }
         }
-        let frozen = machine.freeze()?;
+        let frozen = freeze(machine.state(), machine.version)?;
+        machine.check_names(&frozen);
         let stored_type = frozen.stored_type;
         let state = write_state(frozen, stage)?;
         types.check_written(&state, stored_type)?;

@@ -9,6 +9,7 @@ pub(crate) mod control;
 pub(crate) mod dump;
 mod effects;
 pub(crate) mod force_new_group;
+mod freezing;
 pub(crate) mod handle;
 pub(crate) mod inbox;
 pub(crate) mod joining;

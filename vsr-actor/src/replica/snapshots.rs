@@ -1,30 +1,39 @@
-//! Takes and restores snapshots. The task only freezes the state; other threads write and read it.
+//! Takes and restores snapshots. Other threads encode, write and read the state.
 
-use super::{background::Job, state_machine::restore, state_reader::StateReader, task::ReplicaTask};
-use crate::{ReplicaError, StateMachine, replica::control::FrozenBackup, util::panics::called};
+use super::{
+    background::Job, freezing::Purpose, state_machine::restore, state_reader::StateReader, task::ReplicaTask,
+};
+use crate::{ReplicaError, StateMachine, replica::control::FrozenBackup};
 use std::{any::type_name, future::pending, sync::Arc, time::Instant};
+use tokio::sync::oneshot;
 use vsr_core::{Incarnation, Input, Now, OpNumber, Record, Snapshot};
 
 /// A smaller state is restored on the task, because that is faster than waking a thread.
 const SMALL_BYTES: u64 = 64 << 10;
 
 impl<M: StateMachine> ReplicaTask<M> {
-    /// Freezes the state and the protocol's part of a snapshot, and starts writing them.
+    /// Starts a snapshot of the state and of the protocol's part.
     pub(super) fn take_snapshot(&mut self, op: OpNumber) -> Result<(), ReplicaError> {
         // A snapshot that was installed in the meantime makes this one unnecessary.
-        let Some(part) = self.core.protocol_part(op) else { return Ok(()) };
+        let Some(part) = self.core.protocol_part(op) else {
+            self.core.set_applying_paused(false);
+            return Ok(());
+        };
         self.user.machine.version = self.core.version_at(op.next());
-        let frozen = self.timed("snapshot", type_name::<M>(), |task| task.user.machine.freeze())?;
         self.telemetry.snapshot_begun(&self.core, op);
-        let stage = called("stage", || self.writes.storage.stage())?;
-        self.background.snapshots.write(part, frozen, stage, self.user.machine.types().clone());
-        Ok(())
+        self.freeze(Purpose::Snapshot(part))
     }
 
-    /// Freezes the state for a backup. Returns `None` if there is no state yet.
-    pub(super) fn freeze_for_backup(&mut self) -> Result<Option<FrozenBackup>, ReplicaError> {
-        let part = self.core.part_of_copy().filter(|_| self.restoring.is_none());
-        let (Some(part), Some(membership)) = (part, self.core.membership()) else { return Ok(None) };
+    /// Freezes the state for a backup. Answers `None` if the state is not available now.
+    pub(super) fn freeze_for_backup(
+        &mut self,
+        result: oneshot::Sender<Option<FrozenBackup>>,
+    ) -> Result<(), ReplicaError> {
+        let part = self.core.part_of_copy().filter(|_| self.restoring.is_none() && self.loan.is_none());
+        let (Some(part), Some(membership)) = (part, self.core.membership()) else {
+            drop(result.send(None));
+            return Ok(());
+        };
         let status = self.core.status();
         let own = membership.everybody().find(|it| it.id == status.replica);
         let record = Record {
@@ -39,8 +48,7 @@ impl<M: StateMachine> ReplicaTask<M> {
             start_op: part.op(),
         };
         self.user.machine.version = membership.version;
-        let frozen = self.timed("snapshot", type_name::<M>(), |task| task.user.machine.freeze())?;
-        Ok(Some(FrozenBackup { record, part, frozen, types: self.user.machine.types().clone() }))
+        self.freeze(Purpose::Backup(part, Box::new(record), result))
     }
 
     /// Steps the protocol with the background work that has finished since the last turn.
@@ -65,13 +73,14 @@ impl<M: StateMachine> ReplicaTask<M> {
         Ok(())
     }
 
-    /// Installs a snapshot. A large one is left to [`restore`](Self::restore), and later effects wait for it.
+    /// Installs a snapshot, or leaves it to [`restore`](Self::restore) if it is large or the state machine is
+    /// lent. Later effects then wait for it.
     pub(super) fn install(&mut self, snapshot: Arc<Snapshot>) -> Result<(), ReplicaError> {
         self.user.machine.version = self.core.version_at(snapshot.op().next());
         self.user.machine.reply_digest.iter_mut().for_each(|digest| digest.skip_interval());
-        if snapshot.state().len() > SMALL_BYTES {
+        if snapshot.state().len() > SMALL_BYTES || self.loan.is_some() {
             // The state machine is taken away now, so that nothing mistakes the old state for the new one.
-            self.restoring = Some((self.user.machine.lend(), snapshot));
+            self.restoring = Some((self.loan.is_none().then(|| self.user.machine.lend()), snapshot));
             return Ok(());
         }
         let (state, types) = (StateReader::new(snapshot.state()), self.user.machine.types().clone());
@@ -85,8 +94,10 @@ impl<M: StateMachine> ReplicaTask<M> {
     /// dropped, the thread stops reading and drops the state machine.
     pub(super) async fn restore(
         &mut self,
-        (mut machine, snapshot): (M, Arc<Snapshot>),
+        (machine, snapshot): (Option<M>, Arc<Snapshot>),
     ) -> Result<(), ReplicaError> {
+        self.end_loan().await?;
+        let mut machine = machine.unwrap_or_else(|| self.user.machine.lend());
         let wanted = Arc::new(());
         let is_wanted = Arc::downgrade(&wanted);
         let types = self.user.machine.types().clone();

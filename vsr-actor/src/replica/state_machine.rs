@@ -109,9 +109,13 @@ impl<M: StateMachine> Machine<M> {
         Ok(())
     }
 
-    /// Takes the state machine out. The caller must give it back before any other call.
+    /// Takes the state machine out. Nothing may apply operations or use the state until it is given back.
     pub(crate) fn lend(&mut self) -> M {
         self.machine.take().expect(LENT)
+    }
+
+    pub(crate) fn is_lent(&self) -> bool {
+        self.machine.is_none()
     }
 
     pub(crate) fn give_back(&mut self, machine: M) {
@@ -173,26 +177,34 @@ impl<M: StateMachine> Machine<M> {
 
     /// The time at which the machine wants a tick, if that changed since the last call.
     pub(crate) fn next_tick_changed(&mut self) -> Result<Option<Option<u64>>, ReplicaError> {
-        let next = called("next_tick", || self.state().next_tick())?;
+        let Some(machine) = &self.machine else { return Ok(None) };
+        let next = called("next_tick", || machine.next_tick())?;
         let changed = next != self.next_tick;
         self.next_tick = next;
         Ok(changed.then_some(next))
     }
 
-    pub(crate) fn freeze(&self) -> Result<Frozen, ReplicaError> {
-        let frozen = called("snapshot", || encoding::freeze(self.state(), self.version))?;
+    /// Whether freezing encodes the whole state with serde.
+    pub(crate) fn is_slow_to_freeze() -> bool {
+        M::CLONE_FOR_SNAPSHOT.is_none() && M::state_type().is_some()
+    }
+
+    pub(crate) fn check_names(&self, frozen: &Frozen) {
         if frozen.stored_type.is_some() && encoding::has_names::<M>(self.version) {
             self.types.warn(format!(
                 "{} sets `NAMED_SINCE`, but writes its snapshots without names, so its state type cannot change. Implement `Snapshot` with `delegate_snapshot!`",
                 std::any::type_name::<M>()
             ));
         }
-        Ok(frozen)
     }
 
     pub(crate) fn digest(&self) -> Result<Option<u128>, ReplicaError> {
         called("digest", || self.state().digest())
     }
+}
+
+pub(crate) fn freeze(machine: &impl StateMachine, version: u32) -> Result<Frozen, ReplicaError> {
+    called("snapshot", || encoding::freeze(machine, version))
 }
 
 /// Restores the state machine from a serialized state.

@@ -3,11 +3,13 @@
 
 use super::{
     background::Background,
+    freezing::Loan,
     inbox::{self, Inbox, yield_once},
     members::tracker::{MemberTracker, propose_change},
     reads::Reads,
     requests::Requests,
     shutdown::Shutdown,
+    state_machine::Machine,
     types::exchange::Exchange,
     user_code::UserCode,
     writes::Writes,
@@ -55,8 +57,9 @@ pub(crate) struct ReplicaTask<M: StateMachine> {
     pub(super) effects: Vec<Effect>,
     /// Inputs that carrying out effects has produced.
     pub(super) follow_ups: Vec<Input>,
-    /// A large snapshot that must be restored before the remaining effects.
-    pub(super) restoring: Option<(M, Arc<Snapshot>)>,
+    /// A snapshot that must be restored before the remaining effects, and the state machine unless it is lent.
+    pub(super) restoring: Option<(Option<M>, Arc<Snapshot>)>,
+    pub(super) loan: Option<Box<Loan<M>>>,
     clock: TurnClock,
     pause: Arc<Pause>,
     members: MemberTracker,
@@ -95,6 +98,9 @@ pub(crate) async fn run<M: StateMachine>(ready: ReadyToRun<M>) {
     let ReadyToRun { publisher, mut task } = ready;
     let result = caught_future(task.work(&publisher)).await;
     let result = result.unwrap_or_else(|reason| Err(ReplicaError::Bug { reason }));
+    // `terminate` needs the state machine, and it must be gone when the publisher ends.
+    let returned = caught_future(task.end_loan()).await;
+    let result = result.and(returned.unwrap_or_else(|reason| Err(ReplicaError::Bug { reason })));
     // A caller that has removed this replica waits to see the new membership.
     publisher.members(Members::of(&task.core));
     task.user.terminate(result.as_ref().err(), &mut task.telemetry).await;
@@ -113,7 +119,8 @@ pub(crate) async fn run<M: StateMachine>(ready: ReadyToRun<M>) {
 
 impl<M: StateMachine> ReplicaTask<M> {
     pub(super) fn new(joined: Joined<M>) -> Self {
-        let Joined { core, effects, user, exchange, writes, mailbox, endpoint, .. } = joined;
+        let Joined { mut core, effects, user, exchange, writes, mailbox, endpoint, .. } = joined;
+        core.set_pauses_at_snapshots(Machine::<M>::is_slow_to_freeze());
         let Joined { telemetry, config, clock, pause, members, .. } = joined;
         Self {
             inbox: Inbox::new(mailbox, &writes.persisted, clock),
@@ -122,6 +129,7 @@ impl<M: StateMachine> ReplicaTask<M> {
             background: Background::default(),
             follow_ups: Vec::new(),
             restoring: None,
+            loan: None,
             clock: TurnClock::new(clock),
             members: MemberTracker::new(members),
             shutdown: None,
@@ -175,16 +183,21 @@ impl<M: StateMachine> ReplicaTask<M> {
     async fn wait(&mut self) {
         let held_back_until = self.requests_held_back_until();
         let takes_requests = held_back_until.is_none() && self.core.room() > 0;
-        let Self { core, inbox, background, user: UserCode { host, .. }, shutdown, .. } = self;
+        let Self { core, inbox, background, user: UserCode { host, .. }, shutdown, loan, .. } = self;
+        // Callbacks need the state machine.
+        let mut host = host.as_mut().filter(|_| loan.is_none());
         let deadlines = [
             held_back_until,
             shutdown.as_ref().map(Shutdown::deadline),
-            host.as_ref().and_then(Host::deadline),
+            host.as_deref().and_then(Host::deadline),
         ];
         let deadline = deadlines.into_iter().flatten().fold(core.deadline(), Time::min);
         let poll_others = |context: &mut Context<'_>| {
             let has_callback = host.as_mut().is_some_and(|host| pin!(host.next()).poll(context).is_ready());
-            has_callback | (background.is_busy() && pin!(background.done()).poll(context).is_ready())
+            let is_back = loan.as_mut().is_some_and(|loan| pin!(loan.job.done()).poll(context).is_ready());
+            has_callback
+                | is_back
+                | (background.is_busy() && pin!(background.done()).poll(context).is_ready())
         };
         inbox.ready(deadline, takes_requests, poll_others).await;
         if takes_requests && !self.inbox.clients.is_empty() {
@@ -228,9 +241,9 @@ impl<M: StateMachine> ReplicaTask<M> {
         now
     }
 
-    /// Records that operations blocked the task for longer than a heartbeat interval. The other replicas
-    /// apply the same operations, so their silence meanwhile is no failure.
-    pub(super) fn was_held_by_operations(&mut self, took: Duration) {
+    /// Records that operations or a snapshot blocked the task for longer than a heartbeat interval. The other
+    /// replicas do the same work, so their silence meanwhile is no failure.
+    pub(super) fn was_held(&mut self, took: Duration) {
         // In tests with a paused clock, behaviour must not depend on the speed of the machine.
         if self.clock.has_advanced() {
             self.held += took;
@@ -243,6 +256,9 @@ impl<M: StateMachine> ReplicaTask<M> {
         self.core.set_observed(self.telemetry.is_heard());
         if !self.held.is_zero() {
             self.core.was_held(now, std::mem::take(&mut self.held));
+        }
+        if self.loan.is_some() {
+            self.end_loan_if_done()?;
         }
         for control in std::mem::take(&mut self.inbox.control) {
             self.handle_control(now, control)?;
@@ -292,7 +308,7 @@ impl<M: StateMachine> ReplicaTask<M> {
                 drop(result.send(self.core.hand_over(now, to, &mut self.effects)));
             }
             Control::Dump(result) => drop(result.send(self.dump())),
-            Control::FreezeForBackup(result) => drop(result.send(self.freeze_for_backup()?)),
+            Control::FreezeForBackup(result) => self.freeze_for_backup(result)?,
         }
         Ok(())
     }
@@ -362,7 +378,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         }
         let is_over = self.shutdown.as_ref().is_some_and(|it| it.is_over(&self.core.status(), now.monotonic));
         // Only now does the state reflect the op that the protocol reports as applied.
-        if self.restoring.is_none() {
+        if !self.user.machine.is_lent() {
             self.reads.serve_stale(&self.core, self.user.machine.state());
             let wants_to_stop =
                 self.user.run_callbacks(now.monotonic, || self.core.status(), &mut self.telemetry)?;
@@ -432,7 +448,7 @@ impl<M: StateMachine> ReplicaTask<M> {
             waiting_reads: self.reads.len(),
             pending_writes: self.writes.pending(),
             storage_stalled: self.writes.persisted.why_stalled().map(|error| ErrorChain(&error).to_string()),
-            writing_snapshot: self.background.snapshots.is_writing(),
+            writing_snapshot: self.background.snapshots.is_writing() || self.loan.is_some(),
             snapshot_failed: self.background.snapshots.failed.as_ref().map(ToString::to_string),
             callbacks: self.user.host.as_ref().map(Host::dump),
         }

@@ -18,15 +18,26 @@ impl<M: StateMachine> UserCode<M> {
     pub(super) fn send_vsr(&mut self, to: ReplicaId, message: Message) -> Result<(), ReplicaError> {
         let Self { machine, host, transport, .. } = self;
         called("send_vsr", || match host {
-            None => transport.send_vsr(to, message),
-            Some(host) => host.hooks().send_vsr(machine.state_mut(), to, message, &mut **transport),
+            Some(host) if !host.has_default_send_vsr => {
+                let is_default = host.hooks().send_vsr(machine.state_mut(), to, message, &mut **transport);
+                host.has_default_send_vsr = is_default;
+            }
+            _ => transport.send_vsr(to, message),
         })
     }
 
+    /// Whether messages go straight to the transport. For a server, that is known after its first message.
+    pub(super) fn can_send_without_machine(&self) -> bool {
+        self.host.as_ref().is_none_or(|host| host.has_default_send_vsr)
+    }
+
     /// Empties the outbox. Every reply leaves the replica here. A panic stops the replica, and the
-    /// remaining replies are not sent.
+    /// remaining replies are not sent. A server's replies stay in the outbox while it is lent.
     pub(super) fn send_replies(&mut self, outbox: &mut Outbox<M::Reply>) -> Result<(), ReplicaError> {
         let Self { machine, host, replies, .. } = self;
+        if host.is_some() && machine.is_lent() {
+            return Ok(());
+        }
         let mut outgoing = outbox.drain();
         // By reference, so that the user's values are not dropped while a panic unwinds.
         called("send_reply", || {

@@ -3,10 +3,16 @@
 
 use super::{Context, Next, PeerState, Stop, VsrServer};
 use crate::{Replies, ReplyTo, RequestError, StateMachine, Transport};
-use std::{future::Future, marker::PhantomData, pin::Pin};
+use std::{any::TypeId, cell::Cell, future::Future, marker::PhantomData, pin::Pin};
 use vsr_core::{Message, ReplicaId};
 
 type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+thread_local! {
+    /// The type whose default `send_vsr` has just run. There is no other way to tell whether a method is
+    /// overridden, and an override cannot call the default of its own type.
+    pub(super) static DEFAULT_SENDER: Cell<Option<TypeId>> = const { Cell::new(None) };
+}
 
 /// The methods that [`VsrServer`] adds to [`StateMachine`], with boxed futures.
 pub(crate) trait Hooks<M: StateMachine>: Send + Sync {
@@ -15,7 +21,8 @@ pub(crate) trait Hooks<M: StateMachine>: Send + Sync {
     fn handle_idle(&self, server: &mut M, ctx: &mut Context<M>) -> Next;
     fn monitor_node(&self, server: &mut M, peer: ReplicaId, state: PeerState, ctx: &mut Context<M>) -> Next;
     fn terminate<'a>(&self, server: &'a mut M, why: &'a Stop) -> Boxed<'a, ()>;
-    fn send_vsr(&self, server: &mut M, to: ReplicaId, message: Message, default: &mut dyn Transport);
+    /// Returns whether the server has the default `send_vsr`.
+    fn send_vsr(&self, server: &mut M, to: ReplicaId, message: Message, default: &mut dyn Transport) -> bool;
     fn send_reply(
         &self,
         server: &mut M,
@@ -53,8 +60,9 @@ impl<S: VsrServer> Hooks<S> for Served<S> {
         Box::pin(server.terminate(why))
     }
 
-    fn send_vsr(&self, server: &mut S, to: ReplicaId, message: Message, default: &mut dyn Transport) {
+    fn send_vsr(&self, server: &mut S, to: ReplicaId, message: Message, default: &mut dyn Transport) -> bool {
         server.send_vsr(to, message, default);
+        DEFAULT_SENDER.take() == Some(TypeId::of::<S>())
     }
 
     fn send_reply(

@@ -30,6 +30,7 @@ const SOURCES: [(Source, usize); 4] =
 
 pub(crate) struct Host<M: StateMachine> {
     hooks: &'static dyn Hooks<M>,
+    pub(crate) has_default_send_vsr: bool,
     mailbox: mpsc::Receiver<Turn>,
     /// The message that woke the task. All others stay in the mailbox until they are handled, so that its
     /// capacity also bounds a busy actor.
@@ -83,6 +84,7 @@ pub(crate) async fn run_init<M: StateMachine>(
     let joining = context.joining();
     let host = Host {
         hooks,
+        has_default_send_vsr: false,
         mailbox,
         received: None,
         done: None,

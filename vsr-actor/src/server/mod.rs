@@ -166,9 +166,11 @@ pub trait VsrServer: StateMachine {
     ///
     /// Override this to use a custom transport, and pass incoming messages to
     /// [`Handle::deliver`](crate::Handle::deliver). `default` is the transport that the replica was started
-    /// with. The requirements of [`Transport::send_vsr`] apply.
+    /// with. The requirements of [`Transport::send_vsr`] apply. An actor that overrides this method sends
+    /// no heartbeats while its state is encoded for a [`Snapshot`](crate::Snapshot).
     fn send_vsr(&mut self, to: ReplicaId, message: Message, default: &mut dyn Transport) {
         default.send_vsr(to, message);
+        hooks::DEFAULT_SENDER.set(Some(std::any::TypeId::of::<Self>()));
     }
 
     /// Delivers the reply to a request that was submitted through this replica.

@@ -130,6 +130,31 @@ pub trait StateMachine: Snapshot + Sized {
     /// from 16 to 32 suit current processors. Values below 2 disable prefetching.
     const PREFETCH: usize = 0;
 
+    /// Set this to `Some(Self::clone)` if the state is cheap to clone. A snapshot is then encoded from a
+    /// clone, and operations continue meanwhile. By default they [wait](Snapshot) until the state is encoded.
+    ///
+    /// The function runs on the replica's task. Keep large parts of the state in a
+    /// [`CowMap`](crate::CowMap), or in an `Arc` that you change with `Arc::make_mut`. The clone must not see
+    /// later changes, so it must not share a `Mutex` or another cell with the original.
+    ///
+    /// ```
+    /// use vsr_actor::{CowMap, prelude::*};
+    ///
+    /// #[derive(Clone, Default, Serialize, Deserialize)]
+    /// struct Visits(CowMap<String, u64>);
+    ///
+    /// impl StateMachine for Visits {
+    ///     type Operation = (String, u64);
+    ///     type Reply = Option<u64>;
+    ///     const CLONE_FOR_SNAPSHOT: Option<fn(&Self) -> Self> = Some(Self::clone);
+    ///
+    ///     fn handle_commit(&mut self, _: &Commit, (page, count): (String, u64)) -> Option<u64> {
+    ///         self.0.insert(page, count)
+    ///     }
+    /// }
+    /// ```
+    const CLONE_FOR_SNAPSHOT: Option<fn(&Self) -> Self> = None;
+
     /// The default [name](crate::ClientPort::name) at a client port, in place of the type's name.
     #[doc(hidden)]
     const PORT_NAME: Option<&'static str> = None;

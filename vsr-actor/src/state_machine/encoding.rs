@@ -83,6 +83,19 @@ pub fn read_reply<M: StateMachine>(from: Bytes) -> Result<M::Reply, PayloadError
 
 /// Captures the current state for a snapshot.
 pub fn freeze<M: StateMachine>(machine: &M, version: u32) -> Frozen {
+    let Some(clone) = M::CLONE_FOR_SNAPSHOT else { return freeze_in_place(machine, version) };
+    let clone = clone(machine);
+    let mut frozen = Frozen::new(move |to| {
+        let encoded = freeze_in_place(&clone, version);
+        // While the clone lives, changes to the original must copy what they share.
+        drop(clone);
+        encoded.write(to)
+    });
+    frozen.stored_type = M::state_type().filter(|_| !has_names::<M>(version));
+    frozen
+}
+
+fn freeze_in_place<M: StateMachine>(machine: &M, version: u32) -> Frozen {
     if const { M::NAMED_SINCE.is_some() } && has_names::<M>(version) {
         machine.snapshot_named()
     } else {

@@ -44,11 +44,15 @@ impl fmt::Debug for Frozen {
 /// implement both serde traits. An actor that keeps its replicated state in one field can use
 /// [`delegate_snapshot!`](crate::delegate_snapshot).
 ///
-/// The serde implementation encodes the whole state inside [`snapshot`](Self::snapshot). That runs on the
-/// replica's task, which sends no heartbeats and commits nothing meanwhile. If encoding takes a significant
-/// part of a heartbeat interval, implement this trait with copy-on-write instead. Keep the parts of the state
-/// in `Arc`s, clone them in `snapshot`, and write them out in the [`Frozen`]. Modify them with
-/// `Arc::make_mut`, which copies a part only while a snapshot holds it.
+/// The serde implementation encodes the whole state inside [`snapshot`](Self::snapshot). For that time the
+/// replica lends the state machine to a blocking thread. It keeps sending heartbeats and storing operations,
+/// so a large state causes no failover, but replies, reads and callbacks wait. To avoid that pause, set
+/// [`CLONE_FOR_SNAPSHOT`](crate::StateMachine::CLONE_FOR_SNAPSHOT).
+///
+/// A hand-written `snapshot` runs on the replica's task, and delays heartbeats. So does the serde
+/// implementation for an actor that overrides [`VsrServer::send_vsr`](crate::VsrServer::send_vsr), because
+/// that method needs the actor for every message. With a large state, such an actor should set
+/// `CLONE_FOR_SNAPSHOT`, or use a [`Transport`](crate::Transport) instead.
 ///
 /// The serde implementation also verifies some snapshots by decoding them: the first one, and each one that
 /// contains a shape not seen before, such as a new enum variant. This runs on a background thread, and
@@ -89,7 +93,7 @@ impl fmt::Debug for Frozen {
 /// # Ok::<(), io::Error>(())
 /// ```
 pub trait Snapshot: Send + 'static {
-    /// Captures the current state. This runs on the replica's task, so it should be cheap.
+    /// Captures the current state. No operation is applied meanwhile, so it should be cheap.
     fn snapshot(&self) -> Frozen;
 
     /// Replaces the state, in place, with one that [`snapshot`](Self::snapshot) wrote. Fields that are not

@@ -44,6 +44,7 @@ mod serde_types;
 mod server;
 #[cfg(feature = "tls")]
 mod settings;
+mod slow_snapshots;
 mod snapshots;
 mod statuses;
 mod stored_groups;

@@ -152,7 +152,7 @@ impl Replica {
             let newest = self.log.entry_with(self.commit).map(|entry| entry.first().0 - 1);
             self.commits.emitted = OpNumber(newest.unwrap_or_default()).max(self.commits.emitted);
         }
-        let mut frozen = false;
+        let mut frozen = self.pause.is_active;
         while self.commits.emitted < self.commit && room > 0 && !frozen {
             let next = self.commits.emitted.next();
             let entry =
@@ -309,13 +309,14 @@ impl Replica {
         self.timers.snapshot_at = None;
         self.commits.bytes_since_snapshot = 0;
         self.commits.writing = Some(Writing { at, protocol: Protocol::Awaited });
+        self.pause.is_active = self.pause.at_snapshots;
         self.out.push(Effect::TakeSnapshot { op: at.op });
     }
 
     /// Retries a failed or skipped snapshot. With a full log, no further one would become due.
     pub(super) fn take_snapshot_again(&mut self) {
         self.timers.snapshot_at = None;
-        if !self.may_name_members(self.commits.emitted) {
+        if !self.may_name_members(self.commits.emitted) || self.pause.is_active {
             self.timers.snapshot_at = Some(self.now.monotonic.after(self.config.heartbeat_interval));
             return;
         }

@@ -382,7 +382,7 @@ impl Replica {
         self.confirm_rounds();
         let at = self.commits.emitted();
         for _ in 0..self.config.limits.turn_ops_max {
-            if !self.reads.has_ready(at) {
+            if !self.reads.has_ready(at) || self.pause.is_active {
                 return;
             }
             if let Some(((_, id), _)) = self.reads.indexed.pop_first() {

@@ -77,6 +77,7 @@ impl Replica {
             leaving,
             observed: _,
             writes_at_once: _,
+            pause,
             rng: _,
             identities: _,
             now: _,
@@ -86,7 +87,7 @@ impl Replica {
         (roles, gossip, ends_epoch, incarnation, membership, mode, view, log_view, start_op).hash(hasher);
         (log, commit, commits, sessions, snapshot).hash(hasher);
         (votes, transfer, asked_last, fetched, fetched_view, incoming, arrived, served).hash(hasher);
-        (durability, credits, reads).hash(hasher);
+        (durability, credits, reads, pause).hash(hasher);
         (timers.failure_at.is_some(), next_tick, leaving, appended).hash(hasher);
     }
 
