@@ -1,5 +1,5 @@
 //! Chapter 13 of the guide: effects and events.
-use vsr_actor::actors::{Attempt, EffectError, prelude::*};
+use vsr_actor::actors::prelude::*;
 
 #[derive(Default, Serialize, Deserialize)]
 struct Account {

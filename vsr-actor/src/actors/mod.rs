@@ -115,8 +115,8 @@ pub use watch::{Watch, Watched};
 /// The items that most programs with actors need.
 pub mod prelude {
     pub use super::{
-        Actor, ActorContext, ActorError, ActorSystem, Actors, Effect, Effects, GaveUp, Position, Publish,
-        Watched,
+        Actor, ActorContext, ActorError, ActorSystem, Actors, Attempt, Effect, EffectError, Effects, GaveUp,
+        Position, Publish, Watched,
     };
     pub use crate::Cluster;
     pub use serde::{Deserialize, Serialize};

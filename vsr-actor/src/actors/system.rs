@@ -80,7 +80,8 @@ impl ActorSystem {
         Self { feed: Arc::new(Feed::new(connection.clone())), connection }
     }
 
-    /// Returns a clone whose calls and reads have another [deadline](Client::with_deadline).
+    /// Returns a clone whose calls and reads have another [deadline](Client::with_deadline). Watches keep the
+    /// deadline of the original client.
     #[must_use]
     pub fn with_deadline(&self, deadline: Duration) -> Self {
         Self { connection: self.connection.with_deadline(deadline), feed: self.feed.clone() }
