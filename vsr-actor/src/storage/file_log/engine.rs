@@ -46,6 +46,8 @@ pub(super) struct Options {
     pub(super) first_segment_bytes: u64,
     /// The most empty space that an idle log keeps, and the largest size from which it grows again.
     pub(super) small_segment_bytes: u64,
+    /// While frames have at least this mean size, new segments are not filled with zeros.
+    pub(super) large_frame_bytes: u64,
     /// A log is idle after this time without a write.
     pub(super) idle_after: Duration,
     /// Whether a background thread prepares the next segment while a large or full-size one is in use.
@@ -90,6 +92,8 @@ pub(super) struct Engine {
     pub(super) next_number: u64,
     /// Its size, before `Options::segment_bytes` limits it.
     pub(super) next_bytes: u64,
+    /// The moving average of the sizes of the last frames.
+    pub(super) mean_frame_bytes: u64,
     /// Obsolete segments, which are removed when the next one is prepared.
     pub(super) retired: Vec<String>,
     /// Whether there are files that the first frame of a new log makes obsolete.
@@ -330,7 +334,8 @@ impl Engine {
         self.retire_obsolete();
         let bytes = self.next_bytes.min(self.options.segment_bytes);
         let bytes = bytes.next_multiple_of(SECTOR as u64).max(2 * SECTOR as u64);
-        SegmentPlan { identity, number: self.next_number, bytes, retired: self.retired.clone() }
+        let is_sparse = self.mean_frame_bytes >= self.options.large_frame_bytes;
+        SegmentPlan { identity, number: self.next_number, bytes, is_sparse, retired: self.retired.clone() }
     }
 
     /// Moves the obsolete segments to `retired`.
@@ -376,6 +381,7 @@ impl Engine {
         tail.offset += frame.len() as u64;
         tail.chain = chain;
         self.unflushed += frame.len() as u64;
+        self.mean_frame_bytes = (7 * self.mean_frame_bytes + frame.len() as u64) / 8;
         self.sequence += 1;
         self.now = sum;
         Ok(())

@@ -220,6 +220,7 @@ impl FileLog {
             segment_bytes,
             first_segment_bytes: 32 << 10,
             small_segment_bytes: 512 << 10,
+            large_frame_bytes: 64 << 10,
             idle_after: Duration::from_secs(30),
             prepare_ahead: true,
             boot: marker::boot(),

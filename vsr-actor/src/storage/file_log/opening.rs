@@ -135,6 +135,7 @@ impl Reading {
         Engine {
             files,
             next_bytes: options.first_segment_bytes,
+            mean_frame_bytes: 0,
             options,
             record_file: self.record_file,
             record: None,

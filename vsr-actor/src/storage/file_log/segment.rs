@@ -1,11 +1,12 @@
-//! Prepares segments: files of a fixed size that are filled with zeros before frames are written to them.
+//! Prepares segments: files of a fixed size that read as zeros until frames are written to them.
 
 use super::{
     files::{DataFile, Files, ignore_not_found},
-    format::{Identity, SegmentHeader},
+    format::{Identity, SECTOR, SegmentHeader},
     names,
+    stage::{FLUSHED_AT_ONCE, after_a_flush},
 };
-use std::{io, sync::Arc};
+use std::{io, sync::Arc, time::Instant};
 
 /// A segment that is open for writing.
 #[derive(Debug)]
@@ -26,13 +27,15 @@ pub(super) struct SegmentPlan {
     pub(super) identity: Identity,
     pub(super) number: u64,
     pub(super) bytes: u64,
+    /// Whether the file is left empty. Zeros halve the throughput of large frames, but without them each
+    /// fsync must also commit the file system's journal, which is slow for small frames.
+    pub(super) is_sparse: bool,
     /// Obsolete segments, oldest first. The last one is reused if it has the right size.
     pub(super) retired: Vec<String>,
 }
 
 impl SegmentPlan {
-    /// Fills a file with zeros and fsyncs it, so that later writes change no metadata. Only then does the
-    /// file get its name.
+    /// Writes a file and fsyncs it. Only then does the file get its name.
     pub(super) fn prepare(&self, files: &dyn Files) -> io::Result<Segment> {
         let spare = names::spare(self.number);
         let prepared = self.try_prepare(files, &spare);
@@ -50,24 +53,32 @@ impl SegmentPlan {
             reused = ignore_not_found(files.rename(last, spare))?;
             files.sync_names()?;
         }
-        let file = if reused { files.open(spare)? } else { files.create(spare)? };
-        let file = if reused && file.len()? != self.bytes { files.create(spare)? } else { file };
-        let Self { identity, number, bytes, .. } = *self;
-        let zeros = vec![0; bytes.min(CHUNK) as usize];
-        let mut offset = 0;
-        while offset < bytes {
-            let length = (bytes - offset).min(CHUNK);
-            file.write_at(offset, &zeros[..length as usize])?;
-            offset += length;
-        }
+        let Self { identity, number, bytes, is_sparse, .. } = *self;
+        let file = if reused && !is_sparse { files.open(spare)? } else { files.create(spare)? };
+        let file = if reused && ![0, bytes].contains(&file.len()?) { files.create(spare)? } else { file };
+        write_zeros(&*file, if is_sparse { bytes - SECTOR as u64 } else { 0 }, bytes)?;
         file.write_at(0, &SegmentHeader { identity, number, bytes }.encode())?;
-        // One fsync for the whole file. An fsync per chunk lowered the clients' p99 by a seventh, but cost 10
-        // to 40 % of the throughput with values of 16 KiB.
         file.sync()?;
         files.rename(spare, &names::segment(number))?;
         files.sync_names()?;
         Ok(Segment { number, bytes, file })
     }
+}
+
+/// Fsyncs in small steps, because the log's own fsyncs wait behind them. One fsync for 16 MiB stalled the
+/// clients for 100 ms.
+fn write_zeros(file: &dyn DataFile, from: u64, to: u64) -> io::Result<()> {
+    let zeros = vec![0; (to - from).min(CHUNK) as usize];
+    let (mut flushed, mut at_once) = (from, FLUSHED_AT_ONCE);
+    for offset in (from..to).step_by(CHUNK as usize) {
+        if offset - flushed >= at_once as u64 {
+            let began = Instant::now();
+            file.sync()?;
+            (flushed, at_once) = (offset, after_a_flush(at_once, began.elapsed()));
+        }
+        file.write_at(offset, &zeros[..(to - offset).min(CHUNK) as usize])?;
+    }
+    Ok(())
 }
 
 /// Removes segments. Each removal is durable before the next one, so that a crash leaves no gap.

@@ -35,18 +35,21 @@ fn options() -> Options {
         segment_bytes: SEGMENT,
         first_segment_bytes: u64::MAX,
         small_segment_bytes: u64::MAX,
+        large_frame_bytes: u64::MAX,
         idle_after: Duration::from_secs(3600),
         prepare_ahead: false,
         boot: Some("this boot".into()),
     }
 }
 
-/// Segments of 2, 8 and then 10 sectors. After an idle time they start again with 3.
+/// Segments of 2, 8 and then 10 sectors. After an idle time they start again with 3. The later ones are
+/// sparse.
 fn growing() -> Options {
     Options {
         segment_bytes: 10 * 512,
         first_segment_bytes: 2 * 512,
         small_segment_bytes: 3 * 512,
+        large_frame_bytes: 400,
         ..options()
     }
 }

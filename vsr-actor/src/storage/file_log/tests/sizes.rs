@@ -178,3 +178,23 @@ fn no_crash_after_an_error_while_shrinking_loses_anything() {
         }
     }
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn only_segments_for_small_frames_are_filled_with_zeros() {
+    use std::os::unix::fs::MetadataExt;
+
+    for (bytes, is_sparse) in [(16 << 10, false), (256 << 10, true)] {
+        let (disk, writes) = (OnDisk::new(&format!("sparse-{bytes}")), traffic((4 << 20) / bytes, bytes));
+        let (mut engine, _) = disk.open();
+        for write in &writes {
+            engine.write(slice::from_ref(write)).expect("the disk is good");
+        }
+        let prepared = disk.0.join(names::segment(engine.next_number));
+        drop(engine);
+        let prepared = fs::metadata(prepared).expect("a busy log prepares a segment");
+        assert_eq!(prepared.blocks() * 512 < prepared.len() / 8, is_sparse, "frames of {bytes} bytes");
+        let entries = writes.iter().flat_map(|write| &write.entries);
+        assert!(disk.open().1.entries.iter().eq(entries));
+    }
+}
