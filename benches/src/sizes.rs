@@ -19,8 +19,8 @@ use std::{
 use tokio::{runtime::Runtime, time::sleep};
 use vsr_actor::{Client, Commit, CowMap, StateMachine};
 
-/// The keys that one operation fills.
-const FILL_KEYS: u64 = 4096;
+/// The size of an operation that fills the map.
+const FILL_BYTES: usize = 256 << 10;
 
 #[derive(Debug, clap::Args)]
 pub struct Options {
@@ -119,7 +119,7 @@ struct Store<M> {
 #[derive(Serialize, Deserialize)]
 enum Operation<V> {
     Put(u64, V),
-    Fill { from: u64, to: u64, value_bytes: usize },
+    Fill(Vec<(u64, V)>),
 }
 
 impl<M: Map> StateMachine for Store<M> {
@@ -134,9 +134,7 @@ impl<M: Map> StateMachine for Store<M> {
                 self.map.put(key, value);
                 self.puts += 1;
             }
-            Operation::Fill { from, to, value_bytes } => {
-                (from..to).for_each(|key| self.map.put(key, vec![1; value_bytes].into()));
-            }
+            Operation::Fill(entries) => entries.into_iter().for_each(|(key, value)| self.map.put(key, value)),
         }
     }
 }
@@ -201,11 +199,12 @@ fn measure_group<M: Map>(options: &Once, directory: &Path) -> Fallible<Figures> 
     let mut group = runtime.block_on(Deployment::<Store<M>>::start(&subcommand, directory))?;
     let (primary, time) = (group.primary.handle.clone(), Duration::try_from_secs_f64(options.seconds)?);
     let client = primary.client();
-    for from in (0..*keys).step_by(FILL_KEYS as usize) {
-        let (to, value_bytes) = ((from + FILL_KEYS).min(*keys), *value_bytes);
-        runtime.block_on(client.request(Operation::Fill { from, to, value_bytes }))?;
+    let (value, at_once) = (M::Value::from(vec![7; *value_bytes]), FILL_BYTES.div_ceil(value_bytes + 16));
+    for from in (0..*keys).step_by(at_once) {
+        let entries = (from..*keys).take(at_once).map(|key| (key, value.clone()));
+        runtime.block_on(client.request(Operation::Fill(entries.collect())))?;
     }
-    let putter = |_| Putter { client: client.clone(), keys: *keys, value: vec![7; *value_bytes].into() };
+    let putter = |_| Putter { client: client.clone(), keys: *keys, value: value.clone() };
     let measurement = async {
         let start = primary.status().protocol.applied;
         sleep(time).await;

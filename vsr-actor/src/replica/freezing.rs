@@ -16,7 +16,7 @@ use std::{
     time::{Duration, Instant},
 };
 use tokio::sync::oneshot;
-use vsr_core::{Input, ProtocolPart, Record};
+use vsr_core::{Input, ProtocolPart, Record, Time};
 
 /// Where a frozen state goes.
 pub(super) enum Purpose {
@@ -28,6 +28,18 @@ pub(super) enum Purpose {
 pub(super) struct Loan<M> {
     pub(super) job: Job<(M, Result<Frozen, ReplicaError>, Duration)>,
     purpose: Purpose,
+    /// The time of the last turn during the loan.
+    last_turn: Option<Time>,
+}
+
+impl<M> Loan<M> {
+    /// Returns the time since the last turn, if it must not count towards a timeout. Another replica may have
+    /// finished this snapshot, and be busy with a slow operation that this one could not start yet. A failover
+    /// would gain nothing meanwhile, because no replica that is still encoding can reply.
+    pub(super) fn excused_time(&mut self, now: Time) -> Duration {
+        let last = self.last_turn.replace(now).filter(|_| matches!(self.purpose, Purpose::Snapshot(_)));
+        last.map_or(Duration::ZERO, |last| Duration::from_nanos(now.0.saturating_sub(last.0)))
+    }
 }
 
 impl<M: StateMachine> ReplicaTask<M> {
@@ -44,7 +56,7 @@ impl<M: StateMachine> ReplicaTask<M> {
                 let frozen = freeze(&machine, version);
                 (machine, frozen, began.elapsed())
             });
-            self.loan = Some(Box::new(Loan { job, purpose }));
+            self.loan = Some(Box::new(Loan { job, purpose, last_turn: None }));
             return Ok(());
         }
         let began = Instant::now();

@@ -168,7 +168,7 @@ impl<M: StateMachine> ReplicaTask<M> {
             let mut now = self.read_clock();
             self.take_inputs(now)?;
             if let Some(count) = effects_before_applying(&self.effects) {
-                // The task that delivers the acknowledgement may need this thread.
+                // The task that delivers the message may need this thread.
                 self.carry_out(count)?;
                 self.telemetry.turn_ended(now.monotonic);
                 yield_once().await;
@@ -254,11 +254,12 @@ impl<M: StateMachine> ReplicaTask<M> {
     /// heartbeats.
     fn take_inputs(&mut self, now: Now) -> Result<(), ReplicaError> {
         self.core.set_observed(self.telemetry.is_heard());
+        if let Some(loan) = &mut self.loan {
+            self.held += loan.excused_time(now.monotonic);
+            self.end_loan_if_done()?;
+        }
         if !self.held.is_zero() {
             self.core.was_held(now, std::mem::take(&mut self.held));
-        }
-        if self.loan.is_some() {
-            self.end_loan_if_done()?;
         }
         for control in std::mem::take(&mut self.inbox.control) {
             self.handle_control(now, control)?;
@@ -455,15 +456,17 @@ impl<M: StateMachine> ReplicaTask<M> {
     }
 }
 
-/// If a backup acknowledges a proposal and then applies operations, returns how many effects precede the
-/// first commit. The primary should not wait for this backup's `handle_commit`.
+/// If an acknowledgement or a commit-number is sent before operations are applied, returns how many effects
+/// precede the first commit. The receiver should not wait for this replica's `handle_commit`.
 fn effects_before_applying(effects: &[Effect]) -> Option<usize> {
-    let mut acknowledges = false;
+    let mut is_awaited = false;
     for (index, effect) in effects.iter().enumerate() {
         match effect {
-            Effect::Send { message, .. } => acknowledges |= matches!(message.body, Body::PrepareOk { .. }),
+            Effect::Send { message, .. } => {
+                is_awaited |= matches!(message.body, Body::PrepareOk { .. } | Body::Commit { .. });
+            }
             Effect::Append(_) | Effect::Observe(_) => {}
-            Effect::Commit { .. } if acknowledges => return Some(index),
+            Effect::Commit { .. } if is_awaited => return Some(index),
             _ => return None,
         }
     }

@@ -183,16 +183,28 @@ async fn a_slow_snapshot_of_a_server_causes_no_failover() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failover_during_the_encoding_loses_nothing() {
+async fn a_primary_that_crashes_during_the_encoding_is_replaced_afterwards() {
     let gate = Arc::default();
     let (cluster, client, closed) = encoding(Cluster::builder(3, factory::<false>(&gate)), &gate).await;
     let ticket = client.submit(1).await.unwrap();
     pass(Duration::from_millis(100)).await;
     cluster.crash(ReplicaId(0)).await.unwrap();
     pass(Duration::from_secs(2)).await;
-    assert!(cluster.handle(ReplicaId(1)).unwrap().status().protocol.is_primary);
+    assert_eq!(cluster.handle(ReplicaId(1)).unwrap().status().protocol.view.0, 0);
     drop(closed);
     assert_eq!((ticket.await, client.request(1).await), (Ok(4), Ok(5)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_primary_that_has_finished_its_snapshot_first_may_be_busy_for_a_while() {
+    let gate = Arc::default();
+    let (cluster, client, closed) = encoding(Cluster::builder(3, factory::<false>(&gate)), &gate).await;
+    let before = views(&cluster);
+    cluster.pause(ReplicaId(0)).unwrap();
+    pass(Duration::from_secs(2)).await;
+    cluster.resume(ReplicaId(0)).unwrap();
+    drop(closed);
+    assert_eq!((client.request(1).await, views(&cluster)), (Ok(4), before));
 }
 
 #[tokio::test(start_paused = true)]
@@ -348,4 +360,36 @@ async fn an_override_of_send_vsr_still_sees_every_message() {
         assert!(client.read_stale(|wrapper| wrapper.sent).await.unwrap().value >= before + 2);
     }
     cluster.shutdown().await.unwrap();
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Text(String);
+
+impl StateMachine for Text {
+    type Operation = usize;
+    type Reply = ();
+
+    fn handle_commit(&mut self, _: &Commit, bytes: usize) {
+        self.0 += &"x".repeat(bytes);
+    }
+}
+
+/// If the operation is slow, all replicas are then blocked at the same time, and none suspects another.
+#[tokio::test(start_paused = true)]
+async fn with_a_large_state_the_backups_apply_each_operation_while_the_primary_does() {
+    for (bytes, lag) in [(1, 1), (16 << 20, 0)] {
+        let cluster = Cluster::builder(2, Text::default).config(config()).start().await.unwrap();
+        let client = cluster.client();
+        for bytes in [bytes, 0, 0] {
+            client.request(bytes).await.unwrap();
+        }
+        while cluster.statuses().iter().any(|status| status.protocol.snapshot.0 < 4) {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        client.request(0).await.unwrap();
+        for _ in 0..10 {
+            yield_now().await;
+        }
+        assert_eq!(cluster.statuses()[1].protocol.applied.0, 5 - lag, "a state of {bytes} bytes");
+    }
 }

@@ -14,6 +14,10 @@ const WENT_ON_TIMEOUTS: u32 = 10;
 /// After this many timeouts, every replica that can vote to leave has done so.
 const VAIN_TIMEOUTS: u32 = 4;
 
+/// In a state of this size, any operation can be slow, for example because a hash table grows. The backups
+/// must then apply it while the primary does, or they would take the primary's silence for a failure.
+const LARGE_STATE_BYTES: u64 = 16 << 20;
+
 impl Replica {
     /// Runs at every heartbeat interval: checks the backups, sends a heartbeat, and resends unacknowledged
     /// entries.
@@ -140,9 +144,10 @@ impl Replica {
         let Mode::Primary(primary) = &self.mode else { return };
         let untold = primary.commit_sent.min(self.commit);
         let waited_for = untold < primary.forwarded_through && !self.mutated(Mutation::NoCommitNudge);
+        let has_large_state = self.snapshot.as_ref().is_some_and(|it| it.state().len() >= LARGE_STATE_BYTES);
+        let untold_max = if has_large_state { 0 } else { self.config.limits.untold_ops_max };
         // Counts only this view's operations, because a new primary has sent no commit-number yet.
-        let is_large = self.commit.0.saturating_sub(untold.max(self.start_op).0)
-            > self.config.limits.untold_ops_max
+        let is_large = self.commit.0.saturating_sub(untold.max(self.start_op).0) > untold_max
             && !self.mutated(Mutation::LargeCommitWaits);
         if untold < self.commit && (waited_for || is_large) && !primary.abdicated {
             if is_large {
