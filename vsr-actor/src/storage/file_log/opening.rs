@@ -386,8 +386,9 @@ impl Engine {
     /// the operating system considers the pages clean. Also erases a torn frame, because the sectors of the
     /// next frame must be zero before it is written.
     fn write_again(&self, log: &Log, from_last: &[Segment]) -> Result<(), StorageError> {
-        let (_, end) = log.end;
-        let erases = log.torn.is_some() || self.files.open(ERASING).is_ok();
+        let (last, end) = log.end;
+        let was_erasing = self.files.open(ERASING).is_ok();
+        let erases = log.torn.is_some() || was_erasing;
         if erases {
             // Without the marker, data is at risk only if the disk also fails during the erasure.
             let _ = self.files.create(ERASING);
@@ -397,9 +398,15 @@ impl Engine {
                 if index == 0 {
                     segment.file.write_at(log.unflushed.0, &log.unflushed.1)?;
                 }
-                if erases {
-                    let from = if index == 0 { end } else { SECTOR as u64 };
-                    segment.file.write_at(from, &vec![0; (segment.bytes - from) as usize])?;
+                // Zeros in a sparse segment need space, and a full disk may be what tore the frame. But
+                // after a failed erasure, sectors that read as zeros may not be zeros on the disk.
+                let erased = match log.torn {
+                    _ if was_erasing => Some((if index == 0 { end } else { SECTOR as u64 }, segment.bytes)),
+                    Some((torn, from)) if torn == last + index => Some((from, log.torn_end)),
+                    _ => None,
+                };
+                if let Some((from, to)) = erased {
+                    segment.file.write_at(from, &vec![0; (to - from) as usize])?;
                 }
                 if index == 0 || erases { segment.file.sync() } else { Ok(()) }
             };

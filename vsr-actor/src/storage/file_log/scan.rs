@@ -37,6 +37,8 @@ pub(super) struct Log {
     pub(super) unflushed: (u64, Vec<u8>),
     /// The first written sector of a torn frame: an index into `segments`, and an offset.
     pub(super) torn: Option<(usize, u64)>,
+    /// The end of its last written sector.
+    pub(super) torn_end: u64,
 }
 
 /// A segment that was read. Its file is closed, because a log may have hundreds.
@@ -167,6 +169,7 @@ impl Log {
                 let what = format!("unexpected data after the end of the log, at byte {at_byte} of {at}");
                 return Err(Stop::Suspect(what));
             }
+            self.torn_end = (at_byte + SECTOR) as u64;
         }
         Ok(())
     }

@@ -182,6 +182,7 @@ fn no_crash_after_an_error_while_shrinking_loses_anything() {
 #[cfg(target_os = "linux")]
 #[test]
 fn only_segments_for_small_frames_are_filled_with_zeros() {
+    use super::super::engine::Journal;
     use std::os::unix::fs::MetadataExt;
 
     for (bytes, is_sparse) in [(16 << 10, false), (256 << 10, true)] {
@@ -190,11 +191,15 @@ fn only_segments_for_small_frames_are_filled_with_zeros() {
         for write in &writes {
             engine.write(slice::from_ref(write)).expect("the disk is good");
         }
+        let Journal::Open(tail) = &engine.journal else { panic!("the log is open") };
+        tail.segment.file.write_at(tail.offset - 512, &[0; 512]).expect("this tears the last frame");
         let prepared = disk.0.join(names::segment(engine.next_number));
         drop(engine);
+
+        // Erasing the torn frame needs no new space, because the disk may be full.
+        let entries = writes[..writes.len() - 1].iter().flat_map(|write| &write.entries);
+        assert!(disk.open().1.entries.iter().eq(entries));
         let prepared = fs::metadata(prepared).expect("a busy log prepares a segment");
         assert_eq!(prepared.blocks() * 512 < prepared.len() / 8, is_sparse, "frames of {bytes} bytes");
-        let entries = writes.iter().flat_map(|write| &write.entries);
-        assert!(disk.open().1.entries.iter().eq(entries));
     }
 }
