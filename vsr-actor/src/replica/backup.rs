@@ -106,9 +106,12 @@ impl Backup {
 }
 
 impl<M: StateMachine> Handle<M> {
-    /// Writes the state of the group to a new file, without stopping clients. It works on any replica: a
+    /// Writes the state of the group to a new file while the group runs. It works on any replica: a
     /// linearizable read first ensures that the state includes every request that was answered before this
     /// call. `progress` receives the number of bytes written so far, on a thread that may block.
+    ///
+    /// This replica's own clients wait while a serde state is encoded, unless it has
+    /// [`CLONE_FOR_SNAPSHOT`](StateMachine::CLONE_FOR_SNAPSHOT).
     ///
     /// [`FileLog::force_from`](crate::FileLog::force_from) creates a new group from the file. That group gets
     /// only the state, not the log or the client sessions. Dropping the future cancels the backup.

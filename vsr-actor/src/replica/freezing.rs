@@ -51,7 +51,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         if lends {
             self.follow_ups.extend(self.user.machine.next_tick_changed()?.map(Input::NextTick));
             let machine = self.user.machine.lend();
-            let job = Job::start(move || {
+            let job = Job::start_now(move || {
                 let began = Instant::now();
                 let frozen = freeze(&machine, version);
                 (machine, frozen, began.elapsed())

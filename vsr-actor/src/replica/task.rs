@@ -92,7 +92,8 @@ pub(crate) struct ReadyToRun<M: StateMachine> {
 }
 
 /// Runs a replica until it stops. The publisher is dropped last, so a watcher that sees it closed knows that
-/// the storage and the state machine are gone too.
+/// the storage and the state machine are gone too. After an abort, a thread that has borrowed the state
+/// machine drops it later.
 pub(crate) async fn run<M: StateMachine>(ready: ReadyToRun<M>) {
     // Variables are dropped in reverse order.
     let ReadyToRun { publisher, mut task } = ready;

@@ -393,3 +393,18 @@ async fn with_a_large_state_the_backups_apply_each_operation_while_the_primary_d
         assert_eq!(cluster.statuses()[1].protocol.applied.0, 5 - lag, "a state of {bytes} bytes");
     }
 }
+
+#[test]
+fn callers_that_occupy_the_blocking_pool_are_served_across_a_snapshot() {
+    let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    let runtime = runtime.worker_threads(1).max_blocking_threads(1).enable_time().build().unwrap();
+    let cluster =
+        runtime.block_on(Cluster::builder(1, Sum::<false>::default).config(config()).start()).unwrap();
+    let (client, handle) = (cluster.client(), runtime.handle().clone());
+    let caller = runtime.spawn_blocking(move || {
+        for total in 1..=6 {
+            assert_eq!(handle.block_on(client.request(1)), Ok(total));
+        }
+    });
+    runtime.block_on(caller).unwrap();
+}

@@ -1,5 +1,9 @@
 //! Runs one blocking job on a background thread.
 
+use std::{
+    sync::{Arc, Mutex, PoisonError},
+    thread,
+};
 use tokio::{
     sync::oneshot::{self, error::TryRecvError},
     task::spawn_blocking,
@@ -22,6 +26,14 @@ impl<T: Send + 'static> Job<T> {
         Self { result, arrived: None }
     }
 
+    /// Like [`start`](Self::start), for a job that callers wait for. It gets a thread of its own, because
+    /// those callers may occupy the whole blocking pool.
+    pub(crate) fn start_now(work: impl FnOnce() -> T + Send + 'static) -> Self {
+        let (tell, result) = oneshot::channel();
+        run_now(Box::new(move || drop(tell.send(work()))));
+        Self { result, arrived: None }
+    }
+
     /// Waits until [`take`](Self::take) has something. Cancel-safe.
     pub(crate) async fn done(&mut self) {
         if self.arrived.is_none() {
@@ -37,4 +49,18 @@ impl<T: Send + 'static> Job<T> {
             Err(TryRecvError::Closed) => Some(None),
         })
     }
+}
+
+/// The first of two threads runs the work, and the other waits for it. The one in the pool keeps a paused
+/// clock from advancing meanwhile, and stands in if no thread can be created.
+fn run_now(work: Box<dyn FnOnce() + Send>) {
+    let work = Arc::new(Mutex::new(Some(work)));
+    let run = move || {
+        let mut slot = work.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(work) = slot.take() {
+            work();
+        }
+    };
+    drop(thread::Builder::new().name("vsr-snapshot".into()).spawn(run.clone()));
+    spawn_blocking(run);
 }
