@@ -98,6 +98,7 @@ impl<'a> Engine<'a> {
             }
             Command::Claim => 0,
             Command::FinishEffect { id, type_name } => {
+                at_most("message_bytes_max", bytes.len() as u64, self.state.limits.message_bytes_max)?;
                 self.finish_effect(id, &type_name, message.map(|_| Encoded(bytes[..].into())))
             }
             Command::FailEffect { id, reason } => {

@@ -216,3 +216,16 @@ async fn an_effect_without_a_function_is_kept_and_a_discarded_one_is_reported_to
     let pending = system.effects(None).await.unwrap();
     assert!(pending.len() == 1 && pending[0].name() == "letter", "{pending:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_effect_whose_result_is_too_large_waits_for_an_operator() {
+    let (cluster, system) = start().await;
+    let (mut gateway, effects) = Gateway::new(|_| ());
+    tokio::spawn(effects.run_in(&cluster));
+    system.run("ada", [Charge(1)]).await;
+    system.limit(|it| it.message_bytes_max = 4).await;
+    gateway.call().await.answer.send(7).unwrap();
+    system.until(|stats| stats.failed_effects == 1).await;
+    let status = system.effects(None).await.unwrap().remove(0).status;
+    assert!(matches!(&status, EffectStatus::Failed(why) if why.contains("message_bytes_max")), "{status:?}");
+}
