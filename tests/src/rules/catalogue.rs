@@ -27,7 +27,7 @@ pub const RULES: &[Rule] = &[
     rule("B13", "Log entries form a hash chain, and an acknowledgement includes the hash of the entry that it acknowledges."),
     rule("B14", "The primary of an idle group gradually lengthens its heartbeat interval and announces each new interval. A request, a vote or a tick that is almost due restores the normal interval."),
     rule("B15", "Every replica knows which replicas are reachable. The primary observes this directly and reports it to the backups."),
-    rule("B16", "The primary announces a large advance of the commit-number immediately, and a small one with the next proposal or heartbeat."),
+    rule("B16", "The primary announces a large advance of the commit-number immediately, and a small one with the next proposal or heartbeat. Once a snapshot has 16 MiB, every advance counts as large."),
     rule("B18", "Backups ping each other, and every replica reports how many more failures the group can survive. An unconfirmed link counts as broken."),
     // View change.
     rule("C1", "A view change never waits indefinitely. Votes and logs are retransmitted, and the next view is tried after a timeout."),
