@@ -168,7 +168,7 @@ impl<M: StateMachine> ReplicaTask<M> {
             }
             let mut now = self.read_clock();
             self.take_inputs(now)?;
-            if let Some(count) = effects_before_applying(&self.effects) {
+            if let Some(count) = effects_before_applying(&self.effects, &self.core) {
                 // The task that delivers the message may need this thread.
                 self.carry_out(count)?;
                 self.telemetry.turn_ended(now.monotonic);
@@ -457,15 +457,17 @@ impl<M: StateMachine> ReplicaTask<M> {
     }
 }
 
-/// If an acknowledgement or a commit-number is sent before operations are applied, returns how many effects
-/// precede the first commit. The receiver should not wait for this replica's `handle_commit`.
-fn effects_before_applying(effects: &[Effect]) -> Option<usize> {
+/// If an acknowledgement, or the commit-number of a large state, is sent before operations are applied,
+/// returns how many effects precede the first commit. The receiver should not wait for this `handle_commit`.
+fn effects_before_applying(effects: &[Effect], core: &Replica) -> Option<usize> {
     let mut is_awaited = false;
     for (index, effect) in effects.iter().enumerate() {
         match effect {
-            Effect::Send { message, .. } => {
-                is_awaited |= matches!(message.body, Body::PrepareOk { .. } | Body::Commit { .. });
-            }
+            Effect::Send { message, .. } => match message.body {
+                Body::PrepareOk { .. } => is_awaited = true,
+                Body::Commit { .. } => is_awaited |= core.has_large_state(),
+                _ => {}
+            },
             Effect::Append(_) | Effect::Observe(_) => {}
             Effect::Commit { .. } if is_awaited => return Some(index),
             _ => return None,

@@ -138,14 +138,20 @@ impl Replica {
         self.broadcast(|| Body::Commit { commit, beat, pace, heard });
     }
 
+    /// Returns whether the state is so large that the primary announces every commit at once (rule B16). The
+    /// host should let that message leave before it applies the operations.
+    #[must_use]
+    pub fn has_large_state(&self) -> bool {
+        self.snapshot.as_ref().is_some_and(|it| it.state().len() >= LARGE_STATE_BYTES)
+    }
+
     /// Sends the commit-number early if a backup's client is waiting (rule P17), or if the backups have much
     /// to apply and should do so in parallel with the primary (rule B16).
     pub(super) fn notify_commit(&mut self) {
         let Mode::Primary(primary) = &self.mode else { return };
         let untold = primary.commit_sent.min(self.commit);
         let waited_for = untold < primary.forwarded_through && !self.mutated(Mutation::NoCommitNudge);
-        let has_large_state = self.snapshot.as_ref().is_some_and(|it| it.state().len() >= LARGE_STATE_BYTES);
-        let untold_max = if has_large_state { 0 } else { self.config.limits.untold_ops_max };
+        let untold_max = if self.has_large_state() { 0 } else { self.config.limits.untold_ops_max };
         // Counts only this view's operations, because a new primary has sent no commit-number yet.
         let is_large = self.commit.0.saturating_sub(untold.max(self.start_op).0) > untold_max
             && !self.mutated(Mutation::LargeCommitWaits);
