@@ -108,7 +108,7 @@ enum DeadLettersAction {
     List(Format),
     /// Queues dead letters for delivery. One that fails again gets a new id.
     Retry(LetterIds),
-    /// Deletes dead letters permanently. Neither the sender nor the receiver is told.
+    /// Deletes dead letters permanently. Neither the sender nor the receiver is notified.
     Discard(LetterIds),
 }
 

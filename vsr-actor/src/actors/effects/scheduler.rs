@@ -18,7 +18,7 @@ pub(in crate::actors) fn kind_of(effect: &PendingEffect) -> Kind {
     (effect.actor.type_name.clone(), effect.name.clone())
 }
 
-/// One attempt at an effect. A discarded effect is not run, but its actor is told.
+/// One attempt at an effect. A discarded effect is not run, but its actor is notified.
 #[derive(Clone, Debug)]
 pub(in crate::actors) struct Job {
     pub(in crate::actors) effect: PendingEffect,

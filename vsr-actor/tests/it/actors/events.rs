@@ -87,7 +87,7 @@ async fn a_position_of_another_group_gives_a_reset() {
     let (_two, second) = start().await;
     publish(&first, "ada", 0..3).await;
     let position = first.position().await.unwrap();
-    // Histories are told apart by the time of their first operation, and the clock is paused.
+    // Histories differ by the time of their first operation, and the clock is paused.
     sleep(SECOND).await;
     for count in [0, 10] {
         publish(&second, "ada", 0..count).await;

@@ -25,7 +25,7 @@ async fn back_up(cluster: &Cluster<Machine>) -> Directory {
 }
 
 async fn restore(directory: &Directory, cluster: u8) -> (Handle<Machine>, ActorSystem) {
-    // Histories are told apart by the time of their first operation, and the clock is paused.
+    // Histories differ by the time of their first operation, and the clock is paused.
     sleep(SECOND).await;
     let (data, cluster) = (directory.0.join(cluster.to_string()), ClusterId(cluster.into()));
     FileLog::new(&data)
