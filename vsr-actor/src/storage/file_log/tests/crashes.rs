@@ -32,7 +32,7 @@ fn no_crash_loses_what_was_reported() {
         disk.record();
         let (mut engine, _) = open_with(&disk, sizing.clone()).expect("it is empty");
         for (index, batch) in batches.iter().enumerate() {
-            // The write of this batch is under way, and all before it are done.
+            // This batch is being written, and all earlier ones are durable.
             disk.mark(index);
             write(&mut engine, batch).expect("the disk is good");
         }
