@@ -1,6 +1,6 @@
 //! Wraps a deserializer to limit nesting and allocation, and to report what a type reads.
 
-use super::{layout::Kind, nesting::DepthLimit, strings::StringReader};
+use super::{bulk, layout::Kind, nesting::DepthLimit, strings::StringReader};
 use serde::de::{
     DeserializeSeed, Deserializer, EnumAccess, Error, IntoDeserializer, MapAccess, SeqAccess, VariantAccess,
     Visitor,
@@ -13,6 +13,9 @@ pub(super) type Names = &'static [&'static str];
 /// Receives what a type asks the decoder for. An observer stands for one position in the value, and returns
 /// observers for other positions. `()` observes nothing and costs nothing.
 pub(super) trait ReadObserver: Copy {
+    /// Whether bytes may be read at once, without being reported.
+    const ALLOWS_BULK: bool = false;
+
     /// Reports the name of the struct or enum at this position.
     fn named(self, _name: &'static str) -> Self {
         self
@@ -53,7 +56,9 @@ pub(super) trait ReadObserver: Copy {
     }
 }
 
-impl ReadObserver for () {}
+impl ReadObserver for () {
+    const ALLOWS_BULK: bool = true;
+}
 
 /// A wrapped seed, deserializer, visitor or accessor. Each wraps the next, so the guards reach every level.
 pub(super) struct Guarded<'a, X, R, O> {
@@ -96,6 +101,25 @@ impl<'de, S: DeserializeSeed<'de>, R: StringReader, O: ReadObserver> Deserialize
 
     #[inline]
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<S::Value, D::Error> {
+        if const { R::ALLOWS_BULK && O::ALLOWS_BULK && bulk::may_be_read::<S::Value>() }
+            && bulk::is_read::<S>()
+        {
+            if !self.depth.is_first_attempt() {
+                return self.read_bytewise(deserializer);
+            }
+            // A type may catch the error and read on, from the position where serde would have stopped.
+            return bulk::read::<S, D>(deserializer).inspect_err(|_| self.depth.ask_for_second_attempt());
+        }
+        let deserializer = self.wrap(deserializer, self.observer);
+        self.inner.deserialize(deserializer)
+    }
+}
+
+impl<'de, S: DeserializeSeed<'de>, R: StringReader, O: ReadObserver> Guarded<'_, S, R, O> {
+    /// A separate function, so that the fast path stays small enough to be inlined.
+    #[cold]
+    #[inline(never)]
+    fn read_bytewise<D: Deserializer<'de>>(self, deserializer: D) -> Result<S::Value, D::Error> {
         let deserializer = self.wrap(deserializer, self.observer);
         self.inner.deserialize(deserializer)
     }

@@ -1,6 +1,7 @@
 //! The three binary formats. Logs and snapshots contain them, so none may ever change.
 
 use super::{
+    bulk::Bulk,
     deserializer::{Guarded, ReadObserver},
     nesting::{DepthLimit, READ_MAX},
     strings::{Borrowed, Forwarded, Stream, TRUNCATED, describe_io},
@@ -24,6 +25,8 @@ use std::{
 pub(super) trait Format {
     /// Separates the verified cases of this format from those of others. Any number far from theirs will do.
     const ID: u64;
+
+    const BULK: Bulk;
 
     /// Appends a value. After an error, a part of it may remain.
     fn write(value: &impl Serialize, into: &mut Vec<u8>) -> Result<(), String>;
@@ -70,6 +73,7 @@ impl Operation {
 
 impl Format for Operation {
     const ID: u64 = 0x5bd1_e995_9d1f_4a3b;
+    const BULK: Bulk = Bulk::VectorsAndArrays;
 
     #[inline]
     fn write(value: &impl Serialize, into: &mut Vec<u8>) -> Result<(), String> {
@@ -102,6 +106,7 @@ impl State {
 
 impl Format for State {
     const ID: u64 = 0xc2b2_ae3d_27d4_eb4f;
+    const BULK: Bulk = Bulk::Vectors;
 
     fn write(value: &impl Serialize, into: &mut Vec<u8>) -> Result<(), String> {
         write_bincode(value, into, config::standard()).map_err(describe_encode)
@@ -158,6 +163,7 @@ impl Named {
 
 impl Format for Named {
     const ID: u64 = 0x27d4_eb2f_1656_67c5;
+    const BULK: Bulk = Bulk::Nothing;
 
     fn write(value: &impl Serialize, into: &mut Vec<u8>) -> Result<(), String> {
         Self::write_stream(value, into)

@@ -7,6 +7,7 @@
 //! values, and some without an error. A value therefore makes a [`round_trip`] before anything depends on its
 //! bytes. That costs several times as much as encoding, so it runs once per case of a type ([`verified`]).
 
+mod bulk;
 mod deserializer;
 mod error;
 mod formats;

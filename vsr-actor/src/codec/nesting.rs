@@ -42,8 +42,18 @@ impl DepthLimit<'_> {
         }
     }
 
-    fn error<E: serde::de::Error>(self) -> E {
+    #[inline]
+    pub(super) fn is_first_attempt(self) -> bool {
+        self.exceeded.is_some()
+    }
+
+    /// Makes [`read_nested`] discard its first result.
+    pub(super) fn ask_for_second_attempt(self) {
         self.exceeded.inspect(|exceeded| exceeded.set(true));
+    }
+
+    fn error<E: serde::de::Error>(self) -> E {
+        self.ask_for_second_attempt();
         E::custom(too_deep(READ_MAX))
     }
 }

@@ -1,6 +1,11 @@
 //! Wraps a serializer to limit nesting, and to report what a type writes.
 
-use super::{layout::Kind, nesting, type_number::number_of};
+use super::{
+    bulk::{Bulk, Written},
+    layout::Kind,
+    nesting,
+    type_number::number_of,
+};
 use serde::ser::{
     Error as _, Serialize, SerializeMap, SerializeSeq, SerializeStruct, SerializeStructVariant,
     SerializeTuple, SerializeTupleStruct, SerializeTupleVariant, Serializer,
@@ -11,6 +16,9 @@ use std::fmt::Display;
 pub(super) trait WriteObserver {
     /// Collects the fields of one struct.
     type Fields: Default;
+
+    /// The types that are written at once. The observer sees only their cases.
+    const BULK: Bulk = Bulk::Nothing;
 
     /// Reports which case of its type a value is, such as [`SOME`].
     fn case(&self, _type_number: fn() -> u64, _case: u64) {}
@@ -91,9 +99,19 @@ impl<'w, X, W: WriteObserver> Observed<'w, X, W> {
 impl<T: Serialize + ?Sized, W: WriteObserver> Serialize for Observed<'_, &T, W> {
     #[inline]
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        // A value smaller than a pointer cannot recurse. Exempting it keeps loops over bytes fast.
+        // A value smaller than a pointer cannot recurse. Exempting it keeps loops over arrays fast.
         if size_of_val(self.inner) >= size_of::<usize>() && self.depth / 2 > nesting::UNNAMED_MAX {
             return Err(S::Error::custom(nesting::too_deep(nesting::UNNAMED_MAX)));
+        }
+        if const { !matches!(W::BULK, Bulk::Nothing) }
+            // At the last level, the elements of a vector are too deep.
+            && self.depth / 2 < nesting::UNNAMED_MAX
+            && let Some(bytes) = W::BULK.select(self.inner)
+        {
+            if matches!(bytes, Written::Vector([_, ..])) {
+                self.observer.case(number_of::<T>, FILLED);
+            }
+            return bytes.serialize(serializer);
         }
         let serializer = Observed {
             type_number: number_of::<T>,

@@ -13,6 +13,9 @@ use std::{
 
 /// Implements the four `Deserializer` methods for strings and byte buffers. By default they are forwarded.
 pub(super) trait StringReader: Copy {
+    /// Whether the format is the one that [`bulk::read`](super::bulk::read) needs.
+    const ALLOWS_BULK: bool = false;
+
     fn str<'de, D: Deserializer<'de>, V: Visitor<'de>>(self, from: D, to: V) -> Result<V::Value, D::Error> {
         from.deserialize_str(to)
     }
@@ -44,11 +47,13 @@ pub(super) struct Forwarded;
 
 impl StringReader for Forwarded {}
 
-/// For bincode in a slice: borrows the bytes first, which checks that they exist, and then copies them.
+/// For operations in a slice: borrows the bytes first, which checks that they exist, and then copies them.
 #[derive(Clone, Copy)]
 pub(super) struct Borrowed;
 
 impl StringReader for Borrowed {
+    const ALLOWS_BULK: bool = true;
+
     fn string<'de, D: Deserializer<'de>, V: Visitor<'de>>(
         self,
         from: D,

@@ -2,9 +2,10 @@
 //! releases must agree with this one.
 
 use super::{
-    formats::{OPERATION_BYTES_MAX, Operation, write_bincode},
-    nesting::read_nested,
-    serializer::Observed,
+    formats::{Format, OPERATION_BYTES_MAX, Operation, State, write_bincode},
+    nesting::{UNNAMED_MAX, on_large_stack, read_nested},
+    serializer::{Observed, WriteObserver},
+    unnamed,
 };
 use bincode::{
     config::{self, Config},
@@ -16,7 +17,7 @@ use serde::{
     de::{DeserializeOwned, Visitor},
     ser::SerializeTuple,
 };
-use std::{array, collections::BTreeMap, fmt::Debug, net::Ipv6Addr};
+use std::{array, cell::RefCell, collections::BTreeMap, fmt::Debug, net::Ipv6Addr};
 
 #[derive(Serialize, Deserialize, Debug)]
 enum Order {
@@ -207,14 +208,16 @@ impl Serialize for WithoutLength {
 
 /// Compares both encoders in both formats, on the value alone and inside a tuple.
 fn is_written_like_bincode(value: impl Serialize) {
-    fn agrees(value: &impl Serialize, format: impl Config) {
-        let mut bytes = Vec::new();
+    fn agrees<F: Format>(value: &impl Serialize, format: impl Config) {
+        let (mut bytes, theirs) = (Vec::new(), encode_to_vec(value, format));
         let ours = write_bincode(&Observed::new(value, &()), &mut bytes, format).map(|()| bytes);
-        assert_eq!(format!("{ours:?}"), format!("{:?}", encode_to_vec(value, format)));
+        assert_eq!(format!("{ours:?}"), format!("{theirs:?}"));
+        let mut in_bulk = Vec::new();
+        assert_eq!(unnamed::write::<F>(value, &(), &mut in_bulk).ok().map(|()| in_bulk), theirs.ok());
     }
     let both = (&value, (1_u8, 2_u8, 3_u8, &value, 5_u8, 6_u8, &value, 8_u8));
-    agrees(&both, Operation::config());
-    agrees(&both, config::standard());
+    agrees::<Operation>(&both, Operation::config());
+    agrees::<State>(&both, config::standard());
 }
 
 #[test]
@@ -256,6 +259,92 @@ fn bytes_of_any_number_stay_in_their_order() {
     for count in 0..100 {
         [0, 8, count.into()].into_iter().for_each(|said| is_written_like_bincode(Tuple(said, count)));
     }
+}
+
+/// The types that are copied at once, and others with the same sizes.
+#[derive(Serialize, Deserialize, Debug)]
+struct Copied {
+    id: [u8; 16],
+    hash: [u8; 32],
+    bytes: Vec<u8>,
+    nested: Vec<Vec<u8>>,
+    signed: ([i8; 16], Vec<i8>),
+    others: ([bool; 32], [u8; 24], u128, String, Vec<u16>),
+}
+
+fn copied(length: usize) -> Copied {
+    Copied {
+        id: array::from_fn(|at| 250 - at as u8),
+        hash: array::from_fn(|at| 8 * at as u8),
+        bytes: (0..length).map(|at| at as u8).collect(),
+        nested: vec![vec![], vec![0xff, 1]],
+        signed: ([-2; 16], vec![-1, 2]),
+        others: ([true; 32], [9; 24], 300, "häuser".into(), vec![300, 1]),
+    }
+}
+
+#[test]
+fn bytes_that_are_copied_at_once_keep_their_encoding() {
+    // The length of a state's vector takes more bytes from 251 on.
+    [0, 1, 250, 251, 70_000].map(copied).iter().for_each(is_written_like_bincode);
+    is_read_like_bincode(&copied(5));
+    is_read_like_bincode(&copied(0).id);
+    is_read_like_bincode(&copied(9).bytes);
+}
+
+/// A case that is not reported gets no round trip.
+#[test]
+fn bytes_that_are_copied_at_once_report_the_same_cases() {
+    #[derive(Default)]
+    struct Cases(RefCell<Vec<(u64, u64)>>);
+
+    impl WriteObserver for Cases {
+        type Fields = ();
+
+        fn case(&self, type_number: fn() -> u64, case: u64) {
+            self.0.borrow_mut().push((type_number(), case));
+        }
+    }
+
+    for value in [copied(0), copied(1)] {
+        let (in_bulk, bytewise) = (Cases::default(), Cases::default());
+        assert_eq!(unnamed::write::<Operation>(&value, &in_bulk, &mut Vec::new()), Ok(()));
+        assert_eq!(Operation::write(&Observed::new(&value, &bytewise), &mut Vec::new()), Ok(()));
+        assert_eq!(in_bulk.0, bytewise.0);
+    }
+}
+
+#[test]
+fn bytes_that_are_copied_at_once_have_the_same_nesting_limit() {
+    struct Deep(u64);
+
+    impl Serialize for Deep {
+        fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+            if self.0 > 1 { (Self(self.0 - 1),).serialize(to) } else { (vec![7_u8],).serialize(to) }
+        }
+    }
+
+    for (value, fits) in [(Deep((UNNAMED_MAX - 1).into()), true), (Deep(UNNAMED_MAX.into()), false)] {
+        let bytewise = on_large_stack(|| Operation::write(&Observed::new(&value, &()), &mut Vec::new()));
+        assert_eq!(bytewise.is_ok(), fits);
+        assert_eq!(unnamed::write::<Operation>(&value, &(), &mut Vec::new()), bytewise);
+    }
+}
+
+#[test]
+fn a_type_that_catches_the_error_of_truncated_bytes_continues_where_bincode_does() {
+    fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(from: D) -> Result<T, D::Error> {
+        Ok(T::deserialize(from).unwrap_or_default())
+    }
+
+    #[derive(Serialize, Deserialize, Debug)]
+    struct Forgiving(
+        #[serde(deserialize_with = "or_default")] (Vec<u8>, [u8; 16], [u8; 32]),
+        #[serde(deserialize_with = "or_default")] u8,
+    );
+
+    let Copied { id, hash, bytes, .. } = copied(5);
+    is_read_like_bincode(&Forgiving((bytes, id, hash), 7));
 }
 
 #[test]

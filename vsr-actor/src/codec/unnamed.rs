@@ -1,6 +1,7 @@
 //! Encodes and decodes operations, replies and states without field and variant names.
 
 use super::{
+    bulk::Bulk,
     error::{PayloadError, UnreadableState, invalid_snapshot},
     formats::{Format, Operation, State},
     nesting::{DepthLimit, UNNAMED_MAX, on_large_stack, read_nested, with_remedy, write_nested},
@@ -10,7 +11,10 @@ use super::{
     verified::Unverified,
 };
 use serde::{Serialize, de::DeserializeOwned};
-use std::io::{self, Read};
+use std::{
+    io::{self, Read},
+    marker::PhantomData,
+};
 
 /// Lists every attribute that can be the cause, because the codec cannot see which one a type has.
 pub(super) const REMEDY: &str = "Remove the serde attributes `tag`, `untagged`, `flatten`, `skip` on a \
@@ -82,14 +86,32 @@ pub(crate) fn restore<T: DeserializeOwned + 'static>(from: &mut dyn Read) -> io:
     Ok(state)
 }
 
+/// Lets a format write bytes at once, and passes on the cases of all other values.
+struct UnnamedObserver<'a, F, W>(&'a W, PhantomData<F>);
+
+impl<F: Format, W: WriteObserver<Fields = ()>> WriteObserver for UnnamedObserver<'_, F, W> {
+    type Fields = ();
+
+    const BULK: Bulk = F::BULK;
+
+    #[inline]
+    fn case(&self, type_number: fn() -> u64, case: u64) {
+        self.0.case(type_number, case);
+    }
+
+    fn skipped(&self, type_number: fn() -> u64, field: &'static str) {
+        self.0.skipped(type_number, field);
+    }
+}
+
 /// Appends a value, or nothing after an error.
 #[inline]
-fn write<F: Format>(
+pub(super) fn write<F: Format>(
     value: &impl Serialize,
-    observer: &impl WriteObserver,
+    unverified: &impl WriteObserver<Fields = ()>,
     into: &mut Vec<u8>,
 ) -> Result<(), String> {
-    let before = into.len();
-    let write = |levels, into: &mut _| F::write(&Observed::new(value, observer).within(levels), into);
+    let (before, observer) = (into.len(), UnnamedObserver(unverified, PhantomData::<F>));
+    let write = |levels, into: &mut _| F::write(&Observed::new(value, &observer).within(levels), into);
     write_nested(UNNAMED_MAX, into, write).inspect_err(|_| into.truncate(before))
 }
