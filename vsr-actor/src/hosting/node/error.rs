@@ -78,7 +78,8 @@ pub enum NodeError {
     /// An entry of the data directory has a name that starts with `group-`, but does not hold this node's
     /// replica of that group.
     #[error(
-        "{} is not a group of this node, because {reason}: move it out of the data directory",
+        "{} is not a group of this node, because {reason}: check the node's id and data directory, and \
+         if both are right, move it out of the data directory",
         path.display()
     )]
     #[non_exhaustive]
@@ -91,7 +92,7 @@ pub enum NodeError {
     /// The replica stopped before it had stored the members of its group. It holds no operations.
     #[error(
         "the members of {group} are unknown, because the replica in {} stopped before it had formed or \
-         joined the group: repeat the `Node::start` that created it",
+         joined the group: repeat the `Node::start` that created it, or remove the directory",
         path.display()
     )]
     #[non_exhaustive]

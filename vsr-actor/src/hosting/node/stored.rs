@@ -1,7 +1,7 @@
 //! Finds the groups in a node's data directory, and starts them again.
 
 use super::{Node, NodeError};
-use crate::{FileLog, Handle, ReplicaBuilder, StateMachine, StorageError, VsrServer};
+use crate::{FileLog, Handle, ReplicaBuilder, StateMachine, StorageError, VsrServer, storage::failed_at};
 use std::{
     collections::BTreeMap,
     ffi::OsStr,
@@ -206,9 +206,7 @@ fn list(directory: &Path, node: ReplicaId) -> Result<Vec<Result<StoredGroup, Nod
     let mut names = match names() {
         Ok(names) => names,
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-        Err(error) => {
-            return Err(StorageError::caused_by(format!("cannot read {}", directory.display()), error));
-        }
+        Err(error) => return Err(failed_at(&directory.display(), "read", error)),
     };
     names.retain(|name| name.as_encoded_bytes().starts_with(PREFIX.as_bytes()));
     names.sort_by_cached_key(|name| (group_of(name), name.clone()));

@@ -1,7 +1,7 @@
 //! The layouts that a group's data was written with, as stored in the `types` file and in backups, and as
 //! sent to other replicas.
 
-use crate::{StorageError, codec::Layout};
+use crate::{StorageError, codec::Layout, storage::failed_at};
 use serde::{Deserialize, Serialize};
 use std::{
     fs,
@@ -59,8 +59,7 @@ impl Description {
     pub(crate) fn read(file: &Path) -> Result<Self, StorageError> {
         let bytes = match fs::read(file) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
-            read => read
-                .map_err(|error| StorageError::caused_by(format!("cannot read {}", file.display()), error))?,
+            read => read.map_err(|error| failed_at(&file.display(), "read", error))?,
         };
         Self::decode(&bytes).map_err(|problem| {
             let advice =
@@ -84,5 +83,21 @@ pub(super) fn write(file: &Path, bytes: &[u8]) -> Result<(), StorageError> {
         let directory = file.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
         if cfg!(unix) { fs::File::open(directory)?.sync_all() } else { Ok(()) }
     };
-    write().map_err(|error| StorageError::caused_by(format!("cannot write {}", file.display()), error))
+    write().map_err(|error| failed_at(&file.display(), "write", error))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[cfg(unix)]
+    #[test]
+    fn an_error_of_the_file_system_has_advice() {
+        let inside_a_file = Path::new("/dev/null/types");
+        for error in [Description::read(inside_a_file).map(drop), write(inside_a_file, b"")] {
+            let error = error.expect_err("the path is invalid");
+            assert!(error.to_string().contains("/dev/null/types (check the path)"), "{error}");
+            assert!(error.needs_a_person());
+        }
+    }
 }

@@ -50,7 +50,7 @@ pub(super) fn failed(files: &dyn Files, what: &str, name: &str, error: io::Error
 }
 
 /// Like [`failed`], for any path.
-pub(super) fn failed_at(path: &dyn fmt::Display, what: &str, error: io::Error) -> StorageError {
+pub(crate) fn failed_at(path: &dyn fmt::Display, what: &str, error: io::Error) -> StorageError {
     use io::ErrorKind::{
         IsADirectory, NotADirectory, PermissionDenied, QuotaExceeded, ReadOnlyFilesystem, StorageFull,
     };

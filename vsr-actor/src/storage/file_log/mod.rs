@@ -30,6 +30,7 @@ use super::{Appended, LogStorage, Persisted, Stage, StorageError};
 pub(crate) use backup::{read_whole, write_alone};
 pub use durability::Durability;
 use engine::Options;
+pub(crate) use files::failed_at;
 pub use files::remove_large_file;
 use files::{Directory, Files};
 pub use inspection::Inspection;
