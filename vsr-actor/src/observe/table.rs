@@ -248,7 +248,7 @@ table! {
         /// Froze the state, to write a snapshot on another thread.
         SnapshotBegun DEBUG "vsr.snapshot.begun"
             { op: OpNumber } [snapshots_begun_total(1)];
-        /// Operations waited longer than `slow_callback` while the state was encoded.
+        /// Operations waited longer than `slow_callback` while the state was encoded or cloned.
         SnapshotSlow WARN "vsr.snapshot.slow"
             { duration: Duration, advice: &'static str } [snapshots_slow_total(1)];
         /// Took a snapshot. `duration` is measured from freezing the state.

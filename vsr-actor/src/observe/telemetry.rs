@@ -449,8 +449,12 @@ impl Telemetry {
     }
 
     /// Reports that operations waited for a snapshot, and how to avoid that.
-    pub(crate) fn snapshot_slow(&mut self, duration: Duration) {
-        let advice = "make the state cheap to clone, for example with `CowMap`, and set `StateMachine::CLONE_FOR_SNAPSHOT`";
+    pub(crate) fn snapshot_slow(&mut self, duration: Duration, was_cloned: bool) {
+        let advice = if was_cloned {
+            "cloning the state is slow: keep its large parts in a `CowMap`"
+        } else {
+            "make the state cheap to clone, for example with `CowMap`, and set `StateMachine::CLONE_FOR_SNAPSHOT`"
+        };
         self.tell_last(&Event::SnapshotSlow { duration, advice });
     }
 

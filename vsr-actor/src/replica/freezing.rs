@@ -93,7 +93,7 @@ impl<M: StateMachine> ReplicaTask<M> {
     fn use_frozen(&mut self, purpose: Purpose, frozen: Frozen, took: Duration) -> Result<(), ReplicaError> {
         self.callback_took("snapshot", type_name::<M>(), took);
         if took > self.config.slow_callback {
-            self.telemetry.snapshot_slow(took);
+            self.telemetry.snapshot_slow(took, M::CLONE_FOR_SNAPSHOT.is_some());
         }
         self.user.machine.check_names(&frozen);
         let types = self.user.machine.types().clone();

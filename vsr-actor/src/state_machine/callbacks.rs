@@ -134,8 +134,9 @@ pub trait StateMachine: Snapshot + Sized {
     /// clone, and operations continue meanwhile. By default they [wait](Snapshot) until the state is encoded.
     ///
     /// The function runs on the replica's task. Keep large parts of the state in a
-    /// [`CowMap`](crate::CowMap), or in an `Arc` that you change with `Arc::make_mut`. The clone must not see
-    /// later changes, so it must not share a `Mutex` or another cell with the original.
+    /// [`CowMap`](crate::CowMap). An `Arc` suits only parts that rarely change, because `Arc::make_mut` copies
+    /// the whole part in `handle_commit`. The clone must not see later changes, so it must not share a `Mutex`
+    /// or another cell with the original.
     ///
     /// ```
     /// use vsr_actor::{CowMap, prelude::*};

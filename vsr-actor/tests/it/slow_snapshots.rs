@@ -308,8 +308,7 @@ async fn a_panic_while_encoding_stops_the_replica() {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_slow_snapshot_logs_advice() {
+async fn advice<const CLONES: bool>() -> &'static str {
     let (advised, mut config) = (Arc::new(Mutex::new(Vec::new())), config());
     config.slow_callback = Duration::ZERO;
     let seen = advised.clone();
@@ -318,14 +317,19 @@ async fn a_slow_snapshot_logs_advice() {
             seen.lock().unwrap().push(*advice);
         }
     };
-    let cluster = Cluster::builder(1, Sum::<false>::default).config(config).observer(observer).start().await;
+    let cluster = Cluster::builder(1, Sum::<CLONES>::default).config(config).observer(observer).start().await;
     let cluster = cluster.unwrap();
     let client = cluster.client();
     while cluster.statuses()[0].protocol.snapshot.0 < 20 {
         client.request(1).await.unwrap();
     }
-    let advised = advised.lock().unwrap();
-    assert!(advised[0].contains("CLONE_FOR_SNAPSHOT"), "{advised:?}");
+    advised.lock().unwrap()[0]
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_snapshot_logs_advice() {
+    assert!(advice::<false>().await.contains("CLONE_FOR_SNAPSHOT"));
+    assert!(advice::<true>().await.starts_with("cloning the state is slow"));
 }
 
 /// Counts its messages, and passes them to the default method of another server.
@@ -362,36 +366,68 @@ async fn an_override_of_send_vsr_still_sees_every_message() {
     cluster.shutdown().await.unwrap();
 }
 
-#[derive(Default, Serialize, Deserialize)]
-struct Text(String);
+#[derive(Serialize, Deserialize)]
+struct Text {
+    text: String,
+    /// Counts the operations that all replicas have applied.
+    #[serde(skip)]
+    applied: Arc<AtomicUsize>,
+}
 
 impl StateMachine for Text {
     type Operation = usize;
     type Reply = ();
 
     fn handle_commit(&mut self, _: &Commit, bytes: usize) {
-        self.0 += &"x".repeat(bytes);
+        self.text += &"x".repeat(bytes);
+        self.applied.fetch_add(1, Ordering::Relaxed);
     }
+}
+
+/// Returns two replicas that have a snapshot of this size, their client, and the count of applied operations.
+async fn with_snapshot_of(bytes: usize) -> (Cluster<Text>, vsr_actor::Client<Text>, Arc<AtomicUsize>) {
+    let applied = Arc::<AtomicUsize>::default();
+    let shared = applied.clone();
+    let text = move || Text { text: String::new(), applied: shared.clone() };
+    let cluster = Cluster::builder(2, text).config(config()).start().await.unwrap();
+    let client = cluster.client();
+    for bytes in [bytes, 0, 0] {
+        client.request(bytes).await.unwrap();
+    }
+    while cluster.statuses().iter().any(|status| status.protocol.snapshot.0 < 4) {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    (cluster, client, applied)
 }
 
 /// If the operation is slow, all replicas are then blocked at the same time, and none suspects another.
 #[tokio::test(start_paused = true)]
 async fn with_a_large_state_the_backups_apply_each_operation_while_the_primary_does() {
     for (bytes, lag) in [(1, 1), (16 << 20, 0)] {
-        let cluster = Cluster::builder(2, Text::default).config(config()).start().await.unwrap();
-        let client = cluster.client();
-        for bytes in [bytes, 0, 0] {
-            client.request(bytes).await.unwrap();
-        }
-        while cluster.statuses().iter().any(|status| status.protocol.snapshot.0 < 4) {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+        let (cluster, client, _) = with_snapshot_of(bytes).await;
         client.request(0).await.unwrap();
         for _ in 0..10 {
             yield_now().await;
         }
         assert_eq!(cluster.statuses()[1].protocol.applied.0, 5 - lag, "a state of {bytes} bytes");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn with_a_large_state_the_task_of_a_transport_can_send_the_commit_before_the_primary_applies() {
+    let (cluster, client, applied) = with_snapshot_of(16 << 20).await;
+    let (before, (sent, mut to_send)) =
+        (applied.load(Ordering::Relaxed), tokio::sync::mpsc::unbounded_channel());
+    let _rule = cluster.rule(move |_, _, message| {
+        if matches!(message.body, vsr_core::Body::Commit { commit: vsr_core::OpNumber(5), .. }) {
+            let _ = sent.send(());
+        }
+        vsr_actor::Verdict::Deliver
+    });
+    let transport =
+        tokio::spawn(async move { to_send.recv().await.map(|()| applied.load(Ordering::Relaxed)) });
+    client.request(0).await.unwrap();
+    assert_eq!(transport.await.unwrap(), Some(before));
 }
 
 #[test]

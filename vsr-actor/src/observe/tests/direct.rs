@@ -142,7 +142,7 @@ fn tell_all(telemetry: &mut Telemetry, core: &Replica) {
     telemetry.operation_stopped(core, OpNumber(12), begun);
     let error = ReplicaError::Poisoned { op: OpNumber(13), reason: "asked to".into() };
     telemetry.operation_failed(core, OpNumber(13), &error);
-    telemetry.snapshot_slow(Duration::from_secs(1));
+    telemetry.snapshot_slow(Duration::from_secs(1), false);
     telemetry.callback_slow("handle_call", "Get", Duration::from_secs(1));
     telemetry.mailbox_taken(core, 1, 2, 3, || 4);
     telemetry.handing_over(core, ViewNumber(1));
