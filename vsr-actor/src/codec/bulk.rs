@@ -1,5 +1,5 @@
 //! Copies a `Vec<u8>`, a `[u8; 16]` or a `[u8; 32]` at once. serde handles them byte by byte, which takes
-//! five times as long for the arrays, and far longer for a large vector.
+//! two to four times as long for the arrays, and far longer for a large vector.
 //!
 //! The encoding does not change. In bincode, a vector has the bytes of a byte string. With integers of fixed
 //! width, 16 bytes in a row are a little-endian `u128`.
