@@ -4,8 +4,10 @@
 mod commits;
 mod failures;
 mod founding;
+mod work;
 
 pub(crate) use founding::Founding;
+pub(crate) use work::{Pace, Works};
 
 use crate::{
     checkers::{Checkers, Violation},
@@ -116,6 +118,9 @@ pub struct Host {
     /// How states that arrive are staged.
     pub(crate) stages: Storage,
     pub(crate) states: States,
+    pub(crate) works: Works,
+    /// Whether it starts the previous release although that has the same version.
+    pub(crate) is_rolled_back: bool,
     pub(crate) stopped: Option<StopReason>,
     /// Why its storage engine gave up.
     pub(crate) failed: Option<Failure>,
@@ -166,6 +171,8 @@ impl Host {
             pauses: false,
             stages: storage,
             states: States::default(),
+            works: Works::default(),
+            is_rolled_back: false,
             stopped: None,
             failed: None,
             wiped: false,
@@ -193,6 +200,19 @@ impl Host {
     #[must_use]
     pub fn id(&self) -> ReplicaId {
         self.config.replica
+    }
+
+    /// Returns the count of its starts, and whether its group logs results.
+    pub(crate) fn run(&self) -> (u64, bool) {
+        let stored = || self.disk.record()?.membership.as_ref();
+        (
+            self.boots,
+            self.core
+                .as_ref()
+                .and_then(Replica::membership)
+                .or_else(stored)
+                .is_some_and(|it| it.logs_results()),
+        )
     }
 
     /// Returns the replica's status, or `None` if it is down.
@@ -284,7 +304,9 @@ impl Host {
         watch: &mut Watch<'_>,
     ) -> Result<(), Violation> {
         self.boots += 1;
-        self.machine = self.subject.machine_of(self.config.version);
+        let previous = self.is_rolled_back.then(|| self.subject.rolled_back_machine()).flatten();
+        self.machine = previous.unwrap_or_else(|| self.subject.machine_of(self.config.version));
+        self.works.clear();
         self.applied = OpNumber(0);
         self.next_tick = None;
         self.history.clear();
@@ -294,7 +316,9 @@ impl Host {
         self.config.seed = seed;
         let Some(restored) = self.open(watch)? else { return Ok(()) };
         let mut effects = mem::take(&mut self.effects);
-        let started = Replica::start(now, self.config.clone(), restored, &mut effects);
+        let mut config = self.config.clone();
+        config.can_log_results &= self.subject.can_log_results(config.version);
+        let started = Replica::start(now, config, restored, &mut effects);
         self.effects = effects;
         match started {
             Ok(core) => self.core = Some(core),
@@ -354,6 +378,7 @@ impl Host {
             core.set_writes_at_once(self.storage == Storage::AtOnce);
             core.set_pauses_at_snapshots(self.pauses);
         }
+        self.return_work(watch);
         let (mut inputs, mut requests) = (inputs.drain(..).peekable(), Vec::new());
         while let (Some(input), Some(core)) = (inputs.next(), &mut self.core) {
             *watch.steps += 1;
@@ -374,7 +399,10 @@ impl Host {
             }
             core.end_turn(now, &mut effects);
             if effects.is_empty() {
-                break;
+                if !self.execute(now, &mut effects, watch)? {
+                    break;
+                }
+                is_done = false;
             }
             if is_done && let Some(late) = effects.iter().find(|effect| matches!(effect, Effect::Send { .. }))
             {

@@ -1,9 +1,9 @@
 //! The state machine used by the protocol tests: named integers, and a digest of all operations on them.
 
-use crate::prng::mix;
+use crate::{prng::mix, subject::RESULT_MARK};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use vsr_core::{OpNumber, checksum};
+use vsr_core::{OpNumber, Origin, Work, checksum};
 
 /// A map from names to integers.
 ///
@@ -17,7 +17,12 @@ pub struct Machine {
     /// Rolls over (op, operation, reply): equal digests at one op mean equal histories.
     digest: u64,
     alarm: Option<u64>,
+    /// In a group that logs results, the state that the primary's results lead to.
+    fork: Option<Box<Self>>,
 }
+
+/// The operation of a leading part, which changes only the digest.
+const PART: &[u8] = b"part";
 
 impl Machine {
     /// Executes one operation; `None` is a tick.
@@ -30,6 +35,35 @@ impl Machine {
         let what = operation.map_or(0, checksum) ^ mix(checksum(&reply));
         self.digest = mix(self.digest ^ mix(op.0 ^ mix(timestamp)) ^ what);
         reply
+    }
+
+    /// Adds the results of up to `count` requests to a work. A result is the request, and the digest of the
+    /// state that it was executed on. A `get` has a leading part.
+    pub(crate) fn execute_ahead(&mut self, work: &mut Work, count: usize) {
+        let fork = self.fork.take().filter(|_| !work.starts_over());
+        let mut fork = fork.unwrap_or_else(|| Box::new(self.clone()));
+        let mut result = |op, timestamp, operation: &[u8]| {
+            let result =
+                [&[RESULT_MARK], operation, format!(" @{:04x}", fork.digest as u16).as_bytes()].concat();
+            fork.apply_result(op, timestamp, &result[1..]);
+            result
+        };
+        for _ in 0..count {
+            let Some(mut item) = work.next_request() else { break };
+            if item.operation.starts_with(b"get") {
+                work.push_part(&result(item.op, item.timestamp, PART));
+                item = work.next_request().expect("the request has no result yet");
+            }
+            let operation = if item.origin == Origin::Tick { &[][..] } else { &item.operation };
+            work.push_result(&result(item.op, item.timestamp, operation));
+        }
+        self.fork = Some(fork);
+    }
+
+    /// Returns `None` if the result was computed from another state.
+    pub(crate) fn apply_result(&mut self, op: OpNumber, timestamp: u64, result: &[u8]) -> Option<Bytes> {
+        let operation = result.strip_suffix(format!(" @{:04x}", self.digest as u16).as_bytes())?;
+        Some(self.apply(op, timestamp, Some(operation).filter(|it| !it.is_empty())))
     }
 
     fn execute(&mut self, timestamp: u64, operation: &[u8]) -> Bytes {
@@ -117,7 +151,7 @@ impl Machine {
             bytes = rest;
             values.insert(name.to_vec(), number(&mut bytes) as i64);
         }
-        Self { values, executed, digest, alarm: (armed == 1).then_some(alarm) }
+        Self { values, executed, digest, alarm: (armed == 1).then_some(alarm), fork: None }
     }
 }
 

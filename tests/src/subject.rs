@@ -4,7 +4,10 @@
 use crate::{checkers::Violation, host::Host, machine::Machine, prng::Prng, trace::Trace};
 use bytes::Bytes;
 use std::{any::Any, fmt};
-use vsr_core::{Entry, OpNumber, Origin};
+use vsr_core::{Entry, OpNumber, Origin, Work};
+
+/// The first byte of a simulated result. No request of a subject that logs results starts with it.
+pub(crate) const RESULT_MARK: u8 = b'=';
 
 /// A state machine as a host sees it. Errors and panics in its code are returned as a [`Violation`].
 pub trait Hosted: fmt::Debug {
@@ -41,6 +44,19 @@ pub trait Hosted: fmt::Debug {
     /// Sets the active version for the following operations (rule R14).
     fn enter_version(&mut self, version: u32) {
         let _ = version;
+    }
+
+    /// Adds the results of up to `count` requests to a work.
+    #[doc(hidden)]
+    fn execute(&mut self, work: &mut Work, count: usize) -> Result<(), Violation> {
+        let _ = (work, count);
+        Err(Violation::new("results", "this state machine cannot log results".into()))
+    }
+
+    /// Returns whether a result was ignored since the last call.
+    #[doc(hidden)]
+    fn has_ignored_result(&mut self) -> bool {
+        false
     }
 
     /// Returns whether the state is known to have been restored from a snapshot.
@@ -85,6 +101,20 @@ pub trait Subject: fmt::Debug {
     /// Returns the versions of the old and the new binary in a rolling upgrade, or `None` if there is only
     /// one binary.
     fn versions(&self) -> Option<(u32, u32)> {
+        None
+    }
+
+    /// Returns whether the binary of this version can log results.
+    #[doc(hidden)]
+    fn can_log_results(&self, version: u32) -> bool {
+        let _ = version;
+        false
+    }
+
+    /// Creates the state machine of the previous release, if replicas may return to that. Its version may be
+    /// the same as the new one's.
+    #[doc(hidden)]
+    fn rolled_back_machine(&self) -> Option<Box<dyn Hosted>> {
         None
     }
 
@@ -145,6 +175,11 @@ impl Subject for Numbers {
         Box::new(Machine::default())
     }
 
+    /// Version 1 stands for a release without results, so that an upgrade from it makes the switch.
+    fn can_log_results(&self, version: u32) -> bool {
+        version != 1
+    }
+
     fn operation(&self, prng: &mut Prng, _client: usize) -> Bytes {
         let name = prng.below(5);
         match prng.below(40) {
@@ -162,7 +197,17 @@ impl Hosted for Machine {
         let op = OpNumber(entry.first().0 + index as u64);
         let operation = entry.operation(index);
         let is_tick = matches!(entry.origin(index), Origin::Tick);
+        if let Some(result) = operation.strip_prefix(&[RESULT_MARK]) {
+            return self.apply_result(op, entry.timestamp(index), result).ok_or_else(|| {
+                Violation::new("L results", format!("the result at {op} was computed from another state"))
+            });
+        }
         Ok(Self::apply(self, op, entry.timestamp(index), (!is_tick).then_some(&operation[..])))
+    }
+
+    fn execute(&mut self, work: &mut Work, count: usize) -> Result<(), Violation> {
+        self.execute_ahead(work, count);
+        Ok(())
     }
 
     fn next_tick(&self) -> Result<Option<u64>, Violation> {

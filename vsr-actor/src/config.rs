@@ -66,6 +66,14 @@ pub struct Config {
     /// [`Change::version`](crate::Change::version) to [`Handle::change`](crate::Handle::change). Default:
     /// `false`.
     pub hold_version: bool,
+    /// Whether this replica, as the primary, fires no timers and delivers no queued messages of
+    /// [actors](crate::actors). Calls are still handled. It lets a group run although a handler ends the
+    /// process. In a group of format 1, calls still deliver queued messages. Default: `false`.
+    pub hold_deliveries: bool,
+    /// How long the handler of an [actor](crate::actors) may run before its message fails. All other messages
+    /// wait meanwhile. Default: 5 s.
+    #[serde(with = "humantime_serde")]
+    pub handler_timeout: Duration,
     /// The seed for timer jitter, or `None` for a random seed at each start. A fixed seed makes the timers
     /// reproducible. Identities and nonces are never derived from it, because a replica that repeated them
     /// would be mistaken for its previous incarnation. Default: `None`.
@@ -136,6 +144,8 @@ impl Default for Config {
             limits: Limits::default(),
             replicated: ReplicatedLimits::default(),
             hold_version: false,
+            hold_deliveries: false,
+            handler_timeout: Duration::from_secs(5),
             seed: None,
             mailboxes: Mailboxes::default(),
             init_timeout: Duration::from_secs(10),
@@ -190,6 +200,7 @@ impl Config {
         let ClientConfig { deadline, retry_min, retry_max } = self.client;
         let times = [
             ("client.deadline", deadline),
+            ("handler_timeout", self.handler_timeout),
             ("init_timeout", self.init_timeout),
             ("terminate_timeout", self.terminate_timeout),
         ];

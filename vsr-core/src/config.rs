@@ -27,6 +27,13 @@ pub struct Config {
     /// Prevents the group from activating a later version automatically. Activation then requires an explicit
     /// [change](crate::Change::version).
     pub holds_version: bool,
+    /// Whether the host can [execute requests](crate::Replica::take_work) before they are logged, and apply
+    /// their results. A new group then [logs results](crate::Membership::logs_results), and an existing one
+    /// does from its next version on (rule L4). Default: `false`.
+    pub can_log_results: bool,
+    /// How many leading bytes of each reply count towards the digest (rule P14), for replies that start with
+    /// a hash of their content. By default all bytes count.
+    pub digested_reply_bytes: usize,
     /// How often the primary sends heartbeats, and how often unanswered messages are resent.
     pub heartbeat_interval: Duration,
     /// How long a backup waits for its primary before it votes to leave the view.
@@ -66,6 +73,8 @@ impl Config {
             joins: false,
             version: 0,
             holds_version: false,
+            can_log_results: false,
+            digested_reply_bytes: usize::MAX,
             heartbeat_interval: Duration::from_millis(100),
             heartbeat_timeout: Duration::from_millis(500),
             idle_heartbeat_interval: None,
@@ -322,13 +331,23 @@ pub struct ReplicatedLimits {
     /// encodes it, but that struct is exhaustive and cannot gain a field.
     #[serde(skip)]
     pub(crate) history: Option<crate::history::History>,
+    /// Belongs to the membership in the same way.
+    #[serde(skip)]
+    pub(crate) logs_results: bool,
 }
 
 impl ReplicatedLimits {
     /// Returns each limit with its name.
     pub(crate) fn named(&self) -> [(&'static str, u32); 5] {
-        let Self { sessions_max, window, session_reply_bytes_max, digest_interval_ops, lease_ms, history: _ } =
-            *self;
+        let Self {
+            sessions_max,
+            window,
+            session_reply_bytes_max,
+            digest_interval_ops,
+            lease_ms,
+            history: _,
+            logs_results: _,
+        } = *self;
         [
             ("sessions_max", sessions_max),
             ("window", window),
@@ -361,6 +380,7 @@ impl Default for ReplicatedLimits {
             session_reply_bytes_max: 256 << 10,
             digest_interval_ops: 1024,
             history: None,
+            logs_results: false,
             lease_ms: 0,
         }
     }

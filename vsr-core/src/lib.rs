@@ -37,6 +37,10 @@
 //! 5. **Repeat** steps 3 and 4 until there are no more effects. Then wait for the next input, or report
 //!    [`Input::Timer`] when [`Replica::deadline`] has passed.
 //!
+//! A host that [can log results](Config::can_log_results) also calls [`Replica::take_work`] after step 5, and
+//! passes the results to [`Replica::executed`] in any later turn. The operations of a `Commit` are then these
+//! results, as [`Replica::logs_results_at`] says.
+//!
 //! After a crash, the host begins again at step 1 with the durable data. It may call `end_turn` at any time.
 //! Calling it late delays the turn's messages, but is safe.
 //!
@@ -171,6 +175,7 @@ mod suffix;
 mod time;
 mod trace_context;
 mod trailing;
+mod work;
 
 pub use answer::{Answer, Asked, Refusal};
 #[expect(deprecated, reason = "programs that use it must keep compiling")]
@@ -207,3 +212,4 @@ pub use suffix::Suffix;
 pub use time::ReplicatedTime;
 pub use trace_context::{TraceContext, TraceContextError};
 pub use trailing::Trailing;
+pub use work::{Work, WorkItem};

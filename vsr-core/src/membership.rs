@@ -5,7 +5,10 @@ use crate::{
     history::History,
     id::{ClusterId, EpochNumber, GroupId, Hash, Incarnation, OpNumber, ReplicaId, ViewNumber},
 };
-use alloc::{string::String, vec::Vec};
+use alloc::{
+    string::{String, ToString},
+    vec::Vec,
+};
 use core::fmt;
 use serde::{
     Deserialize, Deserializer, Serialize, Serializer,
@@ -72,6 +75,14 @@ impl Membership {
         self.limits.history
     }
 
+    /// Returns whether the primary executes requests, and the log carries their results (rule L4). Otherwise
+    /// the log carries the requests, and every replica executes them.
+    #[must_use]
+    #[inline]
+    pub fn logs_results(&self) -> bool {
+        self.limits.logs_results
+    }
+
     /// Returns all members: first the voters, then the learners.
     pub fn everybody(&self) -> impl Iterator<Item = Member> + '_ {
         self.members.iter().chain(&self.learners).copied()
@@ -121,6 +132,12 @@ const FIELDS: [&str; 9] =
 /// earlier releases.
 const HAS_HISTORY: u64 = 1 << 32;
 
+/// The encoded version of a membership that logs results. Earlier releases take it for a version that they do
+/// not support, and stop before they misread an entry. The real version is the client address of a last
+/// place, which has the id [`VERSION_PLACE`].
+const VERSION_WITH_RESULTS: u32 = u32::MAX;
+const VERSION_PLACE: ReplicaId = ReplicaId(u32::MAX);
+
 impl Serialize for Membership {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let (fields, flag) = match self.history() {
@@ -136,8 +153,13 @@ impl Serialize for Membership {
             out.serialize_field(FIELDS[3], &self.learners)?;
             out.serialize_field(FIELDS[4], &self.since)?;
             out.serialize_field(FIELDS[5], &self.since_hash)?;
-            out.serialize_field(FIELDS[6], &self.places)?;
-            out.serialize_field(FIELDS[7], &self.version)?;
+            let (mut places, mut version) = (self.places.clone(), self.version);
+            if self.logs_results() {
+                let clients = core::mem::replace(&mut version, VERSION_WITH_RESULTS).to_string();
+                places.push((VERSION_PLACE, Place { replicas: String::new(), clients }));
+            }
+            out.serialize_field(FIELDS[6], &places)?;
+            out.serialize_field(FIELDS[7], &version)?;
         }
         if let Some(history) = self.history().filter(|_| fields > 8) {
             out.serialize_field(FIELDS[8], &history)?;
@@ -216,11 +238,19 @@ impl<'de> Visitor<'de> for Fields {
     }
 }
 
-/// Refuses a history in the first epoch. The encoding of that epoch has no room for one, so it would be lost
-/// when the membership is stored.
-fn checked<E: serde::de::Error>(membership: Membership) -> Result<Membership, E> {
-    if membership.epoch == EpochNumber(0) && membership.history().is_some() {
-        return Err(E::custom("a membership of the first epoch cannot have a history"));
+/// Finds the real version of a membership that logs results. Refuses that, and a history, in the first epoch:
+/// the encoding of that epoch has no room for them, so they would be lost when the membership is stored.
+fn checked<E: serde::de::Error>(mut membership: Membership) -> Result<Membership, E> {
+    let has_results = membership.version == VERSION_WITH_RESULTS;
+    if let Some((_, place)) = membership.places.pop_if(|(id, _)| has_results && *id == VERSION_PLACE) {
+        let is_exact = |version: &u32| version.to_string() == place.clients && place.replicas.is_empty();
+        let version = place.clients.parse().ok().filter(is_exact);
+        membership.version =
+            version.ok_or_else(|| E::custom("the version of the membership is no number"))?;
+        membership.limits.logs_results = true;
+    }
+    if membership.epoch == EpochNumber(0) && (membership.history().is_some() || membership.logs_results()) {
+        return Err(E::custom("a membership of the first epoch can neither have a history nor log results"));
     }
     Ok(membership)
 }
@@ -296,6 +326,21 @@ mod tests {
         let (since, since_hash) = (OpNumber(5), Hash(6));
         let now = Membership { learners, since, since_hash, places, version: 3, ..membership(1) };
         assert_eq!(decode_value::<Membership>(&encode_value(&now)), Ok(now));
+    }
+
+    #[test]
+    fn earlier_releases_read_a_version_that_they_lack_if_results_are_logged() {
+        let mut now = Membership { version: 3, ..membership(1) };
+        now.limits.logs_results = true;
+        let decoded = decode_value::<Membership>(&encode_value(&now)).expect("it was just encoded");
+        assert!(decoded.logs_results() && decoded == now);
+        let places = vec![(ReplicaId(u32::MAX), Place { replicas: String::new(), clients: "3".into() })];
+        let as_they_read_it = Membership { version: u32::MAX, places, ..membership(1) };
+        assert_eq!(encode_value(&now), encode_value(&as_they_read_it));
+
+        let highest = Membership { version: u32::MAX, ..membership(1) };
+        let decoded = decode_value::<Membership>(&encode_value(&highest)).expect("it was just encoded");
+        assert!(!decoded.logs_results() && decoded == highest);
     }
 
     fn founded(incarnations: &[u64]) -> Membership {

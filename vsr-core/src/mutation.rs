@@ -480,6 +480,20 @@ switches! {
     SleepThroughTicks = "sleep-through-ticks",
     /// B18: assume that backups reach each other.
     AssumeLinks = "assume-links",
+    /// P14: do not answer digests that differ.
+    TellDigestsOnlyAtFirst = "tell-digests-only-at-first",
+    /// L1: execute requests before the log of earlier views is applied.
+    ExecuteBeforeInherited = "execute-before-inherited",
+    /// L2: let the host continue from the results that it computed in an earlier view.
+    KeepUnloggedResults = "keep-unlogged-results",
+    /// L3: execute the requests behind a registration that may evict their session.
+    ExecutePastEviction = "execute-past-eviction",
+    /// L4: begin to log results without checking that the members can.
+    AssumeResults = "assume-results",
+    /// L4: take no snapshot when the group begins to log results.
+    KeepRequests = "keep-requests",
+    /// L5: keep leading although a voter has an older binary.
+    LeadBesideOlderBinary = "lead-beside-older-binary",
 }
 
 /// The rules that are switched off.

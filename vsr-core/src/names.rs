@@ -62,4 +62,5 @@ named! {
 named! {
     StopReason:
     Divergence StrangeIncarnation Removed BootstrapConflict NotDeterministic MemoryLost LimitsDiffer OldBuild Forked
+    CannotLogResults
 }

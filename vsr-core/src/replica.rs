@@ -9,6 +9,7 @@ mod description;
 mod digests;
 mod durability;
 mod epochs;
+mod execution;
 mod force_new_group;
 mod hand_over;
 mod heartbeats;
@@ -24,6 +25,7 @@ mod messages;
 mod nonces;
 mod normal;
 mod observing;
+mod older_binaries;
 mod pause;
 mod peers;
 mod proposal;
@@ -99,6 +101,7 @@ pub use status::Status;
 pub use test_hooks::Timer;
 use timers::Timers;
 use transfer::Transfer;
+use versions::Activation;
 use view_change::{ViewChange, Votes};
 
 /// One replica of a group.
@@ -128,9 +131,8 @@ pub struct Replica {
     commits: Commits,
     digests: Digests,
     gossip: Gossip,
-    /// Each version of the state machine since the start, with the operation after which it became active
-    /// (rule R14).
-    versions: Vec<(OpNumber, u32)>,
+    /// Each version of the state machine since the start (rule R14).
+    versions: Vec<Activation>,
     /// The reconfiguration entry was committed in this step, so the next epoch begins when the step ends.
     ends_epoch: bool,
     sessions: Sessions,
@@ -251,12 +253,12 @@ impl Replica {
                 what: "there is a log, but no record of a formed group",
             });
         }
-        let (sessions, replies, version) = match &restored.snapshot {
+        let (sessions, replies, activation) = match &restored.snapshot {
             Some(snapshot) => {
                 let it = restore_replicated(snapshot, record.membership.as_ref())?;
-                (it.sessions, it.replies, it.membership.version)
+                (it.sessions, it.replies, Activation::of(base.op, &it.membership))
             }
-            None => (Sessions::new(config.replicated), 0, 0),
+            None => (Sessions::new(config.replicated), 0, Activation::default()),
         };
         let replayed_from = if config.mutated(Mutation::SuppressReplay) { commit } else { base.op };
         let formation = match (&record.membership, record.formed) {
@@ -281,7 +283,7 @@ impl Replica {
             commits: Commits::after(replayed_from),
             digests: Digests::new(config.members.len(), replies),
             gossip: Gossip::of(epoch, expected),
-            versions: alloc::vec![(base.op, version)],
+            versions: alloc::vec![activation],
             ends_epoch: false,
             sessions,
             snapshot: restored.snapshot,

@@ -111,7 +111,13 @@ pub enum StopReason {
         /// The epoch that the group has reached without this storage.
         epoch: EpochNumber,
     },
+    /// The group logs results, which this host cannot apply (rule L4).
+    #[error("{CANNOT_LOG_RESULTS}")]
+    CannotLogResults,
 }
+
+const CANNOT_LOG_RESULTS: &str = "the group logs the results of its actors, but this state machine executes logged requests: run \
+     the `Actors` themselves, not a type that wraps them";
 
 fn forked(replica: ReplicaId, epoch: EpochNumber) -> String {
     format!(
@@ -214,6 +220,9 @@ pub enum StartError {
         /// The epoch that the group has reached without this storage.
         epoch: EpochNumber,
     },
+    /// The group logs results, which this host cannot apply (rule L4).
+    #[error("{CANNOT_LOG_RESULTS}")]
+    CannotLogResults,
 }
 
 #[cfg(test)]

@@ -73,6 +73,8 @@ pub struct Checkers {
     pub(crate) unchecked: bool,
     /// A replica may refuse to go on where a scenario wiped it.
     pub(crate) stops_allowed: bool,
+    /// A replica may have been rolled back just before a version became active.
+    pub(crate) old_builds_allowed: bool,
     /// Whether a message was forged, in which case a replica may find that it contradicts committed entries.
     pub lies_allowed: bool,
     /// A client may hear of a conflict where a scenario makes it use a number twice.
@@ -103,6 +105,7 @@ impl Checkers {
             coverage: Coverage::default(),
             unchecked: false,
             stops_allowed: false,
+            old_builds_allowed: false,
             lies_allowed: false,
             conflicts_allowed: false,
             wiped: BTreeSet::new(),
@@ -195,14 +198,15 @@ impl Checkers {
     pub(crate) fn on_sent(
         &mut self,
         replica: usize,
-        boot: u64,
+        (boot, logs_results): (u64, bool),
         now: Now,
         sent: &[(ReplicaId, Message)],
     ) -> Result<(), Violation> {
         if self.unchecked {
             return Ok(());
         }
-        sent.iter().try_for_each(|(_, message)| self.time.on_sent(replica, boot, now, message))
+        sent.iter()
+            .try_for_each(|(_, message)| self.time.on_sent(replica, (boot, logs_results), now, message))
     }
 
     pub(crate) fn on_write(&mut self, replica: usize, write: &Write) -> Result<(), Violation> {
@@ -236,6 +240,7 @@ impl Checkers {
             StopReason::MemoryLost { .. } => true,
             StopReason::StrangeIncarnation { .. } if self.wiped.contains(&replica) => true,
             StopReason::Removed { .. } => true,
+            StopReason::OldBuild { .. } if self.old_builds_allowed => true,
             StopReason::Forked { .. } => self.rolled_back.contains(&replica),
             StopReason::Divergence { .. } => self.lies_allowed,
             _ => self.stops_allowed,

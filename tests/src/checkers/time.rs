@@ -26,7 +26,7 @@ impl SteadyTime {
     pub(super) fn on_sent(
         &mut self,
         replica: usize,
-        boot: u64,
+        (boot, logs_results): (u64, bool),
         now: Now,
         message: &Message,
     ) -> Result<(), Violation> {
@@ -35,6 +35,10 @@ impl SteadyTime {
         let last = self.0[replica].filter(|last| last.boot == boot && last.view == view);
         if entry.view() != view || last.is_some_and(|last| entry.first() <= last.op) {
             return Ok(()); // It was proposed before, and is sent again.
+        }
+        // A result keeps the time at which its request was executed.
+        if logs_results {
+            return Ok(());
         }
         let at = now.monotonic;
         self.0[replica] =

@@ -1,7 +1,7 @@
 //! Executes committed operations and replies to the clients that wait at this host.
 
 use super::{Heard, Host, Outbox, Watch};
-use crate::{checkers::Violation, trace::describe_executed};
+use crate::{checkers::Violation, subject::RESULT_MARK, trace::describe_executed};
 use bytes::Bytes;
 use vsr_core::{Answer, Asked, Entry, Input, Origin, checksum};
 
@@ -18,6 +18,7 @@ impl Host {
         let first = entry.op(range.start);
         self.enter_version(first);
         let version = self.core.as_ref().map_or(0, |core| core.version_at(first));
+        let has_results = self.core.as_ref().is_some_and(|core| core.logs_results_at(first));
         let (mut replies, mut ends) = (Vec::new(), Vec::new());
         for index in range {
             let op = entry.op(index);
@@ -39,6 +40,9 @@ impl Host {
                     ));
                 }
             };
+            if has_results && entry.operation(index).first() != Some(&RESULT_MARK) {
+                return Err(Violation::new("L results", format!("{id}: {op} is a request among results")));
+            }
             let machine = &mut self.machine;
             let reply = machine.apply(entry, index)?;
             watch.trace.fold(checksum(&reply));

@@ -48,6 +48,9 @@ const RULE_SWITCHES: &[(&str, RuleSwitch, &str, &str)] = &[
     ("R12", HandOverToSilent, "idle_primary_does_not_hand_over_to_a_dead_voter", "R0 primary"),
     ("B14", SleepThroughTicks, "tick_of_an_idle_group_survives_its_primary", "R1 primary"),
     ("B18", AssumeLinks, "broken_link_between_backups_is_reported", "R0 survives 0"),
+    ("P14", TellDigestsOnlyAtFirst, "restarted_replica_that_differs_is_told", "R2 stopped NotDeterministic"),
+    ("L4", KeepRequests, "results_begin_with_a_version_and_a_snapshot", "R0 snapshot 4"),
+    ("L5", LeadBesideOlderBinary, "newer_binary_hands_over_to_an_older_voter", "R2 primary"),
 ];
 
 /// The same for scenarios in which a checker notices first, with the name of its property.
@@ -56,6 +59,10 @@ const CHECKED_RULE_SWITCHES: &[(&str, RuleSwitch, &str, &str)] = &[
     ("R17", OfferSuspectLog, "rolled_back_primary_lets_the_others_choose_the_log", "J3 durability"),
     ("F13", ForgetLostLogView, "restart_during_recovery_from_a_rollback", "F4 record"),
     ("R14", TrustOldVersions, "old_version_report_does_not_count", "stop"),
+    ("L1", ExecuteBeforeInherited, "new_primary_executes_after_the_inherited_log", "L results"),
+    ("L2", KeepUnloggedResults, "results_that_were_not_logged_end_with_their_view", "L results"),
+    ("L3", ExecutePastEviction, "request_behind_an_eviction_is_not_executed", "L results"),
+    ("L4", AssumeResults, "results_wait_for_a_member_that_cannot_log_them", "stop"),
 ];
 
 /// Returns every switch with each of its scenarios.

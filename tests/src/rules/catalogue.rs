@@ -136,6 +136,12 @@ pub const RULES: &[Rule] = &[
     rule("R15", "Replicas of rival histories reject each other and report the conflict. A sole voter does not serve while it receives messages from a rival."),
     rule("R16", "A replica that has continued an epoch which its group ended stops permanently, and keeps its log."),
     rule("R17", "A replica leads the first view of an epoch only if it has proposed the boundary since its last start. A backup that acknowledges a different log does not count as alive."),
+    // Results in the log.
+    rule("L1", "In a group that logs results, a new primary executes nothing until it has applied the log that it inherited."),
+    rule("L2", "Results that are not in the log end with their view, and so does the state that they lead to. A result in parts takes effect with its last part."),
+    rule("L3", "The requests behind a registration that may evict a session are executed only when it is applied. A request of an evicted session is not executed."),
+    rule("L4", "A group begins to log results when it is new or activates a version, if all reachable members can. Every replica then takes a snapshot, and one that cannot log results stops."),
+    rule("L5", "In a group that logs results, a primary whose version is not active hands over to a reachable voter with a lower version."),
     // Decisions of this project.
     rule("P1", "There are two durability modes, DURABLE and VIEW-DURABLE. In both, a view is durable before any message refers to it."),
     rule("P2", "Leaving a view requires a quorum of pre-votes, which change no state, expire, and are cancelled by a heartbeat. A replica left in an older view is notified. A primary may also hand over."),
@@ -152,7 +158,7 @@ pub const RULES: &[Rule] = &[
     rule("P11", "The completion of a write from before a restart is never mistaken for that of a later write."),
     rule("P12", "A group forms only once, when all members have empty storage. A member that is wiped later is no longer recognised."),
     rule("P13", "A received message that breaks the hash chain is ignored. A replica stops only if the chain is broken in its own storage."),
-    rule("P14", "Replicas compare digests of their state machines' replies. A replica that disagrees with a quorum stops."),
+    rule("P14", "Replicas compare digests of their state machines' replies. A replica that disagrees with a quorum stops, also if it has computed its digests only after a restart."),
     rule("P15", "A panic in the state machine poisons every replica at the same operation, and the error identifies the panic.")
         .also(&["vsr-actor/tests/it/panics.rs: a_panic_poisons_every_replica_at_the_same_operation"]),
     rule("P16", "The state machine's time advances only through the log. A tick that the state machine requested is delivered once."),

@@ -10,7 +10,7 @@ use crate::{
     client::trace_of,
     disk::{Fate, StorageMode},
     host::Founding,
-    host::Storage,
+    host::{Pace, Storage},
     trace::damage_piece,
 };
 use bytes::Bytes;
@@ -140,6 +140,14 @@ pub(super) fn execute(stage: &mut Stage, line: &str) -> Result<(), String> {
             stage.world.hosts[replica(at)?].snapshots = Storage::Immediate;
             stage.write_snapshots(replica(at)?, OpNumber(u64::MAX - 1), true)
         }
+        ["work", at, "manual"] => {
+            stage.world.hosts[replica(at)?].works.pace = Pace::Manual;
+            Ok(())
+        }
+        ["work", at, "automatic"] => {
+            stage.world.hosts[replica(at)?].works.pace = Pace::AtOnce;
+            stage.put(replica(at)?, vsr_core::Input::Timer)
+        }
         ["stages", at, "manual"] => {
             stage.world.hosts[replica(at)?].stages = Storage::Delayed;
             Ok(())
@@ -263,13 +271,17 @@ fn cluster(stage: &mut Stage, count: &str, options: &[&str]) -> Result<(), Strin
     if modes.contains(&"pausing-snapshots") {
         stage.world.hosts.iter_mut().for_each(|host| host.pauses = true);
     }
+    if modes.contains(&"late-work") {
+        stage.world.hosts.iter_mut().for_each(|host| host.works.pace = Pace::Late);
+    }
     if modes.contains(&"manual-stages") {
         stage.world.hosts.iter_mut().for_each(|host| host.stages = Storage::Delayed);
     }
     Ok(())
 }
 
-const MODES: [&str; 9] = [
+const MODES: [&str; 10] = [
+    "late-work",
     "unformed",
     "view-durable",
     "manual-turns",

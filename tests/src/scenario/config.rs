@@ -53,6 +53,7 @@ pub(super) fn set(config: &mut Config, name: &str, value: &str) -> Result<(), St
         "idle_heartbeat_interval" => config.idle_heartbeat_interval = Some(duration(value)?),
         "version" => config.version = value.parse().map_err(|_| format!("{value} is not a number"))?,
         "probes_links" => config.probes_links = value == "yes",
+        "can_log_results" => config.can_log_results = value == "yes",
         "holds_version" => config.holds_version = value == "yes",
         _ => {
             let limit = LIMITS.iter().find(|(known, ..)| *known == name);
@@ -83,6 +84,9 @@ pub(crate) fn options(config: &Config) -> Vec<String> {
     }
     if config.probes_links {
         options.push("probes_links=yes".into());
+    }
+    if config.can_log_results {
+        options.push("can_log_results=yes".into());
     }
     if config.holds_version {
         options.push("holds_version=yes".into());

@@ -47,6 +47,10 @@
 //!
 //! With `cluster 3 manual-snapshots pausing-snapshots`, a replica applies nothing while it writes a snapshot.
 //!
+//! With `cluster 3 can_log_results=yes`, the primary executes requests and logs their results, unless its
+//! binary has version 1. `work R0 manual` withholds them until `work R0 automatic`, and with `late-work` they
+//! arrive some turns later.
+//!
 //! Recorded runs (see [`shrink`](crate::shrink)) use finer-grained commands:
 //! - `cluster 3 seed=7 manual-turns manual-storage manual-snapshots manual-stages
 //!   lenient` (or `at-once-storage`) sets the replicas' random seed and disables automatic progress. Inputs

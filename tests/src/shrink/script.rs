@@ -41,6 +41,9 @@ pub(super) fn lines(configs: &[Config], world: &World, recording: &Recording) ->
     if world.hosts.iter().any(|host| host.pauses) {
         cluster += " pausing-snapshots";
     }
+    if world.hosts.iter().any(|host| host.works.pace == crate::host::Pace::Late) {
+        cluster += " late-work";
+    }
     if world.hosts.iter().any(|host| host.stages != Storage::Immediate) {
         cluster += " manual-stages";
     }

@@ -60,14 +60,20 @@ impl Course {
     }
 
     /// A machine that starts may have a newer program. It must have, where the group has changed over
-    /// meanwhile (rule R14).
+    /// meanwhile (rule R14). Until then, a subject that allows it may also be rolled back.
     pub(super) fn replace_program(&mut self, replica: usize) {
-        let Some((_, new)) = self.swarm.versions.filter(|_| self.world.checkers.executed() > 0) else {
+        let Some((old, new)) = self.swarm.versions.filter(|_| self.world.checkers.executed() > 0) else {
             return;
         };
-        let known = self.world.hosts[replica].config.version;
-        if known < new && (self.programs.chance(400) || self.world.version() > known) {
+        let (host, active) = (&self.world.hosts[replica], self.world.version());
+        let (known, is_old) = (host.config.version, host.config.version < new || host.is_rolled_back);
+        let may_roll_back = self.world.checkers.old_builds_allowed && self.faults && active <= old;
+        if is_old && (self.programs.chance(400) || active > known) {
             self.world.replace_program(replica, new);
+        } else if !is_old && may_roll_back && self.programs.chance(400) {
+            self.world.replace_program(replica, old);
+            self.world.hosts[replica].is_rolled_back = true;
+            self.world.trace.tell(|| format!("R{replica} is rolled back to the previous release"));
         }
     }
 

@@ -25,7 +25,7 @@ use crate::{
     checkers::{Coverage, Violation},
     disk::{StorageMode, StorageMutations},
     faults::Faults,
-    host::Outbox,
+    host::{Outbox, Pace},
     prng::{Prng, mix},
     subject::Subject,
     trace::{Trace, describe},
@@ -213,7 +213,13 @@ impl Course {
         };
         let configs = swarm.configs(options.mutations);
         let mut world = World::new(configs, swarm.storage, trace, prng.bits(), &subject);
-        world.hosts.iter_mut().for_each(|host| host.pauses = swarm.pauses);
+        let rolls_back = subject.rolled_back_machine().is_some();
+        for host in &mut world.hosts {
+            host.pauses = swarm.pauses;
+            host.works.pace = if swarm.results && swarm.late_work { Pace::Late } else { Pace::AtOnce };
+            host.is_rolled_back = rolls_back && !host.config.joins;
+        }
+        world.checkers.old_builds_allowed = rolls_back;
         world.checkers.unchecked = options.unchecked;
         let mode = if swarm.forgets { StorageMode::ViewDurable } else { StorageMode::Durable };
         world.equip(mode, options.storage);
@@ -439,7 +445,8 @@ impl Course {
             return Ok(());
         }
         // Where there is no room, what makes room is an input or a timer: a turn of its own.
-        if !self.sites[replica].mailbox.is_empty() && self.room(replica) > 0 {
+        let has_requests = !self.sites[replica].mailbox.is_empty() && self.room(replica) > 0;
+        if has_requests || self.world.hosts[replica].works.are_near() {
             self.schedule_turn(replica);
         }
         self.schedule_timer(replica);

@@ -43,6 +43,9 @@ pub(super) struct Swarm {
     pub(super) slow_disk: Option<usize>,
     /// Replicas apply nothing while they write a snapshot.
     pub(super) pauses: bool,
+    /// Whether the group logs results, if its subject can.
+    pub(super) results: bool,
+    pub(super) late_work: bool,
     /// How long a snapshot takes to be written out.
     pub(super) snapshot_mean: u64,
     /// Odds that there is no room for a state that is written out, or for a part of one that arrives.
@@ -155,11 +158,19 @@ impl Swarm {
         if may_differ {
             limits.untold_ops_max = programs.pick(&[0, 1, 3]);
         }
+        // A user's simulation, which always chooses the snapshot interval, has operations and invariants that
+        // the drills know nothing of.
+        let drills = options.snapshot_interval_ops.is_none() && Prng::new(programs.bits()).chance(500);
+        let pauses = may_differ && programs.chance(600);
+        let draws_results = may_differ && programs.chance(700);
+        // Version 1 cannot log results, so that an upgrade from it is a switch.
+        let upgrades = [None, Some((1, 2)), Some((2, 3))];
+        let versions = if draws_results && changes { programs.pick(&upgrades) } else { versions };
         Self {
-            // A user's simulation, which always chooses the snapshot interval, has operations and invariants
-            // that the drills know nothing of.
-            drills: options.snapshot_interval_ops.is_none() && Prng::new(programs.bits()).chance(500),
-            pauses: may_differ && programs.chance(600),
+            drills,
+            pauses,
+            results: draws_results || options.snapshot_interval_ops.is_some(),
+            late_work: programs.chance(800),
             versions,
             replicas,
             newcomers,
@@ -216,6 +227,7 @@ impl Swarm {
             config.limits = self.limits.clone();
             config.replicated = self.replicated;
             config.probes_links = self.drills;
+            config.can_log_results = self.results;
             config.mutations = mutations;
             config.joins = !members.contains(id);
             // Whoever installs a machine takes the latest program.

@@ -9,8 +9,14 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     rc::Rc,
 };
-use vsr_actor::{Commit, Frozen, PayloadError, StateMachine, encoding};
-use vsr_core::Entry;
+use vsr_actor::{
+    Commit, Frozen, PayloadError, StateMachine,
+    encoding::{
+        self,
+        results::{Applied, Executor, Slice},
+    },
+};
+use vsr_core::{Entry, Work};
 
 pub(super) struct Actor<M: StateMachine> {
     pub(super) machine: M,
@@ -18,6 +24,8 @@ pub(super) struct Actor<M: StateMachine> {
     /// Whether the state was ever restored from a snapshot.
     restored: bool,
     version: u32,
+    executor: Option<Box<dyn Executor>>,
+    has_ignored_result: bool,
 }
 
 /// The observable results of an operation.
@@ -30,7 +38,14 @@ pub(super) struct Shown {
 
 impl<M: StateMachine> Actor<M> {
     pub(super) fn new(parts: &Rc<Parts<M>>) -> Self {
-        Self { machine: (parts.factory)(), parts: Rc::clone(parts), restored: false, version: 0 }
+        Self {
+            machine: (parts.factory)(),
+            parts: Rc::clone(parts),
+            restored: false,
+            version: 0,
+            executor: None,
+            has_ignored_result: false,
+        }
     }
 
     /// Executes an operation and returns its observable results.
@@ -72,7 +87,16 @@ impl<M: StateMachine> Hosted for Actor<M> {
         let what = || format!("{} {}{whose}", commit.op, parts.describe(entry, index));
         let machine = &mut self.machine;
         let mut reply = Vec::new();
-        if commit.request.is_some() {
+        if let Some(hooks) = M::RESULT_HOOKS.filter(|_| parts.is_result(entry, index)) {
+            let apply = || (hooks.apply)(machine, &commit, &entry.operation(index), false);
+            let applied = called(apply, what)?
+                .map_err(|why| Violation::new("results", format!("{}: {why}", what())))?;
+            self.has_ignored_result |= matches!(applied, Applied::Ignored(_));
+            if let (Applied::Result(replied) | Applied::Ignored(replied), Some(_)) = (applied, commit.request)
+            {
+                encoding::write_reply::<M>(&replied, version, &mut reply);
+            }
+        } else if commit.request.is_some() {
             if let Some(error) = &*parts.unreadable.borrow() {
                 let what =
                     format!("a client cannot send its operation of type {}: {}", error.wanted, error.why);
@@ -93,6 +117,25 @@ impl<M: StateMachine> Hosted for Actor<M> {
         }
         self.check_invariants(|| format!("after {}", what()))?;
         Ok(reply.into())
+    }
+
+    fn execute(&mut self, work: &mut Work, count: usize) -> Result<(), Violation> {
+        let hooks = M::RESULT_HOOKS.expect("only a state machine with hooks logs results");
+        let executor = self.executor.take().filter(|_| !work.starts_over());
+        let executor = self.executor.insert(executor.unwrap_or_else(|| (hooks.fork)(&self.machine)));
+        let execute = || {
+            for _ in 0..count {
+                if work.next_request().is_none() {
+                    return;
+                }
+                executor.execute(work, (hooks.lend)(&self.machine), &Slice::default());
+            }
+        };
+        called(execute, || "the primary's executor".into())
+    }
+
+    fn has_ignored_result(&mut self) -> bool {
+        std::mem::take(&mut self.has_ignored_result)
     }
 
     fn next_tick(&self) -> Result<Option<u64>, Violation> {

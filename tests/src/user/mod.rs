@@ -155,11 +155,12 @@ impl<M: StateMachine> Simulation<M> {
     }
 
     fn upgraded_from_parts<Old: StateMachine>(mut self, parts: Parts<Old>) -> Self {
-        let version = Old::VERSION;
-        assert!(version < M::VERSION, "the new VERSION must be above {version}, but it is {}", M::VERSION);
+        let (version, logs_results) = (Old::VERSION, parts.logs_results);
+        let is_newer = version < M::VERSION || logs_results && version == M::VERSION;
+        assert!(is_newer, "the new VERSION must be above {version}, but it is {}", M::VERSION);
         let parts = Rc::new(parts);
         let machine = Box::new(move || Box::new(Actor::new(&parts)) as Box<dyn Hosted>);
-        self.parts.former = Some(Former { version, machine });
+        self.parts.former = Some(Former { version, logs_results, machine });
         self
     }
 

@@ -8,7 +8,7 @@ use super::{
 use crate::{
     checkers::Violation,
     prng::Prng,
-    subject::{Hosted, Subject, Tasks},
+    subject::{Hosted, RESULT_MARK, Subject, Tasks},
 };
 use bytes::Bytes;
 use std::{
@@ -32,6 +32,8 @@ type Describe = dyn Fn(Bytes) -> Option<String>;
 /// The old version of the state machine, with which the replicas start.
 pub(super) struct Former {
     pub(super) version: u32,
+    /// Whether it logs results, and may be deployed again until the new version is active.
+    pub(super) logs_results: bool,
     pub(super) machine: Box<dyn Fn() -> Box<dyn Hosted>>,
 }
 
@@ -44,6 +46,8 @@ pub(super) struct Workload<M: StateMachine> {
 pub(super) struct Parts<M: StateMachine> {
     pub(super) factory: Box<dyn Fn() -> M>,
     pub(super) former: Option<Former>,
+    /// Whether the state machine has hooks for results that start with [`RESULT_MARK`].
+    pub(super) logs_results: bool,
     /// The active version, as far as clients know.
     pub(super) version: Cell<u32>,
     pub(super) workload: Option<Workload<M>>,
@@ -68,6 +72,7 @@ impl<M: StateMachine> Parts<M> {
         Self {
             factory: Box::new(factory),
             former: None,
+            logs_results: false,
             version: Cell::new(0),
             workload: None,
             unreadable: RefCell::default(),
@@ -90,6 +95,10 @@ impl<M: StateMachine> Parts<M> {
                 "the active version {version} supports none of the {DRAWS_MAX} operations that the workload generated"
             ),
         })
+    }
+
+    pub(super) fn is_result(&self, entry: &Entry, index: usize) -> bool {
+        self.logs_results && entry.operation(index).first() == Some(&RESULT_MARK)
     }
 
     pub(super) fn describe_operation(&self, operation: &Bytes) -> String {
@@ -132,7 +141,16 @@ impl<M: StateMachine> Subject for Own<M> {
 
     fn versions(&self) -> Option<(u32, u32)> {
         let former = self.0.former.as_ref().map_or(M::VERSION, |former| former.version);
-        (M::VERSION > 0).then_some((former, M::VERSION))
+        (M::VERSION > 0 || self.0.former.is_some()).then_some((former, M::VERSION))
+    }
+
+    fn can_log_results(&self, version: u32) -> bool {
+        let former = self.0.former.as_ref().filter(|_| version < M::VERSION);
+        former.map_or(self.0.logs_results, |former| former.logs_results)
+    }
+
+    fn rolled_back_machine(&self) -> Option<Box<dyn Hosted>> {
+        self.0.former.as_ref().filter(|former| former.logs_results).map(|former| (former.machine)())
     }
 
     fn is_in_version(&self, version: u32) {

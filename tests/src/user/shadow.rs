@@ -191,7 +191,9 @@ impl<M: StateMachine> Hosted for Shadow<M> {
             })?;
         }
         let commit = Commit::of(entry, index);
-        if commit.request.is_some() {
+        if self.parts.is_result(entry, index) {
+            // No replica decodes a request, and a part of a result is no tick.
+        } else if commit.request.is_some() {
             self.check_payloads(entry, index, &shown.reply)?;
         } else if wanted == shown.next_tick && wanted.is_some_and(|at| at <= commit.timestamp) {
             // The protocol clears a deadline once a tick has reached it, and an unchanged deadline is not set

@@ -2,11 +2,11 @@
 
 use super::{
     Actor, ActorError, ActorId, ActorSystem, Position, Publish, Watch,
-    limits::check_key,
+    limits::{check_idempotency_key, check_key},
     operation::{Command, Idempotency},
     state::events::Filter,
     summary::Summary,
-    value::{decode, encode},
+    value::{decode, encode_checked},
 };
 use smol_str::SmolStr;
 use std::{fmt, marker::PhantomData};
@@ -50,7 +50,7 @@ impl<A: Actor> ActorRef<A> {
     /// repeats it. A repeated request receives the first reply.
     ///
     /// Keys belong to one actor, and are [remembered](super::ActorLimits::idempotency_retention) for a day. A
-    /// request that ends in a [`Failure`](super::Failure) does not use up its key.
+    /// request that ends in a [`Failure`](super::Failure) does not use up its key. An empty key is refused.
     #[must_use]
     pub fn with_idempotency_key(&self, key: impl AsRef<str>) -> Self {
         Self { idempotency_key: Some(key.as_ref().into()), ..self.clone() }
@@ -65,10 +65,10 @@ impl<A: Actor> ActorRef<A> {
     pub async fn request(&self, message: A::Message) -> Result<A::Reply, ActorError> {
         let mut bytes = Vec::with_capacity(64);
         check_key(self.id.key())?;
-        encode(&message, &mut bytes)?;
+        encode_checked(&message, &mut bytes)?;
         let idempotency = match &self.idempotency_key {
             Some(key) => {
-                check_key(key)?;
+                check_idempotency_key(key)?;
                 Some(Idempotency { key: key.clone(), hash: Summary::of(&message)?.hash })
             }
             None => None,

@@ -1,11 +1,11 @@
 //! What a handler can see and emit.
 
 use super::{
-    Actor, ActorId, ActorLimits, Effect, Encoded, Failure, Publish,
+    Actor, ActorId, ActorLimits, Effect, Encoded, Failure, Publish, format_1,
     limits::{at_most, check_key, nanoseconds},
     summary::Summary,
     types::{Find, check_active},
-    value::{check_size, encode, encode_checked},
+    value::{decode, encode_checked},
 };
 use crate::Commit;
 use serde::{Serialize, de::DeserializeOwned};
@@ -68,6 +68,8 @@ pub(super) struct Call<'a> {
     pub(super) limits: &'a ActorLimits,
     pub(super) find: Find,
     pub(super) seed: std::cell::Cell<u64>,
+    /// The version of this binary, or `None` under the rules of format 1.
+    pub(super) writer: Option<u32>,
     pub(super) outputs: &'a mut Outputs,
 }
 
@@ -79,11 +81,20 @@ pub(super) struct Outputs {
     pub(super) failure: Option<Failure>,
     /// Holds the actor's new state when the handler is done.
     pub(super) bytes: Vec<u8>,
+    /// A stored field of the actor or the message that this binary no longer has.
+    pub(super) dropped_field: Option<String>,
+}
+
+impl Outputs {
+    pub(super) fn clear(&mut self) {
+        self.list.clear();
+        (self.deletes, self.failure, self.dropped_field) = (false, None, None);
+    }
 }
 
 pub(super) enum Output {
     Send(ActorId, Encoded),
-    SetTimer { name: SmolStr, due: u64, size: u64, message: Encoded },
+    SetTimer { name: SmolStr, due: u64, note: u64, message: Encoded },
     CancelTimer(SmolStr),
     Effect(&'static str, Encoded),
     Event(Encoded),
@@ -106,7 +117,7 @@ impl<'a, A: Actor> ActorContext<'a, A> {
         self.call.sender
     }
 
-    /// Returns the [replicated time](Commit::timestamp), which is the same on every replica.
+    /// Returns the [replicated time](Commit::timestamp), which timers follow and which never goes back.
     #[must_use]
     pub fn now(&self) -> SystemTime {
         UNIX_EPOCH + Duration::from_nanos(self.call.commit.timestamp)
@@ -118,8 +129,8 @@ impl<'a, A: Actor> ActorContext<'a, A> {
         self.call.commit.version
     }
 
-    /// Returns the next random number, which is the same on every replica. It is predictable, so do not use
-    /// it for secrets.
+    /// Returns the next random number. Unlike other sources, it lets a seed of the simulation repeat its run.
+    /// It is predictable, so do not use it for secrets.
     #[must_use]
     pub fn random(&self) -> u64 {
         self.call.seed.set(self.call.seed.get().wrapping_add(0x9e37_79b9_7f4a_7c15));
@@ -151,7 +162,9 @@ impl<'a, A: Actor> ActorContext<'a, A> {
             Ok(Output::SetTimer {
                 name: name.as_ref().into(),
                 due,
-                size: Summary::of(&message)?.size,
+                note: call
+                    .writer
+                    .map_or_else(|| Summary::of(&message).map(|it| it.size), |it| Ok(it.into()))?,
                 message: encoded,
             })
         });
@@ -170,7 +183,7 @@ impl<'a, A: Actor> ActorContext<'a, A> {
 
     /// Requests an effect, which [`Effects`](super::Effects) runs after this message is committed.
     pub fn effect<E: Effect<Actor = A>>(&mut self, effect: E) {
-        self.emit(|call| Ok(Output::Effect(E::NAME, call.encode(&effect)?)));
+        self.emit(|call| Ok(Output::Effect(E::NAME, call.encode_value(&effect)?)));
     }
 
     /// Publishes an event to the [watchers](super::Watch) of this actor and of its type.
@@ -178,7 +191,7 @@ impl<'a, A: Actor> ActorContext<'a, A> {
     where
         A: Publish,
     {
-        self.emit(|call| Ok(Output::Event(call.encode(&event)?)));
+        self.emit(|call| Ok(Output::Event(call.encode_value(&event)?)));
     }
 
     /// Deletes this actor and all its timers when the handler returns.
@@ -203,24 +216,31 @@ impl<'a, A: Actor> ActorContext<'a, A> {
 }
 
 impl Call<'_> {
-    fn encode<T: Serialize + DeserializeOwned>(&mut self, value: &T) -> Result<Encoded, Failure> {
-        encode_checked(value, &mut self.outputs.bytes)?;
-        self.take_encoded(value)
+    fn encode_value<T: Serialize + DeserializeOwned>(&mut self, value: &T) -> Result<Encoded, Failure> {
+        self.encode(value, |bytes| {
+            decode::<T>(bytes).map(drop).map_err(|it| Failure::unencodable::<T>(it.why))
+        })
     }
 
     /// Checks the message against the type that the group has under the receiver's name, because that type
     /// will decode it.
     fn encode_message<B: Actor>(&mut self, message: &B::Message) -> Result<Encoded, Failure> {
-        let receiver = (self.find)(B::NAME)?;
-        encode(message, &mut self.outputs.bytes)?;
-        check_active((receiver.decode_message)(&self.outputs.bytes)?.introduced_in, self.commit.version)?;
-        self.take_encoded(message)
+        let (receiver, active) = ((self.find)(B::NAME)?, self.commit.version);
+        self.encode(message, |bytes| check_active((receiver.decode_message)(bytes)?.introduced_in, active))
     }
 
-    fn take_encoded(&self, value: &impl Serialize) -> Result<Encoded, Failure> {
-        let bytes = self.outputs.bytes.as_slice();
-        check_size(value, bytes.len(), 0, ("message_bytes_max", self.limits.message_bytes_max))?;
-        Ok(Encoded(bytes.into()))
+    fn encode<T: Serialize + DeserializeOwned>(
+        &mut self,
+        value: &T,
+        check: impl FnOnce(&[u8]) -> Result<(), Failure>,
+    ) -> Result<Encoded, Failure> {
+        if self.writer.is_none() {
+            return format_1::encode_output(self, value, check);
+        }
+        let bytes = &mut self.outputs.bytes;
+        encode_checked(value, bytes)?;
+        at_most("message_bytes_max", bytes.len() as u64, self.limits.message_bytes_max)?;
+        check(bytes).map(|()| Encoded(bytes.as_slice().into()))
     }
 }
 

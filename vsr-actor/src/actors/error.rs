@@ -1,7 +1,8 @@
 //! The errors of the actor layer.
 
-use crate::{Outcome, PayloadError, RequestError};
+use crate::{Outcome, PayloadError, RequestError, encoding::results::TimedOut};
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 /// The error of a call to an actor, or of a read or a watch.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -35,11 +36,11 @@ impl ActorError {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum Failure {
-    /// The handler panicked. Only the replicas' logs have the panic's text, because it may hold private data.
-    #[error("the actor panicked, and its changes were dropped: the replicas' logs have the details")]
+    /// The handler panicked. Only the primary's log has the panic's text, because it may hold private data.
+    #[error("the actor panicked, and its changes were dropped: the primary's log has the details")]
     Panicked,
     /// A key, a message, an actor or its output exceeds a [limit](super::ActorLimits).
-    #[error("{limit} is {max}, but the message needs {size}: send or store less, or split the actor")]
+    #[error("{limit} is {max}, but the message needs {size}: {}", advice_for(limit))]
     TooLarge {
         /// The name of the limit.
         limit: String,
@@ -55,7 +56,10 @@ pub enum Failure {
         limit: String,
     },
     /// The idempotency key was already used for a different message to this actor.
-    #[error("the idempotency key was already used for a different message: use a new key")]
+    #[error(
+        "the idempotency key was already used for a different message, which was handled: use a new key only \
+         if this is a new request"
+    )]
     KeyReused,
     /// The actor type is not in the group's list.
     #[error("there is no actor type {name:?}: add it to the types of `Actors<..>`")]
@@ -73,7 +77,7 @@ pub enum Failure {
         /// The active version.
         active: u32,
     },
-    /// A value cannot be encoded, or its encoding cannot be decoded again.
+    /// A value cannot be encoded, or would not be decoded whole.
     #[error("a value of type {type_name} cannot be stored: {reason}")]
     Unencodable {
         /// The Rust type of the value.
@@ -87,11 +91,45 @@ pub enum Failure {
         /// Which limit, and its range.
         reason: String,
     },
+    /// The idempotency key is empty.
+    #[error("the idempotency key is empty: pass a value that identifies the request, or use no key")]
+    EmptyKey,
+    /// The handler did not return within [`handler_timeout`](crate::Config::handler_timeout).
+    #[error(
+        "the actor's handler did not return within {after:?}, and its changes were dropped: move slow work \
+         into an effect, or raise `handler_timeout`"
+    )]
+    TimedOut {
+        /// The timeout.
+        after: Duration,
+    },
+}
+
+fn advice_for(limit: &str) -> &'static str {
+    match limit {
+        "KEY_BYTES_MAX" => "use a shorter actor key, idempotency key or timer name, such as a hash",
+        "message_bytes_max" => "send less at once, or raise the limit",
+        _ => "send or store less, split the actor, or raise the limit",
+    }
+}
+
+impl From<TimedOut> for Failure {
+    fn from(TimedOut(after): TimedOut) -> Self {
+        Self::TimedOut { after }
+    }
 }
 
 impl Failure {
     pub(super) fn unencodable<T>(reason: String) -> Self {
         Self::Unencodable { type_name: std::any::type_name::<T>().into(), reason }
+    }
+
+    pub(super) fn unknown_field<T>(field: &str, writer: u32) -> Self {
+        Self::unencodable::<T>(format!(
+            "version {writer} has stored its field `{field}`, which this binary does not know and would lose. \
+             Run a binary that has the field, or a serde alias for it. To drop it, raise the version of \
+             `Actors` above {writer}, and wait until that is active"
+        ))
     }
 
     pub(super) fn overloaded(limit: &str) -> Self {

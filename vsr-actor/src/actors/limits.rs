@@ -15,17 +15,15 @@ pub(super) const OVERFLOW_FACTOR: u64 = 10;
 /// They are part of the replicated state, so all replicas agree on them. Change them with
 /// [`ActorSystem::set_limits`](super::ActorSystem::set_limits).
 ///
-/// The *size* of a value is the length of its strings, plus 8 for each element of a collection (1 for a
-/// `u8`). Field names and single numbers do not count, so a binary with an additional field computes the same
-/// size.
+/// The *size* of a value is the length of its encoding: MessagePack, with the names of fields and variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ActorLimits {
-    /// The largest size of an actor together with its timers, and of a reply. The default is 1 MiB.
+    /// The largest size of an actor together with its timers, and of a reply. An actor that is already larger
+    /// may not grow. The default is 1 MiB.
     pub state_bytes_max: u64,
-    /// The largest size of a message, an effect or an event. For a caller's message, its encoded length
-    /// counts. The default is 64 KiB.
+    /// The largest size of a message, an effect or an event. The default is 64 KiB.
     pub message_bytes_max: u64,
     /// The most messages, timer changes, effects and events that one handler may emit. The default is 4096.
     pub outputs_max: u64,
@@ -33,10 +31,11 @@ pub struct ActorLimits {
     pub timers_max: u64,
     /// While this many messages are queued, requests that would send more are refused, and one timer fires
     /// per tick. At ten times as many, messages that would lengthen the queue become dead letters. The
-    /// default is 100 000.
+    /// queue is also full at 256 MiB, or proportionally more if this limit is raised. The default is 100 000.
     pub queue_max: u64,
     /// While this many effects are pending, requests that would add more are refused. At ten times as many,
-    /// other messages that would add more become dead letters. The default is 100 000.
+    /// other messages that would add more become dead letters. Their bytes are bounded like those of the queue.
+    /// The default is 100 000.
     pub effects_max: u64,
     /// While there are more dead letters than this, no queued message is delivered and no timer fires. The
     /// default is 10 000.
@@ -55,7 +54,7 @@ pub struct ActorLimits {
     pub idempotency_retention: Duration,
 }
 
-// A log that is replayed from its start runs with these values, so changing one needs a new format.
+// A group that has never set its limits stores none in its log, so changing one needs a new format.
 impl Default for ActorLimits {
     fn default() -> Self {
         Self {
@@ -106,6 +105,19 @@ pub(super) fn at_most(limit: &str, size: u64, max: u64) -> Result<(), Failure> {
 #[inline]
 pub(super) fn check_key(key: &str) -> Result<(), Failure> {
     at_most("KEY_BYTES_MAX", key.len() as u64, KEY_BYTES_MAX as u64)
+}
+
+/// A missing header would make all requests to an actor repeats of the first.
+pub(super) fn check_idempotency_key(key: &str) -> Result<(), Failure> {
+    if key.is_empty() { Err(Failure::EmptyKey) } else { check_key(key) }
+}
+
+/// Whether the queue or the table of effects has reached `factor` times its limit, by count or by size.
+#[inline]
+pub(super) fn is_full(count: u64, bytes: u64, count_max: u64, factor: u64) -> bool {
+    const USUAL_COUNT: u64 = 100_000;
+    const USUAL_BYTES: u64 = 256 << 20;
+    count >= count_max * factor || bytes >= count_max.max(USUAL_COUNT) * USUAL_BYTES / USUAL_COUNT * factor
 }
 
 pub(super) fn nanoseconds(duration: Duration) -> u64 {

@@ -2,19 +2,27 @@
 
 use super::{
     Actor, ActorId, ActorOperation, ActorReply, ActorTypes, Effect, EffectStatus, Stats,
-    operation::Command,
+    execution::{Committed, Fork},
+    format_1::{Buffers, Engine},
+    operation::{COMPARED_BYTES, Command},
     read::{Read, ReadAnswer},
-    state::{Buffers, Engine, State, record::Record},
+    state::{State, readable::Binary, record::Record},
     types::{find, for_each, load},
 };
-use crate::{Commit, Frozen, Queries, Query, Snapshot, StateMachine};
-use std::{collections::BTreeSet, fmt, hint::black_box, io, marker::PhantomData};
+use crate::{Commit, Frozen, Queries, Query, Snapshot, StateMachine, encoding::results::ResultHooks};
+use std::{
+    collections::{BTreeSet, HashSet},
+    fmt,
+    hint::black_box,
+    io,
+    marker::PhantomData,
+};
 
 /// The [`StateMachine`] that hosts all actors of the types `T`.
 ///
 /// Start it like any other state machine, with `Actors::default` as the factory, and call the actors through
-/// an [`ActorSystem`](super::ActorSystem). `VERSION` is its [`StateMachine::VERSION`]: raise it whenever the
-/// behaviour of an actor changes.
+/// an [`ActorSystem`](super::ActorSystem). `VERSION` is its [`StateMachine::VERSION`]: raise it whenever a
+/// stored type changes. Only the primary runs handlers, and the log carries what they wrote.
 ///
 /// The methods read the whole state at one point in time, for invariants and for closures like that of
 /// [`Client::read_linearizable`](crate::Client::read_linearizable).
@@ -46,6 +54,8 @@ use std::{collections::BTreeSet, fmt, hint::black_box, io, marker::PhantomData};
 pub struct Actors<T, const VERSION: u32 = 0> {
     pub(super) state: State,
     buffers: Buffers,
+    /// The actors that were written while the log was replayed at the start.
+    replayed: HashSet<ActorId>,
     types: PhantomData<fn(T)>,
 }
 
@@ -62,11 +72,18 @@ impl<T: ActorTypes, const VERSION: u32> Default for Actors<T, VERSION> {
                 "the actor type {name:?} needs version {since}: write `Actors<_, {since}>`"
             );
         });
-        Self { state: State::default(), buffers: Buffers::default(), types: PhantomData }
+        Self {
+            state: State::default(),
+            buffers: Buffers::default(),
+            replayed: HashSet::new(),
+            types: PhantomData,
+        }
     }
 }
 
 impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
+    pub(super) const BINARY: Binary = Binary { find: find::<T>, version: VERSION };
+
     /// Returns a copy of an actor, or `None` if it does not exist.
     ///
     /// # Panics
@@ -74,24 +91,24 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
     #[must_use]
     pub fn get<A: Actor>(&self, key: &str) -> Option<A> {
         let record = self.state.store.get(&ActorId::of::<A>(key));
-        record.exists().then(|| load(&record, self.state.version))
+        record.exists().then(|| load(&record, self.state.head.version))
     }
 
     /// Iterates over the keys and copies of all actors of one type.
     pub fn iter<A: Actor>(&self) -> impl Iterator<Item = (&str, A)> {
         let records = self.state.store.types.get(A::NAME).into_iter().flatten();
-        records.map(|(key, record)| (key.as_str(), load(&Record::of(record), self.state.version)))
+        records.map(|(key, record)| (key.as_str(), load(&Record::of(record), self.state.head.version)))
     }
 
     /// Iterates over the queued messages and dead letters for one type, each with its receiver's key.
     pub fn undelivered<A: Actor>(&self) -> impl Iterator<Item = (&str, A::Message)> {
-        let messages = self.state.undelivered().filter(|(to, _)| to.type_name == A::NAME);
-        messages.map(|(to, message)| (to.key(), message.decode().expect("the group has this type")))
+        let messages = self.state.undelivered().filter(|(to, ..)| to.type_name == A::NAME);
+        messages.map(|(to, message, _)| (to.key(), message.decode().expect("the group has this type")))
     }
 
     /// Iterates over the pending effects of one type, each with its actor's key and its status.
     pub fn effects<E: Effect>(&self) -> impl Iterator<Item = (&str, E, &EffectStatus)> {
-        let effects = self.state.effects.pending.iter().map(|(_, effect)| effect);
+        let effects = self.state.head.effects.pending.iter().map(|(_, effect)| effect);
         effects
             .filter(|it| it.name == E::NAME && it.actor.type_name == <E::Actor>::NAME)
             .map(|it| (it.actor.key(), it.effect.decode().expect("the group has this type"), &it.status))
@@ -116,6 +133,21 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
     // The type's name changes with every added actor type, which must not lock out clients.
     const PORT_NAME: Option<&'static str> = Some("Actors");
 
+    const RESULT_HOOKS: Option<ResultHooks<Self>> = Some(ResultHooks {
+        compared_reply_bytes: COMPARED_BYTES,
+        fork: |actors| Box::new(Fork::new(&actors.state, Self::BINARY)),
+        lend: |actors| Box::new(Committed::of(&actors.state)),
+        apply: |actors, commit, result, is_replay| {
+            let applied = actors.state.apply(commit, result, is_replay.then_some(&mut actors.replayed))?;
+            Ok(applied.map(|answer| ActorReply(answer, PhantomData)))
+        },
+        check_replayed: |actors| {
+            actors.state.check_actors(std::mem::take(&mut actors.replayed), Self::BINARY)
+        },
+        enter_version: |actors, version| actors.state.head.version = version,
+    });
+
+    /// Executes a request under the rules of format 1.
     fn handle_commit(&mut self, commit: &Commit, operation: ActorOperation<T>) -> Self::Reply {
         let engine = Engine::new(&mut self.state, &mut self.buffers, commit, find::<T>);
         ActorReply(engine.request(operation.0), PhantomData)
@@ -157,8 +189,8 @@ impl<T: ActorTypes, const VERSION: u32> Snapshot for Actors<T, VERSION> {
     fn restore(&mut self, from: &mut dyn io::Read) -> io::Result<()> {
         // The replica stops if this fails, so the old state need not stay in memory meanwhile.
         self.state = State::default();
-        self.state =
-            State::read(from, find::<T>).map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why))?;
+        let read = State::read(from).and_then(|mut state| state.finish_restore(Self::BINARY).map(|()| state));
+        self.state = read.map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why))?;
         Ok(())
     }
 

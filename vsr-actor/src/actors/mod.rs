@@ -75,6 +75,8 @@ mod context;
 pub mod doc_example;
 mod effects;
 mod error;
+mod execution;
+mod format_1;
 #[cfg(feature = "inject")]
 #[doc(hidden)]
 pub mod inject;
@@ -84,6 +86,7 @@ mod metrics;
 mod operation;
 mod position;
 mod read;
+mod results;
 mod state;
 mod summary;
 mod system;

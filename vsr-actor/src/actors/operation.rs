@@ -1,12 +1,13 @@
 //! The operations and replies of the actor layer, and their encoding.
 //!
 //! An operation is the format number, a [`Command`] in bincode, and the application's message if there is
-//! one. A reply is the format number, four bytes that replicas compare, a status, and the value.
+//! one. A reply is the format number, four bytes that replicas of format 1 compare, a status, and the value.
+//! Both have format 1 also in a group that logs results, so clients need not know the difference.
 
 use super::{
     ActorId, ActorLimits, ActorTypes, Failure, Position,
-    types::{AnyMessage, Find, Reply, find, for_each},
-    value::{decode, encode},
+    types::{AnyMessage, Find, find, for_each},
+    value::decode,
 };
 use crate::{Payload, PayloadError, util::random::mix};
 use bytes::Bytes;
@@ -14,9 +15,11 @@ use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use std::{fmt, marker::PhantomData, ops::Range};
 
-/// The format of operations, replies and snapshots. It also stands for the default limits, and for the order
-/// in which messages and timers are handled.
-pub(super) const FORMAT: u8 = 1;
+/// The first byte of operations and replies.
+const FORMAT: u8 = 1;
+
+/// The length of the part of a reply that replicas compare.
+pub(super) const COMPARED_BYTES: usize = 6;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Command {
@@ -45,7 +48,7 @@ pub(super) enum Command {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Idempotency {
     pub(super) key: SmolStr,
-    /// The hash of the message. The caller computes it, so that all replicas have the same.
+    /// The hash of the message by which format 1 recognises a repeat.
     pub(super) hash: u64,
 }
 
@@ -72,6 +75,16 @@ impl Request {
 pub(super) fn append(value: &impl Serialize, into: &mut Vec<u8>) {
     bincode::serde::encode_into_std_write(value, into, bincode::config::standard())
         .expect("these types can always be encoded");
+}
+
+/// Returns the command of an encoded operation, and its message.
+pub(super) fn split_request(bytes: &[u8]) -> Result<(Command, &[u8]), PayloadError> {
+    // The limit keeps a wrong length from allocating much memory.
+    let config = bincode::config::standard().with_limit::<{ 1 << 20 }>();
+    let bytes = strip_format::<Command>(bytes)?;
+    let (command, read) =
+        bincode::serde::borrow_decode_from_slice(bytes, config).map_err(invalid::<Command>)?;
+    Ok((command, &bytes[read..]))
 }
 
 fn strip_format<T>(bytes: &[u8]) -> Result<&[u8], PayloadError> {
@@ -106,12 +119,8 @@ impl<T: ActorTypes> Payload for ActorOperation<T> {
     }
 
     fn decode_part(body: &Bytes, part: Range<usize>) -> Result<Self, PayloadError> {
-        // The limit keeps a wrong length from allocating much memory.
-        let config = bincode::config::standard().with_limit::<{ 1 << 20 }>();
-        let bytes = strip_format::<Self>(&body[part.clone()])?;
-        let (command, read) =
-            bincode::serde::borrow_decode_from_slice(bytes, config).map_err(invalid::<Self>)?;
-        let message = body.slice(part.start + 1 + read..part.end);
+        let (command, message) = split_request(&body[part.clone()]).map_err(|it| invalid::<Self>(it.why))?;
+        let message = body.slice(part.end - message.len()..part.end);
         Request::new(command, message, find::<T>).map(Self::from).map_err(invalid::<Self>)
     }
 }
@@ -131,22 +140,12 @@ pub(super) struct Answer {
 }
 
 impl Answer {
-    pub(super) fn replied(reply: Reply) -> Self {
-        Self { hash: mix(reply.summary.hash) as u32, result: Ok(reply.bytes) }
-    }
-
-    /// Another binary may have stored the reply, so its content is not compared again.
-    pub(super) fn repeated(reply: &[u8]) -> Self {
-        Self { hash: 1, result: Ok(reply.into()) }
+    pub(super) fn replied(reply: Vec<u8>, hash: u32) -> Self {
+        Self { hash, result: Ok(reply) }
     }
 
     pub(super) fn failed(failure: Failure) -> Self {
         Self { hash: 2, result: Err(failure) }
-    }
-
-    pub(super) fn count(count: u64) -> Self {
-        let mut bytes = Vec::new();
-        Self { hash: mix(count) as u32, result: encode(&count, &mut bytes).map(|()| bytes) }
     }
 }
 
@@ -174,7 +173,7 @@ impl<T: ActorTypes, const VERSION: u32> Payload for ActorReply<T, VERSION> {
     }
 
     fn compared_part(encoded: &[u8]) -> &[u8] {
-        &encoded[..encoded.len().min(6)]
+        &encoded[..encoded.len().min(COMPARED_BYTES)]
     }
 
     /// Only replicas with the same reply types compare their replies.

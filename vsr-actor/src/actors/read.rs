@@ -120,20 +120,20 @@ impl Stats {
                 .iter()
                 .map(|(name, all)| (name.to_string(), all.len() as u64))
                 .collect(),
-            queued_messages: state.queue.len(),
+            queued_messages: state.head.queue.len(),
             timers: state.store.timers,
-            dead_letters: state.dead_letters.len(),
-            deliveries_paused: state.is_paused(),
-            pending_effects: state.effects.pending.len(),
-            failed_effects: state.effects.failed,
-            effects_held: state.effects.is_held,
+            dead_letters: state.head.dead_letters.len(),
+            deliveries_paused: state.head.is_paused(),
+            pending_effects: state.head.effects.pending.len(),
+            failed_effects: state.head.effects.failed,
+            effects_held: state.head.effects.is_held,
             idempotency_keys: state.idempotency_keys.by_time.len(),
             idempotency_bytes: state.idempotency_keys.bytes,
             events: state.events.ring.len(),
-            messages_total: state.handled,
-            failures_total: state.failed,
-            limits: state.limits,
-            position: state.history.head(),
+            messages_total: state.head.handled,
+            failures_total: state.head.failed,
+            limits: state.head.limits,
+            position: state.head.history.head(),
         }
     }
 }
@@ -143,12 +143,13 @@ impl Read {
         self,
         actors: &Actors<T, VERSION>,
     ) -> Result<ReadAnswer, Failure> {
-        let (state, head) = (&actors.state, actors.state.history.head());
+        let (state, head) = (&actors.state, actors.state.head.history.head());
         Ok(match self {
             Self::Nothing => ReadAnswer::Nothing,
             Self::Actor(actor) => {
                 let (actor_type, record) = (find::<T>(&actor.type_name)?, state.store.get(&actor));
-                let current = record.exists().then(|| (actor_type.current_state)(&record, state.version));
+                let current =
+                    record.exists().then(|| (actor_type.current_state)(&record, state.head.version));
                 let timers = record.timers.iter().map(|timer| StoredTimer {
                     name: timer.name.to_string(),
                     due: timer.due,
@@ -174,14 +175,16 @@ impl Read {
                 if let Filter::Actor(ActorId { type_name, .. }) | Filter::Type(type_name) = &filter {
                     find::<T>(type_name)?;
                 }
-                ReadAnswer::Events(state.events.read(&state.history, after.unwrap_or(head), &filter))
+                ReadAnswer::Events(state.events.read(&state.head.history, after.unwrap_or(head), &filter))
             }
             Self::Stats => ReadAnswer::Stats(Box::new(actors.stats())),
             Self::DeadLetters { after } => {
-                ReadAnswer::DeadLetters(page(state.dead_letters.iter_after(after), |it| it.message.len()))
+                ReadAnswer::DeadLetters(page(state.head.dead_letters.iter_after(after), |it| {
+                    it.message.len()
+                }))
             }
             Self::Effects { after } => {
-                ReadAnswer::Effects(page(state.effects.pending.iter_after(after), |it| it.effect.len()))
+                ReadAnswer::Effects(page(state.head.effects.pending.iter_after(after), |it| it.effect.len()))
             }
         })
     }

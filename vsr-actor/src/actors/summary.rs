@@ -1,11 +1,13 @@
-//! Computes a value's size and hash from its content rather than its encoding.
+//! Computes a value's hash from its content rather than its encoding, and its size for format 1.
 //!
-//! Replicas hold different bytes for the same value while two binaries run, and whenever it contains a
-//! `HashMap`. Neither the order of a map nor an added field that is empty changes a summary.
+//! Equal values have different bytes in different binaries, and whenever they contain a `HashMap`. Neither the
+//! order of a map nor an added field that is empty changes a summary. Under the default [`Rules`], a summary
+//! must never change, because replicas of format 1 compare it.
 
 use super::Failure;
 use crate::util::random::mix;
 use serde::{Serialize, Serializer, de::value::Error, ser};
+use std::{any::type_name, cell::RefCell, collections::BTreeSet};
 use vsr_core::checksum;
 
 const ELEMENT_SIZE: u64 = 8;
@@ -15,16 +17,35 @@ pub(super) const SIZE_PER_BYTE_MAX: u64 = ELEMENT_SIZE;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Summary {
-    /// See [`ActorLimits`](super::ActorLimits).
+    /// The length of the strings, plus 8 for each element of a collection (1 for a `u8`).
     pub(super) size: u64,
     /// Zero for `0`, `false`, `None`, an empty collection, and a struct of those.
     pub(super) hash: u64,
+    /// A hash of the names of all fields, including empty ones.
+    pub(super) names: u16,
     is_byte: bool,
+}
+
+/// How a value is summarised.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Rules<'a> {
+    /// Whether the entries of a flattened map count even if they are empty, unlike fields.
+    pub(super) is_exact: bool,
+    /// Whether all lists are taken for sets.
+    pub(super) any_order: bool,
+    /// The fields that do not count. Here and below, a name is its [`checksum`].
+    pub(super) ignored: &'a [u64],
+    /// Receives the names of the fields that are not empty.
+    pub(super) seen: Option<&'a RefCell<BTreeSet<u64>>>,
 }
 
 impl Summary {
     pub(super) fn of<T: Serialize>(value: &T) -> Result<Self, Failure> {
-        value.serialize(Summarize).map_err(|error| Failure::unencodable::<T>(error.to_string()))
+        Self::with(value, Rules::default())
+    }
+
+    pub(super) fn with<T: Serialize>(value: &T, rules: Rules<'_>) -> Result<Self, Failure> {
+        value.serialize(rules).map_err(|error| Failure::unencodable::<T>(error.to_string()))
     }
 
     fn number(hash: u64) -> Result<Self, Error> {
@@ -33,33 +54,37 @@ impl Summary {
 
     /// Marks the summary with a variant's name, which makes it non-empty.
     fn tagged(self, name: &str) -> Self {
-        Self { size: self.size, hash: mix(self.hash ^ checksum(name.as_bytes())), is_byte: false }
+        Self { hash: mix(self.hash ^ checksum(name.as_bytes())), is_byte: false, ..self }
     }
 }
 
-fn nested<T: Serialize + ?Sized>(value: &T) -> Result<Summary, Error> {
-    stacker::maybe_grow(64 << 10, 1 << 20, || value.serialize(Summarize))
-}
+impl<'a> Rules<'a> {
+    fn nested<T: Serialize + ?Sized>(self, value: &T) -> Result<Summary, Error> {
+        stacker::maybe_grow(64 << 10, 1 << 20, || value.serialize(self))
+    }
 
-struct Summarize;
+    fn parts(self, variant: Option<&'static str>) -> Parts<'a> {
+        Parts { rules: self, variant, is_set: self.any_order, ..Parts::default() }
+    }
+}
 
 /// The parts of a collection, a tuple or a struct.
 #[derive(Default)]
-struct Parts {
+pub(super) struct Parts<'a> {
+    rules: Rules<'a>,
     total: Summary,
     variant: Option<&'static str>,
     /// The key of the current map entry.
     key: Summary,
     /// serde writes a struct with a flattened field as a map of unknown length.
     is_struct: bool,
+    /// Whether the last part was a `str`. Only the name of a field is: a map owns its keys.
+    is_str: bool,
+    is_field: bool,
     is_set: bool,
 }
 
-impl Parts {
-    fn of(variant: &'static str) -> Result<Self, Error> {
-        Ok(Self { variant: Some(variant), ..Self::default() })
-    }
-
+impl Parts<'_> {
     fn in_order(&mut self, part: Summary) {
         self.total.size += part.size;
         self.total.hash = mix(self.total.hash.wrapping_add(1)) ^ part.hash;
@@ -71,7 +96,9 @@ impl Parts {
     }
 
     fn field(&mut self, name: u64, part: Summary) {
-        if part.hash != 0 || part.size != 0 {
+        self.total.names = self.total.names.wrapping_add(name as u16);
+        if (part.hash != 0 || part.size != 0) && !self.rules.ignored.contains(&name) {
+            self.rules.seen.iter().for_each(|seen| _ = seen.borrow_mut().insert(name));
             self.in_any_order(name, part);
         }
     }
@@ -90,23 +117,23 @@ macro_rules! integers {
     )*};
 }
 
-impl Serializer for Summarize {
+impl<'a> Serializer for Rules<'a> {
     type Ok = Summary;
     type Error = Error;
-    type SerializeSeq = Parts;
-    type SerializeTuple = Parts;
-    type SerializeTupleStruct = Parts;
-    type SerializeTupleVariant = Parts;
-    type SerializeMap = Parts;
-    type SerializeStruct = Parts;
-    type SerializeStructVariant = Parts;
+    type SerializeSeq = Parts<'a>;
+    type SerializeTuple = Parts<'a>;
+    type SerializeTupleStruct = Parts<'a>;
+    type SerializeTupleVariant = Parts<'a>;
+    type SerializeMap = Parts<'a>;
+    type SerializeStruct = Parts<'a>;
+    type SerializeStructVariant = Parts<'a>;
 
     integers!(serialize_bool(bool), serialize_char(char), serialize_i8(i8), serialize_i16(i16));
     integers!(serialize_i32(i32), serialize_i64(i64), serialize_i128(i128), serialize_u16(u16));
     integers!(serialize_u32(u32), serialize_u64(u64), serialize_u128(u128));
 
     fn serialize_u8(self, value: u8) -> Result<Summary, Error> {
-        Ok(Summary { size: 0, hash: value.into(), is_byte: true })
+        Ok(Summary { size: 0, hash: value.into(), is_byte: true, names: 0 })
     }
 
     fn serialize_f32(self, value: f32) -> Result<Summary, Error> {
@@ -124,7 +151,7 @@ impl Serializer for Summarize {
 
     fn serialize_bytes(self, value: &[u8]) -> Result<Summary, Error> {
         let hash = if value.is_empty() { 0 } else { checksum(value) };
-        Ok(Summary { size: value.len() as u64, hash, is_byte: false })
+        Ok(Summary { size: value.len() as u64, hash, ..Summary::default() })
     }
 
     fn serialize_none(self) -> Result<Summary, Error> {
@@ -132,7 +159,7 @@ impl Serializer for Summarize {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<Summary, Error> {
-        Ok(nested(value)?.tagged("Some"))
+        Ok(self.nested(value)?.tagged("Some"))
     }
 
     fn serialize_unit(self) -> Result<Summary, Error> {
@@ -157,7 +184,7 @@ impl Serializer for Summarize {
         _: &'static str,
         value: &T,
     ) -> Result<Summary, Error> {
-        nested(value)
+        self.nested(value)
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
@@ -167,27 +194,27 @@ impl Serializer for Summarize {
         variant: &'static str,
         value: &T,
     ) -> Result<Summary, Error> {
-        Ok(nested(value)?.tagged(variant))
+        Ok(self.nested(value)?.tagged(variant))
     }
 
-    fn serialize_seq(self, _: Option<usize>) -> Result<Parts, Error> {
-        Ok(Parts::default())
+    fn serialize_seq(self, _: Option<usize>) -> Result<Parts<'a>, Error> {
+        Ok(self.parts(None))
     }
 
     /// serde writes a set like a list, so only the type's name shows that its order has no meaning.
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result<Summary, Error> {
-        let is_set = std::any::type_name::<I>().split('<').next().is_some_and(|name| name.ends_with("Set"));
-        let mut parts = Parts { is_set, ..Parts::default() };
+        let is_set = type_name::<I>().split('<').next().is_some_and(|name| name.ends_with("Set"));
+        let mut parts = Parts { is_set: is_set || self.any_order, ..self.parts(None) };
         items.into_iter().try_for_each(|item| ser::SerializeSeq::serialize_element(&mut parts, &item))?;
         parts.finish()
     }
 
-    fn serialize_tuple(self, _: usize) -> Result<Parts, Error> {
-        Ok(Parts::default())
+    fn serialize_tuple(self, _: usize) -> Result<Parts<'a>, Error> {
+        Ok(self.parts(None))
     }
 
-    fn serialize_tuple_struct(self, _: &'static str, _: usize) -> Result<Parts, Error> {
-        Ok(Parts::default())
+    fn serialize_tuple_struct(self, _: &'static str, _: usize) -> Result<Parts<'a>, Error> {
+        Ok(self.parts(None))
     }
 
     fn serialize_tuple_variant(
@@ -196,16 +223,16 @@ impl Serializer for Summarize {
         _: u32,
         variant: &'static str,
         _: usize,
-    ) -> Result<Parts, Error> {
-        Parts::of(variant)
+    ) -> Result<Parts<'a>, Error> {
+        Ok(self.parts(Some(variant)))
     }
 
-    fn serialize_map(self, length: Option<usize>) -> Result<Parts, Error> {
-        Ok(Parts { is_struct: length.is_none(), ..Parts::default() })
+    fn serialize_map(self, length: Option<usize>) -> Result<Parts<'a>, Error> {
+        Ok(Parts { is_struct: length.is_none(), ..self.parts(None) })
     }
 
-    fn serialize_struct(self, _: &'static str, _: usize) -> Result<Parts, Error> {
-        Ok(Parts::default())
+    fn serialize_struct(self, _: &'static str, _: usize) -> Result<Parts<'a>, Error> {
+        Ok(self.parts(None))
     }
 
     fn serialize_struct_variant(
@@ -214,8 +241,8 @@ impl Serializer for Summarize {
         _: u32,
         variant: &'static str,
         _: usize,
-    ) -> Result<Parts, Error> {
-        Parts::of(variant)
+    ) -> Result<Parts<'a>, Error> {
+        Ok(self.parts(Some(variant)))
     }
 
     fn is_human_readable(&self) -> bool {
@@ -226,12 +253,15 @@ impl Serializer for Summarize {
 /// Implements one of serde's traits for compound values.
 macro_rules! parts {
     ($trait:ident: $(fn $method:ident($this:ident, $part:ident $(, $name:ident)?) $body:block)*) => {
-        impl ser::$trait for Parts {
+        impl ser::$trait for Parts<'_> {
             type Ok = Summary;
             type Error = Error;
 
             $(fn $method<T: Serialize + ?Sized>(&mut self, $($name: &'static str,)? value: &T) -> Result<(), Error> {
-                let ($this, $part) = (self, nested(value)?);
+                let $part = self.rules.nested(value)?;
+                self.total.names = self.total.names.wrapping_add($part.names);
+                self.is_str = type_name::<T>() == "str";
+                let $this = self;
                 $body
                 Ok(())
             })*
@@ -255,9 +285,9 @@ parts!(SerializeStructVariant: fn serialize_field(parts, part, name) {
     parts.field(checksum(name.as_bytes()), part)
 });
 parts!(SerializeMap:
-    fn serialize_key(parts, key) { parts.key = key }
+    fn serialize_key(parts, key) { (parts.key, parts.is_field) = (key, parts.is_struct && (parts.is_str || !parts.rules.is_exact)) }
     fn serialize_value(parts, part) {
-        if parts.is_struct {
+        if parts.is_field {
             parts.field(parts.key.hash, part);
         } else {
             parts.total.size += ELEMENT_SIZE + parts.key.size;
@@ -304,7 +334,8 @@ mod tests {
             flat: Added,
         }
         let new = New { cents: 5, name: "Ada", nested: Added::default(), flat: Added::default() };
-        assert_eq!(of(Old { name: "Ada", cents: 5 }), of(new));
+        let (old, new) = (of(Old { name: "Ada", cents: 5 }), of(new));
+        assert_eq!((old.hash, old.size), (new.hash, new.size));
     }
 
     #[test]

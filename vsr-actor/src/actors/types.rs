@@ -1,12 +1,11 @@
 //! The list of a group's actor types, and the code that is specific to each type.
 
 use super::{
-    Actor, ActorContext, Encoded, Failure,
-    context::Call,
-    limits::at_most,
+    Actor, Encoded, Failure,
+    execution::{handler, repeats},
+    format_1,
     state::record::Record,
-    summary::Summary,
-    value::{check_size, decode, encode, encode_checked},
+    value::{decode, encode},
 };
 use crate::{Payload, PayloadError, util::panics::caught};
 use std::any::Any;
@@ -38,7 +37,9 @@ impl<A: Actor> ActorTypes for A {
                 decode_message: decode_message::<A>,
                 check_state: |state| decode::<A>(state).map(drop),
                 current_state: current_state::<A>,
-                handle: handle::<A>,
+                handle: handler::handle::<A>,
+                compare: repeats::compare::<A::Message>,
+                handle_format_1: format_1::handle::<A>,
                 reply_schema: <A::Reply as Payload>::named_schema,
             }
         };
@@ -86,12 +87,11 @@ pub struct ActorType {
     pub(super) check_state: fn(&[u8]) -> Result<(), PayloadError>,
     /// Returns the state as of the given version.
     pub(super) current_state: fn(&Record<'_>, u32) -> Result<Encoded, Failure>,
-    pub(super) handle: Handle,
+    pub(super) handle: handler::Handle,
+    pub(super) compare: repeats::Compare,
+    pub(super) handle_format_1: format_1::Handle,
     pub(super) reply_schema: fn() -> u64,
 }
-
-/// Runs the handler and updates the timers of the record. The new state is left in the call's outputs.
-type Handle = fn(Call<'_>, &mut Record<'_>, AnyMessage, Option<&mut Reply>) -> Result<(), Failed>;
 
 /// A decoded message.
 pub(super) struct AnyMessage {
@@ -100,17 +100,27 @@ pub(super) struct AnyMessage {
     pub(super) introduced_in: u32,
 }
 
-/// The reply to a caller.
-#[derive(Default)]
-pub(super) struct Reply {
-    pub(super) bytes: Vec<u8>,
-    pub(super) summary: Summary,
+impl AnyMessage {
+    pub(super) fn into_inner<A: Actor>(self) -> A::Message {
+        *self.message.downcast().expect("the same type has decoded it")
+    }
 }
 
 /// A failure, with the details that only operators may see.
 pub(super) struct Failed {
     pub(super) failure: Failure,
     pub(super) panic: Option<String>,
+}
+
+impl Failed {
+    pub(super) fn panicked(text: String) -> Self {
+        Self { failure: Failure::Panicked, panic: Some(text) }
+    }
+
+    /// Returns the text for a dead letter.
+    pub(super) fn reason(&self) -> String {
+        self.panic.as_ref().map_or_else(|| self.failure.to_string(), |text| format!("panic: {text}"))
+    }
 }
 
 impl From<Failure> for Failed {
@@ -131,12 +141,12 @@ fn decode_message<A: Actor>(bytes: &[u8]) -> Result<AnyMessage, Failure> {
 /// Decodes a stored actor, which was checked when it was written or restored.
 ///
 /// # Panics
-/// If it cannot be decoded anyway. That stops the replica, whereas failing the message could make it diverge.
-fn stored<A: Actor>(record: &Record<'_>) -> A {
+/// If it cannot be decoded anyway, because a higher version has written it.
+pub(super) fn stored<A: Actor>(record: &Record<'_>) -> A {
     decode(record.state).unwrap_or_else(|error| panic!("a stored actor {:?} is unreadable: {error}", A::NAME))
 }
 
-fn upgraded<A: Actor>(mut actor: A, from: u32, to: u32) -> A {
+pub(super) fn upgraded<A: Actor>(mut actor: A, from: u32, to: u32) -> A {
     if from < to {
         actor.upgrade(from + 1..=to);
     }
@@ -155,38 +165,4 @@ fn current_state<A: Actor>(record: &Record<'_>, version: u32) -> Result<Encoded,
     let mut bytes = Vec::new();
     caught(|| encode(&load::<A>(record, version), &mut bytes)).map_err(|_| Failure::Panicked)??;
     Ok(Encoded(bytes.into()))
-}
-
-fn handle<A: Actor>(
-    call: Call<'_>,
-    record: &mut Record<'_>,
-    message: AnyMessage,
-    reply: Option<&mut Reply>,
-) -> Result<(), Failed> {
-    let message = *message.message.downcast::<A::Message>().expect("the same type has decoded it");
-    let stored = record.exists().then(|| stored::<A>(record));
-    let (version, limits) = (call.commit.version, call.limits);
-    let handled = caught(|| {
-        let mut actor = stored.map_or_else(A::default, |actor| upgraded(actor, record.version, version));
-        let mut cx = ActorContext::new(call);
-        let replied = actor.handle_commit(&mut cx, message);
-        #[cfg(feature = "inject")]
-        super::inject::may_panic();
-        let outputs = cx.call.outputs;
-        outputs.failure.take().map_or(Ok(()), Err)?;
-        if let Some(reply) = reply {
-            encode(&replied, &mut reply.bytes)?;
-            reply.summary = Summary::of(&replied)?;
-            at_most("state_bytes_max", reply.summary.size, limits.state_bytes_max)?;
-        }
-        if outputs.deletes {
-            return Ok(());
-        }
-        record.change_timers(&outputs.list);
-        at_most("timers_max", record.timers.len() as u64, limits.timers_max)?;
-        encode_checked(&actor, &mut outputs.bytes)?;
-        let limit = ("state_bytes_max", limits.state_bytes_max);
-        check_size(&actor, outputs.bytes.len(), record.size_of_timers(), limit)
-    });
-    Ok(handled.map_err(|panic| Failed { failure: Failure::Panicked, panic: Some(panic) })??)
 }

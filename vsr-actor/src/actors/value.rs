@@ -1,10 +1,6 @@
 //! Encodes the application's values.
 
-use super::{
-    Failure,
-    limits::at_most,
-    summary::{SIZE_PER_BYTE_MAX, Summary},
-};
+use super::Failure;
 use crate::{PayloadError, codec};
 use serde::{
     Deserialize, Deserializer, Serialize, Serializer,
@@ -27,7 +23,29 @@ impl Encoded {
 }
 
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, PayloadError> {
-    codec::decode_unmarked(bytes)
+    codec::decode_unmarked(bytes).map(|(value, _)| value)
+}
+
+/// A stored value has a field that its type does not know, and that is not empty.
+pub(super) struct Loss {
+    pub(super) field: String,
+    /// The encoding of the rest.
+    pub(super) known: Vec<u8>,
+}
+
+/// Decodes a stored value, and finds out whether that has lost anything.
+pub(super) fn decode_whole<T: Serialize + DeserializeOwned>(
+    bytes: &[u8],
+) -> Result<(T, Option<Loss>), Failure> {
+    let (value, may_have_ignored) = codec::decode_unmarked(bytes).map_err(|error| {
+        Failure::unencodable::<T>(format!("this binary cannot decode what is stored: {}", error.why))
+    })?;
+    if !may_have_ignored {
+        return Ok((value, None));
+    }
+    let mut known = Vec::new();
+    encode(&value, &mut known)?;
+    Ok((value, codec::lost_field(bytes, &known).map(|field| Loss { field, known })))
 }
 
 /// Replaces the contents of `into` with the encoding of `value`.
@@ -36,32 +54,22 @@ pub(super) fn encode<T: Serialize>(value: &T, into: &mut Vec<u8>) -> Result<(), 
     codec::encode_unmarked(value, into).map_err(Failure::unencodable::<T>)
 }
 
-/// Like [`encode`], and checks that the bytes can be decoded. The codec's usual check remembers the shapes
-/// that it has seen in this process, so its result could differ between replicas.
+/// Like [`encode`], with the check of the named encoding that the type reads what it writes.
 pub(super) fn encode_checked<T: Serialize + DeserializeOwned>(
     value: &T,
     into: &mut Vec<u8>,
 ) -> Result<(), Failure> {
-    encode(value, into)?;
-    decode::<T>(into).map(drop).map_err(|error| Failure::unencodable::<T>(error.why))
+    into.clear();
+    codec::encode_unmarked_checked(value, into).map_err(Failure::unencodable::<T>)
 }
 
-/// Checks the size of a value whose encoding has `bytes` bytes, together with `more`.
-pub(super) fn check_size<T: Serialize>(
+/// Like [`encode_checked`], and decodes this very value, because a type may refuse some of its own.
+pub(super) fn encode_stored<T: Serialize + DeserializeOwned>(
     value: &T,
-    bytes: usize,
-    more: u64,
-    (limit, max): (&str, u64),
+    into: &mut Vec<u8>,
 ) -> Result<(), Failure> {
-    #[cfg(feature = "inject")]
-    if super::inject::has(super::inject::Bug::LimitEncodedBytes) {
-        return at_most(limit, bytes as u64 + more, max);
-    }
-    // Most values are too small to need measuring.
-    if bytes as u64 * SIZE_PER_BYTE_MAX + more <= max {
-        return Ok(());
-    }
-    at_most(limit, Summary::of(value)?.size + more, max)
+    encode_checked(value, into)?;
+    decode::<T>(into).map(drop).map_err(|error| Failure::unencodable::<T>(error.why))
 }
 
 impl Deref for Encoded {

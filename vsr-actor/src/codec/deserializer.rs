@@ -5,7 +5,7 @@ use serde::de::{
     DeserializeSeed, Deserializer, EnumAccess, Error, IntoDeserializer, MapAccess, SeqAccess, VariantAccess,
     Visitor,
 };
-use std::{fmt, marker::PhantomData};
+use std::{cell::Cell, fmt, marker::PhantomData};
 
 /// The names of a type's fields or variants, in their order.
 pub(super) type Names = &'static [&'static str];
@@ -49,6 +49,10 @@ pub(super) trait ReadObserver: Copy {
     /// Reports that the last field or element was read.
     fn end(self) {}
 
+    /// Reports that the type lets the data say what it is. It may then ignore that data, or keep it in a
+    /// buffer and decode it from there, which no observer sees.
+    fn untyped(self) {}
+
     /// Returns whether [`at`](Self::at) must be called with the index of an enum's variant. Only the unnamed
     /// formats have one.
     fn needs_variant_index(self) -> bool {
@@ -58,6 +62,13 @@ pub(super) trait ReadObserver: Copy {
 
 impl ReadObserver for () {
     const ALLOWS_BULK: bool = true;
+}
+
+/// Notes only whether a type has read anything [untyped](ReadObserver::untyped).
+impl ReadObserver for &Cell<bool> {
+    fn untyped(self) {
+        self.set(true);
+    }
 }
 
 /// A wrapped seed, deserializer, visitor or accessor. Each wraps the next, so the guards reach every level.
@@ -171,11 +182,13 @@ impl<'de, D: Deserializer<'de>, R: StringReader, O: ReadObserver> Deserializer<'
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        self.observer.untyped();
         let visitor = self.wrap(visitor, self.observer);
         self.inner.deserialize_any(visitor)
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        self.observer.untyped();
         let visitor = self.wrap(visitor, self.observer);
         self.inner.deserialize_ignored_any(visitor)
     }

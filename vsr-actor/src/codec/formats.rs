@@ -18,7 +18,7 @@ use serde::{
 };
 use std::{
     cell::RefCell,
-    io::{BufReader, Read, Write},
+    io::{BufReader, Read},
 };
 
 /// A binary format. Its errors are texts that describe the cause.
@@ -122,10 +122,6 @@ impl Format for State {
 }
 
 impl Named {
-    pub(super) fn write_stream(value: &impl Serialize, into: &mut impl Write) -> Result<(), String> {
-        rmp_serde::encode::write_named(into, value).map_err(|error| error.to_string())
-    }
-
     /// Reads one value, and possibly bytes after it.
     pub(super) fn read_stream<T: DeserializeOwned>(
         from: &mut dyn Read,
@@ -138,10 +134,11 @@ impl Named {
     pub(super) fn read_in_place<T: DeserializeOwned>(
         from: &[u8],
         depth: DepthLimit<'_>,
+        observer: impl ReadObserver,
     ) -> Result<T, String> {
         let mut decoder = rmp_serde::Deserializer::from_read_ref(from);
         decoder.set_max_depth(READ_MAX as usize);
-        let seed = Guarded::seed(depth, Forwarded, ());
+        let seed = Guarded::seed(depth, Forwarded, observer);
         let value = seed.deserialize(&mut decoder).map_err(|error| error.to_string())?;
         // This decoder does not reveal its position. It is at the end if it cannot read another marker.
         match bool::deserialize(&mut decoder) {
@@ -166,7 +163,7 @@ impl Format for Named {
     const BULK: Bulk = Bulk::Nothing;
 
     fn write(value: &impl Serialize, into: &mut Vec<u8>) -> Result<(), String> {
-        Self::write_stream(value, into)
+        rmp_serde::encode::write_named(into, value).map_err(|error| error.to_string())
     }
 
     fn read<T: DeserializeOwned>(

@@ -12,6 +12,7 @@ mod deserializer;
 mod error;
 mod formats;
 mod layout;
+mod lost_fields;
 mod named;
 mod nesting;
 mod read_trace;
@@ -29,9 +30,10 @@ mod verified;
 pub use error::PayloadError;
 pub(crate) use error::UnreadableState;
 pub(crate) use layout::Layout;
+pub(crate) use lost_fields::{lost_field, missing_field, with_unknown_fields};
 pub(crate) use named::{
-    MARK_BYTES, decode_named, decode_unmarked, encode_named, encode_unmarked, is_named, named_schema,
-    restore_named,
+    MARK_BYTES, decode_named, decode_unmarked, encode_named, encode_unmarked, encode_unmarked_checked,
+    encode_unmarked_leniently, is_named, named_schema, restore_named,
 };
 pub(crate) use startup_check::{unfit_operation, unfit_state};
 pub use stored_type::StoredType;

@@ -6,20 +6,21 @@
 use super::{
     error::{PayloadError, UnreadableState, invalid_snapshot},
     formats::{Format, Named},
-    layout::probe::samples,
+    layout::{Kind, probe::samples},
     nesting::{DepthLimit, NAMED_MAX, on_large_stack, read_nested, with_remedy, write_nested},
     round_trip::check_named,
     serializer::{Observed, WriteObserver},
     unnamed::{WrittenState, decode, restore},
     verified::Unverified,
 };
+use crate::util::random::mix;
 use serde::{
     Serialize,
     de::{DeserializeOwned, IgnoredAny},
 };
 use std::{
     cell::Cell,
-    io::{self, Read, Write},
+    io::{self, Read},
 };
 
 /// In bincode, no variant, length or string starts with these bytes, nor does a multi-byte number in a state.
@@ -33,37 +34,19 @@ pub(crate) fn is_named(bytes: &[u8]) -> bool {
     bytes.starts_with(&MARK)
 }
 
-/// MessagePack's encoding of `None` and `()`.
-const NIL: u8 = 0xc0;
-
 const REMEDY: &str = "Add `#[serde(default)]` to fields that may be skipped, serialize every field that is \
      deserialized, and do not nest `Option`s; or give the type a custom encoding";
 
-/// Tracks the number of bytes written, and the last of them.
-struct TrackingWriter<'a, W> {
-    into: &'a mut W,
-    written: &'a Cell<(usize, u8)>,
-}
-
-impl<W: Write> Write for TrackingWriter<'_, W> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let count = self.into.write(bytes)?;
-        if let Some(last) = bytes[..count].last() {
-            self.written.set((self.written.get().0 + count, *last));
-        }
-        Ok(count)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.into.flush()
-    }
-}
-
 /// Collects unverified cases, and detects a `Some` whose content is nil, which would be decoded as `None`.
+#[derive(Default)]
 struct NamedObserver {
     unverified: Option<Unverified>,
-    written: Cell<(usize, u8)>,
+    is_in_some: Cell<bool>,
+    /// How many values are open, counted from the outermost one of unknown length.
+    levels_without_length: Cell<u32>,
     has_nil_in_some: Cell<bool>,
+    /// Ignores a nil in a `Some` inside a value of unknown length, such as a struct with `flatten`.
+    is_lenient: bool,
 }
 
 impl WriteObserver for NamedObserver {
@@ -73,14 +56,36 @@ impl WriteObserver for NamedObserver {
         self.unverified.iter().for_each(|unverified| unverified.case(type_number, case));
     }
 
-    fn some_begins(&self) -> usize {
-        self.written.get().0
+    fn value(&self, _: Kind) {
+        self.is_in_some.set(false);
     }
 
-    fn some_ends(&self, begun: usize) {
-        if self.written.get() == (begun + 1, NIL) {
+    /// The tags of all adjacently tagged enums have one type, so only the names tell their cases apart.
+    fn variant(&self, of: &'static str, _: u32, variant: &'static str) {
+        self.case(|| 0, mix(of.as_ptr().addr() as u64) ^ variant.as_ptr().addr() as u64);
+    }
+
+    fn some(&self) {
+        self.is_in_some.set(true);
+    }
+
+    fn nil(&self) {
+        if self.is_in_some.take() && !(self.is_lenient && self.levels_without_length.get() > 0) {
             self.has_nil_in_some.set(true);
         }
+    }
+
+    fn opens(&self, has_length: bool) {
+        self.is_in_some.set(false);
+        if !has_length {
+            // A flattened map is decoded from a buffer only if it has entries.
+            self.unverified.iter().for_each(Unverified::add_unique);
+        }
+        self.levels_without_length.update(|levels| levels + u32::from(levels > 0 || !has_length));
+    }
+
+    fn closes(&self) {
+        self.levels_without_length.update(|levels| levels.saturating_sub(1));
     }
 
     /// With names, only the type decides whether a field may be missing, so this is a case like any other.
@@ -93,20 +98,26 @@ impl WriteObserver for NamedObserver {
 /// Appends the mark and a value, and returns the value's unverified cases.
 fn write<T: Serialize>(value: &T, into: &mut Vec<u8>) -> Result<Unverified, String> {
     into.extend_from_slice(&MARK);
-    let unverified = write_unmarked(value, Some(Unverified::new::<T>(Named::ID)), into)?;
-    Ok(unverified.expect("it is passed through"))
+    write_unverified(value, into)
+}
+
+fn write_unverified<T: Serialize>(value: &T, into: &mut Vec<u8>) -> Result<Unverified, String> {
+    let observer = NamedObserver { unverified: Some(Unverified::new::<T>(Named::ID)), ..Default::default() };
+    write_unmarked(value, &observer, into)?;
+    Ok(observer.unverified.expect("it was set above"))
 }
 
 #[inline]
 fn write_unmarked<T: Serialize>(
     value: &T,
-    unverified: Option<Unverified>,
+    observer: &NamedObserver,
     into: &mut Vec<u8>,
-) -> Result<Option<Unverified>, String> {
-    let observer = NamedObserver { unverified, written: Cell::default(), has_nil_in_some: Cell::new(false) };
+) -> Result<(), String> {
     write_nested(NAMED_MAX, into, |levels, into| {
-        let mut into = TrackingWriter { into, written: &observer.written };
-        Named::write_stream(&Observed::new(value, &observer).within(levels), &mut into)
+        // An earlier attempt may have ended inside the value.
+        observer.is_in_some.set(false);
+        observer.levels_without_length.set(0);
+        Named::write(&Observed::new(value, observer).within(levels), into)
     })?;
     if observer.has_nil_in_some.get() {
         return Err(
@@ -115,16 +126,34 @@ fn write_unmarked<T: Serialize>(
                 .into(),
         );
     }
-    Ok(observer.unverified)
+    Ok(())
 }
 
 /// Appends plain MessagePack, without the mark and without a round trip.
 pub(crate) fn encode_unmarked<T: Serialize>(value: &T, into: &mut Vec<u8>) -> Result<(), String> {
-    write_unmarked(value, None, into).map(drop)
+    write_unmarked(value, &NamedObserver::default(), into)
 }
 
-pub(crate) fn decode_unmarked<T: DeserializeOwned>(from: &[u8]) -> Result<T, PayloadError> {
-    read_nested(|depth| Named::read_in_place(from, depth)).map_err(PayloadError::of::<T>)
+/// Like [`encode_unmarked`], but accepts `Some(None)` beside `flatten`, as format 1 of the actors must.
+pub(crate) fn encode_unmarked_leniently<T: Serialize>(value: &T, into: &mut Vec<u8>) -> Result<(), String> {
+    write_unmarked(value, &NamedObserver { is_lenient: true, ..Default::default() }, into)
+}
+
+/// Like [`encode_named`], without the mark.
+pub(crate) fn encode_unmarked_checked<T: Serialize + DeserializeOwned>(
+    value: &T,
+    into: &mut Vec<u8>,
+) -> Result<(), String> {
+    let before = into.len();
+    let unverified = write_unverified(value, into)?;
+    unverified.verify(|_| check_named::<T>(&into[before..]).map_err(|why| with_remedy(&why, REMEDY)))
+}
+
+/// Decodes plain MessagePack. Also returns whether the type may have ignored a part of it.
+pub(crate) fn decode_unmarked<T: DeserializeOwned>(from: &[u8]) -> Result<(T, bool), PayloadError> {
+    let has_untyped = Cell::new(false);
+    let value = read_nested(|depth| Named::read_in_place(from, depth, &has_untyped));
+    Ok((value.map_err(PayloadError::of::<T>)?, has_untyped.get()))
 }
 
 fn verify<T: Serialize + DeserializeOwned>(unverified: Unverified, bytes: &[u8]) -> Result<(), String> {
@@ -162,7 +191,7 @@ pub(crate) fn named_schema<T: Serialize + DeserializeOwned>() -> u64 {
     samples::<T>(|value| {
         bytes.clear();
         drop(Named::write(&value, &mut bytes));
-        schema = crate::util::random::mix(schema ^ vsr_core::checksum(&bytes));
+        schema = mix(schema ^ vsr_core::checksum(&bytes));
     });
     schema
 }

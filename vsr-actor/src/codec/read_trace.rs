@@ -31,6 +31,7 @@ impl KindCounts {
 #[derive(Default)]
 pub(super) struct ReadTrace {
     pub(super) counts: KindCounts,
+    pub(super) has_untyped: Cell<bool>,
     /// The field names, by the name of their struct or enum.
     fields: RefCell<BTreeSet<(&'static str, Names)>>,
     /// The variant names, by the name of their enum.
@@ -152,6 +153,10 @@ impl ReadObserver for Recorder<'_> {
         if self.has_fields {
             self.in_layout(|layout, slot| layout.record_end(slot.node));
         }
+    }
+
+    fn untyped(self) {
+        self.trace.has_untyped.set(true);
     }
 
     fn needs_variant_index(self) -> bool {

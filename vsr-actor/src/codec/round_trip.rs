@@ -6,6 +6,7 @@
 use super::{
     formats::{Format, Named},
     layout::Kind,
+    lost_fields::lost_field,
     nesting::{DepthLimit, is_shallow, on_large_stack},
     read_trace::{KindCounts, ReadTrace},
     serializer::{Observed, WriteObserver},
@@ -61,17 +62,22 @@ pub(super) fn check_named<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Resu
         let written = write::<Named>(&Observed::new(&value, &unread))?;
         match unread.field.get() {
             Some(field) => Err(format!("its field `{field}` is encoded but never decoded")),
-            None => Ok((value, written)),
+            None => Ok((value, written, trace.has_untyped.get())),
         }
     };
     isolated::<Named, T>(bytes, || {
-        let (value, first) = round_trip(bytes)?;
+        // serde decodes tagged, untagged and flattened values from a buffer. Neither their cases nor their
+        // fields are seen, so the result holds for this value alone.
+        let (value, first, has_untyped) = round_trip(bytes)?;
         if are_permutations(bytes, &first) {
-            return Ok(true);
+            return Ok(!has_untyped);
         }
-        let (_, second) = round_trip(&first)?;
+        if let Some(field) = has_untyped.then(|| lost_field(bytes, &first)).flatten() {
+            return Err(format!("its field `{field}` is encoded but never decoded"));
+        }
+        let (_, second, _) = round_trip(&first)?;
         if are_permutations(&first, &second) {
-            return Ok(true);
+            return Ok(!has_untyped);
         }
         let varies = !are_permutations(&first, &write::<Named>(&value)?);
         if varies { Ok(false) } else { Err(MISREAD.into()) }
@@ -123,7 +129,7 @@ fn shuffles<F: Format, T: Serialize + DeserializeOwned>(bytes: &[u8], written: &
 }
 
 /// Returns whether two encodings consist of the same bytes, in any order.
-fn are_permutations(one: &[u8], other: &[u8]) -> bool {
+pub(super) fn are_permutations(one: &[u8], other: &[u8]) -> bool {
     one == other || (one.len() == other.len() && histogram(one) == histogram(other))
 }
 

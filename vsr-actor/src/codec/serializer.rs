@@ -36,13 +36,17 @@ pub(super) trait WriteObserver {
     /// Reports a field that is left out.
     fn skipped(&self, _type_number: fn() -> u64, _field: &'static str) {}
 
-    /// Called before the content of a `Some`. The result is passed to [`some_ends`](Self::some_ends).
-    fn some_begins(&self) -> usize {
-        0
-    }
+    /// Reports that the next value is the content of a `Some`.
+    fn some(&self) {}
 
-    /// Called after the content of a `Some`.
-    fn some_ends(&self, _begun: usize) {}
+    /// Reports a `None` or a `()`.
+    fn nil(&self) {}
+
+    /// Reports the start of a value that has parts, other than a `Some` or a newtype.
+    fn opens(&self, _has_length: bool) {}
+
+    /// Reports the end of that value.
+    fn closes(&self) {}
 }
 
 impl WriteObserver for () {
@@ -159,6 +163,7 @@ impl<'w, S: Serializer, W: WriteObserver> Serializer for Observed<'w, S, W> {
 
     #[inline]
     fn serialize_none(self) -> Result<S::Ok, S::Error> {
+        self.observer.nil();
         self.observer.value(Kind::Option);
         self.observer.case(self.type_number, NONE);
         self.inner.serialize_none()
@@ -169,19 +174,21 @@ impl<'w, S: Serializer, W: WriteObserver> Serializer for Observed<'w, S, W> {
         self.observer.value(Kind::Option);
         self.observer.case(self.type_number, SOME);
         let value = self.content(value);
-        let begun = self.observer.some_begins();
-        let written = self.inner.serialize_some(&value)?;
-        self.observer.some_ends(begun);
-        Ok(written)
+        self.observer.some();
+        self.inner.serialize_some(&value)
     }
 
     #[inline]
     fn serialize_unit(self) -> Result<S::Ok, S::Error> {
+        self.observer.nil();
         self.inner.serialize_unit()
     }
 
     #[inline]
     fn serialize_unit_struct(self, name: &'static str) -> Result<S::Ok, S::Error> {
+        // MessagePack has an empty list for it.
+        self.observer.opens(true);
+        self.observer.closes();
         self.inner.serialize_unit_struct(name)
     }
 
@@ -222,12 +229,12 @@ impl<'w, S: Serializer, W: WriteObserver> Serializer for Observed<'w, S, W> {
     #[inline]
     fn serialize_seq(self, len: Option<usize>) -> Result<Self::SerializeSeq, S::Error> {
         self.list(len);
-        self.compound("", |inner| inner.serialize_seq(len))
+        self.compound("", len.is_some(), |inner| inner.serialize_seq(len))
     }
 
     #[inline]
     fn serialize_tuple(self, len: usize) -> Result<Self::SerializeTuple, S::Error> {
-        self.compound("", |inner| inner.serialize_tuple(len))
+        self.compound("", true, |inner| inner.serialize_tuple(len))
     }
 
     #[inline]
@@ -236,7 +243,7 @@ impl<'w, S: Serializer, W: WriteObserver> Serializer for Observed<'w, S, W> {
         name: &'static str,
         len: usize,
     ) -> Result<Self::SerializeTupleStruct, S::Error> {
-        self.compound("", |inner| inner.serialize_tuple_struct(name, len))
+        self.compound("", true, |inner| inner.serialize_tuple_struct(name, len))
     }
 
     #[inline]
@@ -248,18 +255,18 @@ impl<'w, S: Serializer, W: WriteObserver> Serializer for Observed<'w, S, W> {
         len: usize,
     ) -> Result<Self::SerializeTupleVariant, S::Error> {
         self.variant(name, index, variant);
-        self.compound("", |inner| inner.serialize_tuple_variant(name, index, variant, len))
+        self.compound("", true, |inner| inner.serialize_tuple_variant(name, index, variant, len))
     }
 
     #[inline]
     fn serialize_map(self, len: Option<usize>) -> Result<Self::SerializeMap, S::Error> {
         self.list(len);
-        self.compound("", |inner| inner.serialize_map(len))
+        self.compound("", len.is_some(), |inner| inner.serialize_map(len))
     }
 
     #[inline]
     fn serialize_struct(self, name: &'static str, len: usize) -> Result<Self::SerializeStruct, S::Error> {
-        self.compound(name, |inner| inner.serialize_struct(name, len))
+        self.compound(name, true, |inner| inner.serialize_struct(name, len))
     }
 
     #[inline]
@@ -271,7 +278,7 @@ impl<'w, S: Serializer, W: WriteObserver> Serializer for Observed<'w, S, W> {
         len: usize,
     ) -> Result<Self::SerializeStructVariant, S::Error> {
         self.variant(name, index, variant);
-        self.compound(name, |inner| inner.serialize_struct_variant(name, index, variant, len))
+        self.compound(name, true, |inner| inner.serialize_struct_variant(name, index, variant, len))
     }
 
     #[inline]
@@ -286,9 +293,11 @@ impl<'w, S, W: WriteObserver> Observed<'w, S, W> {
     fn compound<C, E>(
         self,
         name: &'static str,
+        has_length: bool,
         start: impl FnOnce(S) -> Result<C, E>,
     ) -> Result<Observed<'w, C, W>, E> {
         let Self { inner, type_number, fields, depth, observer, .. } = self;
+        observer.opens(has_length);
         Ok(Observed { inner: start(inner)?, type_number, name, fields, depth, observer })
     }
 
@@ -322,6 +331,7 @@ macro_rules! parts {
 
             #[inline]
             fn end(self) -> Result<C::Ok, C::Error> {
+                self.observer.closes();
                 self.inner.end()
             }
         }
@@ -353,6 +363,7 @@ impl<C: SerializeMap, W: WriteObserver> SerializeMap for Observed<'_, C, W> {
 
     #[inline]
     fn end(self) -> Result<C::Ok, C::Error> {
+        self.observer.closes();
         self.inner.end()
     }
 }
@@ -379,6 +390,7 @@ macro_rules! fields {
             #[inline]
             fn end(self) -> Result<C::Ok, C::Error> {
                 self.observer.fields(self.name, self.fields);
+                self.observer.closes();
                 self.inner.end()
             }
         }

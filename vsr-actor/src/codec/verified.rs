@@ -56,13 +56,19 @@ pub(super) struct Unverified {
     cases: RefCell<Vec<Case>>,
     /// A field that was left out, as `skip_serializing_if` does.
     skipped: Cell<Option<&'static str>>,
+    is_unique: Cell<bool>,
 }
 
 impl Unverified {
     /// Returns a collector for one value of `T`.
     #[inline]
     pub(super) fn new<T>(format_id: u64) -> Self {
-        let unverified = Self { format_id, cases: RefCell::default(), skipped: Cell::new(None) };
+        let unverified = Self {
+            format_id,
+            cases: RefCell::default(),
+            skipped: Cell::new(None),
+            is_unique: Cell::new(false),
+        };
         unverified.case(number_of::<T>, WHOLE);
         unverified
     }
@@ -75,10 +81,15 @@ impl Unverified {
         round_trip: impl FnOnce(Option<&'static str>) -> Result<bool, String>,
     ) -> Result<(), String> {
         let (cases, skipped) = (self.cases.into_inner(), self.skipped.get());
-        if (!cases.is_empty() || skipped.is_some()) && round_trip(skipped)? {
+        if (!cases.is_empty() || skipped.is_some() || self.is_unique.get()) && round_trip(skipped)? {
             cases.into_iter().for_each(Case::mark_verified);
         }
         Ok(())
+    }
+
+    /// Demands a round trip whatever the cases are, for the part of a value that has no cases of its own.
+    pub(super) fn add_unique(&self) {
+        self.is_unique.set(true);
     }
 
     fn add(&self, case: Case) {

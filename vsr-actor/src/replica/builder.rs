@@ -31,6 +31,9 @@ use std::{
 use tokio::sync::mpsc;
 use vsr_core::{GroupId, Message, ReplicaId, Status};
 
+/// How long `start` waits for the check of the replay. A later failure is returned by `Handle::join`.
+const REPLAY_WAIT: std::time::Duration = std::time::Duration::from_secs(1);
+
 /// Configures and starts one replica: its id, its group's members, its state machine, its transport and its
 /// storage.
 ///
@@ -348,16 +351,18 @@ impl<M: StateMachine> ReplicaBuilder<M> {
             pause: pause.clone(),
             start: place.start,
         };
+        let mut replayed = None;
         let (status, members, work): (_, _, Work) = if members.is_empty() && !joins {
             let (publisher, status, members) = Publisher::new(Health::NotJoined, Status::not_joined(id));
             (status, members, Box::pin(joining.wait_and_run(id, publisher)))
         } else {
-            let task = joining.join(id, members).await?;
+            let mut task = joining.join(id, members).await?;
+            replayed = task.replay.watch();
             let (publisher, status, members) = Publisher::new(Health::Running, task.core.status());
             (status, members, Box::pin(run(ReadyToRun { task, publisher })))
         };
         let task = local_client.runtime.spawn(work).abort_handle();
-        Ok(Handle::new(Inner {
+        let handle = Handle::new(Inner {
             group,
             peers,
             local_client,
@@ -367,7 +372,14 @@ impl<M: StateMachine> ReplicaBuilder<M> {
             pause,
             clock: place.clock,
             task,
-        }))
+        });
+        // A long replay must not keep the caller from serving its health checks.
+        if let Some(replayed) = replayed
+            && let Ok(Err(_)) = tokio::time::timeout(REPLAY_WAIT, replayed).await
+        {
+            handle.join().await?;
+        }
+        Ok(handle)
     }
 }
 

@@ -7,7 +7,7 @@ use std::{
     ops::Range,
     time::{Duration, Instant},
 };
-use vsr_core::{Effect, Entry, Event, Input, Message, ReplicaId, Write};
+use vsr_core::{Effect, Entry, Event, Input, Message, OpNumber, ReplicaId, Write};
 
 impl<M: StateMachine> ReplicaTask<M> {
     /// Carries out the first `count` effects in order. Stops early if a large snapshot must be restored.
@@ -45,6 +45,7 @@ impl<M: StateMachine> ReplicaTask<M> {
             }
             Effect::Read { id, at } => {
                 if let Some(job) = self.reads.remove(id) {
+                    self.enter_version_after(at);
                     job.run(self.user.machine.state(), at);
                 }
             }
@@ -83,6 +84,13 @@ impl<M: StateMachine> ReplicaTask<M> {
             Effect::Stop(reason) => return Err(reason.into()),
         }
         Ok(())
+    }
+
+    /// Prepares the state after `op` for a read.
+    pub(super) fn enter_version_after(&mut self, op: OpNumber) {
+        if const { M::VERSION > 0 && M::RESULT_HOOKS.is_some() } {
+            self.user.machine.enter_version(self.core.version_at(op.next()));
+        }
     }
 
     pub(super) fn send(&mut self, to: ReplicaId, message: Message) -> Result<(), ReplicaError> {
@@ -137,6 +145,9 @@ impl<M: StateMachine> ReplicaTask<M> {
     fn commit(&mut self, entry: &Entry, mut range: Range<usize>) -> Result<(), ReplicaError> {
         if M::VERSION > 0 {
             self.user.machine.version = self.core.version_at(entry.first());
+        }
+        if const { M::RESULT_HOOKS.is_some() } {
+            self.user.machine.has_results = self.core.logs_results_at(entry.first());
         }
         let is_observed = self.telemetry.is_watched() || !entry.run().traces().is_empty();
         let mut result = Ok(());

@@ -48,7 +48,11 @@ impl Source {
 /// Refuses a state machine whose `VERSION` is below the active version of the data (rule R14).
 pub(crate) fn check_version<M: StateMachine>(membership: Option<&Membership>) -> Result<(), ReplicaError> {
     let (version, known) = (membership.map_or(0, |it| it.version), M::VERSION);
-    if version > known { Err(StartError::OldBuild { version, known }.into()) } else { Ok(()) }
+    if version > known {
+        return Err(StartError::OldBuild { version, known }.into());
+    }
+    let is_foreign = membership.is_some_and(Membership::logs_results) && M::RESULT_HOOKS.is_none();
+    if is_foreign { Err(StartError::CannotLogResults.into()) } else { Ok(()) }
 }
 
 /// Creates a group of one in an empty storage. Returns once it is durable.
@@ -78,7 +82,7 @@ pub(crate) async fn found<M: StateMachine>(
         }
         machine.version = remains.version();
         while let Some((entry, mut range)) = remains.next_run() {
-            machine.version = remains.version();
+            (machine.version, machine.has_results) = (remains.version(), remains.logs_results());
             while !range.is_empty() {
                 machine.apply(&entry, range.clone())?;
                 range.start += machine.applied().replies.len();

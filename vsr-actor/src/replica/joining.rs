@@ -4,6 +4,7 @@
 use super::{
     background::Job,
     outbox::Outbox,
+    replay::{Replay, mark::Mark},
     task::{Joined, Mailbox, ReadyToRun, ReplicaTask, depths, run},
     types::{self, Description, exchange::Exchange},
     user_code::UserCode,
@@ -29,7 +30,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 use tokio::{sync::mpsc, time::sleep_until};
-use vsr_core::{Effect, LogState, Replica, ReplicaId, ReplicatedLimits, Restored, Status};
+use vsr_core::{Effect, LogState, OpNumber, Replica, ReplicaId, ReplicatedLimits, Restored, Status};
 
 pub(crate) struct JoiningReplica<M: StateMachine> {
     pub(crate) config: Config,
@@ -58,6 +59,7 @@ struct Opened {
     persisted: Persisted,
     effects: Vec<Effect>,
     exchange: Exchange,
+    replay: Replay,
 }
 
 /// What ends the wait.
@@ -85,7 +87,7 @@ impl<M: StateMachine> JoiningReplica<M> {
 
     async fn open(&mut self, id: ReplicaId, members: &[ReplicaId]) -> Result<Opened, ReplicaError> {
         let persisted = Persisted::default();
-        let restored = self.storage.open(persisted.clone()).await?;
+        let mut restored = self.storage.open(persisted.clone()).await?;
         if let Some(membership) = restored.record.as_ref().and_then(|record| record.membership.as_ref()) {
             self.keep_limits(membership.limits, &persisted);
         }
@@ -103,12 +105,35 @@ impl<M: StateMachine> JoiningReplica<M> {
             }
             persisted.note(format!("some values may fail to decode, or decode incorrectly: {reason}"));
         }
+        let replay = self.plan_replay(&mut restored).await?;
         let mut effects = Vec::new();
         let mut config = self.config.core(id, members.to_vec(), self.config.seed_of(id, self.start));
         (config.joins, config.version) = (self.joins, M::VERSION);
+        if let Some(hooks) = M::RESULT_HOOKS {
+            (config.can_log_results, config.digested_reply_bytes) = (true, hooks.compared_reply_bytes);
+        }
         let mut core = Replica::start(self.clock.now(), config, restored, &mut effects)?;
         core.set_writes_at_once(self.storage.writes_at_once());
-        Ok(Opened { core, persisted, effects, exchange })
+        if M::RESULT_HOOKS.is_some() && core.status().op > OpNumber(0) && !core.logs_results() {
+            let next = core.status().version.saturating_add(1);
+            persisted.note(format!(
+                "the actors of this group still have format 1, in which a changed handler changes the past. \
+                 Once every replica runs this release with unchanged handlers, deploy `Actors<_, {next}>`: the \
+                 group switches to format 2 when that version becomes active"
+            ));
+        }
+        Ok(Opened { core, persisted, effects, exchange, replay })
+    }
+
+    async fn plan_replay(&mut self, restored: &mut Restored) -> Result<Replay, StorageError> {
+        let Some(file) = self.storage.types_file().map(|types| Mark::path(&types)) else {
+            return Ok(Replay::default());
+        };
+        let mut job = Job::start(move || Mark::read(&file).map(|mark| (file, mark)));
+        job.done().await;
+        let (file, mark) =
+            job.take().flatten().ok_or_else(|| StorageError::new("the runtime was shut down"))??;
+        Ok(Replay::new::<M>(file, mark, restored))
     }
 
     /// Refuses stored data that was written with other types, and stores the description of the present ones.
@@ -145,7 +170,7 @@ impl<M: StateMachine> JoiningReplica<M> {
     }
 
     fn into_task(self, id: ReplicaId, members: Vec<ReplicaId>, opened: Opened) -> ReplicaTask<M> {
-        let Opened { core, persisted, effects, exchange } = opened;
+        let Opened { core, persisted, effects, exchange, replay } = opened;
         let Self { config, user, storage, mailbox, .. } = self;
         let Self { endpoints, index, clients, reads, clock, pause, listeners, joins, .. } = self;
         let telemetry = Telemetry::new(config.group, core.status(), clock, listeners);
@@ -159,6 +184,7 @@ impl<M: StateMachine> JoiningReplica<M> {
             effects,
             user,
             exchange,
+            replay,
             writes,
             mailbox,
             endpoint,

@@ -8,7 +8,7 @@ use crate::{Payload, StateMachine, util::random::mix};
 use vsr_core::{ReplyDigest, checksum};
 
 pub(crate) struct Replies {
-    schema: u32,
+    pub(super) schema: u32,
     /// `None` if the interval began before the snapshot that this replica restored.
     digest: Option<u64>,
 }

@@ -19,7 +19,7 @@ impl<M: StateMachine> ReplicaTask<M> {
             self.core.set_applying_paused(false);
             return Ok(());
         };
-        self.user.machine.version = self.core.version_at(op.next());
+        self.user.machine.enter_version(self.core.version_at(op.next()));
         self.telemetry.snapshot_begun(&self.core, op);
         self.freeze(Purpose::Snapshot(part))
     }
@@ -47,7 +47,7 @@ impl<M: StateMachine> ReplicaTask<M> {
             log_view: status.log_view,
             start_op: part.op(),
         };
-        self.user.machine.version = membership.version;
+        self.user.machine.enter_version(membership.version);
         self.freeze(Purpose::Backup(part, Box::new(record), result))
     }
 

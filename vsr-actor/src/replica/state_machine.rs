@@ -3,8 +3,9 @@
 use crate::{
     Commit, Frozen, PayloadError, ReplicaError, StateMachine, StorageError,
     codec::StoredType,
-    encoding,
+    encoding::{self, results},
     replica::{
+        replay::mark::Digests,
         reply_digest::Replies,
         state_reader::StateReader,
         types::{Description, TypeCheck},
@@ -26,6 +27,14 @@ pub(crate) struct Machine<M: StateMachine> {
     next_tick: Option<u64>,
     /// The active version for the next operation.
     pub(crate) version: u32,
+    /// Whether the next operations are results.
+    pub(crate) has_results: bool,
+    /// The end of the log at the start, until the results up to there were applied and checked.
+    pub(crate) replayed_through: Option<OpNumber>,
+    /// Whether a result was ignored, because the primary has computed it from another state.
+    pub(crate) has_ignored_result: bool,
+    /// Whether ticks are withheld.
+    pub(crate) holds_ticks: bool,
     types: TypeCheck,
     /// The last operation that has passed the type check. `None` once operations need no check any more.
     checked_through: Option<OpNumber>,
@@ -76,6 +85,10 @@ impl<M: StateMachine> Machine<M> {
             ahead: VecDeque::new(),
             next_tick: None,
             version: 0,
+            has_results: false,
+            replayed_through: None,
+            has_ignored_result: false,
+            holds_ticks: false,
             types: TypeCheck::new::<M>(),
             checked_through: Some(OpNumber(0)),
             types_have_grown: false,
@@ -137,6 +150,17 @@ impl<M: StateMachine> Machine<M> {
         let Range { start, end } = range;
         let done = caught(|| {
             for index in range {
+                if let Some(hooks) = M::RESULT_HOOKS.filter(|_| self.has_results) {
+                    let (commit, run) = (Commit::of(entry, index).in_version(*version), entry.run());
+                    let is_replay = self.replayed_through.is_some();
+                    let outcome = (hooks.apply)(machine, &commit, &run.body()[run.part(index)], is_replay)?;
+                    self.has_ignored_result |= matches!(outcome, results::Applied::Ignored(_));
+                    push_result::<M>(outcome, &commit, applied);
+                    if applied.bytes.len() >= REPLY_BYTES_MAX {
+                        break;
+                    }
+                    continue;
+                }
                 let decoded = if const { M::PREFETCH > 1 } {
                     next_ahead(machine, entry, index..end, ahead)
                 } else {
@@ -160,6 +184,24 @@ impl<M: StateMachine> Machine<M> {
         })
     }
 
+    /// Sets the active version. A state machine with results also needs it for reads.
+    pub(crate) fn enter_version(&mut self, version: u32) {
+        self.version = version;
+        if let (Some(hooks), Some(machine)) = (M::RESULT_HOOKS, &mut self.machine) {
+            (hooks.enter_version)(machine, version);
+        }
+    }
+
+    /// Once the log of the start is applied, checks that this binary can decode what its results have written.
+    pub(crate) fn check_replayed(&mut self, applied: OpNumber) -> Result<(), ReplicaError> {
+        let Some(hooks) = M::RESULT_HOOKS else { return Ok(()) };
+        if self.is_lent() || self.replayed_through.take_if(|end| applied >= *end).is_none() {
+            return Ok(());
+        }
+        called("restore", || (hooks.check_replayed)(self.state_mut()))?
+            .map_err(|reason| ReplicaError::Callback { callback: "restore", reason })
+    }
+
     /// Returns the replies of the last call to `apply`.
     pub(crate) fn applied(&mut self) -> &mut Applied<M::Reply> {
         &mut self.applied
@@ -178,7 +220,7 @@ impl<M: StateMachine> Machine<M> {
     /// The time at which the machine wants a tick, if that changed since the last call.
     pub(crate) fn next_tick_changed(&mut self) -> Result<Option<Option<u64>>, ReplicaError> {
         let Some(machine) = &self.machine else { return Ok(None) };
-        let next = called("next_tick", || machine.next_tick())?;
+        let next = called("next_tick", || machine.next_tick())?.filter(|_| !self.holds_ticks);
         let changed = next != self.next_tick;
         self.next_tick = next;
         Ok(changed.then_some(next))
@@ -200,6 +242,15 @@ impl<M: StateMachine> Machine<M> {
 
     pub(crate) fn digest(&self) -> Result<Option<u128>, ReplicaError> {
         called("digest", || self.state().digest())
+    }
+
+    /// Returns what a replay of the log must arrive at, given the protocol's digest of the replies.
+    pub(crate) fn digests(&self, replies: u64) -> Result<Digests, ReplicaError> {
+        Ok(Digests {
+            schema: self.reply_digest.as_ref().map_or(0, |it| it.schema),
+            replies,
+            state: self.digest()?,
+        })
     }
 }
 
@@ -225,6 +276,19 @@ pub(crate) fn restore(
     // A `restore` that reads more than one serde value is a custom encoding.
     let read = read.filter(|(_, bytes)| *bytes == consumed);
     Ok(read.map_or(Ok(()), |(read, _)| types.check_restored(reader.state, read))?)
+}
+
+fn push_result<M: StateMachine>(
+    outcome: results::Applied<M::Reply>,
+    commit: &Commit,
+    all: &mut Applied<M::Reply>,
+) {
+    let reply = match outcome {
+        results::Applied::Result(reply) | results::Applied::Ignored(reply) => commit.request.map(|_| reply),
+        results::Applied::Part => None,
+    };
+    reply.iter().for_each(|reply| encoding::write_reply::<M>(reply, commit.version, &mut all.bytes));
+    all.push(reply);
 }
 
 /// Returns the first operation of `range` if it was decoded ahead.

@@ -3,10 +3,12 @@
 
 use super::{
     background::Background,
+    executing::Executing,
     freezing::Loan,
     inbox::{self, Inbox, yield_once},
     members::tracker::{MemberTracker, propose_change},
     reads::Reads,
+    replay::Replay,
     requests::Requests,
     shutdown::Shutdown,
     state_machine::Machine,
@@ -46,6 +48,8 @@ pub(crate) struct ReplicaTask<M: StateMachine> {
     pub(super) user: UserCode<M>,
     pub(super) background: Background,
     pub(super) exchange: Exchange,
+    executing: Executing,
+    pub(super) replay: Replay,
     pub(super) writes: Writes,
     inbox: Inbox<Control<M::Reply>, SessionReady<M::Reply>, ReadJob>,
     pub(super) requests: Requests<M::Reply>,
@@ -60,12 +64,14 @@ pub(crate) struct ReplicaTask<M: StateMachine> {
     /// A snapshot that must be restored before the remaining effects, and the state machine unless it is lent.
     pub(super) restoring: Option<(Option<M>, Arc<Snapshot>)>,
     pub(super) loan: Option<Box<Loan<M>>>,
-    clock: TurnClock,
+    pub(super) clock: TurnClock,
     pause: Arc<Pause>,
     members: MemberTracker,
     shutdown: Option<Shutdown>,
     /// How long slow operations have blocked the task since the last turn.
     held: Duration,
+    /// Whether the last turn has executed a work on the task, and another one waits.
+    has_more_work: bool,
 }
 
 /// What a replica has once it has joined its group.
@@ -75,6 +81,7 @@ pub(super) struct Joined<M: StateMachine> {
     pub(super) effects: Vec<Effect>,
     pub(super) user: UserCode<M>,
     pub(super) exchange: Exchange,
+    pub(super) replay: Replay,
     pub(super) writes: Writes,
     pub(super) mailbox: Mailbox<M::Reply>,
     pub(super) endpoint: EndpointGuard<M::Reply>,
@@ -120,10 +127,17 @@ pub(crate) async fn run<M: StateMachine>(ready: ReadyToRun<M>) {
 
 impl<M: StateMachine> ReplicaTask<M> {
     pub(super) fn new(joined: Joined<M>) -> Self {
-        let Joined { mut core, effects, user, exchange, writes, mailbox, endpoint, .. } = joined;
+        let Joined { mut core, effects, mut user, exchange, replay, writes, mailbox, endpoint, .. } = joined;
         core.set_pauses_at_snapshots(Machine::<M>::is_slow_to_freeze());
         let Joined { telemetry, config, clock, pause, members, .. } = joined;
+        if const { M::RESULT_HOOKS.is_some() } {
+            user.machine.holds_ticks = config.hold_deliveries;
+            user.machine.replayed_through = Some(core.status().op);
+        }
         Self {
+            executing: Executing::new(&config),
+            has_more_work: false,
+            replay,
             inbox: Inbox::new(mailbox, &writes.persisted, clock),
             requests: Requests::new(&config, encoding::read_reply::<M>),
             reads: Reads::default(),
@@ -149,6 +163,7 @@ impl<M: StateMachine> ReplicaTask<M> {
 
     async fn work(&mut self, publisher: &Publisher) -> Result<(), ReplicaError> {
         self.telemetry.started(&self.core, self.members.ids());
+        self.check_replay().await?;
         let mut is_running = self.resume_turn()?;
         loop {
             while let Some(large) = self.restoring.take() {
@@ -159,7 +174,7 @@ impl<M: StateMachine> ReplicaTask<M> {
             self.members.publish(&self.core, &mut *self.user.transport, &mut self.telemetry, publisher)?;
             self.telemetry.check()?;
             if !is_running {
-                return Ok(());
+                return self.note_last().await;
             }
             self.wait().await;
             // The pause is checked last, so that no input that arrives during it is handled early.
@@ -184,13 +199,16 @@ impl<M: StateMachine> ReplicaTask<M> {
     async fn wait(&mut self) {
         let held_back_until = self.requests_held_back_until();
         let takes_requests = held_back_until.is_none() && self.core.room() > 0;
-        let Self { core, inbox, background, user: UserCode { host, .. }, shutdown, loan, .. } = self;
+        let Self { core, inbox, background, user: UserCode { host, .. }, shutdown, loan, executing, .. } =
+            self;
         // Callbacks need the state machine.
         let mut host = host.as_mut().filter(|_| loan.is_none());
         let deadlines = [
             held_back_until,
             shutdown.as_ref().map(Shutdown::deadline),
             host.as_deref().and_then(Host::deadline),
+            self.replay.deadline(core),
+            if self.has_more_work { Some(Time(0)) } else { executing.deadline() },
         ];
         let deadline = deadlines.into_iter().flatten().fold(core.deadline(), Time::min);
         let poll_others = |context: &mut Context<'_>| {
@@ -198,6 +216,7 @@ impl<M: StateMachine> ReplicaTask<M> {
             let is_back = loan.as_mut().is_some_and(|loan| pin!(loan.job.done()).poll(context).is_ready());
             has_callback
                 | is_back
+                | (M::RESULT_HOOKS.is_some() && executing.poll(context))
                 | (background.is_busy() && pin!(background.done()).poll(context).is_ready())
         };
         inbox.ready(deadline, takes_requests, poll_others).await;
@@ -261,6 +280,10 @@ impl<M: StateMachine> ReplicaTask<M> {
         }
         if !self.held.is_zero() {
             self.core.was_held(now, std::mem::take(&mut self.held));
+        }
+        if const { M::RESULT_HOOKS.is_some() } {
+            self.executing.step(now.monotonic, &mut self.core)?;
+            self.core.set_applying_paused(self.executing.pauses_applying() || self.loan.is_some());
         }
         for control in std::mem::take(&mut self.inbox.control) {
             self.handle_control(now, control)?;
@@ -353,7 +376,7 @@ impl<M: StateMachine> ReplicaTask<M> {
     }
 
     /// Finishes the turn that the replica's start or a restore has left open.
-    fn resume_turn(&mut self) -> Result<bool, ReplicaError> {
+    pub(super) fn resume_turn(&mut self) -> Result<bool, ReplicaError> {
         let now = self.read_clock();
         self.carry_out(self.effects.len())?;
         if self.restoring.is_some() {
@@ -366,21 +389,22 @@ impl<M: StateMachine> ReplicaTask<M> {
     /// Carries out the effects of a turn, and whatever follows from them. Returns false if the replica has
     /// shut down.
     fn finish_turn(&mut self, now: Now) -> Result<bool, ReplicaError> {
-        loop {
-            if !self.effects.is_empty() {
-                self.carry_out(self.effects.len())?;
-            }
-            if self.follow_ups.is_empty() || self.restoring.is_some() {
-                break;
-            }
-            for input in self.follow_ups.drain(..) {
-                self.core.step(now, input, &mut self.effects);
-            }
-            self.core.end_turn(now, &mut self.effects);
+        self.settle(now)?;
+        if const { M::RESULT_HOOKS.is_some() } && self.restoring.is_none() {
+            self.execute(now)?;
         }
-        let is_over = self.shutdown.as_ref().is_some_and(|it| it.is_over(&self.core.status(), now.monotonic));
+        if self.replay.is_checking() {
+            return Ok(true);
+        }
+        self.note_applied(now.monotonic)?;
+        let wants_snapshot = self.shutdown.is_some() && self.wants_last_snapshot();
+        let is_over = self
+            .shutdown
+            .as_mut()
+            .is_some_and(|it| it.advance(&mut self.core, now.monotonic, wants_snapshot));
         // Only now does the state reflect the op that the protocol reports as applied.
         if !self.user.machine.is_lent() {
+            self.enter_version_after(self.core.last_applied());
             self.reads.serve_stale(&self.core, self.user.machine.state());
             let wants_to_stop =
                 self.user.run_callbacks(now.monotonic, || self.core.status(), &mut self.telemetry)?;
@@ -389,6 +413,56 @@ impl<M: StateMachine> ReplicaTask<M> {
             }
         }
         Ok(!is_over)
+    }
+
+    /// Carries out effects and steps their follow-ups until none are left, or a restore intervenes.
+    fn settle(&mut self, now: Now) -> Result<(), ReplicaError> {
+        loop {
+            if !self.effects.is_empty() {
+                self.carry_out(self.effects.len())?;
+            }
+            if self.follow_ups.is_empty() || self.restoring.is_some() {
+                return Ok(());
+            }
+            for input in self.follow_ups.drain(..) {
+                self.core.step(now, input, &mut self.effects);
+            }
+            self.core.end_turn(now, &mut self.effects);
+        }
+    }
+
+    /// Starts the primary's next work, in a group that logs results.
+    fn execute(&mut self, now: Now) -> Result<(), ReplicaError> {
+        let (Some(hooks), machine) = (M::RESULT_HOOKS, &mut self.user.machine) else { return Ok(()) };
+        machine.check_replayed(self.core.last_applied())?;
+        if std::mem::take(&mut machine.has_ignored_result) {
+            self.core.start_work_over();
+        }
+        let is_free = !self.executing.is_busy() && !machine.is_lent();
+        let work = is_free.then(|| self.core.take_work(now, &mut self.effects)).flatten();
+        let is_done = match work {
+            Some(work) => {
+                let (fork, committed) = (|| (hooks.fork)(machine.state()), (hooks.lend)(machine.state()));
+                self.executing.start(work, fork, committed, now.monotonic, &mut self.core)?
+            }
+            None => false,
+        };
+        // Taking a work may also trim the log, which the end of a turn writes.
+        if is_done || !self.effects.is_empty() {
+            self.core.end_turn(now, &mut self.effects);
+            self.settle(now)?;
+        }
+        self.has_more_work = is_done && self.core.has_work();
+        Ok(())
+    }
+
+    /// Whether a graceful stop should end with a snapshot.
+    fn wants_last_snapshot(&self) -> bool {
+        // This binary may have dropped a field that its predecessor needs after a rollback.
+        let may_drop_fields =
+            M::NAMED_SINCE.is_some() && M::RESULT_HOOKS.is_none() && M::VERSION > self.core.status().version;
+        let has_failed = self.writes.stalled.is_some() || self.background.snapshots.failed.is_some();
+        !self.writes.are_relied_on && !may_drop_fields && !has_failed
     }
 
     /// With `hand_over`, a primary first waits up to two heartbeat timeouts for another replica to take over.

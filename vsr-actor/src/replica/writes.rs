@@ -17,7 +17,7 @@ pub(crate) struct Writes {
     /// Whether the last `append` returned `Appended::Done`.
     pub(crate) are_done_at_once: bool,
     /// Whether the storage promises that for every write. The protocol then relies on it.
-    are_relied_on: bool,
+    pub(crate) are_relied_on: bool,
 }
 
 impl Writes {

@@ -3,12 +3,13 @@
 use crate::{
     Queries, Snapshot,
     codec::{self, PayloadError, StoredType},
+    encoding::results::ResultHooks,
     util::random::mix,
 };
 use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};
 use std::ops::Range;
-use vsr_core::{Entry, OpNumber, Origin, RequestNumber, SessionId, ViewNumber};
+use vsr_core::{Entry, OpNumber, Origin, RequestNumber, SessionId, ViewNumber, Work, WorkItem};
 
 /// The context of a committed operation, which is the same on every replica.
 ///
@@ -45,13 +46,23 @@ impl Commit {
     #[must_use]
     #[inline]
     pub fn of(entry: &Entry, index: usize) -> Self {
-        let op = OpNumber(entry.first().0 + index as u64);
-        let timestamp = entry.timestamp(index);
-        let request = match entry.origin(index) {
+        Self::at(entry.op(index), entry.view(), entry.timestamp(index), entry.origin(index))
+    }
+
+    /// Returns the context that the result of a request will have.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_work(work: &Work, item: &WorkItem) -> Self {
+        Self::at(item.op, work.view(), item.timestamp, item.origin).in_version(work.version())
+    }
+
+    #[inline]
+    fn at(op: OpNumber, view: ViewNumber, timestamp: u64, origin: Origin) -> Self {
+        let request = match origin {
             Origin::Request { session, request, .. } => Some((session, request)),
             Origin::Tick | Origin::Register { .. } | Origin::Change => None,
         };
-        Self { op, view: entry.view(), timestamp, request, seed: mix(timestamp ^ mix(op.0)), version: 0 }
+        Self { op, view, timestamp, request, seed: mix(timestamp ^ mix(op.0)), version: 0 }
     }
 
     /// Returns this context with `version` as the active version.
@@ -159,6 +170,10 @@ pub trait StateMachine: Snapshot + Sized {
     /// The default [name](crate::ClientPort::name) at a client port, in place of the type's name.
     #[doc(hidden)]
     const PORT_NAME: Option<&'static str> = None;
+
+    /// Lets the group log results instead of requests.
+    #[doc(hidden)]
+    const RESULT_HOOKS: Option<ResultHooks<Self>> = None;
 
     /// Applies one committed operation and returns its reply.
     ///

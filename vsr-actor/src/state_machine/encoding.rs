@@ -22,6 +22,7 @@
 //!
 //! The `const` conditions avoid generating code for an encoding that a state machine never uses.
 
+pub use super::results;
 pub use crate::codec::StoredType;
 use crate::{Frozen, Payload, PayloadError, Snapshot, StateMachine};
 use bytes::Bytes;

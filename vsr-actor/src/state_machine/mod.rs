@@ -4,4 +4,5 @@ pub(crate) mod callbacks;
 #[doc(hidden)]
 pub mod encoding;
 pub(crate) mod replies;
+pub mod results;
 pub(crate) mod snapshot;

@@ -22,6 +22,9 @@ use std::{
 use tokio::sync::{Notify, futures::OwnedNotified};
 use vsr_core::{Restored, Write, WriteId};
 
+/// The file beside [`LogStorage::types_file`] in which a replica notes its digests, to check its next replay.
+pub(crate) const APPLIED_FILE: &str = "applied";
+
 /// Stores the log, the snapshot and the record (identity and view numbers) of one replica.
 ///
 /// The replica's task calls these methods, so [`append`](Self::append) must not block. A storage on disk

@@ -98,6 +98,15 @@ impl TurnClock {
     }
 }
 
+/// Returns whether tokio's clock stands still while the real one moves.
+pub(crate) fn is_paused() -> bool {
+    let (before, real) = (Instant::now(), std::time::Instant::now());
+    while real.elapsed().is_zero() {
+        std::hint::spin_loop();
+    }
+    before.elapsed().is_zero()
+}
+
 /// Returns the nanoseconds since 1970 at an instant of tokio's clock, and so follows a paused clock. The
 /// result must not be cached for long, because the wall clock can be set at any time.
 fn time_of_day(at: Instant) -> u64 {

@@ -13,6 +13,7 @@ use std::{
 const EXCEPTIONS: &[(&str, &str)] = &[
     ("Commit::of", "entries come from the protocol: it is for those who drive it without this crate"),
     ("Commit::in_version", "the same"),
+    ("Commit::of_work", "hidden: only this crate and the simulator run handlers ahead of the log"),
     ("Payload::operation_type", "hidden: only types with serde's traits have one"),
     ("Snapshot::state_type", "the same"),
     ("Payload::named_schema", "the same"),
@@ -85,6 +86,8 @@ fn modules() -> Vec<Module> {
     all.retain(|path| !path.starts_with(root.join("transport/pki")));
     // `inject` is hidden, and only `vsr-test` enables it.
     all.retain(|path| !path.starts_with(root.join("actors/inject")));
+    // `results` is hidden: only `Actors` and the simulator use it.
+    all.retain(|path| *path != root.join("state_machine/results.rs"));
     let name = |path: &Path| {
         let within = path.strip_prefix(&root).expect("beneath it");
         let depth = if SPLIT_FOLDERS.iter().any(|folder| within.starts_with(folder)) { 2 } else { 1 };

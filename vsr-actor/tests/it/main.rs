@@ -34,6 +34,7 @@ mod readiness;
 mod reads;
 mod recovery;
 mod remote;
+mod replays;
 mod replica;
 mod resolve;
 mod restarts;

@@ -114,13 +114,23 @@ impl Machines {
     }
 
     pub(crate) async fn start<M: StateMachine + Default>(&mut self, id: ReplicaId) -> Handle<M> {
+        self.try_start(id).await.expect("the directory is its own")
+    }
+
+    pub(crate) async fn start_all<M: StateMachine + Default>(&mut self) -> [Handle<M>; 3] {
+        [self.start(IDS[0]).await, self.start(IDS[1]).await, self.start(IDS[2]).await]
+    }
+
+    pub(crate) async fn try_start<M: StateMachine + Default>(
+        &mut self,
+        id: ReplicaId,
+    ) -> Result<Handle<M>, vsr_actor::ReplicaError> {
         let (transport, arrived) = self.network.connect(id, 1024);
         let builder = ReplicaBuilder::new(id, IDS, M::default()).config(self.config.clone());
-        let directory = self.directory.0.join(id.to_string());
-        let replica = builder.transport(transport).data_dir(directory).start().await;
-        let replica = replica.expect("the directory is its own");
+        let replica =
+            builder.transport(transport).data_dir(self.directory.0.join(id.to_string())).start().await?;
         deliver(&mut self.pumps, arrived, &replica);
-        replica
+        Ok(replica)
     }
 }
 

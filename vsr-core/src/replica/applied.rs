@@ -13,9 +13,9 @@ impl Replica {
     /// Panics if `op` is not the next operation that needs a reply.
     pub fn applied(&mut self, op: OpNumber, reply: &[u8]) {
         let anybody = self.mutated(Mutation::AnySessionInSlot);
-        let Self { commits, digests, sessions, .. } = self;
+        let Self { commits, digests, sessions, config, .. } = self;
         let Owed { entry, range } = commits.owed_from(op);
-        digests.roll(op, reply);
+        digests.roll(op, digested(reply, config.digested_reply_bytes));
         if let Origin::Request { session, request, .. } = entry.origin(range.start) {
             sessions.finish(sessions.meant(session, anybody), request, reply);
         }
@@ -49,12 +49,18 @@ impl Replica {
         if ends.len() <= range.len()
             && self.sessions.finish_consecutive(entry.run(), range.start, replies, ends)
         {
-            self.digests.roll_all(first, unpacked(replies, ends));
+            let bytes_max = self.config.digested_reply_bytes;
+            self.digests.roll_all(first, unpacked(replies, ends).map(|reply| digested(reply, bytes_max)));
             self.commits.note_replies(ends.len());
         } else {
             self.applied_all(first, unpacked(replies, ends));
         }
     }
+}
+
+#[inline]
+fn digested(reply: &[u8], bytes_max: usize) -> &[u8] {
+    &reply[..reply.len().min(bytes_max)]
 }
 
 fn unpacked<'a>(replies: &'a [u8], ends: &[usize]) -> impl Iterator<Item = &'a [u8]> {

@@ -58,7 +58,9 @@ impl Replica {
             return Err(ChangeError::UnderWay);
         }
         let next = change.apply(&now, &self.outsiders()).and_then(|next| self.check_applicants(&now, next));
-        if next.as_ref() == Ok(&now) {
+        // A new group may log results from its first operation on, without a version.
+        let begins_results = next.as_ref().is_ok_and(|next| self.begins_to_log_results(next));
+        if next.as_ref() == Ok(&now) && !begins_results {
             return Ok(now.epoch);
         }
         if change.from() != now.epoch {
@@ -87,13 +89,13 @@ impl Replica {
             return Err(ChangeError::NoRoom);
         }
         self.put_first(&mut next);
+        next.limits.logs_results |= begins_results;
         next.epoch = EpochNumber(now.epoch.0 + 1);
         (next.since, next.since_hash) = (OpNumber(0), Hash::default());
         let epoch = next.epoch;
         let bytes = encode_value(&next);
         let Mode::Primary(primary) = &mut self.mode else { return Err(ChangeError::UnderWay) };
         primary.closing = !self.config.mutated(Mutation::ProposeBehindBoundary);
-        primary.pipeline_bytes += bytes.len();
         let boundary = [(Origin::Change, bytes.len(), None)];
         self.propose_run(Run::new(bytes, boundary.into_iter()));
         self.gossip.proposed = Some(self.log.end().hash);

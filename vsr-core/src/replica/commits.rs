@@ -20,7 +20,7 @@ use crate::{
     heads::Origin,
     id::OpNumber,
     log::Point,
-    mutation::Mutation,
+    mutation::{Mutation, RuleSwitch},
     session::{Begin, Registered, Sessions},
     snapshot::{Arrived, ProtocolPart, Replicated, Snapshot},
     state::{BlobError, State},
@@ -52,6 +52,8 @@ pub(crate) struct Commits {
     bytes_since_snapshot: u64,
     /// The snapshot that the host is writing.
     writing: Option<Writing>,
+    /// Snapshots are taken at once until one covers this operation.
+    wanted: OpNumber,
 }
 
 /// A snapshot in progress.
@@ -91,6 +93,7 @@ impl Commits {
             bytes_since_due: 0,
             bytes_since_snapshot: 0,
             writing: None,
+            wanted: OpNumber(0),
         }
     }
 
@@ -153,7 +156,8 @@ impl Replica {
             self.commits.emitted = OpNumber(newest.unwrap_or_default()).max(self.commits.emitted);
         }
         let mut frozen = self.pause.is_active;
-        while self.commits.emitted < self.commit && room > 0 && !frozen {
+        let last = self.pause.stop_at.map_or(self.commit, |op| op.min(self.commit));
+        while self.commits.emitted < last && room > 0 && !frozen {
             let next = self.commits.emitted.next();
             let entry =
                 self.log.entry_with(next).expect("what is committed and not applied is in the log").clone();
@@ -213,7 +217,11 @@ impl Replica {
         match origin {
             Origin::Change => {
                 if let Some(next) = self.log.entry_with(op).and_then(Entry::decides) {
-                    self.activate_version(op, next.version);
+                    let had_requests = op > OpNumber(1) && !self.logs_results_at(op);
+                    self.activate_version(op, &next);
+                    if had_requests && next.logs_results() && !self.switched_off(RuleSwitch::KeepRequests) {
+                        self.want_snapshot(op);
+                    }
                 }
                 if self.mutated(Mutation::EnterWhenApplied) {
                     self.ends_epoch |= op > self.since();
@@ -221,7 +229,10 @@ impl Replica {
                 false
             }
             Origin::Tick => {
-                self.next_tick.take_if(|at| *at <= timestamp);
+                // Among results, this may be a part of one, which leaves the wanted tick as it is.
+                if !self.logs_results_at(op) {
+                    self.next_tick.take_if(|at| *at <= timestamp);
+                }
                 self.tick_committed();
                 true
             }
@@ -270,10 +281,10 @@ impl Replica {
         let op = entry.last();
         self.commits.last_due = op;
         self.commits.bytes_since_due = 0;
-        let names_members = self.may_name_members(op);
-        if self.snapshot_in_progress() || !names_members {
+        let may_take = self.may_take_snapshot(op);
+        if self.snapshot_in_progress() || !may_take {
             self.observe(Event::SnapshotSkipped { op });
-            if !names_members {
+            if !may_take {
                 self.timers.snapshot_at = Some(self.now.monotonic);
             }
             return false;
@@ -305,6 +316,10 @@ impl Replica {
         op >= self.since() || self.mutated(Mutation::SnapshotNamesNext)
     }
 
+    fn may_take_snapshot(&self, op: OpNumber) -> bool {
+        self.may_name_members(op) && self.pause.stop_at.is_none()
+    }
+
     fn take_snapshot(&mut self, at: Point) {
         self.timers.snapshot_at = None;
         self.commits.bytes_since_snapshot = 0;
@@ -316,7 +331,7 @@ impl Replica {
     /// Retries a failed or skipped snapshot. With a full log, no further one would become due.
     pub(super) fn take_snapshot_again(&mut self) {
         self.timers.snapshot_at = None;
-        if !self.may_name_members(self.commits.emitted) || self.pause.is_active {
+        if !self.may_take_snapshot(self.commits.emitted) || self.pause.is_active {
             self.timers.snapshot_at = Some(self.now.monotonic.after(self.config.heartbeat_interval));
             return;
         }
@@ -327,6 +342,28 @@ impl Replica {
             // Nothing has been committed since that effect, so no replies are missing.
             self.capture_sessions();
         }
+    }
+
+    /// Requests a snapshot of all operations that were applied so far, whether or not one is due.
+    /// [`Status::snapshot`](super::Status::snapshot) shows when it is durable.
+    pub fn request_snapshot(&mut self) {
+        self.want_snapshot(self.commits.emitted);
+    }
+
+    /// Estimates the size of a snapshot: that of the last one, and of the operations since.
+    #[must_use]
+    pub fn snapshot_bytes(&self) -> u64 {
+        self.snapshot.as_ref().map_or(0, |it| it.header().bytes()) + self.commits.bytes_since_snapshot
+    }
+
+    fn want_snapshot(&mut self, op: OpNumber) {
+        self.commits.wanted = op;
+        self.timers.snapshot_at = Some(self.now.monotonic);
+    }
+
+    /// Whether a snapshot of an operation after `op` was requested.
+    pub(super) fn wants_snapshot_after(&self, op: OpNumber) -> bool {
+        self.commits.wanted > op
     }
 
     /// Whether a snapshot will be due without another entry.
@@ -464,7 +501,7 @@ impl Replica {
     /// Replaces the applied state with a received snapshot.
     pub(super) fn resume_from(&mut self, arrived: Arrived) {
         let Arrived { snapshot, replicated } = arrived;
-        self.activate_version(snapshot.op(), replicated.membership.version);
+        self.activate_version(snapshot.op(), &replicated.membership);
         self.sessions = replicated.sessions;
         self.digests.resume(replicated.replies);
         self.commits = Commits::after(snapshot.op());

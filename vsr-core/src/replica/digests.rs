@@ -4,14 +4,17 @@
 //! to send the latest few digests with a few heartbeats. Snapshots contain the rolling digest.
 //!
 //! With the named encoding, an upgrade may change the reply type. The host then digests each interval
-//! separately and tags the result with its reply type, and only digests with the same tag are compared.
+//! separately and tags the result with its reply type. With different tags, only the states are compared.
+//!
+//! A replica that has restarted computes its digests long after the others have stopped sending theirs. So a
+//! replica sends its digests again when a peer comes up, and answers digests that differ from its own.
 
 use super::{Mode, Replica};
 use crate::{
     event::{Event, Ignored},
-    id::OpNumber,
+    id::{OpNumber, Time},
     message::{Body, Digest},
-    mutation::Mutation,
+    mutation::{Mutation, RuleSwitch},
     stop::StopReason,
 };
 use alloc::{collections::VecDeque, vec, vec::Vec};
@@ -65,6 +68,16 @@ struct Peer {
     agreed: OpNumber,
     /// Whether the current difference was already reported.
     alarmed: bool,
+    /// When its differing digests may be answered again. It answers ours too, and this ends the exchange.
+    answer_at: Time,
+}
+
+/// Returns whether two digests of one operation are equal, or `None` if they cannot be compared.
+fn are_equal(one: &Digest, other: &Digest) -> Option<bool> {
+    if one.op.0 & OF_INTERVAL == 0 || one.replies >> 32 == other.replies >> 32 {
+        return Some(one == other);
+    }
+    one.state.zip(other.state).map(|(one, other)| one == other)
 }
 
 fn rolled(rolling: u64, op: u64, reply: &[u8]) -> u64 {
@@ -117,6 +130,10 @@ impl Digests {
         self.sends_left > 0
     }
 
+    pub(crate) fn send_again(&mut self) {
+        self.sends_left = if self.own.is_empty() { 0 } else { TELLINGS };
+    }
+
     pub(crate) fn are_owed(&self) -> bool {
         !self.due.is_empty()
     }
@@ -134,22 +151,24 @@ impl Digests {
     /// Returns the size of the largest set of voters that agree on a digest other than `own`, and all
     /// replicas that differ from `own`.
     fn others_at(&self, own: &Digest, voters: usize) -> (usize, Vec<usize>) {
-        let said: Vec<_> = self.peers.iter().map(|peer| peer.at(own)).collect();
-        let differ = |found: &Option<&Digest>| found.is_some_and(|found| found != own);
-        let together =
-            |found: &Option<&Digest>| said.iter().take(voters).filter(|other| *other == found).count();
-        let most = said.iter().filter(|found| differ(found)).map(together).max().unwrap_or(0);
-        (most, (0..said.len()).filter(|index| differ(&said[*index])).collect())
+        let differing = self.peers.iter().enumerate().filter(|(_, peer)| peer.agrees(own) == Some(false));
+        let (differ, said): (Vec<_>, Vec<_>) = differing.map(|(index, peer)| (index, peer.at(own))).unzip();
+        let together = |digest: &Digest| {
+            differ.iter().filter(|it| **it < voters && self.peers[**it].agrees(digest) == Some(true)).count()
+        };
+        (said.into_iter().flatten().map(together).max().unwrap_or(0), differ)
     }
 }
 
 impl Peer {
-    /// Returns this peer's digest that can be compared with `own`.
+    /// Returns this peer's digest of the same operation as `own`.
     fn at(&self, own: &Digest) -> Option<&Digest> {
         let index = self.told.binary_search_by_key(&own.op, |digest| digest.op).ok()?;
-        let has_same_schema =
-            |told: &&Digest| own.op.0 & OF_INTERVAL == 0 || told.replies >> 32 == own.replies >> 32;
-        Some(&self.told[index]).filter(has_same_schema)
+        Some(&self.told[index])
+    }
+
+    fn agrees(&self, own: &Digest) -> Option<bool> {
+        are_equal(own, self.at(own)?)
     }
 }
 
@@ -174,14 +193,26 @@ impl Replica {
         self.digests.keep(op, replies.map(digest));
     }
 
+    /// Returns the digest of all replies so far. A host can store it, to check that the replay after its next
+    /// start arrives at the same value. See [`stop_applying_at`](Self::stop_applying_at).
+    #[must_use]
+    pub fn reply_digest(&self) -> u64 {
+        self.digests.rolling
+    }
+
+    fn may_send_digests(&self) -> bool {
+        self.durability.view() >= self.view && self.is_member() && !self.mutated(Mutation::KeepDigestsSecret)
+    }
+
+    fn digests_message(&self) -> Body {
+        Body::Digests(self.digests.own.iter().copied().collect())
+    }
+
     /// Broadcasts the latest digests, unless they have been sent often enough.
     pub(super) fn send_digests(&mut self) {
-        let may_speak = self.durability.view() >= self.view
-            && self.is_member()
-            && !self.mutated(Mutation::KeepDigestsSecret);
-        if self.digests.sends_left > 0 && may_speak {
+        if self.digests.sends_left > 0 && self.may_send_digests() {
             self.digests.sends_left -= 1;
-            let body = Body::Digests(self.digests.own.iter().copied().collect());
+            let body = self.digests_message();
             self.broadcast(|| body.clone());
             self.compare_digests();
         }
@@ -191,7 +222,15 @@ impl Replica {
         if told.len() > KEPT_MAX || !told.windows(2).all(|pair| pair[0].op < pair[1].op) {
             return Err(Ignored::Malformed);
         }
-        self.digests.peers[from].told = told;
+        let answers = self.may_send_digests() && !self.switched_off(RuleSwitch::TellDigestsOnlyAtFirst);
+        let (now, Digests { own, peers, sends_left, .. }) = (self.now.monotonic, &mut self.digests);
+        let peer = &mut peers[from];
+        peer.told = told;
+        let differs = own.iter().any(|digest| peer.agrees(digest) == Some(false));
+        if differs && answers && *sends_left == 0 && now >= peer.answer_at {
+            peer.answer_at = now.after(self.config.heartbeat_timeout * 2);
+            self.send(from, self.digests_message());
+        }
         self.compare_digests();
         Ok(())
     }
@@ -205,8 +244,8 @@ impl Replica {
         let needed = if self.mutated(Mutation::StopForOneDigest) { 1 } else { self.quorum() };
         let Digests { own, peers, .. } = &mut self.digests;
         for peer in peers.iter_mut() {
-            let newest = own.iter().rev().find(|digest| peer.at(digest).is_some());
-            let agreed = own.iter().rev().find(|digest| peer.at(digest) == Some(*digest));
+            let newest = own.iter().rev().find(|digest| peer.agrees(digest).is_some());
+            let agreed = own.iter().rev().find(|digest| peer.agrees(digest) == Some(true));
             if let Some(digest) = agreed {
                 peer.agreed = peer.agreed.max(taken_at(digest));
                 peer.alarmed &= agreed != newest;
@@ -215,8 +254,7 @@ impl Replica {
         let mut first = vec![None; peers.len()];
         let mut outvoted = None;
         let Digests { own, peers, .. } = &self.digests;
-        let in_doubt =
-            |digest: &&Digest| peers.iter().any(|peer| peer.at(digest).is_some_and(|said| said != *digest));
+        let in_doubt = |digest: &&Digest| peers.iter().any(|peer| peer.agrees(digest) == Some(false));
         for digest in own.iter().filter(in_doubt) {
             let (together, differ) = self.digests.others_at(digest, self.roles.voters);
             for peer in differ {

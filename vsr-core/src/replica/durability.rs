@@ -304,10 +304,11 @@ impl Replica {
     fn on_snapshot_durable(&mut self, snapshot: Arc<Snapshot>) {
         let op = snapshot.op();
         self.snapshot = Some(snapshot);
+        self.gossip.version += u64::from(self.config.can_log_results);
         self.trim_behind(op);
         // Snapshots that became due in the meantime were skipped. A full log takes one now, or it would grow
         // until the next is due.
-        if self.log_is_oversized() && !self.snapshot_will_come() {
+        if self.log_is_oversized() && !self.snapshot_will_come() || self.wants_snapshot_after(op) {
             self.timers.snapshot_at = Some(self.now.monotonic);
         }
     }

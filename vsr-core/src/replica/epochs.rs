@@ -125,11 +125,13 @@ impl Replica {
     pub(super) fn stops_at(&mut self, next: &Membership) -> bool {
         let (version, known) = (next.version, self.config.version);
         let own = Member { id: self.config.replica, incarnation: self.incarnation };
-        let stops = version > known && next.lists(own) && !self.mutated(Mutation::RunAnyVersion);
-        if stops {
-            self.stop(StopReason::OldBuild { version, known });
-        }
-        stops
+        let reason = if version > known {
+            Some(StopReason::OldBuild { version, known })
+        } else {
+            (next.logs_results() && !self.config.can_log_results).then_some(StopReason::CannotLogResults)
+        };
+        let reason = reason.filter(|_| next.lists(own) && !self.mutated(Mutation::RunAnyVersion));
+        reason.map(|reason| self.stop(reason)).is_some()
     }
 
     /// Enters `view` of a new epoch. The local log must already be that view's, which started at `start_op`.

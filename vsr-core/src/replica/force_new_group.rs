@@ -6,7 +6,7 @@
 
 use super::restored::{restore_log, restore_replicated};
 use crate::{
-    config::Config,
+    config::{Config, ReplicatedLimits},
     effect::{Entries, Write},
     entry::Entry,
     heads::Origin,
@@ -49,6 +49,8 @@ pub struct Remains {
     end: Point,
     /// The state machine version of the last run, or of the snapshot.
     version: u32,
+    /// Whether the last run consists of results.
+    logs_results: bool,
     /// Whether there was no previous group.
     is_empty: bool,
 }
@@ -85,13 +87,13 @@ impl Remains {
         }
         let base = snapshot.as_ref().map_or(Point::default(), |snapshot| snapshot.point());
         let end = restore_log(base, entries.clone())?.end();
-        let (sessions, version) = match &snapshot {
+        let (sessions, at_start) = match &snapshot {
             Some(snapshot) => {
                 let replicated = restore_replicated(snapshot, Some(&membership))?;
-                (replicated.sessions, replicated.membership.version)
+                (replicated.sessions, replicated.membership)
             }
-            None if entries.is_empty() => (Sessions::new(membership.limits), membership.version),
-            None => (Sessions::new(membership.limits), 0),
+            None if entries.is_empty() => (Sessions::new(membership.limits), membership.clone()),
+            None => (Sessions::new(membership.limits), Membership::default()),
         };
         let entries: Vec<Entry> = entries.into_iter().filter(|entry| entry.first() > base.op).collect();
         Ok(Self {
@@ -102,7 +104,8 @@ impl Remains {
             entries: entries.into_iter(),
             rest: None,
             end,
-            version,
+            version: at_start.version,
+            logs_results: at_start.logs_results(),
             is_empty: false,
         })
     }
@@ -111,8 +114,8 @@ impl Remains {
     /// version of `config`.
     #[must_use]
     pub fn empty(config: &Config) -> Self {
-        let membership =
-            Membership { limits: config.replicated, version: config.version, ..Membership::default() };
+        let limits = ReplicatedLimits { logs_results: config.can_log_results, ..config.replicated };
+        let membership = Membership { limits, version: config.version, ..Membership::default() };
         let record = Record {
             cluster: config.cluster,
             group: config.group,
@@ -133,6 +136,7 @@ impl Remains {
             rest: None,
             end: Point::default(),
             version: config.version,
+            logs_results: config.can_log_results,
             is_empty: true,
         }
     }
@@ -162,6 +166,12 @@ impl Remains {
         self.version
     }
 
+    /// Returns whether the most recent [run](Self::next_run) consists of results rather than requests.
+    #[must_use]
+    pub fn logs_results(&self) -> bool {
+        self.logs_results
+    }
+
     /// Returns the next operations that the state machine must apply, or `None` at the end of the log.
     pub fn next_run(&mut self) -> Option<(Entry, Range<usize>)> {
         loop {
@@ -181,7 +191,9 @@ impl Remains {
     fn executes(&mut self, entry: &Entry, index: usize) -> bool {
         match entry.origin(index) {
             Origin::Change => {
-                self.version = entry.decides().map_or(self.version, |it| it.version);
+                if let Some(next) = entry.decides() {
+                    (self.version, self.logs_results) = (next.version, next.logs_results());
+                }
                 false
             }
             Origin::Tick => true,

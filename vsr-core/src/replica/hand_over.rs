@@ -84,7 +84,9 @@ impl Replica {
         let meant = voters.filter(|place| to.is_none_or(|id| id == self.id_of(*place)));
         // Among equally up-to-date voters, choose the next in view order.
         let turn = |place: usize| (place < self.roles.me, place);
-        let best = meant.max_by_key(|place| (primary.progress[*place].acked, Reverse(turn(*place))));
+        let best = meant.max_by_key(|place| {
+            (Reverse(self.rank_of_binary(*place)), primary.progress[*place].acked, Reverse(turn(*place)))
+        });
         let Some(successor) = best else {
             return Err(to.map_or(HandOverError::Nobody, |id| HandOverError::NotHere { id }));
         };

@@ -102,6 +102,7 @@ impl Replica {
             && self.commit == op
             && primary.commit_sent == op
             && primary.queue.len() == 0
+            && primary.execution.is_idle()
             && self.reads.is_empty()
             && self.transfer.is_none()
             && !self.digests.are_unsent()

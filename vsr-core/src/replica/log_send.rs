@@ -49,6 +49,10 @@ impl Replica {
         if nonce == WANTS_TO_LEAD && view < self.view {
             return Err(Ignored::OldView);
         }
+        if nonce == WANTS_TO_LEAD && self.rank_of_binary(from) > self.config.version {
+            // It would hand the role back at once (rule L5).
+            return Ok(());
+        }
         if nonce == WANTS_TO_LEAD {
             return self.choose_successor(Some(self.id_of(from))).map(drop).map_err(|_| Ignored::NotPrimary);
         }

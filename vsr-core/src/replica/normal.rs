@@ -5,7 +5,10 @@
 //! duplicate again, and fetches a gap by state transfer. An acknowledgement counts once per sender, and only
 //! in its own view. The commit-number never decreases, and never passes the log of the current view.
 
-use super::{Mode, Replica, idle_heartbeats::Pace, nonces::WRITING, queue::RequestQueue, reads::Probes};
+use super::{
+    Mode, Replica, execution::Execution, idle_heartbeats::Pace, nonces::WRITING, queue::RequestQueue,
+    reads::Probes,
+};
 use crate::{
     entry::Entry,
     event::{Event, Ignored},
@@ -46,6 +49,7 @@ pub(crate) struct Primary {
     /// Counts broadcasts.
     pub(super) beat: u64,
     pub(crate) queue: RequestQueue,
+    pub(super) execution: Execution,
     pub(super) tick_in_flight: bool,
     /// The newest forwarded operation. Its commit is announced immediately (rule P17).
     pub(super) forwarded_through: OpNumber,
@@ -168,6 +172,8 @@ impl Replica {
         for entry in self.log.entries_after(self.commits.emitted()).filter(|_| !forgets) {
             entry.run().heads().iter().for_each(|head| queue.note_logged(head.origin, sessions_max));
         }
+        let is_hasty = self.switched_off(RuleSwitch::ExecuteBeforeInherited);
+        let inherited = if is_hasty { OpNumber(0) } else { self.log.op() };
         self.credits = super::Credits::default();
         self.votes.clear();
         self.timers.failure_at = None;
@@ -187,6 +193,7 @@ impl Replica {
             leased_until: Time(0),
             beat: 0,
             queue,
+            execution: Execution::after(inherited),
             tick_in_flight: false,
             forwarded_through: OpNumber(0),
             op_at_heartbeat: OpNumber(0),

@@ -1,11 +1,14 @@
 //! Lets the host take its state machine away for a while, during which the protocol keeps running.
 
 use super::Replica;
+use crate::id::OpNumber;
 
 #[derive(Clone, Copy, Debug, Default, Hash)]
 pub(super) struct Pause {
     pub(super) is_active: bool,
     pub(super) at_snapshots: bool,
+    /// The last operation to apply for now.
+    pub(super) stop_at: Option<OpNumber>,
 }
 
 impl Replica {
@@ -24,5 +27,11 @@ impl Replica {
     /// applying, already for the rest of its turn. The host must then resume it. The default is `false`.
     pub fn set_pauses_at_snapshots(&mut self, pauses: bool) {
         self.pause.at_snapshots = pauses;
+    }
+
+    /// Makes applying stop after `op`, which must be the end of an entry, until this is called with `None`.
+    /// No snapshot is taken meanwhile, so the host can check the replay of a log before it becomes permanent.
+    pub fn stop_applying_at(&mut self, op: Option<OpNumber>) {
+        self.pause.stop_at = op;
     }
 }

@@ -101,7 +101,10 @@ impl Replica {
             let (was, is) = (before & bit(index) != 0, self.peers.up & bit(index) != 0);
             let peer = self.id_of(index);
             match (was, is) {
-                (false, true) => self.observe(Event::PeerUp { peer }),
+                (false, true) => {
+                    self.digests.send_again();
+                    self.observe(Event::PeerUp { peer });
+                }
                 (true, false) => self.observe(Event::PeerDown { peer }),
                 _ => {}
             }

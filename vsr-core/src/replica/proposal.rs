@@ -14,13 +14,8 @@ use crate::{
 use core::{cmp::Ordering, time::Duration};
 
 impl Primary {
-    /// Whether there is something to propose, and this replica is the one to do it.
-    fn wants_to_propose(&self) -> bool {
-        self.announced
-            && !self.abdicated
-            && !self.closing
-            && self.successor.is_none()
-            && self.queue.has_admitted()
+    pub(super) fn may_propose(&self) -> bool {
+        self.announced && !self.abdicated && !self.closing && self.successor.is_none()
     }
 }
 
@@ -29,8 +24,12 @@ impl Replica {
     /// commit-number (rules B1 and B12).
     pub(super) fn propose(&mut self) {
         self.want_tick();
-        if self.config.version > 0 && self.log.op() == OpNumber(0) {
+        if self.log.op() == OpNumber(0) {
             self.advance_version();
+        }
+        if self.logs_results() {
+            self.give_way_to_older_binary();
+            return self.propose_results();
         }
         while let Some(run) = self.build_run() {
             self.propose_run(run);
@@ -40,14 +39,20 @@ impl Replica {
     }
 
     pub(super) fn propose_run(&mut self, run: Run) {
-        let (end, timestamp) = (self.log.end(), self.replicated_now());
+        let timestamp = self.replicated_now();
         self.compare_clocks(timestamp);
+        self.time.follow(timestamp.saturating_add(run.len() as u64 - 1), self.now.monotonic);
+        self.propose_run_at(run, timestamp);
+    }
+
+    pub(super) fn propose_run_at(&mut self, run: Run, timestamp: u64) {
+        let end = self.log.end();
         let Mode::Primary(primary) = &mut self.mode else { return };
         let entry = Entry::new(end.op.next(), self.view, timestamp, end.hash, run);
+        primary.pipeline_bytes += entry.bytes();
         primary.beat += 1;
         primary.commit_sent = self.commit;
         let beat = primary.beat;
-        self.time.follow(entry.last_timestamp(), self.now.monotonic);
         self.append(entry.clone());
         let (first, last, commit) = (entry.first(), entry.last(), self.commit);
         self.observe_step(Event::PrepareSent { first, last, commit });
@@ -55,8 +60,8 @@ impl Replica {
     }
 
     /// Takes as many queued requests as the entry, the pipeline, the log and the storage have capacity for.
-    fn build_run(&mut self) -> Option<Run> {
-        let wanted = matches!(&self.mode, Mode::Primary(primary) if primary.wants_to_propose());
+    pub(super) fn build_run(&mut self) -> Option<Run> {
+        let wanted = matches!(&self.mode, Mode::Primary(it) if it.may_propose() && it.queue.has_admitted());
         if !wanted || self.has_no_room() || self.awaits_version() {
             return None;
         }
@@ -70,7 +75,6 @@ impl Replica {
         if ops == 0 {
             return None;
         }
-        primary.pipeline_bytes += bytes;
         let (body, taken) = primary.queue.take(ops, bytes);
         let operations = (first.0..).zip(taken).map(|(op, ready)| {
             if ready.from != me {
@@ -85,12 +89,10 @@ impl Replica {
     fn take_admitted_run(&mut self) -> Option<Run> {
         let Mode::Primary(primary) = &mut self.mode else { return None };
         let limits = &self.config.limits;
-        let run = primary.queue.take_run(|run| {
+        primary.queue.take_run(|run| {
             self.log.op().0 - self.commit.0 + run.len() as u64 <= limits.pipeline_ops_max
                 && primary.pipeline_bytes + run.body().len() <= limits.pipeline_bytes_max
-        })?;
-        primary.pipeline_bytes += run.body().len();
-        Some(run)
+        })
     }
 
     /// Returns the number and total size of the queued requests that fit in the next entry.
@@ -121,7 +123,7 @@ impl Replica {
 
     /// Returns the timestamp for an operation proposed now. It follows this replica's clocks, and is later
     /// than all earlier ones (rule B8).
-    fn replicated_now(&self) -> u64 {
+    pub(super) fn replicated_now(&self) -> u64 {
         let Mode::Primary(primary) = &self.mode else { return 0 };
         let floor = self.log.end().timestamp.saturating_add(1).max(primary.timestamp_floor);
         let unix = self.now.unix;
@@ -143,7 +145,7 @@ impl Replica {
 
     /// Reports once when this primary's wall clock is far from replicated time, so that an operator can
     /// correct it.
-    fn compare_clocks(&mut self, timestamp: u64) {
+    pub(super) fn compare_clocks(&mut self, timestamp: u64) {
         const FAR: Duration = Duration::from_secs(10);
         let skipped = self.time.skipped(self.now).map(Duration::from_nanos);
         let by = Duration::from_nanos(timestamp.abs_diff(self.now.unix));

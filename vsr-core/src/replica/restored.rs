@@ -50,6 +50,9 @@ pub(super) fn check_record(config: &mut Config, record: Record) -> Result<Record
         if version > known && !config.mutated(Mutation::RunAnyVersion) {
             return Err(StartError::OldBuild { version, known });
         }
+        if membership.logs_results() && !config.can_log_results {
+            return Err(StartError::CannotLogResults);
+        }
         config.replicated = membership.limits;
     }
     if record.log_view > record.view {

@@ -93,6 +93,20 @@ impl Replica {
         matches!(&self.mode, Mode::Primary(primary) if primary.announced && !primary.abdicated)
     }
 
+    /// Returns whether this replica is the primary of its view, even if it has not announced that view yet
+    /// or has stepped down for now.
+    #[must_use]
+    pub fn is_leading(&self) -> bool {
+        matches!(self.mode, Mode::Primary(_))
+    }
+
+    /// Returns the op-number of the last applied operation.
+    #[must_use]
+    #[inline]
+    pub fn last_applied(&self) -> OpNumber {
+        self.commits.last_applied()
+    }
+
     /// Returns the current view.
     #[must_use]
     pub fn view(&self) -> ViewNumber {

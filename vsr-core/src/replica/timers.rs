@@ -24,6 +24,8 @@ pub(crate) struct Timers {
     pub(crate) attempts: u32,
     /// When this replica last entered normal operation.
     pub(super) normal_since: Time,
+    /// From when this replica may hand over to an older binary again (rule L5).
+    pub(super) gives_way_at: Time,
 }
 
 impl Timers {
@@ -35,6 +37,7 @@ impl Timers {
             bound_until: Time(0),
             attempts: 0,
             normal_since: now,
+            gives_way_at: Time(0),
         }
     }
 }
@@ -193,12 +196,15 @@ impl Replica {
     /// Resets the backoff once the view has proved stable. A view that a primary led only briefly, because of
     /// one-way links, counts as a failed attempt.
     pub(super) fn forget_attempts_if_view_lasts(&mut self) {
-        if self.timers.attempts == 0 {
+        if self.timers.attempts == 0 && self.timers.gives_way_at == Time(0) {
             return;
         }
         let bound = self.config.heartbeat_timeout * LASTING_TIMEOUTS;
         if self.now.monotonic >= self.timers.normal_since.after(bound) {
             self.timers.attempts = 0;
+            if matches!(self.mode, Mode::Backup(_)) {
+                self.timers.gives_way_at = Time(0);
+            }
         }
     }
 

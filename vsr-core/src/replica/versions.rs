@@ -8,11 +8,15 @@
 //! The first operation of a new group sets its initial version, and requests wait for that. So no binary has
 //! to support a version older than its group. Unreachable founders do not count. A reachable one that does
 //! not respond within two timeouts counts as version 0.
+//!
+//! A group begins to log results together with a version, if all reachable members can (rule L4). An upgrade
+//! of this library alone can therefore be rolled back.
 
 use super::{Mode, Replica, changes::version_message};
 use crate::{
     change::ChangeError,
     id::{Hash, OpNumber, ReplicaId, Time},
+    membership::Membership,
     mutation::{Mutation, RuleSwitch},
 };
 use alloc::vec::Vec;
@@ -25,35 +29,75 @@ const SILENT_TIMEOUTS: u32 = 2;
 /// The bit above a version that asks the group not to activate later versions automatically.
 const HOLDS: u128 = 1 << 32;
 
+/// The bit of a binary that can log results.
+const CAN_LOG_RESULTS: u128 = 1 << 33;
+
+/// The bit of such a binary whose next start would still execute logged requests.
+const REPLAYS_REQUESTS: u128 = 1 << 34;
+
+/// The version that executes the operations after `since`.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Activation {
+    since: OpNumber,
+    version: u32,
+    logs_results: bool,
+}
+
+impl Activation {
+    pub(super) fn of(since: OpNumber, membership: &Membership) -> Self {
+        Self { since, version: membership.version, logs_results: membership.logs_results() }
+    }
+}
+
 /// What a replica has reported about its binary.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Build {
     pub(super) id: ReplicaId,
     version: u32,
-    holds: bool,
+    flags: u128,
     heard: Time,
+}
+
+impl Build {
+    fn has(&self, flag: u128) -> bool {
+        self.flags & flag != 0
+    }
 }
 
 /// Ignores the timestamp, which the exhaustive search does not compare.
 impl core::hash::Hash for Build {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        (self.id, self.version, self.holds).hash(hasher);
+        (self.id, self.version, self.flags).hash(hasher);
     }
 }
 
 impl Replica {
     /// Returns this replica's version report, which travels in a message's hash field.
     pub(super) fn own_build(&self) -> Hash {
-        let holds = if self.config.holds_version { HOLDS } else { 0 };
-        Hash(u128::from(self.config.version) | holds | self.own_row())
+        Hash(u128::from(self.config.version) | self.own_flags() | self.own_row())
+    }
+
+    fn own_flags(&self) -> u128 {
+        let flag = |flag, is_set| if is_set { flag } else { 0 };
+        flag(HOLDS, self.config.holds_version)
+            | flag(CAN_LOG_RESULTS, self.config.can_log_results)
+            | flag(REPLAYS_REQUESTS, self.replays_requests())
+    }
+
+    /// Whether the log behind the durable snapshot has requests, or will get some, although this binary
+    /// could log results.
+    fn replays_requests(&self) -> bool {
+        // In a new group, the first operation sets the version.
+        let covered = self.snapshot.as_ref().map_or(OpNumber(1), |snapshot| snapshot.op());
+        self.config.can_log_results && !self.logs_results_at(covered.next())
     }
 
     /// Records another replica's version report.
     pub(super) fn on_build(&mut self, id: ReplicaId, said: Hash) {
-        let (version, holds) = (said.0 as u32, said.0 & HOLDS != 0);
-        let build = Build { id, version, holds, heard: self.now.monotonic };
+        let (version, flags) = (said.0 as u32, said.0 & (HOLDS | CAN_LOG_RESULTS | REPLAYS_REQUESTS));
+        let build = Build { id, version, flags, heard: self.now.monotonic };
         let known = self.gossip.builds.iter_mut().find(|it| it.id == id);
-        let is_news = known.as_ref().is_none_or(|known| known.version != version);
+        let is_news = known.as_ref().is_none_or(|known| (known.version, known.flags) != (version, flags));
         match known {
             Some(known) => *known = build,
             None => self.gossip.builds.push(build),
@@ -74,19 +118,76 @@ impl Replica {
         all
     }
 
+    /// Returns the members that [hold](crate::Config::holds_version) the version, as far as they have
+    /// reported it to this replica.
+    #[must_use]
+    pub fn members_holding(&self) -> Vec<ReplicaId> {
+        self.members_with(HOLDS)
+    }
+
+    /// Returns the members that can log results, but would execute logged requests again at their next start,
+    /// as far as they have reported it to this replica. That ends with their first snapshot after the group
+    /// has begun to log results.
+    #[must_use]
+    pub fn members_replaying(&self) -> Vec<ReplicaId> {
+        self.members_with(REPLAYS_REQUESTS)
+    }
+
+    fn members_with(&self, flag: u128) -> Vec<ReplicaId> {
+        let others = self.gossip.builds.iter().filter(|it| it.has(flag)).map(|it| it.id);
+        let own = (self.own_flags() & flag != 0).then_some(self.config.replica);
+        let mut all: Vec<_> = others.chain(own).filter(|id| self.config.members.contains(id)).collect();
+        all.sort_unstable();
+        all
+    }
+
     /// Returns the state machine version that must execute the operation at `op`. The operation must have
     /// been committed since this replica's start or its last installed snapshot.
     #[must_use]
     pub fn version_at(&self, op: OpNumber) -> u32 {
-        let began = self.versions.iter().rev().find(|(since, _)| *since < op);
-        began.map_or(0, |(_, version)| *version)
+        self.activation_at(op).version
     }
 
-    /// Makes `version` execute the operations after `since`.
-    pub(super) fn activate_version(&mut self, since: OpNumber, version: u32) {
-        if self.versions.last().is_none_or(|last| last.1 != version) {
-            self.versions.push((since, version));
+    /// Returns whether the operation at `op` is a result rather than a request, under the same condition as
+    /// [`version_at`](Self::version_at).
+    #[must_use]
+    pub fn logs_results_at(&self, op: OpNumber) -> bool {
+        self.activation_at(op).logs_results
+    }
+
+    fn activation_at(&self, op: OpNumber) -> Activation {
+        self.versions.iter().rev().find(|it| it.since < op).copied().unwrap_or_default()
+    }
+
+    /// Makes the version of `membership` execute the operations after `since`.
+    pub(super) fn activate_version(&mut self, since: OpNumber, membership: &Membership) {
+        let next = Activation::of(since, membership);
+        let last = self.versions.last().copied().unwrap_or_default();
+        if (last.version, last.logs_results) != (next.version, next.logs_results) {
+            self.versions.push(next);
+            self.gossip.version += u64::from(last.logs_results != next.logs_results);
         }
+    }
+
+    /// Whether the group has a version to choose when it is new.
+    pub(super) fn has_versions(&self) -> bool {
+        self.config.version > 0 || self.config.can_log_results
+    }
+
+    /// Whether `next` is the first membership to log results (rule L4). A member that is down and cannot do
+    /// that stops when it returns.
+    pub(super) fn begins_to_log_results(&self, next: &Membership) -> bool {
+        let can = |place: usize| {
+            let said = self.gossip.builds.iter().find(|it| it.id == self.id_of(place));
+            match said.filter(|it| !self.is_outdated(it)) {
+                Some(build) => build.has(CAN_LOG_RESULTS),
+                None => !self.is_awaited(place),
+            }
+        };
+        self.config.can_log_results
+            && !self.logs_results()
+            && (next.version > self.version() || self.log.op() == OpNumber(0))
+            && (self.others().all(can) || self.switched_off(RuleSwitch::AssumeResults))
     }
 
     /// Returns the active version.
@@ -104,14 +205,14 @@ impl Replica {
     pub(super) fn advance_version(&mut self) {
         let (now, interval) = (self.now.monotonic, self.config.heartbeat_interval);
         let was_asked = self.gossip.asked_at.is_some_and(|at| now < at.after(interval));
-        if self.config.version == 0 || !self.is_primary() || was_asked {
+        if !self.has_versions() || !self.is_primary() || was_asked {
             return;
         }
         self.gossip.asked_at = Some(now);
         if self.propose_common_version() {
             return;
         }
-        let wants_news = self.config.version > self.version();
+        let wants_news = self.config.version > self.version() || self.log.op() == OpNumber(0);
         let knows = |id| {
             let known = self.gossip.builds.iter().find(|it| it.id == id);
             known.is_some_and(|it| !wants_news || !self.is_outdated(it))
@@ -123,13 +224,19 @@ impl Replica {
     /// Returns `false` if no later common version is known, or if the primary cannot propose it right now.
     fn propose_common_version(&mut self) -> bool {
         let is_busy = matches!(&self.mode, Mode::Primary(primary) if primary.successor.is_some());
-        let version = self.version();
-        if self.config.version <= version || !self.is_primary() || is_busy || self.epoch_is_closing() {
+        let is_new = self.config.can_log_results && self.log.op() == OpNumber(0);
+        let may_advance = self.config.version > self.version() || is_new;
+        if !may_advance || !self.is_primary() || is_busy || self.epoch_is_closing() {
             return false;
         }
-        let next = self.common_version().filter(|next| *next > version);
+        let next = self.common_version().filter(|next| self.is_worth_activating(*next));
         let change = self.membership.as_ref().zip(next).map(|(now, next)| now.change().version(next));
         change.is_some_and(|change| self.propose_change(&change).is_ok())
+    }
+
+    fn is_worth_activating(&self, version: u32) -> bool {
+        version > self.version()
+            || self.membership.as_ref().is_some_and(|now| self.begins_to_log_results(now))
     }
 
     pub(super) fn ask_for_build(&mut self, id: ReplicaId) {
@@ -155,7 +262,7 @@ impl Replica {
             let said = self.gossip.builds.iter().find(|it| it.id == id && !self.is_outdated(it));
             let may_be_missing = (is_new || place >= self.roles.voters) && !self.is_awaited(place);
             common = match said {
-                Some(build) if build.holds && heeds => return None,
+                Some(build) if build.has(HOLDS) && heeds => return None,
                 Some(build) => common.min(build.version),
                 None if may_be_missing => common,
                 None if is_new && is_silent => 0,
@@ -167,9 +274,9 @@ impl Replica {
 
     /// Whether a new group still has to choose its initial version. Nothing is executed until then.
     pub(super) fn awaits_version(&self) -> bool {
-        self.config.version > 0
+        self.has_versions()
             && self.log.op() == OpNumber(0)
-            && self.common_version() != Some(0)
+            && self.common_version().is_none_or(|version| self.is_worth_activating(version))
             && !self.mutated(Mutation::BeginWithoutVersion)
     }
 

@@ -4,6 +4,7 @@
 //! a backup and shifts the op numbers that they see, as a real restore or force does. Jumps in time work the
 //! same way.
 
+use super::primary::{Outcome, Primary};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::{any::Any, fmt, io};
@@ -13,6 +14,7 @@ use vsr_actor::{
         ActorReply, ActorTypes, Actors, Failure,
         inject::{self, Handling, Input, View},
     },
+    encoding::results::{Applied, ResultHooks},
 };
 
 /// A restored or forced group skips this many op numbers.
@@ -84,16 +86,55 @@ pub(super) struct Status {
     /// Counts the restores, and the end of the disturbances.
     pub(super) generation: u32,
     pub(super) has_discarded_letters: bool,
+    pub(super) is_settled: bool,
     op_offset: u64,
     time_offset: u64,
-    panics_per_mille: u64,
+    pub(super) panics_per_mille: u64,
     is_stopped: bool,
+}
+
+impl Status {
+    /// Starts an operation or tick, and returns the context that the actors see.
+    pub(super) fn begin(&mut self, commit: &Commit) -> Commit {
+        let mut shifted = *commit;
+        shifted.op.0 += self.op_offset;
+        shifted.timestamp += self.time_offset;
+        (self.op, self.now, self.version) = (commit.op.0, shifted.timestamp, commit.version);
+        shifted
+    }
+
+    pub(super) fn ignores(&self, submitted: &Submitted) -> bool {
+        submitted.ticket.is_some_and(|ticket| ticket.generation != self.generation)
+    }
+
+    pub(super) fn disturb(&mut self, action: Option<&Action>) {
+        match action {
+            Some(Action::SetPanics(per_mille)) => self.panics_per_mille = *per_mille,
+            Some(Action::SkipTo(time)) => self.time_offset += time.saturating_sub(self.now),
+            Some(Action::Settle) => {
+                (self.generation, self.panics_per_mille, self.is_settled) = (self.generation + 1, 0, true)
+            }
+            Some(Action::Stop) => self.is_stopped = true,
+            Some(Action::Actors(_) | Action::Backup | Action::Restore) | None => {}
+        }
+    }
+}
+
+/// The text of a reply, for traces.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Reply(String);
+
+impl fmt::Debug for Reply {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
 }
 
 /// What happened in the last operation or tick.
 #[derive(Default)]
 pub(super) struct Executed {
     pub(super) submitted: Option<Submitted>,
+    /// The actors are unchanged, because the operation is outdated or only a part of a result.
     pub(super) is_ignored: bool,
     pub(super) result: Option<Result<Vec<u8>, Failure>>,
     pub(super) handlings: Vec<Handling>,
@@ -111,6 +152,8 @@ pub(super) struct Group<T, const VERSION: u32> {
 pub(super) type Probe = fn(&dyn Any) -> Option<(Status, View<'_>)>;
 
 impl<T: ActorTypes, const VERSION: u32> Group<T, VERSION> {
+    const ACTORS: ResultHooks<Actors<T, VERSION>> = Actors::RESULT_HOOKS.expect("actors log results");
+
     pub(super) fn new(actors: Actors<T, VERSION>) -> Self {
         Self { actors, status: Status::default(), last: Executed::default(), backup: Bytes::new() }
     }
@@ -120,17 +163,14 @@ impl<T: ActorTypes, const VERSION: u32> Group<T, VERSION> {
     }
 
     /// Starts an operation or tick, and returns the context that the actors see.
-    fn begin(&mut self, commit: &Commit) -> Commit {
-        let (status, mut shifted) = (&mut self.status, *commit);
-        shifted.op.0 += status.op_offset;
-        shifted.timestamp += status.time_offset;
-        (status.op, status.now, status.version) = (commit.op.0, shifted.timestamp, commit.version);
-        self.last = Executed::default();
-        shifted
+    fn begin(&mut self, commit: &Commit, submitted: Option<&Submitted>) -> Commit {
+        let is_ignored = submitted.is_some_and(|it| self.status.ignores(it));
+        self.last = Executed { submitted: submitted.cloned(), is_ignored, ..Executed::default() };
+        self.status.begin(commit)
     }
 
-    /// Returns a hash of the part of the reply that replicas compare.
-    fn execute(&mut self, commit: &Commit, input: &Input) -> Result<u32, u32> {
+    /// Executes a request of format 1, and returns a hash of the part of the reply that replicas compare.
+    fn execute(&mut self, commit: &Commit, input: &Input) -> Reply {
         let operation = input.operation().unwrap_or_else(|failure| {
             panic!("the binary of version {VERSION} cannot decode the message: {failure}")
         });
@@ -138,22 +178,51 @@ impl<T: ActorTypes, const VERSION: u32> Group<T, VERSION> {
         let (reply, handlings) = inject::observed(commit.seed, self.status.panics_per_mille, handle);
         let mut bytes = Vec::new();
         reply.encode(&mut bytes);
-        let hash = vsr_core::checksum(ActorReply::<T, VERSION>::compared_part(&bytes)) as u32;
-        let result = inject::result_of(reply);
-        let compared = result.as_ref().map(|_| hash).map_err(|_| hash);
+        self.note(input, inject::result_of(reply), handlings);
+        Reply(format!("{:x}", vsr_core::checksum(ActorReply::<T, VERSION>::compared_part(&bytes))))
+    }
+
+    fn note(&mut self, input: &Input, result: Result<Vec<u8>, Failure>, handlings: Vec<Handling>) {
         self.status.has_discarded_letters |= matches!(input, Input::DiscardDeadLetters(_));
         (self.last.result, self.last.handlings) = (Some(result), handlings);
-        compared
+    }
+
+    fn apply(&mut self, commit: &Commit, logged: &[u8]) -> Result<Applied<Reply>, String> {
+        let Outcome { submitted, bytes, handlings } =
+            Outcome::from_logged(logged).map_err(|it| it.to_string())?;
+        let commit = self.begin(commit, submitted.as_ref());
+        let action = submitted.as_ref().map(|it| &it.action);
+        if bytes.is_empty() {
+            if !self.last.is_ignored && matches!(action, Some(Action::Actors(_))) {
+                // The primary has judged the ticket before it knew of a restore. It is sent again.
+                self.last = Executed { is_ignored: true, ..Executed::default() };
+            }
+            let action = action.filter(|_| !self.last.is_ignored);
+            action.map(|action| self.disturb(action)).transpose().map_err(|error| error.to_string())?;
+            let is_restored = matches!(action, Some(Action::Restore));
+            return Ok(if is_restored {
+                Applied::Ignored(Reply::default())
+            } else {
+                Applied::Result(Reply::default())
+            });
+        }
+        let applied = (Self::ACTORS.apply)(&mut self.actors, &commit, &bytes, false)?.map(inject::result_of);
+        match (&applied, action) {
+            (Applied::Result(result), Some(Action::Actors(input))) => {
+                self.note(input, result.clone(), handlings)
+            }
+            (Applied::Result(_), _) => self.last.handlings = handlings,
+            _ => self.last.is_ignored = true,
+        }
+        Ok(applied.map(|result| {
+            Reply(result.map_or_else(|it| format!("failed: {it}"), |it| inject::describe(&it)))
+        }))
     }
 
     fn disturb(&mut self, action: &Action) -> io::Result<()> {
+        self.status.disturb(Some(action));
         let status = &mut self.status;
         match *action {
-            Action::Actors(_) => {}
-            Action::SetPanics(per_mille) => status.panics_per_mille = per_mille,
-            Action::SkipTo(time) => status.time_offset += time.saturating_sub(status.now),
-            Action::Settle => (status.generation, status.panics_per_mille) = (status.generation + 1, 0),
-            Action::Stop => status.is_stopped = true,
             Action::Backup => {
                 let mut bytes = Vec::new();
                 self.backup = Bytes::new();
@@ -170,6 +239,7 @@ impl<T: ActorTypes, const VERSION: u32> Group<T, VERSION> {
                 self.status = Status { op_offset, generation, has_discarded_letters, ..current };
                 self.backup = backup;
             }
+            _ => {}
         }
         Ok(())
     }
@@ -177,20 +247,25 @@ impl<T: ActorTypes, const VERSION: u32> Group<T, VERSION> {
 
 impl<T: ActorTypes, const VERSION: u32> StateMachine for Group<T, VERSION> {
     type Operation = Operation;
-    type Reply = Result<u32, u32>;
+    type Reply = Reply;
 
     const VERSION: u32 = VERSION;
+    const RESULT_HOOKS: Option<ResultHooks<Self>> = Some(ResultHooks {
+        compared_reply_bytes: usize::MAX,
+        fork: |group| Box::new(Primary { status: group.status, fork: inject::Fork::of(&group.actors) }),
+        lend: |group| (Self::ACTORS.lend)(&group.actors),
+        apply: |group, commit, logged, _| group.apply(commit, logged),
+        check_replayed: |_| Ok(()),
+        enter_version: |_, _| (),
+    });
 
-    fn handle_commit(&mut self, commit: &Commit, Operation(submitted): Operation) -> Self::Reply {
-        let commit = self.begin(commit);
-        self.last.is_ignored = submitted.ticket.is_some_and(|it| it.generation != self.status.generation);
-        let reply = match &submitted.action {
-            _ if self.last.is_ignored => Err(0),
+    fn handle_commit(&mut self, commit: &Commit, Operation(submitted): Operation) -> Reply {
+        let commit = self.begin(commit, Some(&submitted));
+        match &submitted.action {
+            _ if self.last.is_ignored => Reply::default(),
             Action::Actors(input) => self.execute(&commit, input),
-            action => Ok(self.disturb(action).map_or_else(|error| panic!("{error}"), |()| 0)),
-        };
-        self.last.submitted = Some(submitted);
-        reply
+            action => self.disturb(action).map_or_else(|error| panic!("{error}"), |()| Reply::default()),
+        }
     }
 
     fn introduced_in(operation: &Operation) -> u32 {
@@ -203,7 +278,7 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Group<T, VERSION> {
     }
 
     fn handle_tick(&mut self, commit: &Commit) {
-        let commit = self.begin(commit);
+        let commit = self.begin(commit, None);
         let tick = || self.actors.handle_tick(&commit);
         self.last.handlings = inject::observed(commit.seed, self.status.panics_per_mille, tick).1;
     }

@@ -4,13 +4,15 @@ mod effects;
 mod group;
 mod model;
 mod operator;
+mod primary;
 mod tasks;
 mod watchers;
 
 use super::{Failure, Report, Simulation};
-use crate::{Faults, Prng};
+use crate::{Faults, Prng, subject::RESULT_MARK};
 use group::{Action, Group, Operation, Submitted};
 use model::Model;
+use primary::Outcome;
 use std::{cell::RefCell, fmt, path::PathBuf, rc::Rc};
 use tasks::{ActorTasks, Settings};
 use vsr_actor::actors::{
@@ -30,8 +32,12 @@ use vsr_actor::actors::{
 /// - a request with an idempotency key is handled at most once;
 /// - an effect keeps its key, is held after a restore, and delivers at most one result;
 /// - watchers see the committed events without a gap, or get a reset;
+/// - each handler reads what the previous one of its actor wrote, also across failovers;
+/// - your handlers do not [panic](Self::allow_panics), and an [upgrade](Self::upgraded_from) loses no value;
 /// - pending work gets done once the faults are healed;
-/// - your [invariants](Self::invariant) hold.
+/// - your [invariants](Self::invariant) hold, and so do your checks [at the end](Self::at_end).
+///
+/// A seed repeats its run only if the handlers are deterministic, so prefer `cx.random()` and `cx.now()`.
 ///
 /// ```
 /// use vsr_actor::actors::prelude::*;
@@ -79,6 +85,28 @@ use vsr_actor::actors::{
 pub struct ActorSimulation<T: ActorTypes, const VERSION: u32 = 0> {
     simulation: Simulation<Group<T, VERSION>>,
     settings: Settings,
+    end_checks: Vec<Box<EndCheck<T, VERSION>>>,
+}
+
+type EndCheck<T, const VERSION: u32> = dyn Fn(&Actors<T, VERSION>) -> Result<(), String>;
+
+/// Returns the simulation of one binary.
+fn simulation_of<T: ActorTypes, const VERSION: u32>(
+    seed: u64,
+    factory: impl Fn() -> Actors<T, VERSION> + 'static,
+) -> Simulation<Group<T, VERSION>> {
+    let mut simulation = Simulation::new(seed, move || Group::new(factory())).readable();
+    simulation.parts.logs_results = true;
+    simulation.parts.text = simulation.parts.text.take().map(|(request, reply)| {
+        let operation = move |bytes: bytes::Bytes| match bytes.first() {
+            Some(&RESULT_MARK) => {
+                Some(format!("{:?}", Operation(Outcome::from_logged(&bytes).ok()?.submitted?)))
+            }
+            _ => request(bytes),
+        };
+        (Box::new(operation) as Box<_>, reply)
+    });
+    simulation
 }
 
 /// Defines the settings that are the same as those of a [`Simulation`].
@@ -98,9 +126,9 @@ impl<T: ActorTypes, const VERSION: u32> ActorSimulation<T, VERSION> {
     /// To reproduce a failure, set the environment variable `VSR_SEED`. It overrides `seed`, and only that
     /// seed runs.
     pub fn new(seed: u64, factory: impl Fn() -> Actors<T, VERSION> + 'static) -> Self {
-        let simulation = Simulation::new(seed, move || Group::new(factory())).readable().operations(100);
         Self {
-            simulation,
+            simulation: simulation_of(seed, factory).operations(100),
+            end_checks: Vec::new(),
             settings: Settings { probes: vec![Group::<T, VERSION>::probe], ..Settings::default() },
         }
     }
@@ -135,18 +163,58 @@ impl<T: ActorTypes, const VERSION: u32> ActorSimulation<T, VERSION> {
         Self { simulation: self.simulation.invariant(holds), ..self }
     }
 
-    /// Simulates a rolling upgrade from the older actors that `factory` hosts. See
-    /// [`Simulation::upgraded_from`]. The workload, the effects and the invariants use the new types.
+    /// Adds a check for the end of a run, such as "every order has finished".
+    ///
+    /// By then all faults are healed, dead letters and failed effects were retried, and time has skipped ahead
+    /// to the timers of the next year. Like an [invariant](Self::invariant), it is not checked in a run in
+    /// which dead letters were discarded.
+    pub fn at_end(mut self, holds: impl Fn(&Actors<T, VERSION>) -> Result<(), String> + 'static) -> Self {
+        self.end_checks.push(Box::new(holds));
+        self
+    }
+
+    /// Simulates rolling deploys and rollbacks between the actors that `factory` hosts and the new ones.
+    ///
+    /// The replicas start with the old binary. Each restart may bring the other one, until a higher version is
+    /// active. With the same version only the handlers may differ. The workload, the effects and the checks
+    /// use the new types.
     ///
     /// # Panics
-    /// Panics if `OLD` is not lower than `VERSION`.
+    /// Panics if `OLD` is higher than `VERSION`.
     pub fn upgraded_from<Old: ActorTypes, const OLD: u32>(
-        mut self,
+        self,
         factory: impl Fn() -> Actors<Old, OLD> + 'static,
     ) -> Self {
+        self.with_former(simulation_of(0, factory))
+    }
+
+    /// Like [`upgraded_from`](Self::upgraded_from), for old actors that have format 1.
+    #[doc(hidden)]
+    pub fn switched_from<Old: ActorTypes, const OLD: u32>(
+        self,
+        factory: impl Fn() -> Actors<Old, OLD> + 'static,
+    ) -> Self {
+        let mut old = simulation_of(0, factory);
+        old.parts.logs_results = false;
+        self.with_former(old)
+    }
+
+    fn with_former<Old: ActorTypes, const OLD: u32>(mut self, old: Simulation<Group<Old, OLD>>) -> Self {
         self.settings.probes.push(Group::<Old, OLD>::probe);
-        let old = Simulation::new(0, move || Group::new(factory())).readable();
         Self { simulation: self.simulation.upgraded_from_parts(old.parts), ..self }
+    }
+
+    /// Lets an upgrade drop the values of a field, which is otherwise a failure. A nested field is written
+    /// as `items[].note`.
+    pub fn allow_dropped_field(mut self, field: impl Into<String>) -> Self {
+        self.settings.dropped_fields.push(field.into());
+        self
+    }
+
+    /// Lets your handlers panic, which is otherwise a failure.
+    pub fn allow_panics(mut self) -> Self {
+        self.settings.allows_panics = true;
+        self
     }
 
     /// Sets a function that changes the limits each time the simulation has drawn new ones. A run starts and
@@ -192,8 +260,13 @@ impl<T: ActorTypes, const VERSION: u32> ActorSimulation<T, VERSION> {
         let (mut simulation, settings) = (self.simulation, Rc::new(self.settings));
         let model = Rc::new(RefCell::new(Model::default()));
         let (observed, shared) = (Rc::clone(&model), Rc::clone(&model));
+        let (allowed, end_checks) = (Rc::clone(&settings), self.end_checks);
         simulation.parts.observer = Some(Box::new(move |group| {
-            observed.borrow_mut().observe(group.status, &group.last, View::of(&group.actors))
+            let model = &mut *observed.borrow_mut();
+            let is_checked = group.status.is_settled && !group.status.has_discarded_letters;
+            model.unfinished =
+                end_checks.iter().filter(|_| is_checked).find_map(|it| it(&group.actors).err());
+            model.observe(group.status, &group.last, View::of(&group.actors), &allowed)
         }));
         simulation.parts.tasks = Some(Box::new(move |seed| {
             Box::new(ActorTasks::new(seed, Rc::clone(&settings), Rc::clone(&shared)))

@@ -3,7 +3,10 @@
 //! It learns only which handlers ran and what they emitted. From that it derives what must be pending, and
 //! compares that with the state of the actor layer after each operation.
 
-use super::group::{Action, Executed, Status, Submitted};
+use super::{
+    group::{Action, Executed, Status, Submitted},
+    tasks::Settings,
+};
 use crate::checkers::Violation;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use vsr_actor::actors::{
@@ -37,7 +40,7 @@ pub(super) struct Timer {
 #[derive(Clone)]
 pub(super) struct Effect {
     pub(super) actor: ActorId,
-    pub(super) name: &'static str,
+    pub(super) name: String,
     pub(super) requested_at: u64,
     pub(super) finished_at: Option<u64>,
 }
@@ -61,6 +64,8 @@ pub(super) struct Ledger {
     pub(super) is_held: bool,
     pub(super) timeline: Timeline,
     keys: BTreeMap<(ActorId, String), UsedKey>,
+    /// The checksum of what the last handler of each actor has written in format 2.
+    states: BTreeMap<ActorId, Option<u64>>,
 }
 
 #[derive(Default)]
@@ -76,6 +81,8 @@ pub(super) struct Model {
     /// The last request with an idempotency key.
     pub(super) repeatable: Option<Submitted>,
     pub(super) situations: BTreeMap<&'static str, u64>,
+    /// Why the user's checks for the end of a run would fail now.
+    pub(super) unfinished: Option<String>,
     /// The keys of the effects of all histories.
     effect_keys: BTreeSet<String>,
 }
@@ -99,6 +106,7 @@ impl Model {
         status: Status,
         last: &Executed,
         view: View<'_>,
+        settings: &Settings,
     ) -> Result<(), Violation> {
         (self.status, self.stats) = (status, view.stats());
         let retention = self.stats.limits.idempotency_retention.as_nanos();
@@ -118,10 +126,49 @@ impl Model {
                 }
             }
         }
-        last.handlings.iter().try_for_each(|handling| self.on_handling(handling))?;
+        if last.is_ignored {
+            self.count("part of a result, or an ignored one", true);
+            return Ok(());
+        }
+        for handling in &last.handlings {
+            self.check_handler(handling, settings)?;
+            self.on_handling(handling)?;
+        }
+        for Handling { to, .. } in &last.handlings {
+            let is_stored = self.ledger.states.get(to).is_none_or(|sum| *sum == view.checksum_of(to));
+            require!(is_stored, "results", "{to} is not stored as its handler has left it");
+        }
         self.ledger.timeline.entry(self.stats.position).or_default();
         self.count("deliveries paused", self.stats.deliveries_paused);
         self.compare(view)
+    }
+
+    fn check_handler(&mut self, handling: &Handling, settings: &Settings) -> Result<(), Violation> {
+        let Handling { to, panic, lost_field, states, emitted, .. } = handling;
+        if let Some(text) = panic {
+            require!(
+                settings.allows_panics,
+                "panic",
+                "the handler of {to} panicked: {text}. If that is intended, call `allow_panics`"
+            );
+        }
+        if let Some(field) = lost_field {
+            require!(
+                settings.dropped_fields.contains(field),
+                "upgrade",
+                "one binary does not know the stored field `{field}` of {to} or its message. Give a renamed \
+                 field a serde alias, and raise the version for a new one. If it is dropped on purpose, call \
+                 `allow_dropped_field`"
+            );
+            self.count("field dropped", true);
+        }
+        if let Some([read, written]) = states {
+            let is_current = self.ledger.states.insert(to.clone(), *written).is_none_or(|last| last == *read);
+            require!(is_current, "results", "the handler of {to} has not read what the previous one wrote");
+        } else if emitted.is_some() {
+            self.ledger.states.remove(to);
+        }
+        Ok(())
     }
 
     fn on_disturbance(&mut self, action: Option<&Action>) {
@@ -205,6 +252,7 @@ impl Model {
                 require!(times == 0, "delivery", "the request was handled, but its caller got: {failure}");
                 match failure {
                     Failure::Panicked => "request panicked",
+                    Failure::Unencodable { .. } => "request unreadable",
                     Failure::Overloaded { .. } => "request overloaded",
                     Failure::TooLarge { limit, .. } if limit == "state_bytes_max" => "actor too large",
                     _ => "request refused",
@@ -219,7 +267,10 @@ impl Model {
         self.ledger.queues.entry(route).or_default().push_back((self.status.op, message));
     }
 
-    fn on_handling(&mut self, Handling { to, from, source, emitted }: &Handling) -> Result<(), Violation> {
+    fn on_handling(
+        &mut self,
+        Handling { to, from, source, emitted, .. }: &Handling,
+    ) -> Result<(), Violation> {
         let route = (from.clone(), to.clone());
         match source {
             Source::Request => {}
@@ -274,7 +325,12 @@ impl Model {
             }
             Emitted::Effect(id, name) => {
                 require!(self.effect_keys.insert(id.to_string()), "effect", "two effects have the key {id}");
-                let effect = Effect { actor: actor.clone(), name, requested_at: op, finished_at: None };
+                let effect = Effect {
+                    actor: actor.clone(),
+                    name: name.to_string(),
+                    requested_at: op,
+                    finished_at: None,
+                };
                 ledger.effects.insert(*id, effect);
             }
             Emitted::Event(position, event) => {
@@ -308,7 +364,7 @@ impl Model {
         let is_same = view
             .effects()
             .map(|it| (&it.id, &it.actor, it.name()))
-            .eq(pending.map(|(id, it)| (id, &it.actor, it.name)));
+            .eq(pending.map(|(id, it)| (id, &it.actor, it.name.as_str())));
         require!(
             is_same,
             "effect",

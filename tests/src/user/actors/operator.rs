@@ -15,6 +15,9 @@ const HORIZON: u64 = 365 * 24 * 3600 * 1_000_000_000;
 /// Pending work may cause more work forever, so the end of a run waits for this many rounds of it.
 const ROUNDS: usize = 3;
 
+/// How many more rounds the user's checks for the end of a run may need.
+const ROUNDS_TO_FINISH: u32 = 50;
+
 /// A healed group must make progress within this many steps.
 const PATIENCE_STEPS: u64 = 2000;
 
@@ -26,6 +29,8 @@ enum Chore {
     /// Notes the pending work, and skips ahead to its last timer.
     BeginRound,
     AwaitWork,
+    /// Adds up to this many rounds until the user's checks pass.
+    Finish(u32),
     AwaitWatchers,
 }
 
@@ -51,7 +56,7 @@ impl Operator {
         let mut chores = vec![Chore::Submit(Action::Settle), Chore::RaiseLimits];
         chores.extend(repairs.map(|input| Chore::Submit(Action::Actors(input))));
         chores.extend((0..ROUNDS).flat_map(|_| [Chore::BeginRound, Chore::AwaitWork]));
-        chores.extend([Chore::Submit(Action::Stop), Chore::AwaitWatchers]);
+        chores.extend([Chore::Finish(ROUNDS_TO_FINISH), Chore::Submit(Action::Stop), Chore::AwaitWatchers]);
         chores.reverse();
         Self {
             pace: prng.pick(&[100, 300, 700]),
@@ -152,6 +157,18 @@ impl Operator {
                     ("timers", timers.count()),
                     ("effects", effects.count()),
                 ];
+            }
+            Chore::Finish(rounds) => {
+                if let Some(why) = &cx.model.unfinished {
+                    require!(
+                        rounds > 0,
+                        "end",
+                        "all faults are healed and the pending work is done, but: {why}"
+                    );
+                    let last = self.chores.len() - 1;
+                    self.chores
+                        .splice(last..last, [Chore::Finish(rounds - 1), Chore::AwaitWork, Chore::BeginRound]);
+                }
             }
             Chore::AwaitWatchers => left = vec![("watchers", watchers.behind(cx.model))],
         }

@@ -26,6 +26,8 @@ pub(super) struct Settings {
     pub(super) outcomes: Outcomes,
     pub(super) limits: Option<Box<AdjustLimits>>,
     pub(super) has_no_panics: bool,
+    pub(super) allows_panics: bool,
+    pub(super) dropped_fields: Vec<String>,
     /// One for each binary.
     pub(super) probes: Vec<Probe>,
 }

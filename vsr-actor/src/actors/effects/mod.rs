@@ -3,7 +3,10 @@
 mod runner;
 pub(super) mod scheduler;
 
-use super::{Actor, ActorId, ActorTypes, Actors, Effect, Encoded, Failure, GaveUp, value::encode};
+use super::{
+    Actor, ActorId, ActorTypes, Actors, Effect, Encoded, Failure, GaveUp, PendingEffect,
+    value::{Loss, decode_whole, encode_checked},
+};
 use crate::{Cluster, Handle, Status, util::panics::caught};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -148,8 +151,9 @@ impl Effects {
         replica: &Handle<Actors<T, VERSION>>,
     ) {
         // The log of a primary that was replaced in between may be far behind, so each view needs a claim.
-        let view = |status: Status| {
-            (status.health.is_running() && status.protocol.is_primary).then_some(status.protocol.view)
+        // The first operation of a new group ends its view, which would cancel the first attempts.
+        let view = |Status { health, protocol, .. }: Status| {
+            (health.is_running() && protocol.is_primary && protocol.commit.0 > 0).then_some(protocol.view)
         };
         let mut statuses = replica.watch_status();
         let mut current = view(statuses.latest());
@@ -197,7 +201,13 @@ impl fmt::Debug for Effects {
 /// The function for one type of effect. Both methods return the encoded message for the actor, if any.
 #[async_trait]
 trait Handler: Send + Sync {
-    async fn run(&self, effect: &Encoded, attempt: Attempt) -> Result<Option<Bytes>, EffectError>;
+    /// `version` is that of this binary.
+    async fn run(
+        &self,
+        effect: &PendingEffect,
+        version: u32,
+        attempt: Attempt,
+    ) -> Result<Option<Bytes>, EffectError>;
 
     fn give_up(&self, effect: &Encoded, gave_up: GaveUp) -> Option<Bytes>;
 }
@@ -211,8 +221,20 @@ where
     R: Fn(E, Attempt) -> F + Send + Sync,
     F: Future<Output = Result<E::Output, EffectError>> + Send,
 {
-    async fn run(&self, effect: &Encoded, attempt: Attempt) -> Result<Option<Bytes>, EffectError> {
-        let running = (self.0)(effect.decode()?, attempt);
+    async fn run(
+        &self,
+        effect: &PendingEffect,
+        version: u32,
+        attempt: Attempt,
+    ) -> Result<Option<Bytes>, EffectError> {
+        let (writer, effect) = (effect.writer, &effect.effect);
+        let running = match decode_whole(effect)? {
+            // After a rollback, the effect waits for the binary that knows all of it.
+            (_, Some(Loss { field, .. })) if writer > version => {
+                return Err(Failure::unknown_field::<E>(&field, writer).into());
+            }
+            (value, _) => (self.0)(value, attempt),
+        };
         let output = running.await?;
         Ok(message_for::<E>(effect.decode()?, Ok(output))?)
     }
@@ -228,6 +250,6 @@ pub(super) fn message_for<E: Effect>(
 ) -> Result<Option<Bytes>, Failure> {
     let Some(message) = effect.into_message(result) else { return Ok(None) };
     let mut bytes = Vec::new();
-    encode(&message, &mut bytes)?;
+    encode_checked(&message, &mut bytes)?;
     Ok(Some(bytes.into()))
 }

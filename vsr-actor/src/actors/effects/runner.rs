@@ -39,7 +39,7 @@ pub(super) async fn run<T: ActorTypes, const VERSION: u32>(
     let counters = Arc::new(AttemptCounters::new());
     loop {
         let started = Instant::now();
-        match client.read_after(client.token(), |actors| actors.state.effects.clone()).await {
+        match client.read_after(client.token(), |actors| actors.state.head.effects.clone()).await {
             Ok(table) => scheduler.update(table, origin.elapsed()),
             Err(RequestError::Stopped { .. }) => return,
             Err(_) => {
@@ -51,7 +51,7 @@ pub(super) async fn run<T: ActorTypes, const VERSION: u32>(
             let handler = effects.handlers.get(&kind_of(&job.effect)).map(|(_, handler)| handler.clone());
             let (connection, counters) = (connection.clone(), counters.clone());
             jobs.spawn(async move {
-                let has_failed = run_job(&job, handler, &*connection, &counters).await.inspect_err(|reason| {
+                let has_failed = run_job(&job, VERSION, handler, &*connection, &counters).await.inspect_err(|reason| {
                     let (effect, attempt) = (&job.effect, job.attempt);
                     let (name, key, actor) = (effect.name(), effect.id, &effect.actor);
                     tracing::warn!(target: "vsr::actors", name, %key, %actor, attempt, reason, "an effect failed");
@@ -77,6 +77,7 @@ pub(super) async fn run<T: ActorTypes, const VERSION: u32>(
 /// Makes one attempt. Returns an error if the effect must be tried again.
 async fn run_job(
     job: &Job,
+    version: u32,
     handler: Option<Arc<dyn Handler>>,
     connection: &dyn Connection,
     counters: &AttemptCounters,
@@ -89,7 +90,7 @@ async fn run_job(
         Some(handler) => {
             let attempt = Attempt { key: id.to_string(), actor: effect.actor.clone(), number: job.attempt };
             let (outcome, result) =
-                match timeout(config.timeout, caught_future(handler.run(&effect.effect, attempt))).await {
+                match timeout(config.timeout, caught_future(handler.run(effect, version, attempt))).await {
                     Ok(Ok(Ok(message))) => (&counters.succeeded, Ok(message)),
                     Ok(Ok(Err(error))) => (&counters.failed, Err(ErrorChain(&*error).to_string())),
                     Ok(Err(panic)) => (&counters.panicked, Err(format!("panic: {panic}"))),

@@ -3,11 +3,17 @@
 use crate::actors::{
     Actor, ActorId, ActorLimits, ActorOperation, ActorReply, ActorTypes, Actors, DeadLetter, Encoded,
     Failure, GaveUp, PendingEffect, Position, Stats,
+    doc_example::Account,
+    execution::{self, Committed},
     operation::{Command, Idempotency, Request},
     state::{State, record::Record},
     summary::Summary,
     types::find,
     value::encode,
+};
+use crate::{
+    Commit, Payload,
+    encoding::results::{Lent, Slice},
 };
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -44,6 +50,14 @@ impl Input {
         Request::new(command, bytes, find::<T>).map(ActorOperation::from)
     }
 
+    /// Returns the bytes that a client would send, whether or not the receiver can decode its message.
+    fn encode(&self) -> Vec<u8> {
+        let ((command, message), mut encoded) = (self.clone().into_command(), Vec::new());
+        let bytes = message.map_or_else(Bytes::new, |message| Bytes::copy_from_slice(&message));
+        ActorOperation::<Account>::from(Request { command, bytes, message: None }).encode(&mut encoded);
+        encoded
+    }
+
     fn into_command(self) -> (Command, Option<Encoded>) {
         let command = match self {
             Self::Call { to, message, idempotency } => {
@@ -66,6 +80,33 @@ impl Input {
     }
 }
 
+/// Executes single operations as the primary does.
+pub struct Fork(execution::Fork);
+
+impl Fork {
+    pub fn of<T: ActorTypes, const VERSION: u32>(actors: &Actors<T, VERSION>) -> Self {
+        Self(execution::Fork::new(&actors.state, Actors::<T, VERSION>::BINARY))
+    }
+
+    /// Returns the result of an input, or of a tick for `None`. `lent` comes from the hooks of the actors.
+    pub fn execute(
+        &mut self,
+        lent: &Lent,
+        commit: &Commit,
+        input: Option<&Input>,
+        part_bytes: usize,
+    ) -> Vec<Vec<u8>> {
+        let committed: &Committed = lent.downcast_ref().expect("the actors have lent it");
+        self.0.rebase(committed);
+        let (operation, mut parts) = (input.map(Input::encode).unwrap_or_default(), Vec::new());
+        let result = self.0.execute_one(committed, commit, &operation, &Slice::default());
+        crate::actors::results::split(result, part_bytes.max(result.len() / 4), |part, _| {
+            parts.push(part.to_vec())
+        });
+        parts
+    }
+}
+
 pub fn actor_id<A: Actor>(key: &str) -> ActorId {
     ActorId::of::<A>(key)
 }
@@ -73,6 +114,13 @@ pub fn actor_id<A: Actor>(key: &str) -> ActorId {
 pub fn encoded<T: Serialize>(value: &T) -> Result<Encoded, Failure> {
     let mut bytes = Vec::new();
     encode(value, &mut bytes).map(|()| Encoded(bytes.into()))
+}
+
+/// Shows an encoded value in a form like JSON.
+pub fn describe(mut value: &[u8]) -> String {
+    let text =
+        rmpv::decode::read_value(&mut value).map_or_else(|error| error.to_string(), |it| it.to_string());
+    text.chars().take(200).collect()
 }
 
 /// Returns the hash that is stored with an idempotency key.
@@ -102,11 +150,16 @@ impl<'a> View<'a> {
     }
 
     pub fn dead_letters(self) -> impl Iterator<Item = &'a DeadLetter> {
-        self.0.dead_letters.iter().map(|(_, letter)| letter)
+        self.0.head.dead_letters.iter().map(|(_, letter)| letter)
     }
 
     pub fn effects(self) -> impl Iterator<Item = &'a PendingEffect> {
-        self.0.effects.pending.iter().map(|(_, effect)| effect)
+        self.0.head.effects.pending.iter().map(|(_, effect)| effect)
+    }
+
+    /// Returns the checksum of an actor's state, if it exists.
+    pub fn checksum_of(self, actor: &ActorId) -> Option<u64> {
+        Some(self.0.store.get(actor)).filter(Record::exists).map(|record| vsr_core::checksum(record.state))
     }
 
     /// Returns the encoded length of the largest actor.

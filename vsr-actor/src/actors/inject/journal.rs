@@ -4,23 +4,35 @@ use crate::{
     actors::{
         ActorId, Encoded, Position,
         context::{Output, Outputs},
+        types::Failed,
     },
     util::random::mix,
 };
+use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use std::{cell::RefCell, mem, panic::resume_unwind};
 
+const SIMULATED: &str = "a panic that the simulation has drawn";
+
 /// One run of a handler.
+#[derive(Clone, Serialize, Deserialize)]
 pub struct Handling {
     pub to: ActorId,
     pub from: Option<ActorId>,
     pub source: Source,
     /// `None` if the handler failed.
     pub emitted: Option<Vec<Emitted>>,
+    /// The text of a panic that was not simulated.
+    pub panic: Option<String>,
+    /// A stored field that this binary has dropped, or has refused to drop.
+    pub lost_field: Option<String>,
+    /// In format 2, the checksums of the state that a successful handler has read and written. That of a
+    /// missing actor is `None`.
+    pub states: Option<[Option<u64>; 2]>,
 }
 
 /// The origin of a message.
-#[derive(Default)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub enum Source {
     #[default]
     Request,
@@ -29,11 +41,12 @@ pub enum Source {
 }
 
 /// One output of a handler.
+#[derive(Clone, Serialize, Deserialize)]
 pub enum Emitted {
     Send(ActorId, Encoded),
     SetTimer { name: SmolStr, due: u64, message: Encoded },
     CancelTimer(SmolStr),
-    Effect(Position, &'static str),
+    Effect(Position, SmolStr),
     Event(Position, Encoded),
     Delete,
 }
@@ -78,16 +91,19 @@ pub(in crate::actors) fn delivers(message: &Encoded) {
 pub(in crate::actors) fn may_panic() {
     let draw = |it: &mut Journal| mix(it.seed ^ it.handlings.len() as u64) % 1000 < it.panics_per_mille;
     if with_journal(draw) == Some(true) {
-        resume_unwind(Box::new("simulated"));
+        resume_unwind(Box::new(SIMULATED));
     }
 }
 
-/// Notes a handler's outputs before they are committed behind the position `last`.
+/// Notes a handler's outputs before they are committed behind the position `last`. `stored` is the
+/// state that it has read in format 2.
 pub(in crate::actors) fn handled(
     to: &ActorId,
     from: Option<&ActorId>,
-    outputs: Option<&Outputs>,
+    outputs: &Outputs,
+    failed: Option<&Failed>,
     mut last: Position,
+    stored: Option<&[u8]>,
 ) {
     let mut next_position = || {
         last.index += 1;
@@ -99,13 +115,21 @@ pub(in crate::actors) fn handled(
             Emitted::SetTimer { name: name.clone(), due: *due, message: message.clone() }
         }
         Output::CancelTimer(name) => Emitted::CancelTimer(name.clone()),
-        Output::Effect(name, _) => Emitted::Effect(next_position(), name),
+        Output::Effect(name, _) => Emitted::Effect(next_position(), SmolStr::new_static(name)),
         Output::Event(event) => Emitted::Event(next_position(), event.clone()),
     };
     with_journal(|journal| {
-        let emitted = outputs
-            .map(|it| it.list.iter().map(&mut copy).chain(it.deletes.then_some(Emitted::Delete)).collect());
-        let source = mem::take(&mut journal.source);
-        journal.handlings.push(Handling { to: to.clone(), from: from.cloned(), source, emitted });
+        let deleted = outputs.deletes.then_some(Emitted::Delete);
+        let sum = |state: &[u8], exists: bool| exists.then(|| vsr_core::checksum(state));
+        let states = |read: &[u8]| [sum(read, !read.is_empty()), sum(&outputs.bytes, !outputs.deletes)];
+        journal.handlings.push(Handling {
+            to: to.clone(),
+            from: from.cloned(),
+            source: mem::take(&mut journal.source),
+            emitted: failed.is_none().then(|| outputs.list.iter().map(&mut copy).chain(deleted).collect()),
+            panic: failed.and_then(|it| it.panic.clone()).filter(|text| text != SIMULATED),
+            lost_field: outputs.dropped_field.clone(),
+            states: stored.filter(|_| failed.is_none()).map(states),
+        });
     });
 }

@@ -8,7 +8,7 @@ mod input;
 mod journal;
 mod tasks;
 
-pub use input::{Input, View, actor_id, encoded, gave_up, hash_of, result_of};
+pub use input::{Fork, Input, View, actor_id, describe, encoded, gave_up, hash_of, result_of};
 pub use journal::{Emitted, Handling, Source, observed};
 pub(super) use journal::{delivers, fires, handled, may_panic};
 pub use tasks::{Answer, Feed, Job, Query, Runner, Watcher};
@@ -33,8 +33,10 @@ pub enum Bug {
     RunAfterRestore,
     /// The result of an effect that has already finished is queued as well.
     DeliverSecondResult,
-    /// Size limits count encoded bytes, which differ between binaries.
+    /// In format 1, size limits count encoded bytes, which differ between binaries.
     LimitEncodedBytes,
+    /// The primary forgets what its results wrote until they are committed.
+    ForgetOverlay,
 }
 
 thread_local! {

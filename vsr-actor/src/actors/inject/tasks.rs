@@ -27,7 +27,7 @@ impl Runner {
     }
 
     pub fn update(&mut self, view: View<'_>, now: Duration) {
-        self.0.update(view.0.effects.clone(), now);
+        self.0.update(view.0.head.effects.clone(), now);
     }
 
     pub fn next_job(&mut self, now: Duration) -> Option<Job> {
@@ -60,7 +60,11 @@ pub struct Answer(Option<Batch>);
 
 impl Query {
     pub fn run(&self, View(state): View<'_>) -> Answer {
-        Answer(state.events.read(&state.history, self.after.unwrap_or(state.history.head()), &self.filter))
+        Answer(state.events.read(
+            &state.head.history,
+            self.after.unwrap_or(state.head.history.head()),
+            &self.filter,
+        ))
     }
 }
 

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
 /// An effect whose result is not committed yet.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct PendingEffect {
     /// Identifies the effect. Its text is the effect's [key](crate::actors::Attempt::key).
@@ -18,6 +18,18 @@ pub struct PendingEffect {
     /// Whether it is being tried.
     pub status: EffectStatus,
     pub(in crate::actors) name: SmolStr,
+    /// The version of the binary that wrote the effect, or 0 in format 1.
+    #[serde(skip)]
+    pub(in crate::actors) writer: u32,
+}
+
+/// Compares what a remote client sees too.
+impl PartialEq for PendingEffect {
+    fn eq(&self, other: &Self) -> bool {
+        let Self { id, actor, effect, status, name, writer: _ } = self;
+        (id, actor, effect, status, name)
+            == (&other.id, &other.actor, &other.effect, &other.status, &other.name)
+    }
 }
 
 impl PendingEffect {
@@ -48,6 +60,9 @@ pub(in crate::actors) struct EffectTable {
     pub(in crate::actors) failed: u64,
     /// Counts the changes after which a runner must look at all effects again.
     pub(in crate::actors) revision: u64,
+    /// The size of the pending effects.
+    #[serde(skip)]
+    pub(in crate::actors) bytes: u64,
 }
 
 impl EffectTable {
@@ -56,8 +71,14 @@ impl EffectTable {
         self.revision += 1;
     }
 
+    pub(super) fn insert(&mut self, effect: PendingEffect) {
+        self.bytes += effect.effect.len() as u64;
+        self.pending.insert(effect.id, effect);
+    }
+
     pub(super) fn remove(&mut self, id: Position) -> Option<PendingEffect> {
         let removed = self.pending.remove(&id)?;
+        self.bytes -= removed.effect.len() as u64;
         self.failed -= u64::from(matches!(removed.status, EffectStatus::Failed(_)));
         Some(removed)
     }

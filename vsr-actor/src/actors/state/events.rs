@@ -1,7 +1,7 @@
 //! The ring of recent events.
 //!
-//! Its bound is in encoded bytes, so the rings of two replicas may start at different events. Nothing that a
-//! handler or a caller sees depends on that.
+//! Its bound is in encoded bytes, so in format 1 the rings of two replicas may start at different events.
+//! Nothing that a handler or a caller sees depends on that.
 
 use super::{history::History, sorted::SortedMap};
 use crate::actors::{ActorId, Encoded, Position};
@@ -81,7 +81,13 @@ pub(in crate::actors) struct Batch {
 }
 
 impl Events {
-    pub(super) fn push(&mut self, position: Position, actor: ActorId, bytes: Encoded, bytes_max: u64) {
+    pub(in crate::actors) fn push(
+        &mut self,
+        position: Position,
+        actor: ActorId,
+        bytes: Encoded,
+        bytes_max: u64,
+    ) {
         let event = Event { bucket: bucket_of(&actor) as u16, actor, bytes };
         self.bytes += event.size();
         self.ring.insert(position, event);

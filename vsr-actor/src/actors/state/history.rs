@@ -33,7 +33,7 @@ impl History {
         has_jumped
     }
 
-    pub(super) fn next_position(&mut self) -> Position {
+    pub(in crate::actors) fn next_position(&mut self) -> Position {
         self.head.index = self.head.index.saturating_add(1);
         self.head
     }

@@ -1,23 +1,21 @@
-//! The replicated state of the actor layer, and its snapshot format.
+//! The replicated state of the actor layer.
 
 pub(super) mod effects;
-mod engine;
 pub(super) mod events;
+pub(super) mod head;
 mod history;
-mod idempotency;
+pub(super) mod idempotency;
+pub(super) mod readable;
 pub(super) mod record;
+mod snapshot;
 mod sorted;
-mod store;
+pub(super) mod store;
 
-pub(super) use engine::{Buffers, Engine};
+pub(super) use head::Head;
 
-use super::{ActorId, ActorLimits, Encoded, limits::nanoseconds, operation::FORMAT, types::Find};
+use super::{ActorId, Encoded, limits::nanoseconds, results::Parts};
 use serde::{Deserialize, Serialize};
-use sorted::SortedMap;
-use std::io::{self, BufReader, BufWriter, Read, Write};
-
-/// Starts a snapshot, followed by the format number.
-const MAGIC: [u8; 10] = *b"vsr-actors";
+use std::sync::Arc;
 
 /// A message that waits for delivery.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -25,12 +23,15 @@ pub(super) struct Envelope {
     pub(super) to: ActorId,
     pub(super) from: Option<ActorId>,
     pub(super) message: Encoded,
+    /// The version of the binary that wrote the message, or 0 in format 1.
+    #[serde(skip)]
+    pub(super) writer: u32,
 }
 
 /// A message from an actor, a timer or an effect whose handler failed.
 ///
 /// It is kept until an operator retries or discards it. Later messages to the same actor are still delivered.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct DeadLetter {
     /// Identifies the dead letter.
@@ -45,101 +46,52 @@ pub struct DeadLetter {
     pub reason: String,
     /// When it failed, in nanoseconds since the Unix epoch.
     pub timestamp: u64,
+    #[serde(skip)]
+    pub(super) writer: u32,
+}
+
+/// Compares what a remote client sees too.
+impl PartialEq for DeadLetter {
+    fn eq(&self, other: &Self) -> bool {
+        let Self { id, to, from, message, reason, timestamp, writer: _ } = self;
+        (id, to, from, message) == (&other.id, &other.to, &other.from, &other.message)
+            && (reason, timestamp) == (&other.reason, &other.timestamp)
+    }
 }
 
 /// A clone shares almost all of its memory, so a snapshot is written from one.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct State {
-    pub(super) limits: ActorLimits,
-    /// The active version at the last operation.
-    pub(super) version: u32,
-    pub(super) history: history::History,
-    last_tick: u64,
-    /// Covers the outcome of every message, and nothing that depends on an encoding.
+    pub(super) head: Head,
+    /// Covers every result. In format 1 it covers the outcome of every message, and no encoding.
     pub(super) digest: u64,
-    /// Counts the messages that were handled, including those that failed.
-    pub(super) handled: u64,
-    pub(super) failed: u64,
-    pub(super) store: store::Store,
-    pub(super) queue: SortedMap<u64, Envelope>,
-    pub(super) dead_letters: SortedMap<u64, DeadLetter>,
-    pub(super) effects: effects::EffectTable,
-    pub(super) idempotency_keys: idempotency::IdempotencyKeys,
+    pub(super) store: Arc<store::Store>,
+    pub(super) idempotency_keys: Arc<idempotency::IdempotencyKeys>,
     pub(super) events: events::Events,
+    /// Whether a result was ever applied.
+    pub(super) has_results: bool,
+    pub(super) parts: Option<Parts>,
 }
 
 impl State {
-    fn enqueue(&mut self, envelope: Envelope) {
-        self.queue.insert(self.queue.last().map_or(0, |(number, _)| number + 1), envelope);
-    }
-
-    /// Whether deliveries wait for an operator, because another dead letter would not fit.
-    pub(super) fn is_paused(&self) -> bool {
-        self.dead_letters.len() > self.limits.dead_letters_max
-    }
-
     pub(super) fn next_tick(&self) -> Option<u64> {
-        let delivery = if self.queue.len() > 0 { Some(0) } else { self.store.first_due() };
+        let head = &self.head;
+        let delivery = if head.queue.len() > 0 { Some(0) } else { self.store.first_due() };
         #[cfg(feature = "inject")]
         let delivery = if super::inject::has(super::inject::Bug::ForgetQueue) {
             self.store.first_due()
         } else {
             delivery
         };
-        let expiry = self.idempotency_keys.next_expiry(nanoseconds(self.limits.idempotency_retention));
-        let due = delivery.filter(|_| !self.is_paused()).into_iter().chain(expiry).min()?;
+        let expiry = self.idempotency_keys.next_expiry(nanoseconds(head.limits.idempotency_retention));
+        let due = delivery.filter(|_| !head.is_paused()).into_iter().chain(expiry).min()?;
         // A replica asks for another tick only if this value has changed.
-        Some(due.max(self.last_tick + 1))
+        Some(due.max(head.last_tick + 1))
     }
 
-    pub(super) fn write(&self, to: &mut dyn Write) -> io::Result<()> {
-        let mut to = BufWriter::with_capacity(64 << 10, to);
-        to.write_all(&MAGIC)?;
-        to.write_all(&[FORMAT])?;
-        match bincode::serde::encode_into_std_write(self, &mut to, bincode::config::standard()) {
-            Ok(_) => to.flush(),
-            // The replica retries later if the error says that the disk is full.
-            Err(bincode::error::EncodeError::Io { inner, .. }) => Err(inner),
-            Err(error) => Err(io::Error::other(error)),
-        }
-    }
-
-    /// Reads a snapshot, and decodes every actor and message in it. A value that only some replicas can
-    /// decode must never decide the outcome of a message, so such a replica stops here.
-    pub(super) fn read(from: &mut dyn Read, find: Find) -> Result<Self, String> {
-        let (mut from, mut header) = (BufReader::with_capacity(64 << 10, from), [0; MAGIC.len() + 1]);
-        let [magic @ .., format] = from.read_exact(&mut header).map_or([0; _], |()| header);
-        if magic != MAGIC {
-            return Err("the state was not written by `Actors`: check the data directory".into());
-        }
-        if format != FORMAT {
-            return Err(format!(
-                "the actors have format {format}, but this binary reads {FORMAT}: upgrade it"
-            ));
-        }
-        let mut state: Self = bincode::serde::decode_from_std_read(&mut from, bincode::config::standard())
-            .map_err(|error| format!("the state of the actors is damaged: {error}"))?;
-        state.store.finish_restore(find).and_then(|()| state.check_messages(find)).map_err(|reason| {
-            format!(
-                "this binary cannot decode the stored actors: {reason}. Keep the types and variants that are \
-                 in use, and add `#[serde(default)]` to new fields"
-            )
-        })?;
-        Ok(state)
-    }
-
-    /// Iterates over the receivers and messages of the queue and of the dead letters.
-    pub(super) fn undelivered(&self) -> impl Iterator<Item = (&ActorId, &Encoded)> {
-        let queued = self.queue.iter().map(|(_, it)| (&it.to, &it.message));
-        queued.chain(self.dead_letters.iter().map(|(_, it)| (&it.to, &it.message)))
-    }
-
-    fn check_messages(&self, find: Find) -> Result<(), String> {
-        self.undelivered().try_for_each(|(to, message)| {
-            let decoded = find(&to.type_name).and_then(|receiver| (receiver.decode_message)(message));
-            decoded
-                .map(drop)
-                .map_err(|failure| format!("a queued message or dead letter for {to}: {failure}"))
-        })
+    /// Iterates over the receivers, messages and writers of the queue and of the dead letters.
+    pub(super) fn undelivered(&self) -> impl Iterator<Item = (&ActorId, &Encoded, u32)> {
+        let queued = self.head.queue.iter().map(|(_, it)| (&it.to, &it.message, it.writer));
+        queued.chain(self.head.dead_letters.iter().map(|(_, it)| (&it.to, &it.message, it.writer)))
     }
 }

@@ -1,12 +1,12 @@
 //! The stored form of one actor.
 
-use crate::actors::context::Output;
+use crate::actors::{context::Output, operation::append};
 use serde::{Deserialize, Serialize, Serializer};
 use smol_str::SmolStr;
 use std::borrow::Cow;
 
 /// An actor and its timers. They are stored in one allocation, because there may be millions.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(in crate::actors) struct Record<'a> {
     /// The version that was active when the state was written.
     pub(in crate::actors) version: u32,
@@ -16,25 +16,33 @@ pub(in crate::actors) struct Record<'a> {
     /// Empty if the actor does not exist.
     #[serde(serialize_with = "as_bytes")]
     pub(in crate::actors) state: &'a [u8],
+    /// The version of the binary that wrote the state. It follows the other fields, except in format 1.
+    #[serde(skip)]
+    pub(in crate::actors) written_by: Option<u32>,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(in crate::actors) struct Timer<'a> {
     pub(in crate::actors) due: u64,
     pub(in crate::actors) name: SmolStr,
-    /// The size of the message.
-    size: u64,
+    /// The version of the binary that wrote the message, or in a record of format 1 the message's size.
+    pub(in crate::actors) note: u64,
     #[serde(borrow, serialize_with = "as_bytes")]
     pub(in crate::actors) message: Cow<'a, [u8]>,
 }
 
-fn as_bytes<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+pub(in crate::actors) fn as_bytes<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_bytes(bytes)
 }
 
 impl<'a> Record<'a> {
     pub(in crate::actors) fn parse(bytes: &'a [u8]) -> Result<Self, bincode::error::DecodeError> {
-        bincode::serde::borrow_decode_from_slice(bytes, bincode::config::standard()).map(|(record, _)| record)
+        let config = bincode::config::standard();
+        let (mut record, length): (Self, _) = bincode::serde::borrow_decode_from_slice(bytes, config)?;
+        if length < bytes.len() {
+            record.written_by = Some(bincode::decode_from_slice(&bytes[length..], config)?.0);
+        }
+        Ok(record)
     }
 
     /// Parses a record of the state.
@@ -43,21 +51,42 @@ impl<'a> Record<'a> {
     }
 
     /// Replaces the contents of `into` with this record.
-    pub(super) fn write(&self, into: &mut Vec<u8>) {
+    pub(in crate::actors) fn write(&self, into: &mut Vec<u8>) {
         into.clear();
-        crate::actors::operation::append(self, into);
+        append(self, into);
+        self.written_by.iter().for_each(|writer| append(writer, into));
+    }
+
+    /// Returns the version of the binary that wrote the state. In format 1, all binaries wrote it as the
+    /// active version did.
+    pub(in crate::actors) fn writer(&self) -> u32 {
+        self.written_by.unwrap_or(self.version)
+    }
+
+    /// Like [`writer`](Self::writer), for one of the record's timers.
+    pub(in crate::actors) fn writer_of(&self, timer: &Timer<'_>) -> u32 {
+        if self.written_by.is_some() { timer.note as u32 } else { self.version }
+    }
+
+    /// Makes this a record of format 2.
+    pub(in crate::actors) fn set_writer(&mut self, writer: u32) {
+        if self.written_by.replace(writer).is_none() {
+            self.timers.iter_mut().for_each(|timer| timer.note = self.version.into());
+        }
     }
 
     pub(in crate::actors) fn exists(&self) -> bool {
         !self.state.is_empty()
     }
 
-    pub(super) fn first_due(&self) -> Option<u64> {
+    pub(in crate::actors) fn first_due(&self) -> Option<u64> {
         self.timers.first().map(|timer| timer.due)
     }
 
-    pub(in crate::actors) fn size_of_timers(&self) -> u64 {
-        self.timers.iter().map(|timer| timer.size + timer.name.len() as u64).sum()
+    /// Returns the size of the state and of the timers' names and messages.
+    pub(in crate::actors) fn bytes(&self) -> u64 {
+        (self.state.len() + self.timers.iter().map(|it| it.name.len() + it.message.len()).sum::<usize>())
+            as u64
     }
 
     pub(in crate::actors) fn change_timers(&mut self, outputs: &[Output]) {
@@ -65,10 +94,10 @@ impl<'a> Record<'a> {
             if let Output::SetTimer { name, .. } | Output::CancelTimer(name) = output {
                 self.timers.retain(|timer| timer.name != *name);
             }
-            if let Output::SetTimer { name, due, size, message } = output {
+            if let Output::SetTimer { name, due, note, message } = output {
                 let at = self.timers.partition_point(|timer| (timer.due, &timer.name) < (*due, name));
                 let timer =
-                    Timer { due: *due, name: name.clone(), size: *size, message: message.to_vec().into() };
+                    Timer { due: *due, name: name.clone(), note: *note, message: message.to_vec().into() };
                 self.timers.insert(at, timer);
             }
         }

@@ -3,7 +3,7 @@
 use super::{record::Record, sorted::SortedMap};
 use crate::{
     CowMap, MapKey,
-    actors::{ActorId, Encoded, types::Find},
+    actors::{ActorId, Encoded},
 };
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
@@ -28,14 +28,14 @@ pub(in crate::actors) struct Store {
 }
 
 /// What the index needs to know about the timers of one actor.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Timers {
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+pub(in crate::actors) struct Timers {
     first_due: Option<u64>,
     count: u64,
 }
 
 impl Timers {
-    pub(super) fn of(record: &Record<'_>) -> Self {
+    pub(in crate::actors) fn of(record: &Record<'_>) -> Self {
         Self { first_due: record.first_due(), count: record.timers.len() as u64 }
     }
 }
@@ -43,12 +43,15 @@ impl Timers {
 impl Store {
     /// Returns an actor's record, which is empty if the actor does not exist.
     pub(in crate::actors) fn get(&self, actor: &ActorId) -> Record<'_> {
-        let bytes = self.types.get(&actor.type_name).and_then(|actors| actors.get(actor.key()));
-        bytes.map_or_else(Record::default, |bytes| Record::of(bytes))
+        self.bytes_of(actor).map_or_else(Record::default, |bytes| Record::of(bytes))
+    }
+
+    pub(in crate::actors) fn bytes_of(&self, actor: &ActorId) -> Option<&Encoded> {
+        self.types.get(&actor.type_name)?.get(actor.key())
     }
 
     /// Stores an encoded record, whose timers have changed from `before` to `after`.
-    pub(super) fn put(&mut self, actor: &ActorId, record: &[u8], before: Timers, after: Timers) {
+    pub(in crate::actors) fn put(&mut self, actor: &ActorId, record: &[u8], before: Timers, after: Timers) {
         self.index(actor, before, after);
         let actors = self.types.entry(actor.type_name.clone()).or_default();
         let Some(stored) = actors.get_mut(actor.key()) else {
@@ -61,7 +64,7 @@ impl Store {
         }
     }
 
-    pub(super) fn remove(&mut self, actor: &ActorId, timers: Timers) {
+    pub(in crate::actors) fn remove(&mut self, actor: &ActorId, timers: Timers) {
         self.index(actor, timers, Timers::default());
         if let Some(actors) = self.types.get_mut(&actor.type_name) {
             actors.remove(actor.key());
@@ -79,35 +82,26 @@ impl Store {
         }
     }
 
-    pub(super) fn first_due(&self) -> Option<u64> {
+    pub(in crate::actors) fn first_due(&self) -> Option<u64> {
         self.due.first().map(|((due, _), ())| *due)
     }
 
-    /// Removes the first timer if it is due, and returns its actor and message.
-    pub(super) fn take_due(&mut self, now: u64, scratch: &mut Vec<u8>) -> Option<(ActorId, Encoded)> {
-        let ((_, actor), ()) = self.due.first().filter(|((due, _), ())| *due <= now)?.clone();
-        let mut record = self.get(&actor);
-        let before = Timers::of(&record);
-        let message = Encoded(record.timers.remove(0).message.into());
-        record.write(scratch);
-        let after = Timers::of(&record);
-        self.put(&actor, scratch, before, after);
-        Some((actor, message))
+    /// Iterates over the actors that have timers, by the time of their first.
+    pub(in crate::actors) fn by_due(&self) -> impl Iterator<Item = &(u64, ActorId)> {
+        self.due.iter().map(|(entry, ())| entry)
     }
 
-    /// Builds the index of a restored store, and checks that this binary can decode everything in it.
-    pub(super) fn finish_restore(&mut self, find: Find) -> Result<(), String> {
+    /// Builds the index of a restored store, and passes each actor to `check`.
+    pub(super) fn index_all(
+        &mut self,
+        mut check: impl FnMut(&ActorId, &Record<'_>) -> Result<(), String>,
+    ) -> Result<(), String> {
         let mut due = Vec::new();
         for (type_name, actors) in &self.types {
-            let actor_type = find(type_name).map_err(|failure| failure.to_string())?;
             for (key, bytes) in actors {
                 let actor = ActorId { key: key.clone(), type_name: type_name.clone() };
                 let record = Record::parse(bytes).map_err(|error| format!("{actor}: {error}"))?;
-                (actor_type.check_state)(record.state).map_err(|error| format!("{actor}: {error}"))?;
-                for timer in &record.timers {
-                    (actor_type.decode_message)(&timer.message)
-                        .map_err(|error| format!("timer {:?} of {actor}: {error}", timer.name))?;
-                }
+                check(&actor, &record)?;
                 self.timers += record.timers.len() as u64;
                 due.extend(record.first_due().map(|due| (due, actor)));
             }

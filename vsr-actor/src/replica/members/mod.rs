@@ -21,6 +21,12 @@ pub struct Members {
     /// The [version](crate::StateMachine::VERSION) of the state machine that each member's binary supports,
     /// if it was reported to this replica. Only the primary asks for it. The active version is in `now`.
     pub programs: Vec<(ReplicaId, u32)>,
+    /// The members that [hold](crate::Config::hold_version) the active version, as far as reported.
+    pub holding: Vec<ReplicaId>,
+    /// The members of a group of [actors](crate::actors) that would run handlers again at their next start,
+    /// as far as reported. That ends with their first snapshot after the group has begun to [log
+    /// results](Membership::logs_results).
+    pub replaying: Vec<ReplicaId>,
     /// How many more failures the group survives right now, and which voters and links are missing. `None`
     /// while this replica knows no primary with a quorum, and after it has stopped.
     pub fault_tolerance: Option<FaultTolerance>,
@@ -33,6 +39,8 @@ impl Members {
             settled: core.epoch_is_formed(),
             outside: core.outsiders().iter().map(|it: &Outsider| it.member.id).collect(),
             programs: core.builds(),
+            holding: core.members_holding(),
+            replaying: core.members_replaying(),
             fault_tolerance: core.fault_tolerance().cloned(),
         }
     }

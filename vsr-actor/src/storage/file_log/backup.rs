@@ -154,7 +154,7 @@ impl FileLog {
         machine: M,
     ) -> Result<Record, ReplicaError> {
         let mut core = config.core(replica, Vec::new(), 0);
-        core.version = M::VERSION;
+        (core.version, core.can_log_results) = (M::VERSION, M::RESULT_HOOKS.is_some());
         self.create_group(|_| Ok((Source::empty(&core), config.cluster)), replica, machine).await
     }
 }

@@ -2,6 +2,7 @@
 //! never read, moved or removed.
 
 use super::format::SnapshotName;
+use crate::storage::APPLIED_FILE;
 use vsr_core::OpNumber;
 
 /// The replica's durable metadata.
@@ -30,7 +31,7 @@ const STAGE_PREFIX: &str = "stage-";
 pub(super) fn is_own_file(name: &str) -> bool {
     let replaced = name.strip_suffix(".new").unwrap_or(name);
     [RECORD, TYPES].contains(&replaced)
-        || name == UNFLUSHED
+        || [UNFLUSHED, APPLIED_FILE].contains(&name)
         || segment_number(name).is_some()
         || is_spare(name)
         || is_snapshot(name)

@@ -1,16 +1,17 @@
-//! Format 1 of the actor layer. A stored directory must keep opening, and its log must keep its meaning.
+//! The formats of the actor layer. A stored directory must keep opening, and its log must keep its meaning.
 
 use super::{effects::Gateway, *};
 use crate::file_log::Directory;
 use std::{fs, path::Path};
 use vsr_actor::{FileLog, Handle, ReplicaBuilder, ReplicaId, Snapshot, actors::EffectStatus};
 
-const FIXTURE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/actors_v1");
+const FORMAT_1: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/actors_v1");
+const FORMAT_2: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/actors_v2");
 
 async fn open(directory: &Path) -> (Handle<Machine>, ActorSystem) {
     let (id, log) = (ReplicaId(0), FileLog::new(directory).segment_bytes(1 << 14));
     let mut config = config();
-    config.limits.snapshot_interval_ops = 64;
+    (config.limits.snapshot_interval_ops, config.limits.operation_bytes_max) = (64, 2048);
     let replica = ReplicaBuilder::new(id, [id], Machine::default()).config(config).storage(log).start().await;
     let replica = replica.unwrap();
     let system = ActorSystem::new(replica.client());
@@ -47,39 +48,60 @@ async fn use_everything(replica: &Handle<Machine>, system: &ActorSystem, key: &s
 #[tokio::test(start_paused = true)]
 #[ignore = "writes the fixture for a new format"]
 async fn write_the_fixture() {
-    assert!(!Path::new(FIXTURE).exists(), "a released fixture must not change");
-    let (replica, system) = open(FIXTURE.as_ref()).await;
+    assert!(!Path::new(FORMAT_2).exists(), "a released fixture must not change");
+    let directory = Directory::new();
+    let (replica, system) = open(&directory.0).await;
     use_everything(&replica, &system, "in the snapshot").await;
     for _ in 0..64 {
         system.actor::<Counter>("ada").request(1).await.unwrap();
     }
     use_everything(&replica, &system, "in the log").await;
-    replica.shutdown().await.unwrap();
+    // A patch, a deletion, and a result in parts.
+    let large = system.probe("large");
+    for steps in [vec![Grow(1000)], vec![Note(1)], vec![Delete], vec![Grow(3000), Note(2)], vec![Note(3)]] {
+        large.request(steps).await.unwrap();
+    }
+    // A graceful stop would replace the log with a snapshot.
+    sleep(SECOND).await;
+    copy(&directory.0, FORMAT_2.as_ref());
+}
+
+fn copy(from: &Path, to: &Path) {
+    fs::create_dir_all(to).unwrap();
+    for file in fs::read_dir(from).unwrap().map(Result::unwrap).filter(|file| file.file_name() != "lock") {
+        fs::copy(file.path(), to.join(file.file_name())).unwrap();
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_directory_of_format_1_opens_whole() {
-    let copy = Directory::new();
-    fs::create_dir_all(&copy.0).unwrap();
-    for file in fs::read_dir(FIXTURE).unwrap().map(Result::unwrap) {
-        fs::copy(file.path(), copy.0.join(file.file_name())).unwrap();
-    }
-    let (replica, system) = open(&copy.0).await;
+    let randoms = [4_661_449_356_349_711_855, 5_546_495_774_591_594_213];
+    assert_opens_whole(FORMAT_1, "380396825d56edbb-100-0", 6_418_991_189_448_095_398, randoms).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_directory_of_format_2_opens_whole() {
+    let randoms = [2_347_947_131_357_423_001, 15_604_286_855_197_034_412];
+    let large =
+        assert_opens_whole(FORMAT_2, "dfcc82c4072c4803-107-0", 6_208_479_623_710_937_242, randoms).await;
+    assert_eq!((large.text.len(), large.notes), (3000, vec![2, 3]));
+}
+
+/// Returns the probe "large".
+async fn assert_opens_whole(fixture: &str, position: &str, digest: u128, randoms: [u64; 2]) -> Probe {
+    let directory = Directory::new();
+    copy(fixture.as_ref(), &directory.0);
+    let (replica, system) = open(&directory.0).await;
     let stats = system.stats().await.unwrap();
     let counts =
         [stats.timers, stats.dead_letters, stats.failed_effects, stats.idempotency_keys, stats.events];
     assert_eq!(counts, [2, 4, 2, 2, 66]);
 
     // Replicas of different releases must agree on these.
-    assert_eq!(stats.position.to_string(), "380396825d56edbb-100-0");
-    assert_eq!(
-        replica.client().read_linearizable(Snapshot::digest).await,
-        Ok(Some(6_418_991_189_448_095_398))
-    );
-    assert_eq!(system.list::<Probe>(None).await.unwrap(), ["in the log", "in the snapshot"]);
-    for (key, random) in
-        [("in the snapshot", 4_661_449_356_349_711_855), ("in the log", 5_546_495_774_591_594_213)]
-    {
+    assert_eq!(stats.position.to_string(), position);
+    assert_eq!(replica.client().read_linearizable(Snapshot::digest).await, Ok(Some(digest)));
+    assert_eq!(system.list::<Probe>(None).await.unwrap()[..2], ["in the log", "in the snapshot"]);
+    for (key, random) in ["in the snapshot", "in the log"].into_iter().zip(randoms) {
         let steps =
             vec![NoteRandom, Publish(1), timer("never", u64::MAX, [Note(0)]), timer("soon", 1, [Note(2)])];
         assert_eq!(system.probe(key).with_idempotency_key("once").request(steps).await, Ok(1));
@@ -89,7 +111,9 @@ async fn a_directory_of_format_1_opens_whole() {
     let effect = system.effects(None).await.unwrap().remove(0);
     assert_eq!(effect.status, EffectStatus::Failed("no such street".into()));
     assert_eq!(system.actor::<Counter>("ada").request(1).await, Ok(65));
+    let large = system.probe("large").state().await.unwrap().0;
     replica.shutdown().await.unwrap();
+    large
 }
 
 /// A log is replayed from its start with these values.
@@ -112,7 +136,10 @@ fn a_snapshot_of_another_format_or_machine_or_a_short_one_is_refused() {
         |mut bytes: &[u8]| Machine::default().restore(&mut bytes).map_err(|error| error.to_string());
     assert_eq!((&bytes[..11], restore(&bytes)), (&b"vsr-actors\x01"[..], Ok(())));
     assert!((0..bytes.len()).all(|length| restore(&bytes[..length]).is_err()));
-    bytes[10] = 2;
-    assert_eq!(restore(&bytes).unwrap_err(), "the actors have format 2, but this binary reads 1: upgrade it");
+    bytes[10] = 3;
+    assert_eq!(
+        restore(&bytes).unwrap_err(),
+        "the actors have format 3, but this binary reads 1 and 2: upgrade it"
+    );
     assert!(restore(b"any other state").unwrap_err().contains("not written by `Actors`"));
 }

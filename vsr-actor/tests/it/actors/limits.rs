@@ -3,7 +3,7 @@
 use super::*;
 use vsr_actor::actors::KEY_BYTES_MAX;
 
-fn too_large(limit: &str, size: u64, max: u64) -> Failure {
+pub(super) fn too_large(limit: &str, size: u64, max: u64) -> Failure {
     Failure::TooLarge { limit: limit.into(), size, max }
 }
 
@@ -27,15 +27,18 @@ async fn keys_and_names_are_limited() {
 async fn an_actor_is_limited_together_with_its_timers() {
     let (_cluster, system) = start().await;
     const MAX: u64 = 1 << 20;
-    system.run("ada", [Grow(MAX as usize - 8), Note(1)]).await;
+    // The limit counts the stored bytes, and the names of the fields take 29 of them.
+    system.run("ada", [Grow(MAX as usize - 30), Note(1)]).await;
     assert_eq!(system.failure("ada", [Grow(1)]).await, too_large("state_bytes_max", MAX + 1, MAX));
     assert_eq!(
         system.failure("ada", [timer("abc", 1, [])]).await,
-        too_large("state_bytes_max", MAX + 3, MAX)
+        too_large("state_bytes_max", MAX + 4, MAX)
     );
 
     system.limit(|it| it.state_bytes_max = 100).await;
     assert_eq!(system.notes("ada").await, [1], "a lower limit drops nothing");
+    assert_eq!(system.run("ada", []).await, 1, "an actor above the limit may stay as it is");
+    assert_eq!(system.failure("ada", [Note(2)]).await, too_large("state_bytes_max", MAX + 1, 100));
     system.run("ada", [Delete]).await;
 }
 
@@ -46,12 +49,15 @@ async fn messages_are_limited() {
     assert!(matches!(&failure, Failure::TooLarge { limit, max: 65_536, .. } if limit == "message_bytes_max"));
     system.run("ada", [Pad("x".repeat(63 << 10))]).await;
 
-    // Each step counts 8, but takes 6 bytes in the caller's message.
+    // A message that a caller sends is as large as one that an actor sends.
     system.limit(|it| it.message_bytes_max = 800).await;
-    system.run("ada", [send("bob", vec![Panic; 100])]).await;
-    for step in [send("bob", vec![Panic; 101]), timer("t", 1, vec![Panic; 101])] {
-        assert_eq!(system.failure("ada", [step]).await, too_large("message_bytes_max", 808, 800));
+    let pad = |bytes| [Pad("x".repeat(bytes))];
+    system.run("ada", pad(791)).await;
+    assert_eq!(system.failure("ada", pad(792)).await, too_large("message_bytes_max", 801, 800));
+    for step in [SendPad(792), TimerPad(792)] {
+        assert_eq!(system.failure("ada", [step]).await, too_large("message_bytes_max", 801, 800));
     }
+    system.run("ada", [SendPad(791), TimerPad(791)]).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,7 +2,6 @@
 
 use super::*;
 use std::sync::atomic::{AtomicBool, Ordering};
-use vsr_actor::{Health, ReplicaError, vsr_core::StopReason};
 
 fn every_output() -> Vec<Step> {
     vec![
@@ -170,7 +169,7 @@ async fn messages_that_multiply_fill_the_queue_only_to_its_bound() {
     assert_eq!(system.run("ada", [Note(2)]).await, 1, "a request that sends nothing is served");
 }
 
-/// Its timer panics on the first replica that handles it.
+/// Its timer panics the first time that it is handled.
 #[derive(Default, Serialize, Deserialize)]
 struct Flaky;
 
@@ -190,7 +189,7 @@ impl Actor for Flaky {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replica_on_which_a_handler_alone_panics_is_stopped() {
+async fn a_handler_that_panics_by_chance_gives_all_replicas_the_same_dead_letter() {
     let machine = Actors::<(Flaky, Counter)>::default;
     let cluster = Cluster::builder(3, machine).config(config()).start().await.unwrap();
     let system = ActorSystem::new(cluster.client());
@@ -199,10 +198,9 @@ async fn a_replica_on_which_a_handler_alone_panics_is_stopped() {
     for _ in 0..35 {
         system.actor::<Counter>("bob").request(1).await.unwrap();
     }
-    sleep(SECOND).await;
-    let is_stopped = |health: &Health| {
-        matches!(health, Health::Failed(ReplicaError::Fenced(StopReason::NotDeterministic { .. })))
-    };
-    assert_eq!(cluster.statuses().iter().filter(|status| is_stopped(&status.health)).count(), 1);
-    assert_eq!(system.stats().await.unwrap().dead_letters, 0);
+    cluster.await_convergence().await.unwrap();
+    for id in cluster.ids() {
+        let client = cluster.handle(*id).unwrap().client();
+        assert_eq!(client.read_stale(|all| all.stats().dead_letters).await.unwrap().value, 1);
+    }
 }

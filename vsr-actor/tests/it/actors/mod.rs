@@ -1,12 +1,17 @@
 //! Durable actors. Most tests use one actor type whose message is a script.
 
 mod calls;
+mod deploys;
 mod effects;
 mod events;
+mod fields;
 mod format;
+mod format_1;
+mod large;
 mod limits;
 mod messages;
 mod restores;
+mod slow;
 mod timers;
 mod upgrades;
 
@@ -59,6 +64,10 @@ enum Step {
     Panic,
     SetBroken(bool),
     PanicIfBroken,
+    /// Sends a `Pad` of this many bytes to "bob".
+    SendPad(usize),
+    /// Sets a timer with a `Pad` of this many bytes.
+    TimerPad(usize),
 }
 
 use Step::*;
@@ -91,6 +100,8 @@ impl Actor for Probe {
                 Charge(number) => cx.effect(Payment(number)),
                 Mail(number) => cx.effect(Letter(number)),
                 Publish(event) => cx.publish(event),
+                SendPad(bytes) => cx.send::<Probe>("bob", vec![Pad("x".repeat(bytes))]),
+                TimerPad(bytes) => cx.set_timer("pad", SECOND, vec![Pad("x".repeat(bytes))]),
                 Delete => cx.delete(),
                 Panic => panic!("{SECRET}"),
                 SetBroken(is_broken) => self.is_broken = is_broken,

@@ -1,10 +1,7 @@
 //! Actor types that change between binaries.
 
 use super::*;
-use crate::{
-    file_log::Directory,
-    upgrades::{IDS, Machines},
-};
+use crate::{file_log::Directory, upgrades::IDS};
 use std::ops::RangeInclusive;
 use vsr_actor::{Handle, Outcome, ReplicaBuilder, ReplicaError, RequestError, StateMachine};
 
@@ -107,8 +104,8 @@ type Old = Actors<old::Note>;
 type New<const VERSION: u32> = Actors<(new::Folder, new::Note), VERSION>;
 
 #[tokio::test(start_paused = true)]
-async fn old_and_new_binaries_agree_at_the_size_limit_and_new_messages_wait_for_their_version() {
-    let mut machines = Machines::new();
+async fn binaries_agree_at_the_size_limit_of_format_1_and_new_messages_wait_for_their_version() {
+    let mut machines = format_1::founded::<Old>().await;
     machines.config.replicated.digest_interval_ops = 4;
     let olds = [machines.start::<Old>(IDS[0]).await, machines.start::<Old>(IDS[1]).await];
     let mut news = vec![machines.start::<New<1>>(IDS[2]).await];

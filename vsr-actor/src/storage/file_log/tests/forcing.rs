@@ -108,7 +108,11 @@ async fn a_damaged_log_counts_up_to_the_damage() {
     let scratch = Scratch::new();
     let directory = &scratch.0;
     assert_eq!(add(directory, 5).await.expect("it is new"), 5);
-    assert_eq!(add(directory, 7).await.expect("it is there"), 12);
+    // After a crash, the log ends with an operation instead of a snapshot.
+    let replica = ReplicaBuilder::new(ID, [ID], Counter::default()).data_dir(directory).start().await;
+    let replica = replica.expect("it is there");
+    assert_eq!(replica.client().request(7).await, Ok(12));
+    replica.crash().await;
     let log = FileLog::new(directory);
     let whole = log.inspect().expect("it can be read").expect("a replica was there");
     let segment = directory.join("log-0000000000000001");

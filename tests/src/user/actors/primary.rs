@@ -1,0 +1,70 @@
+//! Executes the operations of a [`Group`](super::group::Group) at the primary. Each result also carries what
+//! the handlers did, which the model follows when the result is committed.
+
+use super::group::{Action, Status, Submitted};
+use crate::{prng::mix, subject::RESULT_MARK};
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use vsr_actor::{
+    Commit, Payload, PayloadError,
+    actors::inject::{self, Fork, Handling},
+    encoding::results::{Executor, Lent, Slice},
+};
+use vsr_core::Work;
+
+/// One logged operation.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Outcome {
+    /// `None` for a tick, and for a leading part.
+    pub(super) submitted: Option<Submitted>,
+    /// The result of the actor layer, or a part of it. Empty for a disturbance.
+    pub(super) bytes: Vec<u8>,
+    pub(super) handlings: Vec<Handling>,
+}
+
+impl Outcome {
+    fn to_logged(&self) -> Vec<u8> {
+        let mut bytes = vec![RESULT_MARK];
+        self.encode(&mut bytes);
+        bytes
+    }
+
+    pub(super) fn from_logged(bytes: &[u8]) -> Result<Self, PayloadError> {
+        Self::decode(Bytes::copy_from_slice(bytes.get(1..).unwrap_or_default()))
+    }
+}
+
+/// It knows nothing of restores. The results behind one do not fit the restored state, so they are ignored
+/// and the primary starts over.
+pub(super) struct Primary {
+    pub(super) status: Status,
+    pub(super) fork: Fork,
+}
+
+impl Executor for Primary {
+    fn execute(&mut self, work: &mut Work, committed: Lent, _: &Slice) {
+        let Some(item) = work.next_request() else { return };
+        let commit = self.status.begin(&Commit::of_work(work, &item));
+        let submitted =
+            commit.request.map(|_| Submitted::decode(item.operation).expect("a client encoded it"));
+        let mut outcome = Outcome::default();
+        let input = match submitted.as_ref().map(|it| (&it.action, self.status.ignores(it))) {
+            None => Some(None),
+            Some((Action::Actors(input), false)) => Some(Some(input)),
+            Some((action, is_ignored)) => {
+                self.status.disturb(Some(action).filter(|_| !is_ignored));
+                None
+            }
+        };
+        if let Some(input) = input {
+            let part_bytes = if mix(commit.seed).is_multiple_of(8) { 100 } else { usize::MAX };
+            let execute = || self.fork.execute(&committed, &commit, input, part_bytes);
+            let (mut parts, handlings) = inject::observed(commit.seed, self.status.panics_per_mille, execute);
+            (outcome.bytes, outcome.handlings) = (parts.pop().unwrap_or_default(), handlings);
+            for bytes in parts {
+                work.push_part(&Outcome { bytes, ..Outcome::default() }.to_logged());
+            }
+        }
+        work.push_result(&Outcome { submitted, ..outcome }.to_logged());
+    }
+}

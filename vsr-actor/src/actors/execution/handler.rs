@@ -1,0 +1,114 @@
+//! Runs one handler, and checks that nothing is lost when its actor is read and written.
+
+use crate::{
+    actors::{
+        Actor, ActorContext, Failure,
+        context::Call,
+        limits::at_most,
+        state::record::Record,
+        types::{Failed, check_active, upgraded},
+        value::{Loss, decode, decode_whole, encode_checked, encode_stored},
+    },
+    codec::{lost_field, with_unknown_fields},
+    util::panics::caught,
+};
+
+/// Runs the handler, and updates the timers and the writer of the record. The new state is left in the call's
+/// outputs.
+pub(in crate::actors) type Handle = fn(Call<'_>, &mut Record<'_>, Delivery<'_>) -> Result<(), Failed>;
+
+/// A message for a handler.
+pub(in crate::actors) struct Delivery<'a> {
+    pub(super) message: &'a [u8],
+    /// The version of this binary.
+    pub(super) version: u32,
+    pub(super) source: Source<'a>,
+}
+
+pub(super) enum Source<'a> {
+    /// A caller, with the buffer for the reply.
+    Caller(&'a mut Vec<u8>),
+    /// A message that the binary with this version has stored.
+    Stored(u32),
+}
+
+pub(in crate::actors) fn handle<A: Actor>(
+    call: Call<'_>,
+    record: &mut Record<'_>,
+    Delivery { message, version, source }: Delivery<'_>,
+) -> Result<(), Failed> {
+    let (active, limits) = (call.commit.version, call.limits);
+    let handled = caught(|| {
+        let message = match source {
+            Source::Caller(_) => {
+                let message = decode(message).map_err(|it| Failure::unencodable::<A::Message>(it.why))?;
+                check_active(A::introduced_in(&message).max(A::SINCE), active)?;
+                message
+            }
+            Source::Stored(writer) => {
+                let (message, loss) = decode_whole::<A::Message>(message)?;
+                if let Some(Loss { field, .. }) = loss {
+                    if writer >= version {
+                        return Err(Failure::unknown_field::<A::Message>(&field, writer));
+                    }
+                    call.outputs.dropped_field = Some(field);
+                }
+                message
+            }
+        };
+        let (stored, writer, size_before) = (record.state, record.writer(), record.bytes());
+        let (mut actor, known) = match record.exists().then(|| decode_whole::<A>(stored)).transpose()? {
+            Some((actor, loss)) => {
+                if let Some(loss) = loss.as_ref().filter(|_| writer <= version) {
+                    call.outputs.dropped_field = Some(loss.field.clone());
+                }
+                let known = loss.map(|it| judge::<A>(it, stored, (writer, active, version))).transpose()?;
+                (upgraded(actor, record.version, active), known.flatten())
+            }
+            None => (A::default(), None),
+        };
+        let mut cx = ActorContext::new(call);
+        let replied = actor.handle_commit(&mut cx, message);
+        #[cfg(feature = "inject")]
+        crate::actors::inject::may_panic();
+        let outputs = cx.call.outputs;
+        outputs.failure.take().map_or(Ok(()), Err)?;
+        if let Source::Caller(reply) = source {
+            encode_checked(&replied, reply)?;
+            at_most("state_bytes_max", reply.len() as u64, limits.state_bytes_max)?;
+        }
+        if outputs.deletes {
+            return Ok(());
+        }
+        record.set_writer(if known.is_some() { writer } else { version });
+        record.change_timers(&outputs.list);
+        at_most("timers_max", record.timers.len() as u64, limits.timers_max)?;
+        encode_stored(&actor, &mut outputs.bytes)?;
+        if let Some(carried) = known.and_then(|known| with_unknown_fields(&outputs.bytes, stored, &known)) {
+            outputs.bytes = carried;
+        }
+        // An actor that is already above the limit may stay as it is, and shrink.
+        let size = record.bytes() - stored.len() as u64 + outputs.bytes.len() as u64;
+        if size > size_before { at_most("state_bytes_max", size, limits.state_bytes_max) } else { Ok(()) }
+    });
+    Ok(handled.map_err(Failed::panicked)??)
+}
+
+/// Decides about a stored field that this binary does not know. Returns the known part of the actor if the
+/// other fields must stay in the record.
+///
+/// Only a higher version than the one that wrote the field may drop it, and only once there is no way back.
+fn judge<A: Actor>(
+    Loss { field, known }: Loss,
+    stored: &[u8],
+    (writer, active, version): (u32, u32, u32),
+) -> Result<Option<Vec<u8>>, Failure> {
+    if writer < active {
+        return Ok(None);
+    }
+    let is_whole = |carried: Vec<u8>| lost_field(stored, &carried).is_none() && decode::<A>(&carried).is_ok();
+    if writer < version && with_unknown_fields(&known, stored, &known).is_some_and(is_whole) {
+        return Ok(Some(known));
+    }
+    Err(Failure::unknown_field::<A>(&field, writer))
+}

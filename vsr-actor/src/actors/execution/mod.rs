@@ -1,0 +1,97 @@
+//! Runs the handlers at the primary, ahead of the log, and writes down what they did as results.
+//!
+//! Nothing else leaves this module: replies, reads, effects and events come from the committed state. So a
+//! handler may run again after a failover, and only one of its runs counts.
+
+mod engine;
+pub(super) mod handler;
+mod overlay;
+pub(super) mod repeats;
+
+pub(super) use overlay::Committed;
+
+use super::{
+    context::Outputs,
+    results,
+    state::{Head, State, readable::Binary},
+};
+use crate::{
+    Commit,
+    encoding::results::{Executor, Lent, Slice},
+    observe::commit_span,
+};
+use engine::Engine;
+use overlay::Overlay;
+use std::collections::BTreeSet;
+use vsr_core::Work;
+
+/// A work ends once its results have this size, and so do the deliveries of one result.
+const RESULT_BYTES: usize = 256 << 10;
+
+/// The state that the results of one view lead to.
+pub(super) struct Fork {
+    binary: Binary,
+    head: Head,
+    overlay: Overlay,
+    buffers: Buffers,
+    /// The types for which a dropped field was logged.
+    warned: BTreeSet<&'static str>,
+}
+
+/// Memory that is reused from one message to the next.
+#[derive(Default)]
+struct Buffers {
+    outputs: Outputs,
+    record: Vec<u8>,
+    patch: Vec<u8>,
+    result: Vec<u8>,
+}
+
+impl Fork {
+    pub(super) fn new(state: &State, binary: Binary) -> Self {
+        let (overlay, buffers, warned) = Default::default();
+        Self { binary, head: state.head.clone(), overlay, buffers, warned }
+    }
+
+    /// Executes a request or a tick, and returns its result behind one spare byte.
+    pub(super) fn execute_one(
+        &mut self,
+        committed: &Committed,
+        commit: &Commit,
+        operation: &[u8],
+        slice: &Slice,
+    ) -> &mut [u8] {
+        if self.buffers.result.capacity() > 4 * RESULT_BYTES {
+            self.buffers = Buffers::default();
+        }
+        let engine = Engine::begin(self, committed, commit, slice);
+        if commit.request.is_some() {
+            engine.request(operation)
+        } else {
+            engine.tick()
+        }
+        &mut self.buffers.result
+    }
+
+    pub(super) fn rebase(&mut self, committed: &Committed) {
+        self.overlay.rebase(committed);
+    }
+}
+
+impl Executor for Fork {
+    fn execute(&mut self, work: &mut Work, lent: Lent, slice: &Slice) {
+        let committed = lent.downcast::<Committed>().expect("the same state machine has lent it");
+        self.rebase(&committed);
+        while let Some(item) = work.next_request() {
+            let commit = Commit::of_work(work, &item);
+            let _span = item.trace.map(|trace| commit_span(trace, commit.op, commit.view).entered());
+            let result = self.execute_one(&committed, &commit, &item.operation, slice);
+            results::split(result, work.result_bytes_max(), |bytes, is_last| {
+                if is_last { work.push_result(bytes) } else { work.push_part(bytes) }
+            });
+            if work.result_bytes() >= RESULT_BYTES || slice.is_over() {
+                return;
+            }
+        }
+    }
+}

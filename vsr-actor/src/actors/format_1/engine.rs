@@ -1,0 +1,286 @@
+//! Executes operations and ticks. Every decision here must be the same on every replica, also while they run
+//! different binaries.
+
+use super::handler::Reply;
+#[cfg(feature = "inject")]
+use crate::actors::inject::{self, Bug};
+use crate::{
+    Commit,
+    actors::{
+        ActorId, Encoded, Failure,
+        context::{Call, Output, Outputs},
+        limits::{OVERFLOW_FACTOR, at_most, check_key, nanoseconds},
+        operation::{Answer, Command, Idempotency, Request},
+        state::{Envelope, Head, State, head::shortened, idempotency::scoped, record::Record, store::Timers},
+        types::{AnyMessage, Failed, Find, check_active},
+    },
+    util::random::mix,
+};
+use smol_str::SmolStr;
+use std::sync::Arc;
+
+/// Memory that is reused from one message to the next.
+#[derive(Default)]
+pub(in crate::actors) struct Buffers {
+    outputs: Outputs,
+    record: Vec<u8>,
+}
+
+/// Executes one operation or tick.
+pub(in crate::actors) struct Engine<'a> {
+    state: &'a mut State,
+    buffers: &'a mut Buffers,
+    commit: &'a Commit,
+    find: Find,
+}
+
+impl<'a> Engine<'a> {
+    pub(in crate::actors) fn new(
+        state: &'a mut State,
+        buffers: &'a mut Buffers,
+        commit: &'a Commit,
+        find: Find,
+    ) -> Self {
+        state.head.begin(commit);
+        Self { state, buffers, commit, find }
+    }
+
+    pub(in crate::actors) fn request(mut self, request: Request) -> Answer {
+        let answer = self.execute(request).unwrap_or_else(Answer::failed);
+        self.deliver_queued(self.state.head.limits.deliveries_per_request);
+        answer
+    }
+
+    pub(in crate::actors) fn tick(mut self) {
+        let (now, limits) = (self.commit.timestamp, self.state.head.limits);
+        self.state.head.last_tick = now;
+        self.expire_keys(limits.deliveries_per_tick);
+        for fired in 0..limits.deliveries_per_tick {
+            // Timers wait for a full queue, but not forever, because it may never drain.
+            if self.state.head.is_paused() || fired > 0 && self.state.head.queue.len() >= limits.queue_max {
+                break;
+            }
+            #[cfg(feature = "inject")]
+            let now = if inject::has(Bug::FireEarly) { now + 1_000_000_000 } else { now };
+            let Some((to, message)) = self.take_due(now) else { break };
+            #[cfg(feature = "inject")]
+            if fired == 1 && inject::has(Bug::LoseTimer) {
+                continue;
+            }
+            #[cfg(feature = "inject")]
+            inject::fires();
+            self.deliver(Envelope { to, from: None, message, writer: 0 });
+        }
+        self.deliver_queued(limits.deliveries_per_tick);
+    }
+
+    fn execute(&mut self, Request { command, bytes, message }: Request) -> Result<Answer, Failure> {
+        let limits = &self.state.head.limits;
+        match command {
+            Command::Call { to, idempotency } => {
+                at_most("message_bytes_max", bytes.len() as u64, limits.message_bytes_max)?;
+                return self.call(&to, idempotency, message.expect("a call is decoded with its message"));
+            }
+            Command::FinishEffect { .. } => {
+                at_most("message_bytes_max", bytes.len() as u64, limits.message_bytes_max)?;
+            }
+            Command::SetLimits(ref limits) => limits.check()?,
+            _ => {}
+        }
+        let (count, mut reply) = (self.state.head.command(&command, &bytes, 0), Vec::new());
+        super::encode(&count, &mut reply)?;
+        Ok(Answer::replied(reply, mix(count) as u32))
+    }
+
+    /// Removes the first timer if it is due, and returns its actor and message.
+    fn take_due(&mut self, now: u64) -> Option<(ActorId, Encoded)> {
+        let (store, scratch) = (Arc::make_mut(&mut self.state.store), &mut self.buffers.record);
+        let (_, actor) = store.by_due().next().filter(|(due, _)| *due <= now)?.clone();
+        let mut record = store.get(&actor);
+        let before = Timers::of(&record);
+        let message = Encoded(record.timers.remove(0).message.into());
+        record.write(scratch);
+        let after = Timers::of(&record);
+        store.put(&actor, scratch, before, after);
+        Some((actor, message))
+    }
+
+    fn call(
+        &mut self,
+        to: &ActorId,
+        idempotency: Option<Idempotency>,
+        message: AnyMessage,
+    ) -> Result<Answer, Failure> {
+        check_key(to.key())?;
+        check_active(message.introduced_in, self.commit.version)?;
+        let mut new_key = None;
+        if let Some(Idempotency { key, hash }) = idempotency {
+            check_key(&key)?;
+            // More keys expire than are added, so that a full table accepts new ones without a tick.
+            self.expire_keys(2);
+            let (keys, key) = (&self.state.idempotency_keys, scoped(to, &key));
+            match keys.get(&key) {
+                // Another binary may have stored the reply, so its content is not compared again.
+                Some(stored) if stored.hash == hash => return Ok(Answer::replied(stored.reply.to_vec(), 1)),
+                Some(_) => return Err(Failure::KeyReused),
+                None if keys.bytes >= self.state.head.limits.idempotency_bytes_max => {
+                    return Err(Failure::overloaded("idempotency_bytes_max"));
+                }
+                None => new_key = Some((key, hash)),
+            }
+        }
+        let mut reply = Reply::default();
+        self.handle(to, None, message, Some(&mut reply)).map_err(|Failed { failure, panic }| {
+            if let Some(panic) = panic {
+                tracing::warn!(target: "vsr::actors", actor = %to, panic, "an actor panicked in a request");
+            }
+            failure
+        })?;
+        if let Some((key, hash)) = new_key {
+            let keys = Arc::make_mut(&mut self.state.idempotency_keys);
+            keys.insert(key, hash, &reply.bytes, reply.summary.size, self.commit.timestamp);
+        }
+        Ok(Answer::replied(reply.bytes, mix(reply.summary.hash) as u32))
+    }
+
+    fn expire_keys(&mut self, count: u64) {
+        let retention = nanoseconds(self.state.head.limits.idempotency_retention);
+        Arc::make_mut(&mut self.state.idempotency_keys).expire(self.commit.timestamp, retention, count);
+    }
+
+    fn deliver_queued(&mut self, count: u64) {
+        for _ in 0..count {
+            let next = if self.state.head.is_paused() { None } else { self.state.head.dequeue() };
+            let Some(envelope) = next else { return };
+            #[cfg(feature = "inject")]
+            if self.state.head.queue.len() == 0 && inject::has(Bug::DoubleDelivery) {
+                self.deliver(envelope.clone());
+            }
+            self.deliver(envelope);
+        }
+    }
+
+    /// Handles a message for which no caller waits.
+    fn deliver(&mut self, envelope: Envelope) {
+        let Envelope { to, from, message, .. } = &envelope;
+        #[cfg(feature = "inject")]
+        inject::delivers(message);
+        let decoded = (self.find)(&to.type_name).and_then(|receiver| (receiver.decode_message)(message));
+        // It was checked when it was stored or restored. A dead letter on this replica alone would be worse.
+        let decoded = decoded.unwrap_or_else(|failure| panic!("a stored message for {to}: {failure}"));
+        if let Err(failed) = self.handle(to, from.as_ref(), decoded, None) {
+            let (id, reason) = (self.state.head.failed, failed.reason());
+            let reason = shortened(&reason);
+            tracing::warn!(target: "vsr::actors", actor = %to, id, reason, "a message became a dead letter");
+            self.state.head.add_dead_letter(envelope, reason, self.commit.timestamp);
+        }
+    }
+
+    /// Runs a handler and commits all that it did, or nothing.
+    fn handle(
+        &mut self,
+        to: &ActorId,
+        from: Option<&ActorId>,
+        message: AnyMessage,
+        reply: Option<&mut Reply>,
+    ) -> Result<(), Failed> {
+        self.state.head.handled += 1;
+        self.buffers.outputs.clear();
+        let handled = self.run_handler(to, from, message, reply);
+        #[cfg(feature = "inject")]
+        inject::handled(
+            to,
+            from,
+            &self.buffers.outputs,
+            handled.as_ref().err(),
+            self.state.head.history.head(),
+            None,
+        );
+        self.state.digest = mix(self.state.digest ^ to.stable_hash()) ^ u64::from(handled.is_ok());
+        match handled {
+            Ok(()) => self.commit_outputs(to),
+            Err(_) => self.state.head.failed += 1,
+        }
+        handled
+    }
+
+    /// Runs a handler, and stores the actor if it succeeds.
+    fn run_handler(
+        &mut self,
+        actor: &ActorId,
+        sender: Option<&ActorId>,
+        message: AnyMessage,
+        reply: Option<&mut Reply>,
+    ) -> Result<(), Failed> {
+        let Self { state, buffers: Buffers { outputs, record: bytes }, commit, find } = self;
+        let (mut record, is_request) = (state.store.get(actor), reply.is_some());
+        let (before, seed) = (Timers::of(&record), (commit.seed ^ mix(state.head.handled)).into());
+        let call = Call {
+            commit,
+            actor,
+            sender,
+            limits: &state.head.limits,
+            find: *find,
+            seed,
+            writer: None,
+            outputs,
+        };
+        (find(&actor.type_name)?.handle_format_1)(call, &mut record, message, reply)?;
+        check_capacity(&state.head, &outputs.list, is_request)?;
+        if outputs.deletes {
+            drop(record);
+            Arc::make_mut(&mut state.store).remove(actor, before);
+        } else {
+            let record = Record { version: commit.version, state: &outputs.bytes, ..record };
+            record.write(bytes);
+            let after = Timers::of(&record);
+            Arc::make_mut(&mut state.store).put(actor, bytes, before, after);
+        }
+        Ok(())
+    }
+
+    fn commit_outputs(&mut self, actor: &ActorId) {
+        let (state, outputs) = (&mut *self.state, &mut self.buffers.outputs);
+        state.digest = mix(state.digest) ^ u64::from(outputs.deletes);
+        for output in outputs.list.drain(..) {
+            let digest = match output {
+                Output::Send(to, message) => {
+                    let digest = to.stable_hash();
+                    state.head.enqueue(Envelope { to, from: Some(actor.clone()), message, writer: 0 });
+                    digest
+                }
+                Output::Effect(name, effect) => {
+                    state.head.add_effect(actor.clone(), SmolStr::new_static(name), effect, 0);
+                    1
+                }
+                Output::Event(event) => {
+                    let position = state.head.history.next_position();
+                    state.events.push(position, actor.clone(), event, state.head.limits.event_bytes_max);
+                    2
+                }
+                Output::CancelTimer(_) => 3,
+                Output::SetTimer { due, .. } => due,
+            };
+            state.digest = mix(state.digest) ^ digest;
+        }
+    }
+}
+
+/// Checks that the shared queues have room for a handler's outputs. Only counts decide, because byte lengths
+/// differ between binaries.
+fn check_capacity(head: &Head, outputs: &[Output], is_request: bool) -> Result<(), Failure> {
+    let factor = if is_request { 1 } else { OVERFLOW_FACTOR };
+    if head.queue.len() >= head.limits.queue_max * factor {
+        // A delivered message has made room for one more.
+        let sends = outputs.iter().filter(|output| matches!(output, Output::Send(..))).count();
+        if sends > usize::from(!is_request) {
+            return Err(Failure::overloaded("queue_max"));
+        }
+    }
+    if head.effects.pending.len() >= head.limits.effects_max * factor
+        && outputs.iter().any(|output| matches!(output, Output::Effect(..)))
+    {
+        return Err(Failure::overloaded("effects_max"));
+    }
+    Ok(())
+}

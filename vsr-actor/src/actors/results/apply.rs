@@ -1,0 +1,181 @@
+//! Applies committed results to the state.
+
+use super::{Change, Frame, Header, Parts, Step, patch};
+use crate::{
+    Commit, OpNumber,
+    actors::{
+        ActorId, Encoded, Failure,
+        limits::nanoseconds,
+        operation::Answer,
+        state::{Envelope, Head, State, record::Record, store::Timers},
+        value::decode,
+    },
+    encoding::results::Applied,
+    util::random::mix,
+};
+use serde::Deserialize;
+use std::{collections::HashSet, sync::Arc};
+
+/// Follows the steps of one result through the head. The primary's handlers do that with their own copy.
+pub(in crate::actors) struct Cursor {
+    /// The actor that the steps belong to.
+    actor: ActorId,
+    writer: u32,
+    timestamp: u64,
+}
+
+impl Cursor {
+    pub(in crate::actors) fn begin(head: &mut Head, commit: &Commit, writer: u32) -> Self {
+        head.begin(commit);
+        let actor = ActorId { key: "".into(), type_name: "".into() };
+        Self { actor, writer, timestamp: commit.timestamp }
+    }
+
+    /// Applies what a step changes in the head. Returns the count of a command.
+    pub(in crate::actors) fn step(&mut self, head: &mut Head, step: &Step<'_>) -> u64 {
+        let writer = self.writer;
+        match *step {
+            Step::Handled(actor) | Step::Failed(actor) => {
+                self.actor = actor.into();
+                head.handled += 1;
+                head.failed += u64::from(matches!(step, Step::Failed(_)));
+            }
+            Step::Send(to, message) => {
+                let (from, message) = (Some(self.actor.clone()), Encoded(message.into()));
+                head.enqueue(Envelope { to: to.into(), from, message, writer });
+            }
+            Step::Effect(name, effect) => {
+                head.add_effect(self.actor.clone(), name.into(), Encoded(effect.into()), writer);
+            }
+            Step::Event(_) => _ = head.history.next_position(),
+            Step::DeadLetter { from, message, writer, reason } => {
+                let (to, from, message) = (self.actor.clone(), from.map(Into::into), Encoded(message.into()));
+                head.add_dead_letter(Envelope { to, from, message, writer }, reason, self.timestamp);
+            }
+            Step::Dequeue => _ = head.dequeue(),
+            Step::Tick => head.last_tick = self.timestamp,
+            Step::Command(ref command, message) => return head.command(command, message, writer),
+            Step::Write { .. } | Step::Key(..) | Step::ExpireKeys(_) | Step::Reply(_) | Step::Refusal(_) => {}
+        }
+        0
+    }
+}
+
+impl State {
+    /// Applies one logged operation, and adds the actors that it writes to `written`.
+    ///
+    /// # Errors
+    /// If it is no result, or if a patch does not fit. The state must not be used then.
+    pub(in crate::actors) fn apply(
+        &mut self,
+        commit: &Commit,
+        operation: &[u8],
+        written: Option<&mut HashSet<ActorId>>,
+    ) -> Result<Applied<Answer>, String> {
+        self.has_results = true;
+        let (&frame, bytes) = operation.split_first().unwrap_or((&0, &[]));
+        // The parts of a result whose primary was replaced end with the next operation.
+        let parts = self.parts.take();
+        let is = |wanted: Frame| frame == wanted as u8;
+        let mut parts = match parts {
+            _ if is(Frame::Whole) => return self.apply_whole(commit, bytes, written),
+            _ if is(Frame::FirstPart) => {
+                Parts { first: (commit.op.0, commit.timestamp, commit.seed), bytes: Vec::new() }
+            }
+            Some(parts) if is(Frame::NextPart) || is(Frame::LastPart) => parts,
+            _ => return Err(format!("an operation that starts with {frame} is no result of format 2")),
+        };
+        parts.bytes.push(Encoded(bytes.into()));
+        if !is(Frame::LastPart) {
+            self.parts = Some(parts);
+            return Ok(Applied::Part);
+        }
+        let (op, timestamp, seed) = parts.first;
+        let whole = parts.bytes.iter().map(|part| &part[..]).collect::<Vec<_>>().concat();
+        self.apply_whole(&Commit { op: OpNumber(op), timestamp, seed, ..*commit }, &whole, written)
+    }
+
+    fn apply_whole(
+        &mut self,
+        commit: &Commit,
+        mut bytes: &[u8],
+        mut written: Option<&mut HashSet<ActorId>>,
+    ) -> Result<Applied<Answer>, String> {
+        let checksum = vsr_core::checksum(bytes);
+        let Header { distance, writer } = take(&mut bytes)?;
+        if commit.op.0.wrapping_sub(distance) != self.head.history.head().op {
+            return Ok(Applied::Ignored(Answer::failed(Failure::overloaded("the end of a run of results"))));
+        }
+        let (mut cursor, mut key) = (Cursor::begin(&mut self.head, commit, writer), None);
+        let answer = loop {
+            let step = take(&mut bytes)?;
+            cursor.step(&mut self.head, &step);
+            match step {
+                Step::Write { before, change } => {
+                    self.write_record(&cursor.actor, before, &change)?;
+                    written.iter_mut().for_each(|all| _ = all.insert(cursor.actor.clone()));
+                }
+                Step::Event(event) => {
+                    let (position, bytes_max) = (self.head.history.head(), self.head.limits.event_bytes_max);
+                    self.events.push(position, cursor.actor.clone(), Encoded(event.into()), bytes_max);
+                }
+                Step::Key(scoped, fingerprint) => key = Some((scoped, fingerprint)),
+                Step::ExpireKeys(count) => {
+                    let retention = nanoseconds(self.head.limits.idempotency_retention);
+                    Arc::make_mut(&mut self.idempotency_keys).expire(commit.timestamp, retention, count);
+                }
+                Step::Reply(reply) => {
+                    if let Some((scoped, fingerprint)) = key {
+                        let (keys, size) = (Arc::make_mut(&mut self.idempotency_keys), reply.len() as u64);
+                        keys.insert(scoped.into(), fingerprint, reply, size, commit.timestamp);
+                    }
+                    break Answer::replied(reply.to_vec(), 0);
+                }
+                Step::Refusal(failure) => {
+                    break Answer::failed(decode(failure).map_err(|it| it.to_string())?);
+                }
+                _ => {}
+            }
+        };
+        // The counts reveal a difference between replicas that format 1 has left behind.
+        let counts = self.head.queue.len() ^ self.head.effects.pending.len() << 20 ^ self.store.timers << 40;
+        self.digest = mix(self.digest ^ checksum) ^ counts;
+        Ok(Applied::Result(answer))
+    }
+
+    fn write_record(
+        &mut self,
+        actor: &ActorId,
+        before: Option<Timers>,
+        change: &Change<'_>,
+    ) -> Result<(), String> {
+        let before = before.unwrap_or_else(|| Timers::of(&self.store.get(actor)));
+        let patched;
+        let record = match *change {
+            Change::Put(record) => record,
+            Change::Patch(patch) => {
+                let old = self.store.bytes_of(actor).map_or(&[][..], |bytes| bytes);
+                patched = patch::apply(old, patch).ok_or_else(|| {
+                    format!("this replica's copy of {actor} differs from the primary's: replace its storage")
+                })?;
+                &patched
+            }
+            Change::Delete => {
+                Arc::make_mut(&mut self.store).remove(actor, before);
+                return Ok(());
+            }
+        };
+        let after =
+            Record::parse(record).map_err(|error| format!("the record of {actor} is damaged: {error}"))?;
+        Arc::make_mut(&mut self.store).put(actor, record, before, Timers::of(&after));
+        Ok(())
+    }
+}
+
+/// Decodes the value at the start of `bytes`, and moves past it.
+fn take<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8]) -> Result<T, String> {
+    let decoded = bincode::serde::borrow_decode_from_slice(bytes, bincode::config::standard());
+    let (value, length) = decoded.map_err(|error| format!("a result cannot be decoded: {error}"))?;
+    *bytes = &bytes[length..];
+    Ok(value)
+}

@@ -1,0 +1,118 @@
+//! Format 2: what the log carries in place of a request or a tick, and how every replica applies it.
+//!
+//! A result is a [`Header`] and a list of [`Step`]s in bincode, the last of which is the reply. In the log it
+//! follows one byte, its [`Frame`]. Applying a result runs no code of the application.
+
+mod apply;
+pub(super) mod patch;
+
+pub(super) use apply::Cursor;
+
+use super::{
+    ActorId, Encoded,
+    operation::Command,
+    state::{record::as_bytes, store::Timers},
+};
+use serde::{Deserialize, Serialize};
+
+/// The first byte of a logged operation. That of a request is 1.
+#[derive(Clone, Copy)]
+enum Frame {
+    Whole = 2,
+    FirstPart,
+    NextPart,
+    LastPart,
+}
+
+/// Passes the operations that carry a result to `push`, which also learns whether one is the last. `result`
+/// starts with a spare byte.
+pub(super) fn split(result: &mut [u8], bytes_max: usize, mut push: impl FnMut(&[u8], bool)) {
+    let (mut start, room) = (0, bytes_max.max(2));
+    while result.len() - start > room {
+        result[start] = if start == 0 { Frame::FirstPart } else { Frame::NextPart } as u8;
+        push(&result[start..start + room], false);
+        // The last byte of this part makes room for the frame of the next.
+        start += room - 1;
+    }
+    result[start] = if start == 0 { Frame::Whole } else { Frame::LastPart } as u8;
+    push(&result[start..], true);
+}
+
+/// The parts of a result whose last part has not arrived.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Parts {
+    /// The op-number, time and seed of the first part, with which the handler has run.
+    first: (u64, u64, u64),
+    bytes: Vec<Encoded>,
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Header {
+    /// How many op-numbers earlier the previous result is. This one is valid only on top of that.
+    pub(super) distance: u64,
+    /// The `VERSION` of the binary that ran the handlers.
+    pub(super) writer: u32,
+}
+
+/// An [`ActorId`] that borrows its text.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Id<'a>(&'a str, &'a str);
+
+impl<'a> From<&'a ActorId> for Id<'a> {
+    fn from(actor: &'a ActorId) -> Self {
+        Self(&actor.type_name, &actor.key)
+    }
+}
+
+impl From<Id<'_>> for ActorId {
+    fn from(Id(type_name, key): Id<'_>) -> Self {
+        Self { key: key.into(), type_name: type_name.into() }
+    }
+}
+
+/// One change of the state. The order of the variants is part of the format.
+#[derive(Serialize, Deserialize)]
+pub(super) enum Step<'a> {
+    /// This actor's handler has succeeded. The following writes and outputs are its own.
+    Handled(#[serde(borrow)] Id<'a>),
+    /// Like `Handled`, for a handler that has failed. Only the timer that it was called for is removed.
+    Failed(Id<'a>),
+    /// Changes the actor's record. `before` are the timers of the old record, if a result wrote that, so a
+    /// store can update its index without reading.
+    Write {
+        before: Option<Timers>,
+        change: Change<'a>,
+    },
+    Send(Id<'a>, #[serde(serialize_with = "as_bytes")] &'a [u8]),
+    Effect(&'a str, #[serde(serialize_with = "as_bytes")] &'a [u8]),
+    Event(#[serde(serialize_with = "as_bytes")] &'a [u8]),
+    /// Keeps the message for which the actor's handler has failed.
+    DeadLetter {
+        from: Option<Id<'a>>,
+        #[serde(serialize_with = "as_bytes")]
+        message: &'a [u8],
+        writer: u32,
+        reason: &'a str,
+    },
+    /// Removes the first queued message.
+    Dequeue,
+    Tick,
+    /// Stores a scoped idempotency key and the fingerprint of its message, with the reply of this result.
+    Key(&'a str, u64),
+    /// Forgets up to this many expired idempotency keys.
+    ExpireKeys(u64),
+    /// Repeats a command, because its outcome has no bound in bytes.
+    Command(Command, #[serde(serialize_with = "as_bytes")] &'a [u8]),
+    /// The encoded reply.
+    Reply(#[serde(serialize_with = "as_bytes")] &'a [u8]),
+    /// The encoded [`Failure`](super::Failure).
+    Refusal(#[serde(serialize_with = "as_bytes")] &'a [u8]),
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Change<'a> {
+    Put(#[serde(serialize_with = "as_bytes")] &'a [u8]),
+    /// Only for a record that a result wrote, because format 1 lets the replicas' bytes differ.
+    Patch(#[serde(serialize_with = "as_bytes")] &'a [u8]),
+    Delete,
+}

@@ -1,0 +1,113 @@
+//! Handlers that block. They have a thread only on the real clock.
+
+use super::*;
+use std::sync::{Condvar, Mutex};
+use vsr_actor::Outcome;
+
+/// A place at which handlers block until the test lets them go.
+struct Gate {
+    /// How many have arrived, and whether it is open.
+    state: Mutex<(usize, bool)>,
+    opened: Condvar,
+}
+
+static GATES: [Gate; 3] = [const { Gate { state: Mutex::new((0, false)), opened: Condvar::new() } }; 3];
+
+impl Gate {
+    fn pass(&self) {
+        let mut state = self.state.lock().unwrap();
+        state.0 += 1;
+        drop(self.opened.wait_while(state, |(_, is_open)| !*is_open));
+    }
+
+    fn arrivals(&self) -> usize {
+        self.state.lock().unwrap().0
+    }
+
+    fn open(&self) {
+        self.state.lock().unwrap().1 = true;
+        self.opened.notify_all();
+    }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Slow(u64);
+
+#[derive(Serialize, Deserialize)]
+enum Ask {
+    Count,
+    Pass(usize),
+    PassLater(usize),
+}
+
+impl Actor for Slow {
+    const NAME: &str = "slow";
+    type Message = Ask;
+    type Reply = u64;
+
+    fn handle_commit(&mut self, cx: &mut ActorContext<Self>, ask: Ask) -> u64 {
+        self.0 += 1;
+        match ask {
+            Ask::Count => {}
+            Ask::Pass(gate) => GATES[gate].pass(),
+            Ask::PassLater(gate) => cx.set_timer("later", Duration::ZERO, Ask::Pass(gate)),
+        }
+        self.0
+    }
+}
+
+async fn start(handler_timeout: Duration) -> (Cluster<Actors<Slow>>, ActorSystem) {
+    let mut config = Config::default();
+    // A busy machine must not cause a failover, after which the handler would run again.
+    (config.handler_timeout, config.heartbeat_timeout) = (handler_timeout, 600 * SECOND);
+    let cluster = Cluster::builder(3, Actors::<Slow>::default).config(config).start().await.unwrap();
+    let system = ActorSystem::new(cluster.client()).with_deadline(120 * SECOND);
+    (cluster, system)
+}
+
+#[tokio::test]
+async fn a_primary_serves_reads_while_a_handler_blocks() {
+    let (_cluster, system) = start(600 * SECOND).await;
+    let ada = system.actor::<Slow>("ada");
+    assert_eq!(ada.request(Ask::Count).await, Ok(1));
+    let meanwhile = async {
+        while GATES[0].arrivals() == 0 {
+            tokio::task::yield_now().await;
+        }
+        // A linearizable read needs the primary's task, and its heartbeats.
+        assert_eq!(ada.state().await.unwrap().0.0, 1);
+        GATES[0].open();
+    };
+    assert_eq!(tokio::join!(ada.request(Ask::Pass(0)), meanwhile).0, Ok(2));
+    assert_eq!(GATES[0].arrivals(), 1, "backups run no handler");
+}
+
+#[tokio::test]
+async fn a_call_whose_handler_never_returns_fails_and_others_go_on() {
+    let (cluster, system) = start(SECOND).await;
+    let ada = system.actor::<Slow>("ada");
+    assert_eq!(ada.request(Ask::Count).await, Ok(1));
+    let view = || cluster.statuses()[0].protocol.view;
+    let before = view();
+    let (stuck, next) = tokio::join!(ada.request(Ask::Pass(1)), ada.request(Ask::Count));
+    assert_eq!((&stuck, next), (&Err(Failure::TimedOut { after: SECOND }.into()), Ok(2)));
+    assert_eq!(stuck.unwrap_err().outcome(), Outcome::NotExecuted);
+
+    assert!(ada.request(Ask::Pass(1)).await.is_err());
+    assert_eq!(GATES[1].arrivals(), 1, "a repeat takes no second thread");
+    GATES[1].open();
+    assert_eq!(ada.request(Ask::Count).await, Ok(3), "the late result is dropped");
+    assert_eq!(view(), before);
+}
+
+#[tokio::test]
+async fn a_timer_whose_handler_never_returns_becomes_a_dead_letter() {
+    let (_cluster, system) = start(SECOND).await;
+    let ada = system.actor::<Slow>("ada");
+    assert_eq!(ada.request(Ask::PassLater(2)).await, Ok(1));
+    system.until(|stats| stats.dead_letters == 1).await;
+    let reason = &system.dead_letters(None).await.unwrap()[0].reason;
+    assert!(reason.contains("did not return within 1s"), "{reason}");
+    assert_eq!(ada.request(Ask::Count).await, Ok(2));
+    GATES[2].open();
+}
