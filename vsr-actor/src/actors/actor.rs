@@ -11,12 +11,14 @@ use std::{fmt, ops::RangeInclusive};
 /// with field names, and each message decodes and encodes it. Fields with `#[serde(skip)]` therefore do not
 /// outlive a message.
 ///
+/// Change behaviour freely. Raise the version when stored types change. Touch the outside world only through
+/// [effects](Effect).
+///
 /// # Changing a type
-/// Old and new binaries execute the same messages during a rolling upgrade. So raise the version of
-/// [`Actors`](super::Actors), and put new behaviour behind [`ActorContext::version`]. Until that version is
-/// active, a new `#[serde(default)]` field must hold no strings or elements, because they would count towards
-/// the [limits](super::ActorLimits) on the new replicas only. A binary that cannot decode a stored actor,
-/// timer or queued message stops when it loads the snapshot, and changes nothing.
+/// Raise the version of [`Actors`](super::Actors), and give a new field `#[serde(default)]`. A rollback is
+/// possible until that version is active. A binary that finds a stored field which it does not know fails the
+/// message instead of dropping the value, so set a new field only once [`ActorContext::version`] allows it.
+/// A binary that cannot decode a stored actor, timer or queued message stops at its start, and changes nothing.
 ///
 /// ```
 /// use std::ops::RangeInclusive;
@@ -75,8 +77,9 @@ pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
     /// The reply to a caller. The reply to any other message is dropped.
     type Reply: Serialize + DeserializeOwned + Send + 'static;
 
-    /// Handles one message. It must be deterministic and must not block, like
-    /// [`StateMachine::handle_commit`](crate::StateMachine::handle_commit).
+    /// Handles one message. It runs only at the primary, and need not be deterministic. After a failover it
+    /// may run again, and only one run counts. All other messages wait while it runs, for at most
+    /// [`handler_timeout`](crate::Config::handler_timeout).
     ///
     /// The actor's changes and everything emitted through `cx` are committed together, whatever the reply is.
     /// If the handler panics or exceeds a limit, all of it is dropped. A caller then receives a

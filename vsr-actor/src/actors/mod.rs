@@ -1,7 +1,8 @@
 //! Durable actors: millions of small objects by key, with timers, messages, effects and events.
 //!
 //! Implement [`Actor`] for each type, run [`Actors`] like any other state machine, and call the actors
-//! through an [`ActorSystem`]. All actors of all types live in the memory of one group.
+//! through an [`ActorSystem`]. All actors of all types live in the memory of one group. Only the primary
+//! runs handlers, and the log carries what they wrote, so any deploy may change them.
 //!
 //! - An [`ActorContext`] sends messages to other actors exactly once, and sets durable timers.
 //! - [`Effects`] calls the outside world at least once, and delivers the result to the actor.

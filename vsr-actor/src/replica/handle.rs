@@ -327,7 +327,8 @@ impl<M: StateMachine> Handle<M> {
     }
 
     /// Stops the replica gracefully, and returns when its task has exited. A primary first hands its role to
-    /// another replica, and waits up to two heartbeat timeouts for that. A [paused](crate::Cluster::pause)
+    /// another replica, and waits up to two heartbeat timeouts for that. The replica then takes a
+    /// snapshot, if that is quick, so that its next start replays no log. A [paused](crate::Cluster::pause)
     /// replica is resumed first. A second call waits for the same shutdown. Cancel-safe: once begun, the
     /// shutdown continues.
     ///

@@ -164,7 +164,8 @@ pub trait Snapshot: Send + 'static {
     /// [`digest_interval_ops`](crate::ReplicatedLimits::digest_interval_ops) operations. A replica that
     /// differs from a quorum stops with [`ReplicaError::Fenced`](crate::ReplicaError::Fenced), which names
     /// the first range of operations that differs. With the default, `None`, only the replies are compared.
-    /// This method runs on the replica's task.
+    /// This method runs on the replica's task. It is also called up to ten times a second, so that the next
+    /// start can check its replay of the log.
     fn digest(&self) -> Option<u128> {
         None
     }

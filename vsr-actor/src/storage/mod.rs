@@ -130,7 +130,8 @@ pub trait LogStorage: Send + 'static {
 
     /// Returns the path of a file in which the replica stores the [layout of its serde
     /// types](crate::StateMachine::NAMED_SINCE). A binary that would misread the stored data then refuses to
-    /// start. With `None`, the default, stored data is not checked.
+    /// start. Beside that file, the replica notes its digests, so that it also refuses to replay the log with
+    /// other results. With `None`, the default, neither is checked.
     ///
     /// ```
     /// # use std::path::PathBuf;
