@@ -15,6 +15,7 @@ use crate::{
     machine::App,
     members::{MemberChange, MembersError, Roster},
     tls::Tls,
+    versions::{Versions, activate, parse_activation},
 };
 use guard::Guard;
 use http_body_util::{BodyExt, Limited};
@@ -59,6 +60,12 @@ pub(crate) struct Admin {
 }
 
 type Refusal = (StatusCode, String);
+
+/// The body of a POST request to `/members`.
+enum Order {
+    Change(MemberChange),
+    Activate(u32),
+}
 
 impl Admin {
     pub(crate) fn new(
@@ -129,7 +136,7 @@ impl Admin {
         let ok = |kind, text: String| full_response(StatusCode::OK, kind, text);
         Ok(match (request.uri().path(), &self.state) {
             ("/live", _) => self.live.feed(request, caller),
-            ("/members", _) => ok(TEXT, self.roster_of_member()?.report().await.table()),
+            ("/members", _) => ok(TEXT, self.members_table().await?),
             ("/metrics", _) => match &self.metrics {
                 Some(metrics) => ok(PROMETHEUS, metrics.render()),
                 None => return Err((StatusCode::NOT_FOUND, "metrics are not exported on this port".into())),
@@ -183,9 +190,16 @@ impl Admin {
         if let Some((_, route)) = self.app.routes.iter().find(|(route, _)| *route == path) {
             return Ok(outcome(route(&self.roster()?.replica, text).await));
         }
-        let change: MemberChange = text.parse().map_err(|reason| (StatusCode::BAD_REQUEST, reason))?;
+        let order = match parse_activation(&text) {
+            Some(version) => version.map(Order::Activate),
+            None => text.parse().map(Order::Change),
+        };
+        let order = order.map_err(|reason| (StatusCode::BAD_REQUEST, reason))?;
         let roster = self.roster_of_member()?;
-        let answer = roster.command(change).await;
+        let answer = match order {
+            Order::Change(change) => roster.command(change).await,
+            Order::Activate(version) => activate(&roster, version).await,
+        };
         let status = roster.replica.status();
         // A primary that is not ready may be cut off, and another replica may have succeeded it.
         let is_final = matches!(answer, Err(MembersError::Refused(_)))
@@ -196,6 +210,11 @@ impl Admin {
             response.headers_mut().insert(FINAL, HeaderValue::from_static("true"));
         }
         Ok(response)
+    }
+
+    async fn members_table(&self) -> Result<String, Refusal> {
+        let roster = self.roster_of_member()?;
+        Ok(roster.report().await.table(&Versions::of(&roster.replica), &self.app.program))
     }
 
     fn roster_of_member(&self) -> Result<Roster, Refusal> {

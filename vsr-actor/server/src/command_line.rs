@@ -4,11 +4,13 @@ use crate::{
     AdminClient, AdminError, Program, Settings, backup,
     dev::{DevFlags, DevGroup, listen_for_all},
     machine::App,
-    members::MemberChange,
+    members::{MemberChange, UNKNOWN_CHANGE},
     offline::{self, ForceFlags, Restore},
     process::{self, Level, StopSignal},
     program::print,
-    progress, serve, top,
+    progress, serve,
+    settings::{Overrides, VersionSettings},
+    top,
 };
 use clap::{ArgMatches, Args, Subcommand};
 use std::{error::Error, path::PathBuf, process::ExitCode, sync::Arc};
@@ -53,7 +55,7 @@ impl Command {
 pub(crate) fn run(app: &Arc<App>, own: &[Command]) -> ExitCode {
     let mut commands = vec![
         Command::quiet("dev", dev),
-        Command::new("serve", serve),
+        Command::new("serve", serve::<VersionSettings>),
         Command::new("members", members),
         Command::quiet("top", top),
         Command::quiet("backup", backup),
@@ -116,13 +118,20 @@ async fn dev(app: Arc<App>, DevCommand { port, flags }: DevCommand) -> Outcome {
 /// Each flag is also a key of the --config file, and an environment variable: the program's name and the
 /// flag's, in upper case and joined by underscores. In a variable, commas separate the items of a list.
 #[derive(Args)]
-struct ServeCommand {
+struct ServeCommand<T: Args> {
     #[command(flatten)]
     settings: Settings,
+    #[command(flatten)]
+    overrides: T,
 }
 
-fn serve(app: &Arc<App>, ServeCommand { settings }: ServeCommand) -> ExitCode {
-    match settings.load(&app.program).and_then(|settings| settings.options(app.config.clone())) {
+fn serve<T: Overrides>(app: &Arc<App>, ServeCommand { settings, overrides }: ServeCommand<T>) -> ExitCode {
+    let options = settings.load_with(overrides, &app.program).and_then(|(settings, overrides)| {
+        let mut config = app.config.clone();
+        overrides.apply(&mut config);
+        settings.options(config)
+    });
+    match options {
         Ok(options) => {
             let threads = options.threads;
             let start = async { serve::start(app.clone(), options, Some(prometheus::record()?)).await };
@@ -132,7 +141,7 @@ fn serve(app: &Arc<App>, ServeCommand { settings }: ServeCommand) -> ExitCode {
     }
 }
 
-/// Lists or changes the members of a running group.
+/// Lists or changes the members of a running group, or activates a version.
 ///
 /// Changes go to the primary. --admin may list several admin ports, separated by commas, and the command
 /// finds the primary among them. They must be on this machine, unless they have TLS and a token. If the
@@ -147,15 +156,20 @@ struct MembersCommand {
 
 #[derive(Subcommand)]
 enum MembersAction {
-    /// Lists the members, and the replicas that wait to join.
+    /// Lists the members with their versions, and the replicas that wait to join.
     List,
     #[command(flatten)]
     Change(MemberChange),
+    /// Activates a version of the state machine. Older binaries cannot run in the group afterwards.
+    Activate {
+        /// A version that the binaries of all reachable members offer.
+        version: u32,
+    },
 }
 
 fn members(app: &Arc<App>, MembersCommand { action, client }: MembersCommand) -> ExitCode {
     // Advice names the command that the operator is using, even if the application has another way.
-    let program = Program { rename: |_| None, ..app.program.clone() };
+    let program = app.program.without_renaming();
     process::run(&program, Level::WARN, async {
         let spinner = progress::spinner("waiting for the group");
         let mut failures = Vec::new();
@@ -164,6 +178,9 @@ fn members(app: &Arc<App>, MembersCommand { action, client }: MembersCommand) ->
             let answer = match &action {
                 MembersAction::List => client.read(&program, "/members").await,
                 MembersAction::Change(change) => client.call(&program, "/members", change.to_string()).await,
+                MembersAction::Activate { version } => {
+                    client.call(&program, "/members", format!("activate {version}")).await
+                }
             };
             match answer {
                 Ok(text) => {
@@ -174,6 +191,10 @@ fn members(app: &Arc<App>, MembersCommand { action, client }: MembersCommand) ->
                 // The change may have been made, and only the operator knows whether to repeat it.
                 Err(error @ AdminError::NoAnswer { .. }) => return Err(error.into()),
                 Err(error @ AdminError::Refused { is_final: true, .. }) => return Err(error.into()),
+                Err(AdminError::Refused { address, reason, .. }) if reason.starts_with(UNKNOWN_CHANGE) => {
+                    failures
+                        .push(format!("{address}: its binary is too old for this command: upgrade it first"));
+                }
                 Err(error) => failures.push(error.to_string()),
             }
         }

@@ -22,6 +22,14 @@ impl Group {
         }
     }
 
+    /// Returns the replicas that have not crashed.
+    pub(crate) fn replicas(&self) -> Vec<AnyReplica> {
+        match self {
+            Self::Member(roster) => vec![roster.replica.clone()],
+            Self::Dev(cluster) => cluster.ids().into_iter().filter_map(|id| cluster.replica(id)).collect(),
+        }
+    }
+
     pub(crate) fn fault(&self, id: ReplicaId) -> Option<&'static str> {
         match self {
             Self::Member(_) => None,

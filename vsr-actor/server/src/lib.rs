@@ -43,6 +43,7 @@ pub mod settings;
 pub mod sockets;
 pub mod tls;
 mod top;
+mod versions;
 
 pub use admin_client::{AdminClient, AdminError};
 pub use program::Program;

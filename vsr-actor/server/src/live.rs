@@ -16,6 +16,7 @@ use crate::{
     group::Group,
     http::{Caller, ResponseBody, TEXT, full_response, response},
     members::MembersReport,
+    versions::{Versions, record_gauges},
 };
 use feed::{Cursor, Feed};
 use http_body_util::{BodyExt, Empty};
@@ -114,6 +115,7 @@ impl Live {
         let (mut last, mut actors, program) = (Instant::now(), Monitor::default(), &self.0.program);
         loop {
             times.tick().await;
+            self.group().iter().for_each(record_gauges);
             let metrics = self.0.metrics.as_ref().map(Metrics::render).unwrap_or_default();
             let now = Instant::now();
             self.rates(|rates| rates.sample(self::now(), now - last, self.committed(), &metrics));
@@ -172,6 +174,10 @@ impl Live {
                 Some(roster) => roster.report().await,
                 None => MembersReport::default(),
             };
+            if let Some(versions) = roster.as_ref().map(|it| Versions::of(&it.replica)) {
+                update.versions = versions.lines(&self.0.program);
+                update.panels.extend(versions.panel(&self.0.program));
+            }
             update.fault_tolerance =
                 roster.and_then(|it| it.replica.members().fault_tolerance).map(Tolerance::from);
             (update.epoch, update.settled) = (report.epoch, report.settled);

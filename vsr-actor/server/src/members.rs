@@ -4,6 +4,7 @@ mod addresses;
 mod change;
 mod report;
 
+pub(crate) use change::UNKNOWN_CHANGE;
 pub use change::{MemberChange, MembersError};
 pub use report::{MemberLine, MembersReport, state};
 
@@ -133,7 +134,7 @@ impl Roster {
         self.change(change).await.map(|()| "done\n".to_owned())
     }
 
-    fn check_primary(&self) -> Result<(), MembersError> {
+    pub(crate) fn check_primary(&self) -> Result<(), MembersError> {
         let protocol = self.replica.status().protocol;
         if protocol.primary != protocol.replica && protocol.status == StatusName::Normal {
             return Err(MembersError::NotPrimary(protocol.primary));

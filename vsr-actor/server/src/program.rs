@@ -90,6 +90,11 @@ impl Program {
         parts.collect::<Vec<_>>().join("`")
     }
 
+    /// Returns a copy whose messages name commands as they are typed in a shell.
+    pub(crate) fn without_renaming(&self) -> Self {
+        Self { rename: |_| None, ..self.clone() }
+    }
+
     /// Adds what every new group needs to the advice of `restore` or `force`.
     pub(crate) fn after_new_group(&self, advice: String) -> String {
         if self.actors.is_some() { format!("{advice}\n{}", self.message(actors::HELD)) } else { advice }

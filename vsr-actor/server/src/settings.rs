@@ -9,6 +9,7 @@ mod options;
 mod peers;
 mod redact;
 pub(crate) mod secrets;
+mod upgrades;
 
 pub use durability::{DurabilityError, StoredWhen};
 pub use error::OptionsError;
@@ -18,6 +19,7 @@ pub use options::Options;
 pub(crate) use peers::cluster_of;
 pub use peers::{Peer, PeerError};
 pub use secrets::{parse_password, read_password};
+pub(crate) use upgrades::{Overrides, VersionSettings};
 
 #[cfg(test)]
 mod tests;

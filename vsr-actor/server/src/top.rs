@@ -143,6 +143,7 @@ impl Picture {
             let style = if it.failures == 0 { Style::new().yellow() } else { Style::new() };
             old(style).apply_to(plain(&it.summary)).to_string()
         }));
+        lines.extend(self.now.versions.iter().map(|it| old(Style::new()).apply_to(plain(it)).to_string()));
         let titles =
             ["", "role", "state", "view", "op", "committed", "applied", "behind", "peers", "address"];
         let rows: Vec<_> = self.now.replicas.iter().map(cells).collect();

@@ -13,3 +13,4 @@ mod process;
 mod settings;
 #[path = "../../shop/actors.rs"]
 mod shop;
+mod versions;

@@ -20,6 +20,8 @@ pub(crate) struct Binary {
     pub(crate) path: &'static str,
 }
 
+/// Durable actors, whose version is the variable `RELEASE`.
+pub(crate) const ALARM: Binary = Binary { name: "alarm", path: env!("CARGO_BIN_EXE_alarm") };
 /// A plain state machine.
 pub(crate) const BANK: Binary = Binary { name: "bank", path: env!("CARGO_BIN_EXE_bank") };
 pub(crate) const BANK_CLIENT: Binary =
@@ -162,13 +164,23 @@ impl Site {
 
     /// Starts a replica, with timeouts that keep the tests short.
     pub(crate) fn serve(&self, ports: Ports, flags: &str) -> Process {
+        self.serve_with("", ports, flags)
+    }
+
+    fn serve_with(&self, variables: &str, ports: Ports, flags: &str) -> Process {
         let timers = "--heartbeat-interval 30ms --heartbeat-timeout 300ms";
-        self.spawn(self.binary, &format!("serve {flags} {} {timers}", ports.flags()), ports)
+        self.spawn(self.binary, &format!("{variables} serve {flags} {} {timers}", ports.flags()), ports)
     }
 
     /// Starts one of the first three replicas.
     pub(crate) fn start(&self, id: usize, more: &str) -> Process {
-        self.serve(self.ports[id], &format!("--id {id} --data data-{id} {} {more}", self.peers()))
+        self.start_with("", id, more)
+    }
+
+    /// Like [`start`](Self::start), with environment variables.
+    pub(crate) fn start_with(&self, variables: &str, id: usize, more: &str) -> Process {
+        let flags = format!("--id {id} --data data-{id} {} {more}", self.peers());
+        self.serve_with(variables, self.ports[id], &flags)
     }
 
     pub(crate) fn start_all(&self, more: &str) -> [Process; 3] {
@@ -177,7 +189,13 @@ impl Site {
 
     /// Starts replica 0 as a group of one.
     pub(crate) fn start_alone(&self, more: &str) -> Process {
-        self.serve(self.ports[0], &format!("--id 0 --data data-0 --peer 0={} {more}", self.ports[0].peers()))
+        self.start_alone_with("", more)
+    }
+
+    /// Like [`start_alone`](Self::start_alone), with environment variables.
+    pub(crate) fn start_alone_with(&self, variables: &str, more: &str) -> Process {
+        let flags = format!("--id 0 --data data-0 --peer 0={} {more}", self.ports[0].peers());
+        self.serve_with(variables, self.ports[0], &flags)
     }
 
     pub(crate) fn join(&self, id: usize, ports: Ports, member: &Process) -> Process {

@@ -7,6 +7,7 @@ use crate::{
     program::error_message,
     replica::AnyReplica,
     settings::{Options, Peer, StoredWhen},
+    versions::Versions,
 };
 use serde_json::{Value, json};
 use std::{
@@ -38,7 +39,7 @@ pub(crate) enum Phase {
 
 #[derive(Debug)]
 pub(crate) struct ProcessState {
-    version: Option<&'static str>,
+    program: Program,
     /// What `/readyz` adds while the replica waits to be admitted.
     admission: Option<String>,
     id: ReplicaId,
@@ -55,7 +56,7 @@ pub(crate) struct ProcessState {
 impl ProcessState {
     pub(crate) fn new(program: &Program, options: &Options, tcp: Option<Arc<Tcp>>) -> Self {
         Self {
-            version: program.version,
+            program: program.clone(),
             admission: options.auto_replace.then(|| program.message(&options.admission())),
             id: options.id,
             cluster: options.config.cluster,
@@ -169,7 +170,7 @@ impl ProcessState {
             json!({ "id": id, "address": address, "votes": votes, "heard": heard, "behind": behind, "transport": transport })
         });
         json!({
-            "version": self.version,
+            "version": self.program.version,
             "uptime_seconds": self.started.elapsed().as_secs(),
             "phase": phase,
             "health": status.as_ref().map(|status| status.health.to_string()),
@@ -178,6 +179,7 @@ impl ProcessState {
             "cluster": self.tcp.is_some().then_some(self.cluster),
             "replica": self.id,
             "epoch": now.epoch,
+            "versions": replica.as_ref().and_then(|it| Versions::of(it).json(&self.program)),
             "fault_tolerance": fault_tolerance,
             "protocol": status.as_ref().map(|status| status.protocol),
             "inside": inside,

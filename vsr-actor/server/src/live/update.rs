@@ -17,6 +17,9 @@ pub(crate) struct Update {
     pub(crate) settled: bool,
     /// `None` while no primary is known, and from older releases.
     pub(crate) fault_tolerance: Option<Tolerance>,
+    /// The versions as lines for `top`. The page has them as a panel. Older releases send none.
+    #[serde(default)]
+    pub(crate) versions: Vec<String>,
     /// The current state of all replicas. Empty while the process is starting.
     pub(crate) replicas: Vec<ReplicaInfo>,
     /// Throughput and latency, second by second.

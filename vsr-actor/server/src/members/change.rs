@@ -4,6 +4,9 @@ use crate::sockets::check_address;
 use std::{fmt, str::FromStr};
 use vsr_actor::{ChangeError, HandOverError, ReplicaId};
 
+/// How every release begins its refusal of a change that it does not know.
+pub(crate) const UNKNOWN_CHANGE: &str = "unknown change of the members";
+
 /// A change of the members or of the primary. Its text form is that of the command line, such as `promote 3`.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Subcommand)]
 #[non_exhaustive]
@@ -82,7 +85,7 @@ impl FromStr for MemberChange {
             _ => {
                 let known =
                     "add ID HOST:PORT, promote ID, remove ID, replace ID ID, move ID HOST:PORT or lead ID";
-                return Err(format!("unknown change of the members: send {known}"));
+                return Err(format!("{UNKNOWN_CHANGE}: send {known}"));
             }
         })
     }

@@ -1,5 +1,6 @@
 //! Describes the members of a group.
 
+use crate::{Program, versions::Versions};
 use vsr_actor::{Health, ReplicaError, Status, StatusName};
 
 /// The members of a group, as one replica knows them.
@@ -32,19 +33,24 @@ pub struct MemberLine {
 
 impl MembersReport {
     /// Formats the report for `members list`.
-    pub(crate) fn table(&self) -> String {
+    pub(crate) fn table(&self, versions: &Versions, program: &Program) -> String {
         let change = if self.settled { "" } else { ", reconfiguration in progress" };
-        let mut text = format!("epoch {}{change}\nid   role     state      behind   address\n", self.epoch);
+        let width = self.members.iter().map(|it| it.address.len()).fold("address".len(), usize::max);
+        let mut text = format!("epoch {}{change}\n", self.epoch);
+        // New columns go last, because scripts may count them.
+        text += &format!("id   role     state      behind   {:<width$}  offers\n", "address");
         let mut members: Vec<_> = self.members.iter().collect();
         members.sort_by_key(|member| member.id);
         for MemberLine { id, role, address, heard, is_primary, behind } in members {
             let role = if *is_primary && *heard { "primary" } else { role };
             let state = if *heard { "reachable" } else { "silent" };
             let behind = behind.map_or("-".to_owned(), |operations| operations.to_string());
-            text += format!("{id:<4} {role:<8} {state:<10} {behind:<8} {address}").trim_end();
-            text.push('\n');
+            // A replica that waits to replace a lost disk has the id of a member, but not its binary.
+            let offers = if role == "outside" { "-".to_owned() } else { versions.cell(*id) };
+            let address = if address.is_empty() { "-" } else { address };
+            text += &format!("{id:<4} {role:<8} {state:<10} {behind:<8} {address:<width$}  {offers}\n");
         }
-        text
+        format!("{text}\n{}\n", versions.summary(program).join("\n"))
     }
 }
 
