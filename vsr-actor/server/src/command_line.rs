@@ -9,7 +9,7 @@ use crate::{
     process::{self, Level, StopSignal},
     program::print,
     progress, serve,
-    settings::{Overrides, VersionSettings},
+    settings::{ActorSettings, Overrides, VersionSettings},
     top,
 };
 use clap::{ArgMatches, Args, Subcommand};
@@ -55,7 +55,10 @@ impl Command {
 pub(crate) fn run(app: &Arc<App>, own: &[Command]) -> ExitCode {
     let mut commands = vec![
         Command::quiet("dev", dev),
-        Command::new("serve", serve::<VersionSettings>),
+        match app.program.actors {
+            Some(_) => Command::new("serve", serve::<ActorSettings>),
+            None => Command::new("serve", serve::<VersionSettings>),
+        },
         Command::new("members", members),
         Command::quiet("top", top),
         Command::quiet("backup", backup),

@@ -18,6 +18,7 @@ pub(crate) const TOKEN_VARIABLE: &str = "VSR_ADMIN_TOKEN";
 /// Library settings, their flags, and the unit to append to their values in a message.
 const FLAGS: &[(&str, &str, &str)] = &[
     ("client.deadline", "--deadline", ""),
+    ("handler_timeout", "--handler-timeout", ""),
     ("heartbeat_interval", "--heartbeat-interval", ""),
     ("heartbeat_timeout", "--heartbeat-timeout", ""),
     ("lease_ms", "--lease", "ms"),

@@ -69,6 +69,12 @@ async fn start_process(
     {
         warn!(%address, "{warning}");
     }
+    if options.config.hold_deliveries {
+        warn!(
+            "deliveries are held: while this replica is the primary, no timer fires and no queued message is \
+             delivered. Restart it without --hold-deliveries once the cause is fixed"
+        );
+    }
     let book = DnsAddresses::new(options.peers.iter().map(|peer| (peer.id, peer.address.clone())));
     let tcp = Arc::new(Tcp::listen(peers, options.tcp(options.peers.iter().map(|peer| peer.id)), book)?);
     let state = Arc::new(ProcessState::new(&app.program, &options, Some(tcp.clone())));

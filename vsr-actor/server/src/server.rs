@@ -125,7 +125,8 @@ impl<M: StateMachine> Server<M> {
     }
 
     /// Sets the configuration of the replicas. [`Settings`] override its timeouts, its snapshot interval and
-    /// its lease if they are given, and always decide the cluster id.
+    /// its lease if they are given, and always decide the cluster id. The built-in `serve` also has flags for
+    /// `hold_version` and, with actors, for `hold_deliveries` and `handler_timeout`.
     pub fn config(mut self, config: Config) -> Self {
         self.config = config;
         self

@@ -19,7 +19,7 @@ pub use options::Options;
 pub(crate) use peers::cluster_of;
 pub use peers::{Peer, PeerError};
 pub use secrets::{parse_password, read_password};
-pub(crate) use upgrades::{Overrides, VersionSettings};
+pub(crate) use upgrades::{ActorSettings, Overrides, VersionSettings};
 
 #[cfg(test)]
 mod tests;

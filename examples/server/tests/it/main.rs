@@ -8,6 +8,7 @@ mod browser;
 mod client_port;
 mod commands;
 mod guide;
+mod handlers;
 mod mistakes;
 mod process;
 mod settings;

@@ -1,10 +1,11 @@
-//! The settings for upgrades, which only the built-in `serve` has.
+//! The settings for upgrades and for recovering from a bad one, which only the built-in `serve` has.
 //!
 //! They are not part of [`Settings`](super::Settings), because applications flatten that into their own
 //! flags, where a new name could clash with one of theirs.
 
 use super::Layer;
 use serde::Deserialize;
+use std::time::Duration;
 use vsr_actor::Config;
 
 /// Settings that override fields of the application's [`Config`].
@@ -36,6 +37,42 @@ impl Overrides for VersionSettings {
     }
 }
 
+/// The settings of a server of durable actors.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, clap::Args)]
+#[command(about = None, long_about = None)]
+#[serde(default, rename_all = "kebab-case")]
+pub(crate) struct ActorSettings {
+    #[command(flatten)]
+    #[serde(flatten)]
+    version: VersionSettings,
+    /// While this replica is the primary, it fires no timer and delivers no queued message. Calls still work.
+    /// Set it on all replicas to recover from a timer or message whose handler ends the process.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    hold_deliveries: Option<bool>,
+    /// How long the handler of an actor may run before its message fails. Default: 5s.
+    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    #[serde(with = "humantime_serde")]
+    handler_timeout: Option<Duration>,
+}
+
+impl Layer for ActorSettings {
+    fn over(self, lower: Self) -> Self {
+        Self {
+            version: self.version.over(lower.version),
+            hold_deliveries: self.hold_deliveries.or(lower.hold_deliveries),
+            handler_timeout: self.handler_timeout.or(lower.handler_timeout),
+        }
+    }
+}
+
+impl Overrides for ActorSettings {
+    fn apply(self, config: &mut Config) {
+        self.version.apply(config);
+        config.hold_deliveries = self.hold_deliveries.unwrap_or(config.hold_deliveries);
+        config.handler_timeout = self.handler_timeout.unwrap_or(config.handler_timeout);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -54,5 +91,19 @@ mod tests {
         assert!(holds("", ""));
         assert!(!holds("", "hold-version = false"));
         assert!(holds("hold-version = true", "hold-version = false"));
+    }
+
+    #[test]
+    fn a_server_of_actors_overrides_only_what_is_given() {
+        let mut config = Config::default();
+        (config.hold_deliveries, config.handler_timeout) = (true, Duration::from_secs(9));
+        let fields = |upper, lower| {
+            let config = applied::<ActorSettings>(upper, lower, config.clone());
+            (config.hold_version, config.hold_deliveries, config.handler_timeout.as_secs())
+        };
+        assert_eq!(fields("", ""), (false, true, 9));
+        let lower = "hold-version = true\nhold-deliveries = false\nhandler-timeout = '2s'";
+        assert_eq!(fields("", lower), (true, false, 2));
+        assert_eq!(fields("handler-timeout = '1s'", lower), (true, false, 1));
     }
 }
