@@ -2,6 +2,7 @@
 
 mod activation;
 mod advice;
+mod format;
 mod gauges;
 
 pub(crate) use activation::{activate, parse_activation};
@@ -20,6 +21,8 @@ pub(crate) struct Versions {
     offers: Vec<Offer>,
     /// Whether the replica is the primary. No other replica knows all offers.
     is_complete: bool,
+    /// Whether a group of actors has [format 2](format).
+    logs_results: bool,
 }
 
 /// What a member has last reported about its binary.
@@ -30,6 +33,9 @@ struct Offer {
     #[serde(rename = "offers")]
     version: Option<u32>,
     holds: bool,
+    /// Whether its binary could log results, but would replay format 1 at its next start.
+    #[serde(skip)]
+    replays: bool,
     #[serde(skip)]
     votes: bool,
     #[serde(skip)]
@@ -48,13 +54,19 @@ impl Versions {
                 id,
                 version: report.map(|(_, version)| *version),
                 holds: is_current && members.holding.contains(&id),
+                replays: is_current && members.replaying.contains(&id),
                 votes: place < members.now.members.len(),
                 heard: is_own || protocol.peers >> place & 1 == 1,
             }
         };
         let mut offers: Vec<_> = members.now.everybody().map(|it| it.id).enumerate().map(offer).collect();
         offers.sort_by_key(|offer| offer.id);
-        Self { active: members.now.version, offers, is_complete: protocol.is_primary }
+        Self {
+            active: members.now.version,
+            offers,
+            is_complete: protocol.is_primary,
+            logs_results: members.now.logs_results(),
+        }
     }
 
     /// Formats the offer of a member for a table.
@@ -66,7 +78,8 @@ impl Versions {
     pub(crate) fn summary(&self, program: &Program) -> Vec<String> {
         let active = format!("Version {} is active.", self.active);
         let partial = (!self.is_complete).then(|| advice::ASK_THE_PRIMARY.to_owned());
-        [active].into_iter().chain(self.advice(program)).chain(partial).collect()
+        let verdict = program.actors.and_then(|_| format::verdict(self));
+        [active].into_iter().chain(self.advice(program)).chain(verdict).chain(partial).collect()
     }
 
     /// Returns the object `versions` of `/status`, or `None` while the replica has no group.
@@ -75,9 +88,9 @@ impl Versions {
             .then(|| json!({ "active": self.active, "members": self.offers, "advice": self.advice(program) }))
     }
 
-    /// Returns the lines for `top`, which are none if the application has never had a version.
+    /// Returns the lines for `top`, if there is anything to show.
     pub(crate) fn lines(&self, program: &Program) -> Vec<String> {
-        if !self.is_worth_showing() {
+        if !self.is_worth_showing(program) {
             return Vec::new();
         }
         let offers: Vec<_> = self.offers.iter().map(|it| format!("{} {}", it.id, it.cell())).collect();
@@ -85,11 +98,11 @@ impl Versions {
         [first].into_iter().chain(self.advice(program)).collect()
     }
 
-    /// Returns the panel of the live page, unless the application has never had a version.
+    /// Returns the panel of the live page, if there is anything to show.
     pub(crate) fn panel(&self, program: &Program) -> Option<PanelInfo> {
         let active = ("active".to_owned(), self.active.to_string());
         let offers = self.offers.iter().map(|it| (format!("{} offers", it.id), it.cell()));
-        self.is_worth_showing().then(|| PanelInfo {
+        self.is_worth_showing(program).then(|| PanelInfo {
             title: "Version",
             figures: [active].into_iter().chain(offers).collect(),
             warning: Some(self.advice(program).join(" ")).filter(|text| !text.is_empty()),
@@ -99,11 +112,14 @@ impl Versions {
     fn advice(&self, program: &Program) -> Vec<String> {
         // An application's own protocol has no command that activates a version.
         let program = program.without_renaming();
-        advice::next_steps(self).iter().map(|line| program.message(line)).collect()
+        let format = program.actors.map(|_| format::next_steps(self)).unwrap_or_default();
+        advice::next_steps(self).iter().chain(&format).map(|line| program.message(line)).collect()
     }
 
-    fn is_worth_showing(&self) -> bool {
-        self.active > 0 || self.newest() > 0
+    /// An application that has never had a version needs no room for one, unless it must raise it.
+    fn is_worth_showing(&self, program: &Program) -> bool {
+        let has_format_1 = program.actors.is_some() && !format::next_steps(self).is_empty();
+        !self.offers.is_empty() && (self.active > 0 || self.newest() > 0 || has_format_1)
     }
 
     /// Returns the highest version that any member offers.
@@ -126,5 +142,23 @@ impl Offer {
             Some(version) => version.to_string(),
             None => "-".to_owned(),
         }
+    }
+}
+
+#[cfg(test)]
+impl Versions {
+    /// Returns what a primary knows. Each word is a member: its version, then `h` if it holds, `r` if it
+    /// replays, `s` if it is silent, and `l` if it is a learner.
+    fn example(active: u32, members: &str) -> Self {
+        let offer = |(id, word): (u32, &str)| Offer {
+            id: ReplicaId(id),
+            version: word[..1].parse().ok(),
+            holds: word.contains('h'),
+            replays: word.contains('r'),
+            votes: !word.contains('l'),
+            heard: !word.contains('s'),
+        };
+        let offers = (0..).zip(members.split(' ')).map(offer).collect();
+        Self { active, offers, is_complete: true, logs_results: true }
     }
 }

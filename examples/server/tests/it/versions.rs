@@ -89,6 +89,7 @@ fn a_held_version_is_shown_rolled_back_and_activated() {
     assert_eq!(executing_version(&third), 2);
     let (_, list) = await_list(&site, &all, "Version 2 is active.");
     assert!(!list.contains("roll back"), "{list}");
+    await_list(&site, &all, "The upgrade to format 2 is done");
     await_refusal(&site, &all, 2, "version 2 is already active");
     await_refusal(&site, &all, 1, "version 1 is lower than the active version 2");
 

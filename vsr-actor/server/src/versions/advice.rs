@@ -6,7 +6,7 @@ use super::Versions;
 
 pub(super) const ASK_THE_PRIMARY: &str = "Only the primary knows what all members offer: give its --admin.";
 
-/// Returns nothing if no upgrade is under way.
+/// Returns nothing unless an upgrade is in progress.
 pub(super) fn next_steps(versions: &Versions) -> Vec<String> {
     let active = versions.active;
     let mut lines = Vec::new();
@@ -45,7 +45,7 @@ fn obstacle(versions: &Versions, next: u32) -> String {
         }
         (None, Some(holding), _) => format!("It is held by {holding}: to end the upgrade, run {command}."),
         (None, None, Some(silent)) => {
-            format!("It is waiting for {silent} to answer. To go on without waiting, run {command}.")
+            format!("It is waiting for {silent} to answer. To continue without waiting, run {command}.")
         }
         (None, None, None) => {
             "All members offer it and none holds it, so it is about to become active.".into()
@@ -55,20 +55,7 @@ fn obstacle(versions: &Versions, next: u32) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::Offer, *};
-    use vsr_actor::ReplicaId;
-
-    /// Each word is a member: its version, then `h` if it holds, `s` if it is silent, `l` if it is a learner.
-    fn group(active: u32, members: &str) -> Versions {
-        let offer = |(id, word): (u32, &str)| Offer {
-            id: ReplicaId(id),
-            version: word[..1].parse().ok(),
-            holds: word.contains('h'),
-            votes: !word.contains('l'),
-            heard: !word.contains('s'),
-        };
-        Versions { active, offers: (0..).zip(members.split(' ')).map(offer).collect(), is_complete: true }
-    }
+    use super::*;
 
     #[test]
     fn the_primary_names_what_a_version_waits_for() {
@@ -80,7 +67,7 @@ mod tests {
             ("2 2 1hs", "waiting for R2 to answer"),
             ("2 2 2 1ls", "about to become active"),
         ] {
-            let lines = next_steps(&group(1, members));
+            let lines = next_steps(&Versions::example(1, members));
             assert!(lines[0].ends_with("you can still roll back to version 1."), "{members}: {lines:?}");
             assert!(lines[1].contains(expected), "{members}: {lines:?}");
         }
@@ -88,12 +75,12 @@ mod tests {
 
     #[test]
     fn a_backup_does_not_guess_what_a_version_waits_for() {
-        assert_eq!(next_steps(&Versions { is_complete: false, ..group(1, "- 2 2") }).len(), 1);
+        assert_eq!(next_steps(&Versions { is_complete: false, ..Versions::example(1, "- 2 2") }).len(), 1);
     }
 
     #[test]
     fn after_an_upgrade_only_a_member_that_missed_it_needs_a_step() {
-        assert_eq!(next_steps(&group(2, "2h 2 -s")), [""; 0]);
-        assert!(next_steps(&group(2, "2 2 1s"))[0].starts_with("Upgrade R2:"));
+        assert_eq!(next_steps(&Versions::example(2, "2h 2 -s")), [""; 0]);
+        assert!(next_steps(&Versions::example(2, "2 2 1s"))[0].starts_with("Upgrade R2:"));
     }
 }
