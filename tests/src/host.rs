@@ -398,7 +398,8 @@ impl Host {
                 core.set_applying_paused(self.states.is_writing());
             }
             core.end_turn(now, &mut effects);
-            if effects.is_empty() {
+            let executes = effects.is_empty();
+            if executes {
                 if !self.execute(now, &mut effects, watch)? {
                     break;
                 }
@@ -431,6 +432,7 @@ impl Host {
             // Then a host need not end another turn: whoever writes at once hears of no write that would make
             // it.
             is_done = self.storage == Storage::AtOnce
+                && !executes
                 && follow_ups.is_empty()
                 && self.core.as_ref().is_some_and(|core| core.deadline() > now.monotonic);
             for input in follow_ups.drain(..) {

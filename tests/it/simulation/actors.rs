@@ -2,6 +2,7 @@
 //! planted bugs.
 
 mod bank;
+mod mistakes;
 
 use bank::{OldBank, Vault, is_sound, request, simulation};
 use std::env;
@@ -51,11 +52,17 @@ fn correct_actors_pass_and_every_situation_occurs() {
 
 #[test]
 fn an_added_field_and_an_added_message_pass_near_the_size_limit() {
-    let upgrade = simulation(1).upgraded_from(OldBank::default).invariant(is_sound).seeds(6);
+    let upgrade = simulation(1).upgraded_from(OldBank::default).invariant(is_sound).seeds(8);
     let report =
         upgrade.limits(|random, limits| limits.state_bytes_max = random.range(40, 70)).run().unwrap();
     assert!(report.change_overs > 0);
     assert_occurred(&report, &["actor too large", "restore"]);
+}
+
+#[test]
+fn a_group_of_format_1_is_switched() {
+    let report = simulation(1).switched_from(OldBank::default).invariant(is_sound).seeds(8).run().unwrap();
+    assert!(report.change_overs > 0);
 }
 
 /// Runs 100 seeds, or as many as `ACTOR_SEEDS` says.
@@ -75,6 +82,12 @@ fn many_seeds_pass() {
 #[ignore = "slow"]
 fn many_seeds_pass_with_an_upgrade() {
     run_many(simulation(2000).upgraded_from(OldBank::default));
+}
+
+#[test]
+#[ignore = "slow"]
+fn many_seeds_pass_with_a_switch_from_format_1() {
+    run_many(simulation(3000).switched_from(OldBank::default));
 }
 
 #[test]
@@ -118,8 +131,8 @@ fn a_second_result_of_an_effect_is_found() {
 }
 
 #[test]
-fn a_size_limit_in_encoded_bytes_is_found_in_an_upgrade() {
-    let upgrade = || simulation(1).upgraded_from(OldBank::default).seeds(SEEDS_MAX).run();
+fn a_size_limit_in_encoded_bytes_is_found_in_format_1() {
+    let upgrade = || simulation(1).switched_from(OldBank::default).seeds(SEEDS_MAX).run();
     assert_failure(with_bug(Bug::LimitEncodedBytes, upgrade), "determinism", "");
 }
 

@@ -49,6 +49,7 @@ const RULE_SWITCHES: &[(&str, RuleSwitch, &str, &str)] = &[
     ("B14", SleepThroughTicks, "tick_of_an_idle_group_survives_its_primary", "R1 primary"),
     ("B18", AssumeLinks, "broken_link_between_backups_is_reported", "R0 survives 0"),
     ("P14", TellDigestsOnlyAtFirst, "restarted_replica_that_differs_is_told", "R2 stopped NotDeterministic"),
+    ("L4", AssumeResults, "results_wait_for_a_member_that_cannot_log_them", "R2 version 2"),
     ("L4", KeepRequests, "results_begin_with_a_version_and_a_snapshot", "R0 snapshot 4"),
     ("L5", LeadBesideOlderBinary, "newer_binary_hands_over_to_an_older_voter", "R2 primary"),
 ];
@@ -62,7 +63,6 @@ const CHECKED_RULE_SWITCHES: &[(&str, RuleSwitch, &str, &str)] = &[
     ("L1", ExecuteBeforeInherited, "new_primary_executes_after_the_inherited_log", "L results"),
     ("L2", KeepUnloggedResults, "results_that_were_not_logged_end_with_their_view", "L results"),
     ("L3", ExecutePastEviction, "request_behind_an_eviction_is_not_executed", "L results"),
-    ("L4", AssumeResults, "results_wait_for_a_member_that_cannot_log_them", "stop"),
 ];
 
 /// Returns every switch with each of its scenarios.

@@ -70,7 +70,8 @@ impl Course {
         let may_roll_back = self.world.checkers.old_builds_allowed && self.faults && active <= old;
         if is_old && (self.programs.chance(400) || active > known) {
             self.world.replace_program(replica, new);
-        } else if !is_old && may_roll_back && self.programs.chance(400) {
+        } else if !is_old && may_roll_back && self.rollbacks_left > 0 && self.programs.chance(400) {
+            self.rollbacks_left -= 1;
             self.world.replace_program(replica, old);
             self.world.hosts[replica].is_rolled_back = true;
             self.world.trace.tell(|| format!("R{replica} is rolled back to the previous release"));

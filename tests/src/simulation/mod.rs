@@ -186,6 +186,8 @@ pub struct Course {
     operator: Prng,
     /// And about programs.
     programs: Prng,
+    /// How many more machines may be rolled back. Without a bound, a new version would rarely become active.
+    rollbacks_left: u64,
     /// And about drills.
     drills: Prng,
     now: u64,
@@ -245,6 +247,7 @@ impl Course {
             states: Prng::new(mix(seed)),
             operator: Prng::new(mix(!seed)),
             programs: Prng::new(mix(seed.rotate_left(32))),
+            rollbacks_left: mix(seed.rotate_left(48)) % 4,
             drills: Prng::new(mix(seed.rotate_left(16))),
             now: 0,
             faults: true,

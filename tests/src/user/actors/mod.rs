@@ -165,9 +165,9 @@ impl<T: ActorTypes, const VERSION: u32> ActorSimulation<T, VERSION> {
 
     /// Adds a check for the end of a run, such as "every order has finished".
     ///
-    /// By then all faults are healed, dead letters and failed effects were retried, and time has skipped ahead
-    /// to the timers of the next year. Like an [invariant](Self::invariant), it is not checked in a run in
-    /// which dead letters were discarded.
+    /// By then all faults are healed, dead letters and failed effects were retried, and time has skipped
+    /// ahead to the timers of the next year. Like an [invariant](Self::invariant), it is not checked in a run
+    /// in which dead letters were discarded.
     pub fn at_end(mut self, holds: impl Fn(&Actors<T, VERSION>) -> Result<(), String> + 'static) -> Self {
         self.end_checks.push(Box::new(holds));
         self
@@ -175,9 +175,9 @@ impl<T: ActorTypes, const VERSION: u32> ActorSimulation<T, VERSION> {
 
     /// Simulates rolling deploys and rollbacks between the actors that `factory` hosts and the new ones.
     ///
-    /// The replicas start with the old binary. Each restart may bring the other one, until a higher version is
-    /// active. With the same version only the handlers may differ. The workload, the effects and the checks
-    /// use the new types.
+    /// The replicas start with the old binary. Each restart may bring the other one, until a higher version
+    /// is active. With the same version only the handlers may differ. The workload, the effects and the
+    /// checks use the new types.
     ///
     /// # Panics
     /// Panics if `OLD` is higher than `VERSION`.
