@@ -374,14 +374,19 @@ impl Replica {
     /// replica first asks to join. It does not change when such a request expires or is renewed.
     #[must_use]
     pub fn members_version(&self) -> u64 {
-        self.gossip.version
+        self.gossip.version << 1 | u64::from(self.has_committed_in_epoch())
     }
 
     /// Returns whether a quorum is known to have entered this replica's epoch. The last reconfiguration is
     /// then complete, and the replicas that it removed may be shut down.
     #[must_use]
     pub fn epoch_is_formed(&self) -> bool {
-        self.gossip.newer.is_none() && self.knowledge().1
+        self.gossip.newer.is_none() && (self.knowledge().1 || self.has_committed_in_epoch())
+    }
+
+    /// A commit proves a quorum. A backup that has restarted is not told otherwise.
+    fn has_committed_in_epoch(&self) -> bool {
+        self.membership.as_ref().is_some_and(|it| it.epoch > EpochNumber(0) && self.commit > it.since)
     }
 
     /// Returns a membership that this replica knows of but has not entered. Its transport must be able to

@@ -140,3 +140,16 @@ async fn a_primary_that_holds_deliveries_handles_only_calls() {
     system.until(|stats| stats.timers + stats.queued_messages == 0).await;
     assert_eq!(system.run("ada", []).await, 3);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_restarted_backup_reports_no_reconfiguration_in_progress() {
+    let (cluster, system) = start().await;
+    system.run("ada", []).await;
+    let backup = cluster.ids()[2];
+    cluster.crash(backup).await.unwrap();
+    cluster.restart(backup).await.unwrap();
+    cluster.await_convergence().await.unwrap();
+    sleep(SECOND).await;
+    let members = cluster.handle(backup).unwrap().members();
+    assert!(members.now.epoch.0 > 0 && members.settled, "{members:?}");
+}
