@@ -327,27 +327,17 @@ pub struct ReplicatedLimits {
     /// A lease of at most `heartbeat_timeout` minus `heartbeat_interval` does not delay the replacement of a
     /// dead primary. `vsr-actor` rejects a longer one.
     pub lease_ms: u32,
-    /// Not a limit, and ignored by comparisons. It belongs to the [`Membership`](crate::Membership), which
-    /// encodes it, but that struct is exhaustive and cannot gain a field.
+    /// Not limits, and ignored by comparisons. They belong to the [`Membership`](crate::Membership), which
+    /// encodes them, but that struct is exhaustive and cannot gain a field.
     #[serde(skip)]
-    pub(crate) history: Option<crate::history::History>,
-    /// Belongs to the membership in the same way.
-    #[serde(skip)]
-    pub(crate) logs_results: bool,
+    pub(crate) extras: crate::membership::Extras,
 }
 
 impl ReplicatedLimits {
     /// Returns each limit with its name.
     pub(crate) fn named(&self) -> [(&'static str, u32); 5] {
-        let Self {
-            sessions_max,
-            window,
-            session_reply_bytes_max,
-            digest_interval_ops,
-            lease_ms,
-            history: _,
-            logs_results: _,
-        } = *self;
+        let Self { sessions_max, window, session_reply_bytes_max, digest_interval_ops, lease_ms, extras: _ } =
+            *self;
         [
             ("sessions_max", sessions_max),
             ("window", window),
@@ -379,8 +369,7 @@ impl Default for ReplicatedLimits {
             window: 1024,
             session_reply_bytes_max: 256 << 10,
             digest_interval_ops: 1024,
-            history: None,
-            logs_results: false,
+            extras: crate::membership::Extras::NONE,
             lease_ms: 0,
         }
     }

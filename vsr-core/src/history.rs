@@ -30,7 +30,7 @@ fn tag(random: u64) -> u32 {
 
 impl History {
     /// A history that replaces nothing.
-    pub(crate) fn new(id: u64) -> Self {
+    pub(crate) const fn new(id: u64) -> Self {
         Self { id: [(id >> 32) as u32, id as u32], ancestors: [0; ANCESTORS] }
     }
 

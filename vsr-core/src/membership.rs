@@ -67,12 +67,39 @@ impl From<String> for Place {
     }
 }
 
+/// The parts of a membership that are kept in its limits.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Extras {
+    /// With an `Option`, the errors that contain limits would be so large that Clippy warns their users.
+    history: History,
+    has_history: bool,
+    pub(crate) logs_results: bool,
+}
+
+impl Extras {
+    pub(crate) const NONE: Self = Self { history: History::new(0), has_history: false, logs_results: false };
+
+    fn history(&self) -> Option<History> {
+        self.has_history.then_some(self.history)
+    }
+
+    pub(crate) fn set_history(&mut self, history: Option<History>) {
+        (self.history, self.has_history) = (history.unwrap_or(Self::NONE.history), history.is_some());
+    }
+}
+
+impl Default for Extras {
+    fn default() -> Self {
+        Self::NONE
+    }
+}
+
 impl Membership {
     /// Returns the identity of a group that began with a seed, a restore or a force. Returns `None` for a
     /// founded group, and for one that a release without histories created.
     #[must_use]
     pub fn history(&self) -> Option<History> {
-        self.limits.history
+        self.limits.extras.history()
     }
 
     /// Returns whether the primary executes requests, and the log carries their results (rule L4). Otherwise
@@ -80,7 +107,7 @@ impl Membership {
     #[must_use]
     #[inline]
     pub fn logs_results(&self) -> bool {
-        self.limits.logs_results
+        self.limits.extras.logs_results
     }
 
     /// Returns all members: first the voters, then the learners.
@@ -202,7 +229,7 @@ impl<'de> Visitor<'de> for Fields {
         }
         if it.epoch.0 & HAS_HISTORY != 0 {
             it.epoch.0 &= !HAS_HISTORY;
-            it.limits.history = Some(next(&mut from)?);
+            it.limits.extras.set_history(Some(next(&mut from)?));
         }
         checked(it)
     }
@@ -233,7 +260,7 @@ impl<'de> Visitor<'de> for Fields {
         let Named { epoch, members, mut limits, learners, since, since_hash, places, version, history } =
             Named::deserialize(MapAccessDeserializer::new(map))?;
         let epoch = EpochNumber(epoch.0 & !HAS_HISTORY);
-        limits.history = history;
+        limits.extras.set_history(history);
         checked(Membership { epoch, members, limits, learners, since, since_hash, places, version })
     }
 }
@@ -247,7 +274,7 @@ fn checked<E: serde::de::Error>(mut membership: Membership) -> Result<Membership
         let version = place.clients.parse().ok().filter(is_exact);
         membership.version =
             version.ok_or_else(|| E::custom("the version of the membership is no number"))?;
-        membership.limits.logs_results = true;
+        membership.limits.extras.logs_results = true;
     }
     if membership.epoch == EpochNumber(0) && (membership.history().is_some() || membership.logs_results()) {
         return Err(E::custom("a membership of the first epoch can neither have a history nor log results"));
@@ -313,7 +340,7 @@ mod tests {
     #[test]
     fn a_history_is_encoded_behind_the_other_fields() {
         let (plain, mut restored) = (membership(1), membership(1));
-        restored.limits.history = Some(History::new(7));
+        restored.limits.extras.set_history(Some(History::new(7)));
         let decoded = decode_value::<Membership>(&encode_value(&restored)).expect("it was just encoded");
         assert_eq!((decoded.epoch, decoded.history()), (EpochNumber(1), restored.history()));
         assert_eq!(encode_value(&restored).len(), encode_value(&plain).len() + 28);
@@ -331,7 +358,7 @@ mod tests {
     #[test]
     fn earlier_releases_read_a_version_that_they_lack_if_results_are_logged() {
         let mut now = Membership { version: 3, ..membership(1) };
-        now.limits.logs_results = true;
+        now.limits.extras.logs_results = true;
         let decoded = decode_value::<Membership>(&encode_value(&now)).expect("it was just encoded");
         assert!(decoded.logs_results() && decoded == now);
         let places = vec![(ReplicaId(u32::MAX), Place { replicas: String::new(), clients: "3".into() })];
@@ -350,7 +377,7 @@ mod tests {
 
     fn with_history(history: History) -> Membership {
         let mut membership = founded(&[99]);
-        membership.limits.history = Some(history);
+        membership.limits.extras.set_history(Some(history));
         membership
     }
 

@@ -34,8 +34,8 @@ pub struct ActorLimits {
     /// queue is also full at 256 MiB, or proportionally more if this limit is raised. The default is 100 000.
     pub queue_max: u64,
     /// While this many effects are pending, requests that would add more are refused. At ten times as many,
-    /// other messages that would add more become dead letters. Their bytes are bounded like those of the queue.
-    /// The default is 100 000.
+    /// other messages that would add more become dead letters. Their bytes are bounded like those of the
+    /// queue. The default is 100 000.
     pub effects_max: u64,
     /// While there are more dead letters than this, no queued message is delivered and no timer fires. The
     /// default is 10 000.

@@ -1,8 +1,8 @@
 //! Computes a value's hash from its content rather than its encoding, and its size for format 1.
 //!
-//! Equal values have different bytes in different binaries, and whenever they contain a `HashMap`. Neither the
-//! order of a map nor an added field that is empty changes a summary. Under the default [`Rules`], a summary
-//! must never change, because replicas of format 1 compare it.
+//! Equal values have different bytes in different binaries, and whenever they contain a `HashMap`. Neither
+//! the order of a map nor an added field that is empty changes a summary. Under the default [`Rules`], a
+//! summary must never change, because replicas of format 1 compare it.
 
 use super::Failure;
 use crate::util::random::mix;

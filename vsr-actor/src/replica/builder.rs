@@ -294,9 +294,9 @@ impl<M: StateMachine> ReplicaBuilder<M> {
     ///
     /// # Errors
     /// Returns an error if the configuration is invalid, `init` fails or times out, or the storage cannot be
-    /// read or belongs to another replica. It also fails if the state machine replays the log with other results
-    /// than in the replica's earlier run. If that replay takes more than a second, the replica is returned, and
-    /// stops with that error.
+    /// read or belongs to another replica. It also fails if the state machine replays the log with other
+    /// results than in the replica's earlier run. If that replay takes more than a second, the replica is
+    /// returned, and stops with that error.
     pub async fn start(self) -> Result<Handle<M>, ReplicaError> {
         let Self { mut id, mut members, machine, config, transport, replies, storage, .. } = self;
         let Self { hooks, listeners, place, joins, .. } = self;

@@ -20,8 +20,8 @@ use vsr_core::{Replica, Time, Work};
 /// How long applying waits for a work.
 const PAUSE_MAX: Duration = Duration::from_millis(5);
 
-/// A handler has timed out when it was seen running this many times. Unlike one deadline, that does not expire
-/// while the whole process is suspended.
+/// A handler has timed out when it was seen running this many times. Unlike one deadline, that does not
+/// expire while the whole process is suspended.
 const CHECKS: u32 = 10;
 
 /// A thread without work ends after this long, because a process may host thousands of groups.

@@ -192,7 +192,8 @@ impl<M: StateMachine> Machine<M> {
         }
     }
 
-    /// Once the log of the start is applied, checks that this binary can decode what its results have written.
+    /// Once the log of the start is applied, checks that this binary can decode what its results have
+    /// written.
     pub(crate) fn check_replayed(&mut self, applied: OpNumber) -> Result<(), ReplicaError> {
         let Some(hooks) = M::RESULT_HOOKS else { return Ok(()) };
         if self.is_lent() || self.replayed_through.take_if(|end| applied >= *end).is_none() {

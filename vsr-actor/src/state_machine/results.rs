@@ -44,7 +44,8 @@ pub enum Applied<R> {
     Result(R),
     /// A leading part of a result.
     Part,
-    /// A result that does not follow the previous one. It has changed nothing, and the primary must start over.
+    /// A result that does not follow the previous one. It has changed nothing, and the primary must start
+    /// over.
     Ignored(R),
 }
 

@@ -153,7 +153,10 @@ impl Replica {
             epoch: EpochNumber(0),
             members: members.map(|(id, incarnation)| Member { id: *id, incarnation: *incarnation }).collect(),
             // The limits may have been copied from another group's membership.
-            limits: crate::ReplicatedLimits { history: None, logs_results: false, ..self.config.replicated },
+            limits: crate::ReplicatedLimits {
+                extras: crate::membership::Extras::NONE,
+                ..self.config.replicated
+            },
             ..Membership::default()
         });
         self.durability.set_formation(Formation::Bound);

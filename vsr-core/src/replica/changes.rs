@@ -89,7 +89,7 @@ impl Replica {
             return Err(ChangeError::NoRoom);
         }
         self.put_first(&mut next);
-        next.limits.logs_results |= begins_results;
+        next.limits.extras.logs_results |= begins_results;
         next.epoch = EpochNumber(now.epoch.0 + 1);
         (next.since, next.since_hash) = (OpNumber(0), Hash::default());
         let epoch = next.epoch;

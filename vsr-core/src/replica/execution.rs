@@ -2,8 +2,8 @@
 //! (rules L1–L3).
 //!
 //! A result takes the place of its request, with the same origin. It depends on all earlier results, so a
-//! commit must skip none of them. All state of this module is in [`Primary`](super::normal::Primary), and ends
-//! with the view.
+//! commit must skip none of them. All state of this module is in [`Primary`](super::normal::Primary), and
+//! ends with the view.
 
 use super::{Mode, Replica};
 use crate::{

@@ -6,7 +6,7 @@
 
 use super::restored::{restore_log, restore_replicated};
 use crate::{
-    config::{Config, ReplicatedLimits},
+    config::Config,
     effect::{Entries, Write},
     entry::Entry,
     heads::Origin,
@@ -114,7 +114,8 @@ impl Remains {
     /// version of `config`.
     #[must_use]
     pub fn empty(config: &Config) -> Self {
-        let limits = ReplicatedLimits { logs_results: config.can_log_results, ..config.replicated };
+        let mut limits = config.replicated;
+        limits.extras.logs_results = config.can_log_results;
         let membership = Membership { limits, version: config.version, ..Membership::default() };
         let record = Record {
             cluster: config.cluster,
@@ -227,11 +228,13 @@ impl Remains {
         let cluster = if same_cluster { self.record.cluster } else { config.cluster };
         let is_successor = cluster == self.record.cluster && !self.is_empty;
         let mut limits = former.limits;
-        limits.history = Some(if is_successor && !config.switched_off(RuleSwitch::ForceWithoutPredecessor) {
-            former.forced_history(identities.next(), self.record.incarnation)
-        } else {
-            History::new(identities.next())
-        });
+        limits.extras.set_history(Some(
+            if is_successor && !config.switched_off(RuleSwitch::ForceWithoutPredecessor) {
+                former.forced_history(identities.next(), self.record.incarnation)
+            } else {
+                History::new(identities.next())
+            },
+        ));
         let mut epoch = EpochNumber(former.epoch.0 + if is_successor { EPOCHS_LEFT_OUT } else { 1 });
         let mut since = OpNumber(end.op.0 + OPS_LEFT_OUT);
         if config.mutated(Mutation::ForceSameLife) {

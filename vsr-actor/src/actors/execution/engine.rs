@@ -129,7 +129,8 @@ impl<'a> Engine<'a> {
         Ok(())
     }
 
-    /// Returns the scoped key and the fingerprint of a new call. For a repeat, writes the first reply instead.
+    /// Returns the scoped key and the fingerprint of a new call. For a repeat, writes the first reply
+    /// instead.
     fn check_repeat(
         &mut self,
         to: &ActorId,

@@ -1,8 +1,8 @@
 //! Checks that a replica's replay of its log gives the results of its earlier run.
 //!
 //! A changed or nondeterministic `handle_commit` would otherwise change the past. The replica notes its
-//! digests in a [file](mark) while it runs. At its next start it replays the log up to that note and compares,
-//! before it takes any input or snapshot.
+//! digests in a [file](mark) while it runs. At its next start it replays the log up to that note and
+//! compares, before it takes any input or snapshot.
 
 pub(crate) mod mark;
 
