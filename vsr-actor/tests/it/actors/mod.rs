@@ -10,6 +10,7 @@ mod format_1;
 mod large;
 mod limits;
 mod messages;
+mod released;
 mod restores;
 mod slow;
 mod timers;
