@@ -12,7 +12,7 @@ from listing import Crate, Fact, broken
 
 HERE = Path(__file__).resolve().parent
 RELEASED = HERE / "released.txt"
-PACKAGES = ["vsr-core", "vsr-actor", "vsr-test"]
+PACKAGES = ["vsr-core", "vsr-actor", "vsr-server", "vsr-test"]
 # Hidden items are no promise, but a hidden variant or a hidden required method still breaks users.
 RUSTDOC_FLAGS = ["-Zunstable-options", "--output-format=json", "--document-hidden-items"]
 # Every new rule needs a switch that turns it off in tests, so these two enums grow.
