@@ -25,9 +25,20 @@ pub(crate) fn figures(arguments: &[String]) -> Result<Figures, String> {
 
 /// Like [`figures`], but starts this binary through the command `wrapper`.
 pub(crate) fn figures_under(wrapper: &[&str], arguments: &[String]) -> Result<Figures, String> {
-    let output = this(wrapper, arguments)?
+    figures_from(this(wrapper, arguments)?, arguments)
+}
+
+/// Like [`figures`], but runs another build of this binary.
+pub(crate) fn figures_of(program: &Path, arguments: &[String]) -> Result<Figures, String> {
+    let mut command = Command::new(program);
+    command.args(arguments).stderr(Stdio::inherit());
+    figures_from(command, arguments)
+}
+
+fn figures_from(mut command: Command, arguments: &[String]) -> Result<Figures, String> {
+    let output = command
         .output()
-        .map_err(|error| format!("cannot start a child process: {error}"))?;
+        .map_err(|error| format!("cannot run {}: {error}", command.get_program().display()))?;
     if !output.status.success() {
         return Err(format!("{} failed: {}", arguments.join(" "), output.status));
     }

@@ -4,6 +4,7 @@
 
 mod accounts;
 mod bank;
+mod documents;
 pub(crate) mod once;
 mod replicas;
 mod report;
@@ -12,13 +13,14 @@ mod restate;
 use crate::{child, options::Places};
 use once::Subject;
 use restate::Restate;
+use std::path::PathBuf;
 use vsr_benches::results::{Machine, Measured, Results};
 
 pub(crate) use replicas::{Backup, backup};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 enum Mode {
-    /// A plain state machine, calls to actors, and transfers between actors.
+    /// A plain state machine, calls to actors, transfers between actors, and calls to actors of 10 KB.
     Calls,
     /// Memory, snapshots and throughput with millions of actors that have a timer each.
     Scale,
@@ -48,6 +50,9 @@ pub(crate) struct Options {
     /// Number of accounts in `calls`, `watchers` and `restate`.
     #[arg(long, default_value_t = 100_000)]
     accounts: u64,
+    /// Number of actors of 10 KB in `calls`.
+    #[arg(long, default_value_t = 5_000)]
+    large_actors: u64,
     /// Numbers of accounts in `scale`. The first is the baseline.
     #[arg(long, value_delimiter = ',', default_values_t = [1_000_000, 5_000_000])]
     scale: Vec<u64>,
@@ -73,6 +78,10 @@ pub(crate) struct Options {
     /// Duration of each measurement of Restate, whose calls take longer.
     #[arg(long, default_value_t = 5.0)]
     restate_seconds: f64,
+    /// Compare this project with another build of it, and not with Restate: the path of that build's
+    /// `vsr-benches` binary.
+    #[arg(long)]
+    against: Option<PathBuf>,
     #[command(flatten)]
     restate: Restate,
     #[command(flatten)]
@@ -86,6 +95,8 @@ struct Case {
     subject: Subject,
     accounts: u64,
     watchers: u64,
+    /// The binary that measures it, if that is not the current one.
+    program: Option<PathBuf>,
 }
 
 impl Mode {
@@ -108,11 +119,15 @@ impl Options {
             subject,
             accounts: self.accounts,
             watchers: 0,
+            program: None,
         };
         let (calls, transfers) =
             (case("actor calls", Subject::Calls), case("actor transfers", Subject::Transfers));
         match mode {
-            Mode::Calls => (self.rounds, vec![case("plain state machine", Subject::Plain), calls, transfers]),
+            Mode::Calls => {
+                let large = Case { accounts: self.large_actors, ..case("actors of 10 KB", Subject::Large) };
+                (self.rounds, vec![case("plain state machine", Subject::Plain), calls, transfers, large])
+            }
             Mode::Scale => {
                 let sized =
                     |&accounts| Case { accounts, ..case(&format!("{accounts} actors"), Subject::Scale) };
@@ -141,6 +156,12 @@ impl Options {
         }
     }
 
+    /// Returns the same case for the other build, if there is one.
+    fn counterpart(&self, case: &Case) -> Option<Case> {
+        let program = Some(self.against.clone()?);
+        Some(Case { name: format!("{}, other build", case.name), program, ..case.clone() })
+    }
+
     /// Measures a case in a new process.
     fn measure(&self, mode: Mode, case: &Case, round: usize) -> Result<Measured, String> {
         let is_restate = matches!(case.subject, Subject::RestateCalls | Subject::RestateTransfers);
@@ -160,7 +181,11 @@ impl Options {
         let mut arguments =
             vec!["actors-once".to_owned(), format!("--directory={}", directory.path().display())];
         arguments.extend(parameters.iter().map(|(name, value)| format!("--{name}={value}")));
-        let figures = if is_restate { self.restate.figures(arguments)? } else { child::figures(&arguments)? };
+        let figures = match &case.program {
+            Some(program) => child::figures_of(program, &arguments)?,
+            None if is_restate => self.restate.figures(arguments)?,
+            None => child::figures(&arguments)?,
+        };
         let parameters = parameters.into_iter().chain([("mode", mode.name().to_owned())]);
         Ok(Measured {
             bench: "actors".to_owned(),
@@ -170,6 +195,12 @@ impl Options {
             round,
         })
     }
+}
+
+/// Puts each case of the other build next to its counterpart, so that the machine is about equally busy for
+/// both.
+fn interleaved<'a>(cases: &'a [Case], others: &'a [Case]) -> Vec<&'a Case> {
+    cases.iter().enumerate().flat_map(|(index, case)| [Some(case), others.get(index)]).flatten().collect()
 }
 
 /// Continues after a failed measurement, so that it does not cost the rest of a long run, and fails at the
@@ -184,6 +215,10 @@ pub(crate) fn run(options: &Options) -> Result<(), String> {
     println!("Medians of interleaved rounds; ratios are taken within each round");
     let mut failures = 0;
     for &mode in &options.modes {
+        if mode == Mode::Restate && options.against.is_some() {
+            println!("\nRestate is skipped: --against compares only the two builds");
+            continue;
+        }
         if mode == Mode::Restate
             && let Err(reason) = options.restate.check()
         {
@@ -191,7 +226,8 @@ pub(crate) fn run(options: &Options) -> Result<(), String> {
             continue;
         }
         let (rounds, cases) = options.plan(mode);
-        let (mut order, mut measured) = (cases.clone(), Vec::new());
+        let others: Vec<_> = cases.iter().filter_map(|case| options.counterpart(case)).collect();
+        let (mut order, mut measured) = (interleaved(&cases, &others), Vec::new());
         for round in 1..=rounds {
             eprintln!("{}: round {round} of {rounds}", mode.name());
             for case in &order {
@@ -206,7 +242,7 @@ pub(crate) fn run(options: &Options) -> Result<(), String> {
             // Running first or last must not favour a case.
             order.reverse();
         }
-        report::print(mode, &cases, &measured);
+        report::print(mode, &cases, &others, &measured);
         results.measured.append(&mut measured);
         options.places.write(&results)?;
     }

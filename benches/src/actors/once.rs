@@ -3,6 +3,7 @@
 use super::{
     accounts::{Plain, PlainCustomer, Totals, WithTotals},
     bank::{Action, Bank, Customer, Watchers},
+    documents::{Documents, Reader},
     replicas::Replicas,
     restate::{self, Restate},
 };
@@ -34,6 +35,7 @@ pub(super) enum Subject {
     Plain,
     Calls,
     Transfers,
+    Large,
     Scale,
     Timers,
     Events,
@@ -74,6 +76,7 @@ pub(crate) fn run(options: &Options) -> Fallible<()> {
             Subject::Plain => plain(options).await,
             Subject::Calls => calls(options).await,
             Subject::Transfers => transfers(options).await,
+            Subject::Large => large(options).await,
             Subject::Scale => scale(options).await,
             Subject::Timers => timers(options).await,
             Subject::Events => events(options).await,
@@ -123,6 +126,16 @@ async fn transfers(options: &Options) -> Fallible<Figures> {
     finish(replicas, figures, expected).await
 }
 
+async fn large(options: &Options) -> Fallible<Figures> {
+    let (documents, time) = (options.accounts, seconds(options.seconds)?);
+    let mut replicas = Replicas::<Documents>::start(&options.directory).await?;
+    let reader = Reader { system: ActorSystem::new(replicas.client()), documents };
+    call_each(&reader, documents).await?;
+    let readers = vec![reader; options.clients];
+    let (figures, calls) = load(&mut replicas, readers, WARM_UP, async |_| wait(time).await).await?;
+    finish(replicas, figures, Totals::after_deposits(documents, documents + calls)).await
+}
+
 /// Measures until every replica has begun and completed a snapshot, so that the throughput includes its cost.
 async fn scale(options: &Options) -> Fallible<Figures> {
     let (accounts, time) = (options.accounts, seconds(options.seconds)?);
@@ -159,7 +172,8 @@ async fn scale(options: &Options) -> Fallible<Figures> {
     ];
     for (name, [first, second, third]) in memory {
         figures.insert(name.to_owned(), first.max(second).max(third));
-        // Without the callers and their client.
+        // Only the primary's process also has the callers and their client.
+        figures.insert(format!("primary_{name}"), first);
         figures.insert(format!("backup_{name}"), second.max(third));
     }
     figures.insert("snapshots".to_owned(), snapshots.iter().map(Vec::len).min().unwrap_or(0) as f64);

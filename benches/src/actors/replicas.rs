@@ -3,6 +3,7 @@
 use super::{
     accounts::{Plain, Totals, WithTotals},
     bank::Bank,
+    documents::Documents,
 };
 use crate::group::{peak_resident_mib, resident_mib};
 use serde::{Deserialize, Serialize};
@@ -18,7 +19,7 @@ use vsr_benches::{
 #[derive(Debug, clap::Args)]
 pub(crate) struct Backup {
     /// The name of the state machine.
-    #[arg(value_parser = [Plain::NAME, Bank::NAME])]
+    #[arg(value_parser = [Plain::NAME, Bank::NAME, Documents::NAME])]
     machine: String,
     #[command(flatten)]
     replica: deployment::Backup,
@@ -87,10 +88,10 @@ impl<M: WithTotals> Replicas<M> {
 
 /// Runs a backup for [`Replicas`].
 pub(crate) fn backup(options: &Backup) -> Fallible<()> {
-    if options.machine == Plain::NAME {
-        serve_backup(&options.replica, answer::<Plain>)
-    } else {
-        serve_backup(&options.replica, answer::<Bank>)
+    match options.machine.as_str() {
+        Plain::NAME => serve_backup(&options.replica, answer::<Plain>),
+        Documents::NAME => serve_backup(&options.replica, answer::<Documents>),
+        _ => serve_backup(&options.replica, answer::<Bank>),
     }
 }
 

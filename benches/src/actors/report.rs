@@ -1,6 +1,6 @@
 //! Prints the table of each mode, with its targets.
 
-use super::{Case, Mode};
+use super::{Case, Mode, interleaved};
 use vsr_benches::{
     report::{Table, cell},
     results::{Measured, median, spread},
@@ -15,7 +15,10 @@ Restate has 3 nodes, replication 2, 4 partitions and otherwise default settings.
 - Restate is built for far larger machines. Here its nodes, the service and the callers share all cores.
 - Its accounts are not created in advance, and a transfer counts when the debit is acknowledged.";
 
-pub(super) fn print(mode: Mode, cases: &[Case], measured: &[Measured]) {
+/// `others` has the counterparts of `cases` in the other build, or is empty.
+pub(super) fn print(mode: Mode, cases: &[Case], others: &[Case], measured: &[Measured]) {
+    let rows = interleaved(cases, others);
+    let width = rows.iter().map(|case| case.name.len()).fold(24, usize::max);
     let table = Table::new(measured, |_| String::new());
     let rounds = |case: &Case, figure| table.rounds(&case.name, "", figure).into_values().collect::<Vec<_>>();
     let middle = |case: &Case, figure| table.middle(&case.name, "", figure);
@@ -26,7 +29,7 @@ pub(super) fn print(mode: Mode, cases: &[Case], measured: &[Measured]) {
     };
 
     println!(
-        "\n{:<24} {:>24} {:>8} {:>8} {:>9} {:>10} {:>13}",
+        "\n{:<width$} {:>24} {:>8} {:>8} {:>9} {:>10} {:>13}",
         mode.name(),
         "ops/s (low–high)",
         "p50 ms",
@@ -35,9 +38,9 @@ pub(super) fn print(mode: Mode, cases: &[Case], measured: &[Measured]) {
         "CPU µs/op",
         "view changes"
     );
-    for case in cases {
+    for case in &rows {
         println!(
-            "{:<24} {:>24} {:>8} {:>8} {:>9} {:>10} {:>13}",
+            "{:<width$} {:>24} {:>8} {:>8} {:>9} {:>10} {:>13}",
             case.name,
             with_range(rounds(case, RATE), 0),
             cell(middle(case, "p50_us") / 1e3, 2),
@@ -48,13 +51,14 @@ pub(super) fn print(mode: Mode, cases: &[Case], measured: &[Measured]) {
         );
     }
     match (mode, cases) {
-        (Mode::Calls, [plain, calls, transfers]) => {
+        (Mode::Calls, [plain, calls, transfers, large]) => {
             ratio(calls, plain, ", target at least 0.5");
             ratio(transfers, plain, ", target at least 0.3");
+            ratio(large, calls, "");
         }
         (Mode::Scale, [baseline, larger @ ..]) => {
             println!("resident MiB of the largest replica, target at most 400 for one million actors:");
-            for case in cases {
+            for case in &rows {
                 let of = |figure| cell(highest(case, figure), 0);
                 println!(
                     "  {}: {} after creation, {} under load, {} at the peak",
@@ -64,8 +68,20 @@ pub(super) fn print(mode: Mode, cases: &[Case], measured: &[Measured]) {
                     of("peak_mib"),
                 );
             }
+            println!("peak MiB by role, target at most 1.3 times a backup's for one million actors:");
+            for case in &rows {
+                let [primary, backup] = ["primary_peak_mib", "backup_peak_mib"].map(|it| rounds(case, it));
+                let ratios = primary.iter().zip(&backup).map(|(primary, backup)| primary / backup).collect();
+                println!(
+                    "  {}: primary with the callers {}, larger backup {}, ratio {}",
+                    case.name,
+                    with_range(primary, 0),
+                    with_range(backup, 0),
+                    with_range(ratios, 2),
+                );
+            }
             println!("snapshots under load, target no view change:");
-            for case in cases {
+            for case in &rows {
                 let snapshots = cell(spread(&rounds(case, "snapshots")).0, 0);
                 let seconds = cell(middle(case, "measured_seconds"), 1);
                 println!("  {}: at least {snapshots} per replica in {seconds} s", case.name);
@@ -95,6 +111,10 @@ pub(super) fn print(mode: Mode, cases: &[Case], measured: &[Measured]) {
             println!("{RESTATE_DIFFERS}");
         }
         _ => {}
+    }
+    for (ours, theirs) in cases.iter().zip(others) {
+        let [rate, cpu] = [RATE, "cpu_us"].map(|figure| table.ratios(&ours.name, &theirs.name, "", figure));
+        println!("{} / other build: ops/s {}, CPU {}", ours.name, with_range(rate, 2), with_range(cpu, 2));
     }
 }
 
