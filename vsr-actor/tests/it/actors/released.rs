@@ -1,4 +1,5 @@
-//! A data directory and a backup that release `34a88bf` wrote. Both must keep opening, with nothing lost.
+//! A data directory and a backup that release `34a88bf` wrote. Both must keep opening, with nothing lost,
+//! also when the next version switches them to format 2.
 //!
 //! The group has activated version 1. Its deliveries are paused, so that due timers and queued messages are
 //! still there when a test looks for them.
@@ -7,7 +8,7 @@ use super::{effects::Gateway, *};
 use crate::file_log::Directory;
 use std::{fs, path::Path};
 use vsr_actor::{
-    FileLog, Handle, ReplicaBuilder, ReplicaId, Snapshot,
+    FileLog, Handle, ReplicaBuilder, ReplicaId, Snapshot, StateMachine,
     actors::{ActorTypes, EffectConfig, EffectStatus},
     vsr_core::ClusterId,
 };
@@ -198,6 +199,7 @@ async fn the_directory_opens_whole() {
     assert_eq!(replica.client().read_linearizable(Snapshot::digest).await, Ok(Some(DIGEST)));
     assert_whole(&system).await;
     finish_the_work(&replica, &system).await;
+    assert!(!replica.members().now.logs_results(), "it can still be rolled back");
     replica.shutdown().await.unwrap();
 }
 
@@ -206,6 +208,80 @@ async fn the_backup_is_restored_whole() {
     let (directory, cluster) = (Directory::new(), ClusterId(8));
     FileLog::new(&directory.0).force_from(BACKUP, ID, cluster, Actors::<Types, 1>::default()).await.unwrap();
     let (replica, system) = open::<Types, 1>(&directory.0, cluster).await;
+    assert_whole(&system).await;
+    system.resume_effects().await.unwrap();
+    finish_the_work(&replica, &system).await;
+    assert!(!replica.members().now.logs_results(), "it can still be rolled back");
+    replica.shutdown().await.unwrap();
+}
+
+/// A later release of `Probe`, with which any replay of an earlier message would have another outcome.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(transparent)]
+struct Changed(Probe);
+
+impl Actor for Changed {
+    const NAME: &str = Probe::NAME;
+    type Message = Vec<Step>;
+    type Reply = usize;
+
+    fn handle_commit(&mut self, _: &mut ActorContext<Self>, _: Vec<Step>) -> usize {
+        self.0 = Probe::default();
+        usize::MAX
+    }
+}
+
+/// Opens a group of format 1 with the next version, and waits until it has no requests left to replay.
+async fn switch(directory: &Path, cluster: ClusterId) -> (Handle<Actors<Types, 2>>, ActorSystem) {
+    let (replica, system) = open::<Types, 2>(directory, cluster).await;
+    let (now, mut statuses) = (replica.members().now, replica.watch_status());
+    assert!(now.logs_results());
+    while statuses.latest().protocol.snapshot < now.since {
+        timeout(60 * SECOND, statuses.next()).await.expect("the switch causes a snapshot").unwrap();
+    }
+    (replica, system)
+}
+
+/// Stops a replica without the snapshot of a graceful stop, so that the next start replays its log.
+async fn crash<M: StateMachine>(replica: Handle<M>) {
+    let mut statuses = replica.watch_status();
+    drop(replica);
+    timeout(60 * SECOND, async { while statuses.next().await.is_some() {} }).await.expect("no clone is left");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_next_version_switches_to_format_2_and_keeps_everything() {
+    let (copy, cluster) = (copy_of(FIXTURE), config().cluster);
+    let (replica, system) = switch(&copy.0, cluster).await;
+    assert_whole(&system).await;
+    finish_the_work(&replica, &system).await;
+    crash(replica).await;
+
+    let (replica, system) = open::<(Changed, Counter), 2>(&copy.0, cluster).await;
+    assert_finished(&system).await;
+    assert_eq!(system.run(KEYS[0], []).await, usize::MAX, "the changed handler gets new messages");
+    replica.shutdown().await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn changed_handlers_do_not_replay_the_log_of_format_1_after_the_switch() {
+    let (copy, cluster) = (copy_of(FIXTURE), config().cluster);
+    crash(switch(&copy.0, cluster).await.0).await;
+
+    let (replica, system) = open::<(Changed, Counter), 2>(&copy.0, cluster).await;
+    assert_whole(&system).await;
+    crash(replica).await;
+
+    let (replica, system) = open::<Types, 2>(&copy.0, cluster).await;
+    finish_the_work(&replica, &system).await;
+    replica.shutdown().await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backup_that_is_restored_with_the_next_version_switches_too() {
+    let (directory, cluster) = (Directory::new(), ClusterId(8));
+    FileLog::new(&directory.0).force_from(BACKUP, ID, cluster, Actors::<Types, 2>::default()).await.unwrap();
+    let (replica, system) = switch(&directory.0, cluster).await;
     assert_whole(&system).await;
     system.resume_effects().await.unwrap();
     finish_the_work(&replica, &system).await;
