@@ -13,7 +13,8 @@ mod process;
 use check::Violation;
 use group::{Build, Group, IDS};
 use serde_json::Value;
-use std::{collections::BTreeMap, env, ffi::OsString, fs, path::Path};
+use std::{env, fs, path::Path};
+use vsr_actor::FileLog;
 use vsr_deploy_tests::Release;
 
 const FIRST: Release = Release { version: 0, fee: 1, publishes: false, panics: true, random_ids: true };
@@ -95,11 +96,15 @@ fn a_group_of_34a88bf_switches_to_logging_results_under_load() {
     // A killed replica has results in its log. The old library must refuse them even with the new version.
     for (id, stop) in [(0, Group::kill as fn(&mut Group, usize)), (1, Group::terminate)] {
         stop(&mut group, id);
-        let before = files(&group.data(id));
+        let before = contents(&group.data(id));
         for version in [0, 1] {
             let mut old = group.spawn_server(id, Build { release: Release { version, ..FIRST }, ..former });
             assert_eq!(old.wait().code(), Some(vsr_server::NEEDS_A_PERSON.into()), "{}", old.output());
-            assert!(files(&group.data(id)) == before, "34a88bf has changed the data, and {}", old.output());
+            assert!(
+                contents(&group.data(id)) == before,
+                "34a88bf has changed the data, and {}",
+                old.output()
+            );
         }
         group.start_servers(&[id], next(FIXED));
     }
@@ -125,7 +130,10 @@ fn a_changed_handler_rewrites_the_history_of_34a88bf() {
     });
 }
 
-fn files(directory: &Path) -> BTreeMap<OsString, Vec<u8>> {
-    let entries = fs::read_dir(directory).expect("it exists").map(|entry| entry.expect("it is readable"));
-    entries.map(|entry| (entry.file_name(), fs::read(entry.path()).expect("it is a file"))).collect()
+/// Describes the record, the snapshot and every entry of a directory.
+///
+/// The files are not compared, because a start repairs what a crash has left, such as a torn write, before it
+/// looks at the version.
+fn contents(directory: &Path) -> String {
+    format!("{:?}", FileLog::new(directory).inspect().expect("it is readable").expect("it has a replica"))
 }
