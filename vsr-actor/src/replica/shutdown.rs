@@ -48,7 +48,7 @@ impl Shutdown {
         if !wants_snapshot || status.applied <= status.snapshot || core.snapshot_bytes() > QUICK_BYTES {
             return true;
         }
-        core.request_snapshot();
+        core.take_last_snapshot();
         (self.snapshot, self.until) = (Some(status.applied), now.after(SNAPSHOT_WAIT));
         false
     }

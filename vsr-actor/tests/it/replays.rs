@@ -6,7 +6,7 @@ use crate::{
 };
 use std::time::Duration;
 use tokio::time::sleep;
-use vsr_actor::{ClusterError, ErrorChain, ReplicaError, ReplicaId, prelude::*};
+use vsr_actor::{ClusterError, ErrorChain, ReplicaBuilder, ReplicaError, ReplicaId, prelude::*};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -135,4 +135,20 @@ async fn a_rollback_keeps_a_dropped_field_or_is_refused() {
             other => panic!("after {operations} operations: {:?}", other.map(drop)),
         }
     }
+}
+
+#[tokio::test]
+async fn a_graceful_stop_under_load_leaves_no_log_to_replay() {
+    let (directory, id) = (Directory::new(), ReplicaId(0));
+    let replica = ReplicaBuilder::new(id, [id], Bank::<0>::default()).data_dir(&directory.0);
+    let replica = replica.start().await.unwrap();
+    let client = replica.client();
+    let load = tokio::spawn(async move { while client.request(10).await.is_ok() {} });
+    while replica.client().request(10).await.unwrap() < 1000 {}
+    replica.shutdown().await.unwrap();
+    load.abort();
+    let status = replica.status().protocol;
+    assert_eq!(status.snapshot, status.applied);
+    let changed = ReplicaBuilder::new(id, [id], Bank::<1>::default()).data_dir(&directory.0);
+    changed.start().await.unwrap();
 }

@@ -317,7 +317,7 @@ impl Replica {
     }
 
     fn may_take_snapshot(&self, op: OpNumber) -> bool {
-        self.may_name_members(op) && self.pause.stop_at.is_none()
+        self.may_name_members(op) && (self.pause.stop_at.is_none() || self.pause.is_final)
     }
 
     fn take_snapshot(&mut self, at: Point) {
@@ -344,9 +344,10 @@ impl Replica {
         }
     }
 
-    /// Requests a snapshot of all operations that were applied so far, whether or not one is due.
-    /// [`Status::snapshot`](super::Status::snapshot) shows when it is durable.
-    pub fn request_snapshot(&mut self) {
+    /// Stops applying for good, and takes a snapshot of all that was applied, so that the next start has
+    /// nothing to replay. [`Status::snapshot`](super::Status::snapshot) shows when it is durable.
+    pub fn take_last_snapshot(&mut self) {
+        (self.pause.stop_at, self.pause.is_final) = (Some(self.commits.emitted), true);
         self.want_snapshot(self.commits.emitted);
     }
 

@@ -9,6 +9,8 @@ pub(super) struct Pause {
     pub(super) at_snapshots: bool,
     /// The last operation to apply for now.
     pub(super) stop_at: Option<OpNumber>,
+    /// Whether applying has stopped for the last snapshot before a shutdown.
+    pub(super) is_final: bool,
 }
 
 impl Replica {

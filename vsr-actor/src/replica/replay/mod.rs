@@ -105,8 +105,8 @@ pub(crate) fn differs(from: OpNumber, until: OpNumber, file: &Path) -> ReplicaEr
     let what = format!(
         "this binary replays the log with other results than the replica had before, between {from} and \
          {until}: the state machine was changed, or is not deterministic. Nothing was lost. Start the previous \
-         binary and stop it gracefully, which replaces the log with a snapshot, or put the change behind a new \
-         `VERSION`. To accept the new results instead, remove {}",
+         binary and stop it gracefully, which replaces the log with a snapshot if the state is below 64 MiB, or \
+         put the change behind a new `VERSION`. To accept the new results instead, remove {}",
         file.display()
     );
     StorageError::new(what).for_a_person().into()
@@ -115,11 +115,12 @@ pub(crate) fn differs(from: OpNumber, until: OpNumber, file: &Path) -> ReplicaEr
 impl<M: StateMachine> ReplicaTask<M> {
     /// Runs the checks of a start.
     pub(super) async fn check_replay(&mut self) -> Result<(), ReplicaError> {
-        if let Some((snapshot, version)) = self.replay.newer_snapshot.clone() {
+        // A log that is lost or was rolled back is not replayed.
+        let is_kept = |(snapshot, _): &(Arc<Snapshot>, u32)| self.core.hash_at(snapshot.op()).is_some();
+        if let Some((snapshot, version)) = self.replay.newer_snapshot.clone().filter(is_kept) {
             self.replay_through(snapshot.op()).await?;
             check_fields(&self.user.machine, &snapshot, version)?;
         }
-        // A log that is lost or was rolled back is not replayed.
         let expected = self.replay.expected.filter(|mark| self.core.hash_at(mark.op) == Some(mark.hash));
         if let (Some(mark), Some(file)) = (expected, self.replay.file.clone()) {
             self.replay_through(mark.op).await?;
