@@ -1,7 +1,7 @@
 //! Runs the primary's [`Executor`] on a thread of its own, and gives up a handler that does not return.
 //!
 //! The thread reads the committed state while it has a work. Applying pauses for that time, unless the work
-//! is slow: then the task goes on with a copy-on-write clone, which costs more.
+//! is slow: then the task continues with a copy-on-write clone, which costs more.
 
 use crate::{
     Config, ReplicaError,
@@ -40,7 +40,15 @@ pub(super) struct Executing {
     executor: Option<Box<dyn Executor>>,
     worker: Option<Worker>,
     out: Option<Out>,
-    lost: Vec<(JoinHandle<()>, Arc<Overdue>)>,
+    lost: Vec<Lost>,
+}
+
+/// The thread of a handler that has timed out. Its message fails once, and then until the thread has ended.
+struct Lost {
+    thread: JoinHandle<()>,
+    overdue: Arc<Overdue>,
+    /// Whether a result with that failure has reached the protocol.
+    is_reported: bool,
 }
 
 struct Worker {
@@ -140,7 +148,8 @@ impl Executing {
         core: &mut Replica,
     ) -> Result<bool, ReplicaError> {
         let executor = self.executor.take().filter(|_| !work.starts_over()).unwrap_or_else(fork);
-        let timed_out = self.lost.iter().map(|(_, overdue)| overdue.clone()).collect();
+        self.lost.retain(|lost| !(lost.is_reported && lost.thread.is_finished()));
+        let timed_out = self.lost.iter().map(|lost| lost.overdue.clone()).collect();
         let slice =
             |progress| Slice { holds_deliveries: self.holds_deliveries, began: None, progress, timed_out };
         // A paused clock would advance past every timeout while the thread works.
@@ -163,8 +172,7 @@ impl Executing {
         let (executor, work) = done?;
         self.executor = Some(executor);
         core.executed(work);
-        // The message fails once, and then for as long as its first run goes on.
-        self.lost.retain(|(thread, overdue)| !(thread.is_finished() && overdue.has_failed.load(Relaxed)));
+        self.lost.iter_mut().for_each(|lost| lost.is_reported |= lost.overdue.has_failed.load(Relaxed));
         Ok(())
     }
 
@@ -172,7 +180,10 @@ impl Executing {
     pub(super) fn step(&mut self, now: Time, core: &mut Replica) -> Result<(), ReplicaError> {
         let (Some(out), Some(worker)) = (&mut self.out, &mut self.worker) else {
             self.worker.take_if(|worker| now >= worker.used_at.after(IDLE_MAX));
-            self.executor.take_if(|_| !core.is_leading());
+            if !core.is_leading() {
+                self.executor = None;
+                self.lost.retain(|lost| !lost.thread.is_finished());
+            }
             return Ok(());
         };
         if let Some(done) = worker.arrived.take().or_else(|| worker.results.try_recv().ok()) {
@@ -194,9 +205,10 @@ impl Executing {
         let (message, timeout) = (progress.message.load(Relaxed), self.timeout);
         self.out = None;
         core.start_work_over();
-        self.lost.iter().for_each(|(_, overdue)| overdue.has_failed.store(false, Relaxed));
-        self.lost.push((thread, Arc::new(Overdue { message, timeout, has_failed: false.into() })));
-        let running = self.lost.iter().filter(|(thread, _)| !thread.is_finished()).count();
+        self.lost.iter().for_each(|lost| lost.overdue.has_failed.store(false, Relaxed));
+        let overdue = Arc::new(Overdue { message, timeout, has_failed: false.into() });
+        self.lost.push(Lost { thread, overdue, is_reported: false });
+        let running = self.lost.iter().filter(|lost| !lost.thread.is_finished()).count();
         tracing::error!(target: "vsr::actors", ?timeout, running, "gave up the thread of a handler that did not return");
         if running < LOST_THREADS_MAX {
             return Ok(());

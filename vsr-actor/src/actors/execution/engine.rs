@@ -30,7 +30,7 @@ use crate::{
 use smol_str::SmolStr;
 use std::time::Duration;
 
-/// How long one result goes on with timers and queued messages. Later ticks do the rest.
+/// How long one result continues with timers and queued messages. Later ticks do the rest.
 const DELIVERY_TIME: Duration = Duration::from_millis(50);
 
 pub(super) struct Engine<'a> {
@@ -95,6 +95,11 @@ impl<'a> Engine<'a> {
         match command {
             Command::Call { to, idempotency } => return self.call(&to, idempotency, message, reply),
             Command::SetLimits(ref limits) => limits.check()?,
+            // The message is stored as this binary's, although a newer one may have sent it.
+            Command::FinishEffect { ref type_name, .. } if !message.is_empty() => {
+                let decode = (self.fork.binary.find)(type_name)?.decode_message;
+                caught(|| decode(message).map(drop)).map_err(|_| Failure::Panicked)??;
+            }
             _ => {}
         }
         encode(&self.emit(&Step::Command(command, message)), reply)
@@ -143,7 +148,8 @@ impl<'a> Engine<'a> {
         let makes_room = self.expire_keys(2);
         let (key, compare) = (scoped(to, key), (self.fork.binary.find)(&to.type_name)?.compare);
         let first = self.fork.overlay.key(self.committed, &key);
-        self.slice.enter(identity(to, message))?;
+        // With the handler's identity, a repeat would fail while an equal message is overdue.
+        self.slice.enter(!identity(to, message))?;
         let compared = caught(|| compare(message, first.map(|it| it.hash))).map_err(|_| Failure::Panicked)?;
         let bytes = self.committed.keys.bytes + self.fork.overlay.key_bytes;
         match (first, compared?) {

@@ -1,7 +1,11 @@
 //! Handlers that block. They have a thread only on the real clock.
 
 use super::*;
-use std::sync::{Condvar, Mutex};
+use std::{
+    cell::RefCell,
+    sync::{Condvar, Mutex},
+};
+use tokio::sync::Notify;
 use vsr_actor::Outcome;
 
 /// A place at which handlers block until the test lets them go.
@@ -9,12 +13,27 @@ struct Gate {
     /// How many have arrived, and whether it is open.
     state: Mutex<(usize, bool)>,
     opened: Condvar,
+    /// Notified when a thread that has come here ends.
+    thread_ended: Notify,
 }
 
-static GATES: [Gate; 3] = [const { Gate { state: Mutex::new((0, false)), opened: Condvar::new() } }; 3];
+struct Visitor(&'static Gate);
+
+impl Drop for Visitor {
+    fn drop(&mut self) {
+        self.0.thread_ended.notify_one();
+    }
+}
+
+thread_local!(static VISITS: RefCell<Vec<Visitor>> = const { RefCell::new(Vec::new()) });
+
+static GATES: [Gate; 6] = [const {
+    Gate { state: Mutex::new((0, false)), opened: Condvar::new(), thread_ended: Notify::const_new() }
+}; 6];
 
 impl Gate {
-    fn pass(&self) {
+    fn pass(&'static self) {
+        VISITS.with_borrow_mut(|visits| visits.push(Visitor(self)));
         let mut state = self.state.lock().unwrap();
         state.0 += 1;
         drop(self.opened.wait_while(state, |(_, is_open)| !*is_open));
@@ -24,8 +43,8 @@ impl Gate {
         self.state.lock().unwrap().0
     }
 
-    fn open(&self) {
-        self.state.lock().unwrap().1 = true;
+    fn set_open(&self, is_open: bool) {
+        self.state.lock().unwrap().1 = is_open;
         self.opened.notify_all();
     }
 }
@@ -76,7 +95,7 @@ async fn a_primary_serves_reads_while_a_handler_blocks() {
         }
         // A linearizable read needs the primary's task, and its heartbeats.
         assert_eq!(ada.state().await.unwrap().0.0, 1);
-        GATES[0].open();
+        GATES[0].set_open(true);
     };
     assert_eq!(tokio::join!(ada.request(Ask::Pass(0)), meanwhile).0, Ok(2));
     assert_eq!(GATES[0].arrivals(), 1, "backups run no handler");
@@ -95,7 +114,7 @@ async fn a_call_whose_handler_never_returns_fails_and_others_go_on() {
 
     assert!(ada.request(Ask::Pass(1)).await.is_err());
     assert_eq!(GATES[1].arrivals(), 1, "a repeat takes no second thread");
-    GATES[1].open();
+    GATES[1].set_open(true);
     assert_eq!(ada.request(Ask::Count).await, Ok(3), "the late result is dropped");
     assert_eq!(view(), before);
 }
@@ -109,5 +128,30 @@ async fn a_timer_whose_handler_never_returns_becomes_a_dead_letter() {
     let reason = &system.dead_letters(None).await.unwrap()[0].reason;
     assert!(reason.contains("did not return within 1s"), "{reason}");
     assert_eq!(ada.request(Ask::Count).await, Ok(2));
-    GATES[2].open();
+    GATES[2].set_open(true);
+}
+
+#[tokio::test]
+async fn a_repeat_gets_the_first_reply_while_an_equal_message_has_timed_out() {
+    let (_cluster, system) = start(SECOND).await;
+    let call = async |key| system.actor::<Slow>("ada").with_idempotency_key(key).request(Ask::Pass(3)).await;
+    GATES[3].set_open(true);
+    assert_eq!(call("first").await, Ok(1));
+    GATES[3].set_open(false);
+    assert!(call("second").await.is_err());
+    assert_eq!(call("first").await, Ok(1));
+    GATES[3].set_open(true);
+}
+
+#[tokio::test]
+async fn a_message_runs_again_once_its_overdue_thread_has_ended() {
+    let (_cluster, system) = start(SECOND).await;
+    let ada = system.actor::<Slow>("ada");
+    for gate in [4, 5] {
+        assert!(ada.request(Ask::Pass(gate)).await.is_err());
+    }
+    GATES[4].set_open(true);
+    GATES[4].thread_ended.notified().await;
+    assert_eq!(ada.request(Ask::Pass(4)).await, Ok(1));
+    GATES[5].set_open(true);
 }
