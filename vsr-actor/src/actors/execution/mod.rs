@@ -49,8 +49,8 @@ struct Buffers {
 
 impl Fork {
     pub(super) fn new(state: &State, binary: Binary) -> Self {
-        let (overlay, buffers, warned) = Default::default();
-        Self { binary, head: state.head.clone(), overlay, buffers, warned }
+        let (buffers, warned) = Default::default();
+        Self { binary, head: state.head.clone(), overlay: Overlay::on(state), buffers, warned }
     }
 
     /// Executes a request or a tick, and returns its result behind one spare byte.

@@ -41,11 +41,21 @@ pub(super) struct Overlay {
     records: HashMap<ActorId, (u64, Option<Encoded>)>,
     keys: HashMap<SmolStr, (u64, Stored)>,
     pub(super) key_bytes: u64,
+    /// The op-number of the last result in the committed state, when it was last seen.
+    base: u64,
 }
 
 impl Overlay {
+    pub(super) fn on(state: &State) -> Self {
+        Self { base: state.head.history.head().op, ..Self::default() }
+    }
+
     /// Forgets the changes that `committed` has too.
     pub(super) fn rebase(&mut self, committed: &Committed) {
+        // A seeded state has an op-number of another group, until its first result is applied.
+        if std::mem::replace(&mut self.base, committed.op) == committed.op {
+            return;
+        }
         self.records.retain(|_, (op, _)| *op > committed.op);
         self.keys.retain(|_, (op, _)| *op > committed.op);
         self.key_bytes = self.keys.values().map(|(_, stored)| stored.size).sum();

@@ -3,7 +3,7 @@
 use super::{effects::Gateway, *};
 use crate::file_log::Directory;
 use std::path::Path;
-use vsr_actor::{FileLog, Handle, ReplicaBuilder, ReplicaId, vsr_core::ClusterId};
+use vsr_actor::{Backup, FileLog, Handle, ReplicaBuilder, ReplicaId, vsr_core::ClusterId};
 
 const ID: ReplicaId = ReplicaId(7);
 
@@ -106,4 +106,29 @@ async fn a_position_that_the_restored_history_lacks_gives_a_reset() {
         lost.push(position);
         replica.shutdown().await.unwrap();
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_group_seeded_from_a_backup_loses_no_write() {
+    let directory = Directory::new();
+    let open = async |name: &str, machine: Machine| {
+        let path = directory.0.join(name);
+        FileLog::new(&path).seed(ID, &Config::default(), machine).await.unwrap();
+        ReplicaBuilder::new(ID, [ID], Machine::default()).data_dir(path).start().await.unwrap()
+    };
+    // A seeded, restored or forced group has op-numbers above 2^40.
+    let first = open("first", Machine::default()).await;
+    let system = ActorSystem::new(first.client());
+    for _ in 0..50 {
+        system.run("bob", []).await;
+    }
+    first.backup(directory.0.join("backup"), |_| ()).await.unwrap();
+    let (_, machine) = Backup::load(directory.0.join("backup"), Machine::default()).unwrap();
+
+    let second = open("second", machine).await;
+    let system = ActorSystem::new(second.client());
+    // A large result ends a work. On the real clock, a millisecond does too.
+    let ada = system.probe("ada");
+    let replies = tokio::join!(ada.request(vec![Note(1), Grow(300_000)]), ada.request(vec![Note(2)]));
+    assert_eq!((replies, system.notes("ada").await), ((Ok(1), Ok(2)), vec![1, 2]));
 }
