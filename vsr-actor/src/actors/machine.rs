@@ -4,7 +4,7 @@ use super::{
     Actor, ActorId, ActorOperation, ActorReply, ActorTypes, Effect, EffectStatus, Stats,
     execution::{Committed, Fork},
     format_1::{Buffers, Engine},
-    operation::{COMPARED_BYTES, Command},
+    operation::Command,
     read::{Read, ReadAnswer},
     state::{State, readable::Binary, record::Record},
     types::{find, for_each, load},
@@ -134,7 +134,6 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
     const PORT_NAME: Option<&'static str> = Some("Actors");
 
     const RESULT_HOOKS: Option<ResultHooks<Self>> = Some(ResultHooks {
-        compared_reply_bytes: COMPARED_BYTES,
         fork: |actors| Box::new(Fork::new(&actors.state, Self::BINARY)),
         lend: |actors| Box::new(Committed::of(&actors.state)),
         apply: |actors, commit, result, is_replay| {

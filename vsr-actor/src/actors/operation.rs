@@ -19,7 +19,7 @@ use std::{fmt, marker::PhantomData, ops::Range};
 const FORMAT: u8 = 1;
 
 /// The length of the part of a reply that replicas compare.
-pub(super) const COMPARED_BYTES: usize = 6;
+const COMPARED_BYTES: usize = 6;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Command {
@@ -172,8 +172,8 @@ impl<T: ActorTypes, const VERSION: u32> Payload for ActorReply<T, VERSION> {
         Ok(Self(Answer { hash: u32::from_le_bytes(*hash), result }, PhantomData))
     }
 
-    fn compared_part(encoded: &[u8]) -> &[u8] {
-        &encoded[..encoded.len().min(COMPARED_BYTES)]
+    fn compared_bytes() -> usize {
+        COMPARED_BYTES
     }
 
     /// Only replicas with the same reply types compare their replies.

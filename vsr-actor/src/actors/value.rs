@@ -37,15 +37,15 @@ pub(super) struct Loss {
 pub(super) fn decode_whole<T: Serialize + DeserializeOwned>(
     bytes: &[u8],
 ) -> Result<(T, Option<Loss>), Failure> {
-    let (value, may_have_ignored) = codec::decode_unmarked(bytes).map_err(|error| {
+    let (value, ignored) = codec::decode_unmarked(bytes).map_err(|error| {
         Failure::unencodable::<T>(format!("this binary cannot decode what is stored: {}", error.why))
     })?;
-    if !may_have_ignored {
+    if ignored == codec::Ignored::Nothing {
         return Ok((value, None));
     }
     let mut known = Vec::new();
     encode(&value, &mut known)?;
-    Ok((value, codec::lost_field(bytes, &known).map(|field| Loss { field, known })))
+    Ok((value, codec::lost_field(bytes, &known, ignored).map(|field| Loss { field, known })))
 }
 
 /// Replaces the contents of `into` with the encoding of `value`.

@@ -53,6 +53,11 @@ pub(super) trait ReadObserver: Copy {
     /// buffer and decode it from there, which no observer sees.
     fn untyped(self) {}
 
+    /// Reports that the type skips a value.
+    fn ignored(self) {
+        self.untyped();
+    }
+
     /// Returns whether [`at`](Self::at) must be called with the index of an enum's variant. Only the unnamed
     /// formats have one.
     fn needs_variant_index(self) -> bool {
@@ -64,10 +69,22 @@ impl ReadObserver for () {
     const ALLOWS_BULK: bool = true;
 }
 
-/// Notes only whether a type has read anything [untyped](ReadObserver::untyped).
-impl ReadObserver for &Cell<bool> {
+/// What a type has ignored of the data that it has read.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Ignored {
+    Nothing,
+    /// It has read something [untyped](ReadObserver::untyped).
+    Unknown,
+    Something,
+}
+
+impl ReadObserver for &Cell<Ignored> {
     fn untyped(self) {
-        self.set(true);
+        self.set(self.get().max(Ignored::Unknown));
+    }
+
+    fn ignored(self) {
+        self.set(Ignored::Something);
     }
 }
 
@@ -188,7 +205,7 @@ impl<'de, D: Deserializer<'de>, R: StringReader, O: ReadObserver> Deserializer<'
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
-        self.observer.untyped();
+        self.observer.ignored();
         let visitor = self.wrap(visitor, self.observer);
         self.inner.deserialize_ignored_any(visitor)
     }

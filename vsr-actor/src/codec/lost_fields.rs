@@ -1,9 +1,11 @@
 //! Finds the values that a type drops when it decodes MessagePack that another type has written.
 //!
 //! It compares the stored bytes with what the type writes after reading them, so it needs no knowledge of the
-//! type. Nil, zero, `false` and empty values do not count, because a missing field usually means those.
+//! type. Nil, zero, `false` and empty values do not count, because a missing field usually means those. A
+//! struct counts whatever it contains, because it looks like a map or a variant, whose names are data.
 
 use super::{
+    Ignored,
     nesting::{READ_MAX, on_large_stack},
     round_trip::are_permutations,
 };
@@ -14,17 +16,22 @@ use std::{collections::HashSet, fmt::Write};
 type Leaf = (String, Vec<u8>);
 
 /// Returns the path of a value in `stored` that `rewritten` lacks. A value that has only moved to a new name,
-/// as with a serde `alias`, is not lost.
-pub(crate) fn lost_field(stored: &[u8], rewritten: &[u8]) -> Option<String> {
+/// as with a serde `alias`, is not lost. If the type has skipped something, an equal value may be the default
+/// of another field, so nothing counts as moved.
+pub(crate) fn lost_field(stored: &[u8], rewritten: &[u8], ignored: Ignored) -> Option<String> {
     if are_permutations(stored, rewritten) {
         return None;
     }
     on_large_stack(|| {
         let (before, after) = (leaves(stored)?, leaves(rewritten)?);
         let (old_paths, new_paths) = (paths(&before), paths(&after));
-        let moved = after.iter().filter(|(path, _)| !old_paths.contains(path.as_str()));
+        let moved = after
+            .iter()
+            .filter(|(path, _)| ignored != Ignored::Something && !old_paths.contains(path.as_str()));
         let moved: HashSet<_> = moved.map(|(_, value)| value).collect();
-        let is_lost = |(path, value): &&Leaf| !new_paths.contains(path.as_str()) && !moved.contains(value);
+        let is_lost = |(path, value): &&Leaf| {
+            !value.is_empty() && !new_paths.contains(path.as_str()) && !moved.contains(value)
+        };
         before.iter().find(is_lost).map(|(path, _)| shown(path))
     })
 }
@@ -101,6 +108,8 @@ fn leaves(bytes: &[u8]) -> Option<Vec<Leaf>> {
                 elements.iter().for_each(|element| visit(element, path, all));
             }
             ValueRef::Map(entries) => {
+                // An empty one has only its path, so that a struct is not lost with its last empty field.
+                all.push((path.clone(), if entries.is_empty() { vec![] } else { vec![0x80] }));
                 for (key, value) in entries {
                     path.truncate(length);
                     let _ = match key {
@@ -151,7 +160,7 @@ mod tests {
     }
 
     fn lost(stored: Value, rewritten: Value) -> Option<String> {
-        lost_field(&bytes(&stored), &bytes(&rewritten))
+        lost_field(&bytes(&stored), &bytes(&rewritten), Ignored::Unknown)
     }
 
     #[test]
@@ -162,7 +171,9 @@ mod tests {
         let nested = json!({"items": [{"id": 1, "note": ""}, {"id": 2, "note": "x"}]});
         assert_eq!(lost(nested, json!({"items": [{"id": 2}, {"id": 1}]})).as_deref(), Some("items[].note"));
 
-        assert_eq!(lost(json!({"a": 1, "b": null, "c": 0, "d": {"e": []}}), json!({"a": 1})), None);
+        assert_eq!(lost(json!({"a": 1, "b": null, "c": 0, "d": {}, "e": []}), json!({"a": 1})), None);
+        assert_eq!(lost(json!({"a": {"b": false}}), json!({})).as_deref(), Some("a"));
+        assert_eq!(lost(json!({"a": {"b": false}}), json!({"a": {}})), None);
         assert_eq!(lost(json!({"old": "x"}), json!({"newer": "x"})), None);
         assert_eq!(lost(json!({"a": 1}), json!({"a": 1, "added": 5})), None);
     }

@@ -27,6 +27,7 @@ mod type_number;
 mod unnamed;
 mod verified;
 
+pub(crate) use deserializer::Ignored;
 pub use error::PayloadError;
 pub(crate) use error::UnreadableState;
 pub(crate) use layout::Layout;

@@ -4,6 +4,7 @@
 //! Each value starts with a mark. A value without it was written by bincode, before names were enabled.
 
 use super::{
+    Ignored,
     error::{PayloadError, UnreadableState, invalid_snapshot},
     formats::{Format, Named},
     layout::{Kind, probe::samples},
@@ -149,11 +150,11 @@ pub(crate) fn encode_unmarked_checked<T: Serialize + DeserializeOwned>(
     unverified.verify(|_| check_named::<T>(&into[before..]).map_err(|why| with_remedy(&why, REMEDY)))
 }
 
-/// Decodes plain MessagePack. Also returns whether the type may have ignored a part of it.
-pub(crate) fn decode_unmarked<T: DeserializeOwned>(from: &[u8]) -> Result<(T, bool), PayloadError> {
-    let has_untyped = Cell::new(false);
-    let value = read_nested(|depth| Named::read_in_place(from, depth, &has_untyped));
-    Ok((value.map_err(PayloadError::of::<T>)?, has_untyped.get()))
+/// Decodes plain MessagePack.
+pub(crate) fn decode_unmarked<T: DeserializeOwned>(from: &[u8]) -> Result<(T, Ignored), PayloadError> {
+    let ignored = Cell::new(Ignored::Nothing);
+    let value = read_nested(|depth| Named::read_in_place(from, depth, &ignored));
+    Ok((value.map_err(PayloadError::of::<T>)?, ignored.get()))
 }
 
 fn verify<T: Serialize + DeserializeOwned>(unverified: Unverified, bytes: &[u8]) -> Result<(), String> {

@@ -4,6 +4,7 @@
 //! for example by trimming a name. Such a type changes its value once, and not again in a second round trip.
 
 use super::{
+    Ignored,
     formats::{Format, Named},
     layout::Kind,
     lost_fields::lost_field,
@@ -72,7 +73,7 @@ pub(super) fn check_named<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Resu
         if are_permutations(bytes, &first) {
             return Ok(!has_untyped);
         }
-        if let Some(field) = has_untyped.then(|| lost_field(bytes, &first)).flatten() {
+        if let Some(field) = has_untyped.then(|| lost_field(bytes, &first, Ignored::Unknown)).flatten() {
             return Err(format!("its field `{field}` is encoded but never decoded"));
         }
         let (_, second, _) = round_trip(&first)?;

@@ -109,8 +109,10 @@ impl<M: StateMachine> JoiningReplica<M> {
         let mut effects = Vec::new();
         let mut config = self.config.core(id, members.to_vec(), self.config.seed_of(id, self.start));
         (config.joins, config.version) = (self.joins, M::VERSION);
-        if let Some(hooks) = M::RESULT_HOOKS {
-            (config.can_log_results, config.digested_reply_bytes) = (true, hooks.compared_reply_bytes);
+        config.can_log_results = M::RESULT_HOOKS.is_some();
+        // Without names, replicas of earlier releases compare the digest of whole replies.
+        if M::NAMED_SINCE == Some(0) {
+            config.digested_reply_bytes = <M::Reply as crate::Payload>::compared_bytes();
         }
         let mut core = Replica::start(self.clock.now(), config, restored, &mut effects)?;
         core.set_writes_at_once(self.storage.writes_at_once());

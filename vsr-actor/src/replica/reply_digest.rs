@@ -27,7 +27,7 @@ impl Replies {
     pub(crate) fn add<R: Payload>(&mut self, bytes: &[u8], ends: &[usize]) {
         let starts = [0].iter().chain(ends);
         let add = |digest, (start, end): (&usize, &usize)| {
-            mix(digest ^ checksum(R::compared_part(&bytes[*start..*end])))
+            mix(digest ^ checksum(&bytes[*start..][..(end - start).min(R::compared_bytes())]))
         };
         self.digest = self.digest.map(|digest| starts.zip(ends).fold(digest, add));
     }

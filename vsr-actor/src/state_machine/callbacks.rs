@@ -445,10 +445,10 @@ pub trait Payload: Sized + Send + 'static {
         0
     }
 
-    /// Returns the part of an encoded reply that replicas with named encoding compare.
+    /// Returns how many leading bytes of an encoded reply replicas with named encoding compare.
     #[doc(hidden)]
-    fn compared_part(encoded: &[u8]) -> &[u8] {
-        encoded
+    fn compared_bytes() -> usize {
+        usize::MAX
     }
 
     /// Returns why operations of this type could not be decoded, if the type alone shows it.

@@ -15,8 +15,6 @@ use std::{
 use vsr_core::Work;
 
 pub struct ResultHooks<M: StateMachine> {
-    /// How many leading bytes of a reply are the same on all replicas while requests are logged.
-    pub compared_reply_bytes: usize,
     /// Starts executing on top of the committed state, which must reflect the whole log.
     pub fork: fn(&M) -> Box<dyn Executor>,
     /// Shares the committed state with the executor for one work.

@@ -18,7 +18,7 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     ("Snapshot::state_type", "the same"),
     ("Payload::named_schema", "the same"),
     ("StoredType", "the same"),
-    ("Payload::compared_part", "hidden: only `Actors` overrides it"),
+    ("Payload::compared_bytes", "hidden: only `Actors` overrides it"),
     ("StateMachine::port_queries", "the same"),
     ("ActorTypes::find_by", "hidden: only this crate implements it"),
     ("ActorType", "the same"),

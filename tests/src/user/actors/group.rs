@@ -179,7 +179,8 @@ impl<T: ActorTypes, const VERSION: u32> Group<T, VERSION> {
         let mut bytes = Vec::new();
         reply.encode(&mut bytes);
         self.note(input, inject::result_of(reply), handlings);
-        Reply(format!("{:x}", vsr_core::checksum(ActorReply::<T, VERSION>::compared_part(&bytes))))
+        bytes.truncate(ActorReply::<T, VERSION>::compared_bytes());
+        Reply(format!("{:x}", vsr_core::checksum(&bytes)))
     }
 
     fn note(&mut self, input: &Input, result: Result<Vec<u8>, Failure>, handlings: Vec<Handling>) {
@@ -251,7 +252,6 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Group<T, VERSION> {
 
     const VERSION: u32 = VERSION;
     const RESULT_HOOKS: Option<ResultHooks<Self>> = Some(ResultHooks {
-        compared_reply_bytes: usize::MAX,
         fork: |group| Box::new(Primary { status: group.status, fork: inject::Fork::of(&group.actors) }),
         lend: |group| (Self::ACTORS.lend)(&group.actors),
         apply: |group, commit, logged, _| group.apply(commit, logged),

@@ -212,6 +212,11 @@ trait Handler: Send + Sync {
     fn give_up(&self, effect: &Encoded, gave_up: GaveUp) -> Option<Bytes>;
 }
 
+/// An effect waits for a binary that knows all of it, as after a rollback. It is not given up meanwhile.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+struct ForAnotherBinary(Failure);
+
 struct Typed<E, R>(R, PhantomData<fn(E)>);
 
 #[async_trait]
@@ -228,12 +233,12 @@ where
         attempt: Attempt,
     ) -> Result<Option<Bytes>, EffectError> {
         let (writer, effect) = (effect.writer, &effect.effect);
-        let running = match decode_whole(effect)? {
-            // After a rollback, the effect waits for the binary that knows all of it.
-            (_, Some(Loss { field, .. })) if writer > version => {
-                return Err(Failure::unknown_field::<E>(&field, writer).into());
+        let running = match decode_whole(effect) {
+            Ok((_, Some(Loss { field, .. }))) if writer >= version => {
+                return Err(ForAnotherBinary(Failure::unknown_field::<E>(&field, writer)).into());
             }
-            (value, _) => (self.0)(value, attempt),
+            Err(failure) if writer > version => return Err(ForAnotherBinary(failure).into()),
+            decoded => (self.0)(decoded?.0, attempt),
         };
         let output = running.await?;
         Ok(message_for::<E>(effect.decode()?, Ok(output))?)

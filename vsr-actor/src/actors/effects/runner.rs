@@ -1,7 +1,7 @@
 //! Runs effects and commits their results.
 
 use super::{
-    Attempt, Effects, Handler,
+    Attempt, Effects, ForAnotherBinary, Handler,
     scheduler::{Job, Scheduler, kind_of},
 };
 use crate::{
@@ -39,19 +39,25 @@ pub(super) async fn run<T: ActorTypes, const VERSION: u32>(
     let counters = Arc::new(AttemptCounters::new());
     loop {
         let started = Instant::now();
-        match client.read_after(client.token(), |actors| actors.state.head.effects.clone()).await {
-            Ok(table) => scheduler.update(table, origin.elapsed()),
+        let read =
+            |actors: &Actors<T, VERSION>| (actors.state.head.effects.clone(), actors.state.has_results);
+        let version = match client.read_after(client.token(), read).await {
+            Ok((table, has_results)) => {
+                scheduler.update(table, origin.elapsed());
+                // Format 1 does not say who wrote an effect, so all count as older than this binary.
+                if has_results { VERSION } else { u32::MAX }
+            }
             Err(RequestError::Stopped { .. }) => return,
             Err(_) => {
                 sleep(RETRY_DELAY).await;
                 continue;
             }
-        }
+        };
         while let Some(job) = scheduler.next_job(origin.elapsed()) {
             let handler = effects.handlers.get(&kind_of(&job.effect)).map(|(_, handler)| handler.clone());
             let (connection, counters) = (connection.clone(), counters.clone());
             jobs.spawn(async move {
-                let has_failed = run_job(&job, VERSION, handler, &*connection, &counters).await.inspect_err(|reason| {
+                let has_failed = run_job(&job, version, handler, &*connection, &counters).await.inspect_err(|reason| {
                     let (effect, attempt) = (&job.effect, job.attempt);
                     let (name, key, actor) = (effect.name(), effect.id, &effect.actor);
                     tracing::warn!(target: "vsr::actors", name, %key, %actor, attempt, reason, "an effect failed");
@@ -92,6 +98,10 @@ async fn run_job(
             let (outcome, result) =
                 match timeout(config.timeout, caught_future(handler.run(effect, version, attempt))).await {
                     Ok(Ok(Ok(message))) => (&counters.succeeded, Ok(message)),
+                    Ok(Ok(Err(error))) if error.is::<ForAnotherBinary>() => {
+                        counters.failed.take(1);
+                        return Err(error.to_string());
+                    }
                     Ok(Ok(Err(error))) => (&counters.failed, Err(ErrorChain(&*error).to_string())),
                     Ok(Err(panic)) => (&counters.panicked, Err(format!("panic: {panic}"))),
                     Err(_) => (&counters.timed_out, Err(format!("no result within {:?}", config.timeout))),

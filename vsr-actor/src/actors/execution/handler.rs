@@ -9,7 +9,7 @@ use crate::{
         types::{Failed, check_active, upgraded},
         value::{Loss, decode, decode_whole, encode_checked, encode_stored},
     },
-    codec::{lost_field, with_unknown_fields},
+    codec::{Ignored, lost_field, with_unknown_fields},
     util::panics::caught,
 };
 
@@ -62,7 +62,7 @@ pub(in crate::actors) fn handle<A: Actor>(
                 if let Some(loss) = loss.as_ref().filter(|_| writer <= version) {
                     call.outputs.dropped_field = Some(loss.field.clone());
                 }
-                let known = loss.map(|it| judge::<A>(it, stored, (writer, active, version))).transpose()?;
+                let known = loss.map(|it| judge::<A>(it, record, active, version)).transpose()?;
                 (upgraded(actor, record.version, active), known.flatten())
             }
             None => (A::default(), None),
@@ -80,7 +80,8 @@ pub(in crate::actors) fn handle<A: Actor>(
         if outputs.deletes {
             return Ok(());
         }
-        record.set_writer(if known.is_some() { writer } else { version });
+        record.carried_from = known.as_ref().map(|_| record.carried_from.unwrap_or(writer));
+        record.set_writer(version);
         record.change_timers(&outputs.list);
         at_most("timers_max", record.timers.len() as u64, limits.timers_max)?;
         encode_stored(&actor, &mut outputs.bytes)?;
@@ -100,15 +101,23 @@ pub(in crate::actors) fn handle<A: Actor>(
 /// Only a higher version than the one that wrote the field may drop it, and only once there is no way back.
 fn judge<A: Actor>(
     Loss { field, known }: Loss,
-    stored: &[u8],
-    (writer, active, version): (u32, u32, u32),
+    record: &Record<'_>,
+    active: u32,
+    version: u32,
 ) -> Result<Option<Vec<u8>>, Failure> {
-    if writer < active {
-        return Ok(None);
+    let (stored, writer) = (record.state, record.writer());
+    let source = record.carried_from.filter(|_| writer <= version).unwrap_or(writer);
+    if source < version {
+        // Until then, the active version may know the field, however long ago it was written.
+        if version == active {
+            return Ok(None);
+        }
+        let is_whole = |carried: Vec<u8>| {
+            lost_field(stored, &carried, Ignored::Something).is_none() && decode::<A>(&carried).is_ok()
+        };
+        if with_unknown_fields(&known, stored, &known).is_some_and(is_whole) {
+            return Ok(Some(known));
+        }
     }
-    let is_whole = |carried: Vec<u8>| lost_field(stored, &carried).is_none() && decode::<A>(&carried).is_ok();
-    if writer < version && with_unknown_fields(&known, stored, &known).is_some_and(is_whole) {
-        return Ok(Some(known));
-    }
-    Err(Failure::unknown_field::<A>(&field, writer))
+    Err(Failure::unknown_field::<A>(&field, source))
 }

@@ -19,6 +19,9 @@ pub(in crate::actors) struct Record<'a> {
     /// The version of the binary that wrote the state. It follows the other fields, except in format 1.
     #[serde(skip)]
     pub(in crate::actors) written_by: Option<u32>,
+    /// The version that wrote the fields which the last writer did not know, and has kept. It comes last.
+    #[serde(skip)]
+    pub(in crate::actors) carried_from: Option<u32>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -38,9 +41,12 @@ pub(in crate::actors) fn as_bytes<S: Serializer>(bytes: &[u8], serializer: S) ->
 impl<'a> Record<'a> {
     pub(in crate::actors) fn parse(bytes: &'a [u8]) -> Result<Self, bincode::error::DecodeError> {
         let config = bincode::config::standard();
-        let (mut record, length): (Self, _) = bincode::serde::borrow_decode_from_slice(bytes, config)?;
-        if length < bytes.len() {
-            record.written_by = Some(bincode::decode_from_slice(&bytes[length..], config)?.0);
+        let (mut record, mut length): (Self, _) = bincode::serde::borrow_decode_from_slice(bytes, config)?;
+        for version in [&mut record.written_by, &mut record.carried_from] {
+            if length < bytes.len() {
+                let (number, size) = bincode::decode_from_slice(&bytes[length..], config)?;
+                (*version, length) = (Some(number), length + size);
+            }
         }
         Ok(record)
     }
@@ -54,7 +60,7 @@ impl<'a> Record<'a> {
     pub(in crate::actors) fn write(&self, into: &mut Vec<u8>) {
         into.clear();
         append(self, into);
-        self.written_by.iter().for_each(|writer| append(writer, into));
+        self.written_by.iter().chain(&self.carried_from).for_each(|version| append(version, into));
     }
 
     /// Returns the version of the binary that wrote the state. In format 1, all binaries wrote it as the

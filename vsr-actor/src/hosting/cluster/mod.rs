@@ -566,7 +566,12 @@ impl<M: StateMachine> ClusterBuilder<M> {
         // Forming usually takes microseconds, and spares the first request a wait. A timeout is not an error:
         // a custom transport may be slow, and requests report that.
         let formed = |statuses: &[Status]| {
-            let forming = |status: &Status| status.protocol.status == StatusName::Bootstrapping;
+            let forming = |Status { protocol, .. }: &Status| {
+                let is_normal = protocol.status == StatusName::Normal;
+                // The first operation of a group that logs results begins a new epoch.
+                let is_new = protocol.op.0 <= 1 && !(is_normal && protocol.commit.0 == 1);
+                protocol.status == StatusName::Bootstrapping || M::RESULT_HOOKS.is_some() && is_new
+            };
             (!statuses.iter().any(forming)).then_some(())
         };
         let _ = timeout(cluster.config.heartbeat_timeout, cluster.until(formed)).await;

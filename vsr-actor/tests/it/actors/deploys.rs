@@ -153,3 +153,13 @@ async fn a_restarted_backup_reports_no_reconfiguration_in_progress() {
     let members = cluster.handle(backup).unwrap().members();
     assert!(members.now.epoch.0 > 0 && members.settled, "{members:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_new_group_accepts_a_change_right_after_its_start() {
+    let cluster = Cluster::in_process(3, Machine::default).await.unwrap();
+    let primary = cluster.statuses().iter().position(|it| it.protocol.is_primary).unwrap();
+    let handle = cluster.handle(cluster.ids()[primary]).unwrap();
+    let changed =
+        handle.change(handle.members().now.change().without(cluster.ids()[(primary + 1) % 3])).await;
+    assert!(changed.is_ok(), "{changed:?}");
+}

@@ -7,9 +7,12 @@ use std::{
     collections::{BTreeMap, HashSet},
     fmt::Debug,
 };
-use vsr_actor::{Handle, ReplicaBuilder, ReplicaId};
+use vsr_actor::{Handle, ReplicaBuilder, ReplicaId, StateMachine};
 
-trait Value: Clone + Debug + Default + Serialize + DeserializeOwned + std::marker::Send + Sync + 'static {}
+pub(super) trait Value:
+    Clone + Debug + Default + Serialize + DeserializeOwned + std::marker::Send + Sync + 'static
+{
+}
 
 impl<T: Clone + Debug + Default + Serialize + DeserializeOwned + std::marker::Send + Sync + 'static> Value
     for T
@@ -19,7 +22,7 @@ impl<T: Clone + Debug + Default + Serialize + DeserializeOwned + std::marker::Se
 /// Stores the value that it is sent, if any, and replies with the one that it has.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(transparent)]
-struct Cell<T>(T);
+pub(super) struct Cell<T>(T);
 
 impl<T: Value> Actor for Cell<T> {
     const NAME: &str = "cell";
@@ -37,13 +40,18 @@ struct Deployed<T: Value, const VERSION: u32> {
     cell: ActorRef<Cell<T>>,
 }
 
-async fn deploy<T: Value, const VERSION: u32>(directory: &Directory, holds: bool) -> Deployed<T, VERSION> {
+pub(super) async fn started<M: StateMachine + Default>(directory: &Directory, holds: bool) -> Handle<M> {
     let (id, mut config) = (ReplicaId(0), config());
     config.hold_version = holds;
-    let builder = ReplicaBuilder::new(id, [id], Actors::default()).config(config);
+    let builder = ReplicaBuilder::new(id, [id], M::default()).config(config);
     let replica = builder.data_dir(&directory.0).start().await.unwrap();
     // Time for the version to become active.
     sleep(5 * SECOND).await;
+    replica
+}
+
+async fn deploy<T: Value, const VERSION: u32>(directory: &Directory, holds: bool) -> Deployed<T, VERSION> {
+    let replica = started(directory, holds).await;
     Deployed { cell: ActorSystem::new(replica.client()).actor("ada"), replica }
 }
 
@@ -60,12 +68,12 @@ async fn once<T: Value, const VERSION: u32>(
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-struct Short {
+pub(super) struct Short {
     cents: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-struct Long {
+pub(super) struct Long {
     cents: u64,
     #[serde(default)]
     owner: String,
@@ -78,7 +86,7 @@ struct Aliased {
     holder: String,
 }
 
-fn long(cents: u64) -> Long {
+pub(super) fn long(cents: u64) -> Long {
     Long { cents, owner: "Ada".into() }
 }
 
@@ -112,6 +120,113 @@ async fn a_dropped_field_stays_until_the_version_that_drops_it_is_active() {
 
     once::<Short, 1>(&directory, false, Some(Short { cents: 3 })).await.unwrap();
     assert_eq!(once::<Long, 2>(&directory, false, None).await, Ok(Long { cents: 3, owner: String::new() }));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_held_version_drops_no_field_of_an_actor_that_has_slept_through_a_version() {
+    let directory = Directory::new();
+    once::<Long, 0>(&directory, false, Some(long(1))).await.unwrap();
+    deploy::<Long, 1>(&directory, false).await.replica.shutdown().await.unwrap();
+    for cents in [2, 3] {
+        once::<Short, 2>(&directory, true, Some(Short { cents })).await.unwrap();
+    }
+    assert_eq!(once::<Long, 1>(&directory, false, None).await, Ok(long(3)));
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct With<T> {
+    cents: u64,
+    #[serde(default)]
+    extra: T,
+}
+
+/// Stores a new field, rolls back for one message, and returns what is left of the field.
+async fn after_a_rollback<T: Value>(extra: T) -> T {
+    let directory = Directory::new();
+    once::<Short, 0>(&directory, false, None).await.unwrap();
+    once::<With<T>, 1>(&directory, true, Some(With { cents: 1, extra })).await.unwrap();
+    let _ = once::<Short, 0>(&directory, false, None).await;
+    once::<With<T>, 1>(&directory, true, None).await.unwrap().extra
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_keeps_a_map_whose_values_are_false() {
+    let consents = BTreeMap::from([("newsletter".to_string(), false)]);
+    assert_eq!(after_a_rollback(consents.clone()).await, consents);
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+enum Lock {
+    #[default]
+    Open,
+    Frozen {
+        reason: Option<String>,
+    },
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_keeps_a_variant_whose_fields_are_empty() {
+    let frozen = Some(Lock::Frozen { reason: None });
+    assert_eq!(after_a_rollback(frozen.clone()).await, frozen);
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Replaced {
+    cents: u64,
+    #[serde(default = "one")]
+    level: u64,
+}
+
+fn one() -> u64 {
+    1
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_field_is_not_taken_for_moved_because_a_new_default_equals_it() {
+    let directory = Directory::new();
+    let stored = With { cents: 7, extra: 1_u64 };
+    once::<With<u64>, 0>(&directory, false, Some(stored.clone())).await.unwrap();
+    let _ = once::<Replaced, 1>(&directory, true, None).await;
+    // The old binary refuses `level`, so a binary that has both fields reads the actor.
+    #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+    struct Both {
+        cents: u64,
+        #[serde(default)]
+        extra: u64,
+        #[serde(default)]
+        level: u64,
+    }
+    assert_eq!(once::<Both, 1>(&directory, true, None).await.unwrap().extra, 1);
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+enum OldLock {
+    #[default]
+    Open,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct OldAccount {
+    lock: OldLock,
+    #[serde(default)]
+    owner: String,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct NewAccount {
+    lock: Lock,
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_actor_with_a_new_variant_and_a_carried_field_does_not_keep_the_old_binary_from_starting() {
+    let directory = Directory::new();
+    let old = OldAccount { lock: OldLock::Open, owner: "Ada".into() };
+    once::<OldAccount, 0>(&directory, false, Some(old)).await.unwrap();
+    let new = NewAccount { lock: Lock::Frozen { reason: None } };
+    once::<NewAccount, 1>(&directory, true, Some(new)).await.unwrap();
+    let replica = deploy::<OldAccount, 0>(&directory, false).await.replica;
+    let bob = ActorSystem::new(replica.client()).actor::<Cell<OldAccount>>("bob");
+    assert_eq!(bob.request(None).await, Ok(OldAccount::default()));
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,9 +1,12 @@
 //! Groups that `34a88bf` has founded: they keep the rules of format 1 until a new version becomes active.
 
-use super::{limits::too_large, *};
-use crate::upgrades::{IDS, Machines};
-use std::io;
-use vsr_actor::{Commit, Frozen, Handle, Payload, Snapshot, StateMachine};
+use super::{fields::Cell, limits::too_large, *};
+use crate::{
+    file_log::Directory,
+    upgrades::{IDS, Machines},
+};
+use std::{collections::HashSet, io};
+use vsr_actor::{Commit, ErrorChain, Frozen, Handle, Payload, Snapshot, StateMachine};
 
 /// Like a binary of `34a88bf`, a wrapper cannot log results.
 #[derive(Default)]
@@ -112,4 +115,22 @@ async fn a_new_version_switches_the_format_and_keeps_everything() {
         Err(error) => error,
     };
     assert!(error.to_string().contains("results"), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wrapper_whose_actor_replies_with_a_hash_set_starts_after_a_crash() {
+    type Wrapped = Released<Actors<Cell<HashSet<u8>>>>;
+    let directory = Directory::new();
+    let start = || Cluster::builder(3, Wrapped::default).data_dir(&directory.0).start();
+    let cluster = start().await.unwrap();
+    // The format, a call to "ada" without an idempotency key, and a list of 15 numbers.
+    let call = [&[1, 0, 3][..], b"ada", &[4], b"cell", &[0, 0x9f], &(1..=15).collect::<Vec<u8>>()].concat();
+    let call = <Wrapped as StateMachine>::Operation::decode(call.into()).unwrap();
+    cluster.client().request(call).await.unwrap();
+    sleep(SECOND).await;
+    for id in cluster.ids() {
+        cluster.crash(*id).await.unwrap();
+    }
+    drop(cluster);
+    assert_eq!(start().await.map(drop).map_err(|error| ErrorChain(&error).to_string()), Ok(()));
 }

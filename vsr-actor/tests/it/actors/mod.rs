@@ -2,6 +2,7 @@
 
 mod calls;
 mod deploys;
+mod effect_fields;
 mod effects;
 mod events;
 mod fields;
