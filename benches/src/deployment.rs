@@ -149,7 +149,10 @@ impl<M: StateMachine + Default> Replica<M> {
             .addresses(move |id| addresses.get(id.0 as usize).map(|it| it.clients.to_string()))
             .listen_on(listeners.clients, ClientSecurity::none())?;
         let ready = async {
-            while !handle.status().is_ready() {
+            // A group of actors begins a new epoch with its first operation, which is no view change.
+            let is_new =
+                |status: &vsr_actor::Status| M::RESULT_HOOKS.is_some() && status.protocol.commit.0 == 0;
+            while !Some(handle.status()).is_some_and(|status| status.is_ready() && !is_new(&status)) {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };

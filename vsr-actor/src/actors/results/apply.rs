@@ -150,24 +150,24 @@ impl State {
         change: &Change<'_>,
     ) -> Result<(), String> {
         let before = before.unwrap_or_else(|| Timers::of(&self.store.get(actor)));
-        let patched;
-        let record = match *change {
-            Change::Put(record) => record,
-            Change::Patch(patch) => {
-                let old = self.store.bytes_of(actor).map_or(&[][..], |bytes| bytes);
-                patched = patch::apply(old, patch).ok_or_else(|| {
-                    format!("this replica's copy of {actor} differs from the primary's: replace its storage")
-                })?;
-                &patched
-            }
-            Change::Delete => {
-                Arc::make_mut(&mut self.store).remove(actor, before);
-                return Ok(());
-            }
+        let timers = |record: &[u8]| {
+            let parsed = Record::parse(record).map(|record| Timers::of(&record));
+            parsed.map_err(|error| format!("the record of {actor} is damaged: {error}"))
         };
-        let after =
-            Record::parse(record).map_err(|error| format!("the record of {actor} is damaged: {error}"))?;
-        Arc::make_mut(&mut self.store).put(actor, record, before, Timers::of(&after));
+        let store = Arc::make_mut(&mut self.store);
+        match *change {
+            Change::Put(record) => store.put(actor, record, before, timers(record)?),
+            Change::Patch(patch) => {
+                let patched = store
+                    .bytes_mut(actor)
+                    .and_then(|record| patch::apply(&mut record.0, patch).map(|()| record));
+                let after = timers(patched.ok_or_else(|| {
+                    format!("this replica's copy of {actor} differs from the primary's: replace its storage")
+                })?)?;
+                store.index(actor, before, after);
+            }
+            Change::Delete => store.remove(actor, before),
+        }
         Ok(())
     }
 }

@@ -5,7 +5,7 @@
 
 use crate::actors::{operation::append, state::record::as_bytes};
 use serde::{Deserialize, Serialize};
-use std::collections::HashMap;
+use std::{collections::HashMap, sync::Arc};
 use vsr_core::checksum;
 
 /// A smaller record is logged whole.
@@ -67,18 +67,39 @@ fn shared_prefix(one: &[u8], other: &[u8]) -> usize {
     start + one[start..].iter().zip(&other[start..]).take_while(|(a, b)| a == b).count()
 }
 
-/// Returns the new record, or `None` if the patch was made for other bytes.
-pub(super) fn apply(old: &[u8], patch: &[u8]) -> Option<Vec<u8>> {
-    let (expected, mut rest) = patch.split_first_chunk()?;
-    let mut new = Vec::with_capacity(old.len() + rest.len());
-    while !rest.is_empty() {
-        let (piece, read): (Piece<'_>, _) =
-            bincode::serde::borrow_decode_from_slice(rest, bincode::config::standard()).ok()?;
-        new.extend_from_slice(piece.new);
-        new.extend_from_slice(old.get(piece.start..)?.get(..piece.length)?);
-        rest = &rest[read..];
+/// Changes a record. Returns `None` if the patch was made for other bytes, and the record is then invalid.
+pub(super) fn apply(record: &mut Arc<[u8]>, patch: &[u8]) -> Option<()> {
+    let (expected, patch) = patch.split_first_chunk()?;
+    let end = pieces(patch).try_fold(0, |at, piece| {
+        let start = at + piece.new.len();
+        start.checked_add(piece.length).filter(|_| piece.length == 0 || piece.start == start)
+    });
+    match Arc::get_mut(record).filter(|bytes| end == Some(bytes.len())) {
+        // No range has moved, so only the new bytes are copied.
+        Some(mut rest) => pieces(patch).for_each(|piece| {
+            rest[..piece.new.len()].copy_from_slice(piece.new);
+            rest = &mut std::mem::take(&mut rest)[piece.new.len() + piece.length..];
+        }),
+        None => {
+            let mut new = Vec::with_capacity(record.len() + patch.len());
+            for piece in pieces(patch) {
+                new.extend_from_slice(piece.new);
+                new.extend_from_slice(record.get(piece.start..)?.get(..piece.length)?);
+            }
+            *record = new.into();
+        }
     }
-    (checksum(&new) == u64::from_le_bytes(*expected)).then_some(new)
+    (checksum(record) == u64::from_le_bytes(*expected)).then_some(())
+}
+
+/// Ends at a damaged piece, which the checksum then reveals.
+fn pieces(mut patch: &[u8]) -> impl Iterator<Item = Piece<'_>> {
+    std::iter::from_fn(move || {
+        let config = bincode::config::standard();
+        let (piece, read) = bincode::serde::borrow_decode_from_slice(patch, config).ok()?;
+        patch = &patch[read..];
+        Some(piece)
+    })
 }
 
 #[cfg(test)]
@@ -88,6 +109,27 @@ mod tests {
 
     fn noise(seed: u64, length: u64) -> Vec<u8> {
         (0..length).map(|at| mix(seed << 32 | at) as u8).collect()
+    }
+
+    fn applied(old: &[u8], patch: &[u8]) -> Option<Vec<u8>> {
+        let mut record = old.into();
+        apply(&mut record, patch).map(|()| record.to_vec())
+    }
+
+    #[test]
+    fn a_record_of_the_same_shape_changes_in_place_unless_it_is_shared() {
+        let (old, mut patch) = (noise(1, 1000), Vec::new());
+        let mut new = old.clone();
+        [0, 500, 999].into_iter().for_each(|at| new[at] ^= 1);
+        assert!(write(&old, &new, &mut patch));
+        let mut record: Arc<[u8]> = old[..].into();
+        let address = record.as_ptr();
+        assert_eq!((apply(&mut record, &patch), &record[..], record.as_ptr()), (Some(()), &new[..], address));
+
+        let shared: Arc<[u8]> = old[..].into();
+        let mut record = shared.clone();
+        assert_eq!((apply(&mut record, &patch), &record[..], &shared[..]), (Some(()), &new[..], &old[..]));
+        assert_eq!(applied(&noise(2, 1000), &patch), None);
     }
 
     #[test]
@@ -102,9 +144,9 @@ mod tests {
                 new.splice(at..at + removed as usize % 300, noise(!seed - edit, added % 40));
             }
             assert!(write(&old, &new, &mut patch) && patch.len() as u64 <= 40 + edits * 150, "seed {seed}");
-            assert_eq!(apply(&old, &patch), Some(new), "seed {seed}");
-            assert_eq!(apply(&noise(seed + 1, 10_000), &patch), None);
-            assert_eq!(apply(&old[..100], &patch), None);
+            assert_eq!(applied(&old, &patch), Some(new), "seed {seed}");
+            assert_eq!(applied(&noise(seed + 1, 10_000), &patch), None);
+            assert_eq!(applied(&old[..100], &patch), None);
         }
     }
 

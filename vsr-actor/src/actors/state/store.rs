@@ -50,6 +50,11 @@ impl Store {
         self.types.get(&actor.type_name)?.get(actor.key())
     }
 
+    /// If the record's timers change, [`index`](Self::index) must follow.
+    pub(in crate::actors) fn bytes_mut(&mut self, actor: &ActorId) -> Option<&mut Encoded> {
+        self.types.get_mut(&actor.type_name)?.get_mut(actor.key())
+    }
+
     /// Stores an encoded record, whose timers have changed from `before` to `after`.
     pub(in crate::actors) fn put(&mut self, actor: &ActorId, record: &[u8], before: Timers, after: Timers) {
         self.index(actor, before, after);
@@ -74,7 +79,7 @@ impl Store {
         }
     }
 
-    fn index(&mut self, actor: &ActorId, before: Timers, after: Timers) {
+    pub(in crate::actors) fn index(&mut self, actor: &ActorId, before: Timers, after: Timers) {
         self.timers = self.timers - before.count + after.count;
         if before.first_due != after.first_due {
             before.first_due.and_then(|due| self.due.remove(&(due, actor.clone())));
