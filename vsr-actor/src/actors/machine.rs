@@ -12,9 +12,7 @@ use super::{
 use crate::{Commit, Frozen, Queries, Query, Snapshot, StateMachine, encoding::results::ResultHooks};
 use std::{
     collections::{BTreeSet, HashSet},
-    fmt,
-    hint::black_box,
-    io,
+    fmt, io,
     marker::PhantomData,
 };
 
@@ -136,6 +134,7 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
     const RESULT_HOOKS: Option<ResultHooks<Self>> = Some(ResultHooks {
         fork: |actors| Box::new(Fork::new(&actors.state, Self::BINARY)),
         lend: |actors| Box::new(Committed::of(&actors.state)),
+        prefetch: |actors, results| actors.state.prefetch(results),
         apply: |actors, commit, result, is_replay| {
             let applied = actors.state.apply(commit, result, is_replay.then_some(&mut actors.replayed))?;
             Ok(applied.map(|answer| ActorReply(answer, PhantomData)))
@@ -157,13 +156,10 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
     }
 
     fn prefetch(&self, operations: &[ActorOperation<T>]) {
-        for (type_name, actors) in &self.state.store.types {
-            let keys = operations.iter().filter_map(|operation| match &operation.0.command {
-                Command::Call { to, .. } if to.type_name == *type_name => Some(to.key()),
-                _ => None,
-            });
-            actors.prefetch(keys, |record| _ = black_box((record.first().copied(), record.last().copied())));
-        }
+        self.state.store.prefetch(operations.iter().filter_map(|operation| match &operation.0.command {
+            Command::Call { to, .. } => Some((to.type_name.as_str(), to.key())),
+            _ => None,
+        }));
     }
 
     fn next_tick(&self) -> Option<u64> {

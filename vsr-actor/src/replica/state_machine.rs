@@ -152,6 +152,9 @@ impl<M: StateMachine> Machine<M> {
             for index in range {
                 if let Some(hooks) = M::RESULT_HOOKS.filter(|_| self.has_results) {
                     let (commit, run) = (Commit::of(entry, index).in_version(*version), entry.run());
+                    if (index - start) % results::PREFETCH_RESULTS == 0 && end - index > 1 {
+                        (hooks.prefetch)(machine, &mut (index..end).map(|it| &run.body()[run.part(it)]));
+                    }
                     let is_replay = self.replayed_through.is_some();
                     let outcome = (hooks.apply)(machine, &commit, &run.body()[run.part(index)], is_replay)?;
                     self.has_ignored_result |= matches!(outcome, results::Applied::Ignored(_));

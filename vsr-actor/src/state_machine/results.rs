@@ -19,6 +19,8 @@ pub struct ResultHooks<M: StateMachine> {
     pub fork: fn(&M) -> Box<dyn Executor>,
     /// Shares the committed state with the executor for one work.
     pub lend: fn(&M) -> Lent,
+    /// Loads the memory that the first `PREFETCH_RESULTS` of these results will write.
+    pub prefetch: fn(&M, &mut dyn Iterator<Item = &[u8]>),
     pub apply: Apply<M>,
     /// Checks that this binary can decode what the replayed results have written.
     pub check_replayed: fn(&mut M) -> Result<(), String>,
@@ -28,6 +30,8 @@ pub struct ResultHooks<M: StateMachine> {
 
 /// Applies a committed result. The flag says that it was in the log when the replica started.
 pub type Apply<M> = fn(&mut M, &Commit, &[u8], bool) -> Result<Applied<<M as StateMachine>::Reply>, String>;
+
+pub(crate) const PREFETCH_RESULTS: usize = 16;
 
 pub type Lent = Box<dyn Any + Send>;
 

@@ -254,6 +254,7 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Group<T, VERSION> {
     const RESULT_HOOKS: Option<ResultHooks<Self>> = Some(ResultHooks {
         fork: |group| Box::new(Primary { status: group.status, fork: inject::Fork::of(&group.actors) }),
         lend: |group| (Self::ACTORS.lend)(&group.actors),
+        prefetch: |group, results| (Self::ACTORS.prefetch)(&group.actors, results),
         apply: |group, commit, logged, _| group.apply(commit, logged),
         check_replayed: |_| Ok(()),
         enter_version: |_, _| (),

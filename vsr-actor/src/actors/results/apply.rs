@@ -1,6 +1,6 @@
 //! Applies committed results to the state.
 
-use super::{Change, Frame, Header, Parts, Step, patch};
+use super::{Change, Frame, Header, Id, Parts, Step, patch};
 use crate::{
     Commit, OpNumber,
     actors::{
@@ -10,7 +10,7 @@ use crate::{
         state::{Envelope, Head, State, record::Record, store::Timers},
         value::decode,
     },
-    encoding::results::Applied,
+    encoding::results::{Applied, PREFETCH_RESULTS},
     util::random::mix,
 };
 use serde::Deserialize;
@@ -62,6 +62,19 @@ impl Cursor {
 }
 
 impl State {
+    /// Loads the first actor of each result.
+    pub(in crate::actors) fn prefetch(&self, results: &mut dyn Iterator<Item = &[u8]>) {
+        let mut ids = [None; PREFETCH_RESULTS];
+        for (id, result) in ids.iter_mut().zip(results) {
+            if let Some(mut bytes) = result.strip_prefix(&[Frame::Whole as u8])
+                && let Ok((Header { .. }, Step::Handled(Id(type_name, key)))) = take(&mut bytes)
+            {
+                *id = Some((type_name, key));
+            }
+        }
+        self.store.prefetch(ids.into_iter().flatten());
+    }
+
     /// Applies one logged operation, and adds the actors that it writes to `written`.
     ///
     /// # Errors

@@ -7,7 +7,7 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, hint::black_box, sync::Arc};
 
 #[doc(hidden)]
 impl MapKey for SmolStr {
@@ -48,6 +48,14 @@ impl Store {
 
     pub(in crate::actors) fn bytes_of(&self, actor: &ActorId) -> Option<&Encoded> {
         self.types.get(&actor.type_name)?.get(actor.key())
+    }
+
+    /// Loads the records of these types and keys into the cache, with overlapping misses.
+    pub(in crate::actors) fn prefetch<'a>(&self, ids: impl Iterator<Item = (&'a str, &'a str)> + Clone) {
+        for (type_name, actors) in &self.types {
+            let keys = ids.clone().filter(|(name, _)| name == type_name).map(|(_, key)| key);
+            actors.prefetch(keys, |record| _ = black_box((record.first().copied(), record.last().copied())));
+        }
     }
 
     /// If the record's timers change, [`index`](Self::index) must follow.
