@@ -179,7 +179,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Group {{ $labels.group }} delivers no queued messages and fires no timers
-          description: It has more than dead_letters_max dead letters. Retry or discard them, or raise the limit with the command `actors limits`.
+          description: Its primary runs with --hold-deliveries, or it has more than dead_letters_max dead letters. Restart without the flag, retry or discard the dead letters, or raise the limit with the command `actors limits`.
 
       - alert: VsrEffectsFailed
         expr: max by (job, cluster, group) ((vsr_actor_failed_effects and vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0

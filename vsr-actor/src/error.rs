@@ -325,6 +325,13 @@ pub enum ReplicaError {
         /// The panic message or the error.
         reason: String,
     },
+    /// The primary has no thread left for the handlers of its actors. A restart of the process helps.
+    #[error("the handlers cannot run: {reason}")]
+    #[non_exhaustive]
+    Handlers {
+        /// The cause.
+        reason: String,
+    },
     /// The actor's `init` returned an error. [`Stop::Normal`] means that the actor had nothing to do, and any
     /// other value is a failure.
     #[error("init refused to start: {stop}")]

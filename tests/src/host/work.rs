@@ -53,7 +53,7 @@ impl Host {
         }
     }
 
-    /// Executes the next work. Returns whether the turn must go on.
+    /// Executes the next work. Returns whether the turn must continue.
     pub(super) fn execute(
         &mut self,
         now: Now,

@@ -175,7 +175,7 @@ fn members(app: &Arc<App>, MembersCommand { action, client }: MembersCommand) ->
     let program = app.program.without_renaming();
     process::run(&program, Level::WARN, async {
         let spinner = progress::spinner("waiting for the group");
-        let mut failures = Vec::new();
+        let (mut failures, mut of_a_backup) = (Vec::new(), None);
         for address in client.address(&program).split(',') {
             let client = AdminClient { admin: Some(address.trim().to_owned()), ..client.clone() };
             let answer = match &action {
@@ -186,11 +186,15 @@ fn members(app: &Arc<App>, MembersCommand { action, client }: MembersCommand) ->
                 }
             };
             match answer {
+                Ok(text) if text.contains(crate::versions::ASK_THE_PRIMARY) => {
+                    _ = of_a_backup.get_or_insert(text)
+                }
                 Ok(text) => {
                     drop(spinner);
                     print(&text);
                     return Ok(());
                 }
+                Err(_) if of_a_backup.is_some() => {}
                 // The change may have been made, and only the operator knows whether to repeat it.
                 Err(error @ AdminError::NoAnswer { .. }) => return Err(error.into()),
                 Err(error @ AdminError::Refused { is_final: true, .. }) => return Err(error.into()),
@@ -201,7 +205,8 @@ fn members(app: &Arc<App>, MembersCommand { action, client }: MembersCommand) ->
                 Err(error) => failures.push(error.to_string()),
             }
         }
-        Err(failures.join("\n       ").into())
+        drop(spinner);
+        of_a_backup.map(|text| print(&text)).ok_or_else(|| failures.join("\n       ").into())
     })
 }
 

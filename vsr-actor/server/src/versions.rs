@@ -6,6 +6,7 @@ mod format;
 mod gauges;
 
 pub(crate) use activation::{activate, parse_activation};
+pub(crate) use advice::ASK_THE_PRIMARY;
 pub(crate) use gauges::record_gauges;
 
 use crate::{Program, live::PanelInfo, replica::AnyReplica};

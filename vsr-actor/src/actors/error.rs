@@ -97,7 +97,7 @@ pub enum Failure {
     /// The handler did not return within [`handler_timeout`](crate::Config::handler_timeout).
     #[error(
         "the actor's handler did not return within {after:?}, and its changes were dropped: move slow work \
-         into an effect, or raise `handler_timeout`"
+         into an effect, or raise `handler_timeout`. An equal message fails at once while that handler runs"
     )]
     TimedOut {
         /// The timeout.

@@ -14,7 +14,8 @@ pub(super) async fn record<T: ActorTypes, const VERSION: u32>(
     for_each::<T>(|actor_type| types.push(actor_type.name));
     let (mut gauges, client) = (ActorGauges::new(replica.group(), replica.id()), replica.client());
     loop {
-        if let Ok(stats) = client.read_stale(Actors::stats).await {
+        if let Ok(mut stats) = client.read_stale(Actors::stats).await {
+            stats.value.deliveries_paused |= replica.holds_deliveries();
             gauges.set(&types, &stats.value);
         }
         tokio::time::sleep(SAMPLE_INTERVAL).await;

@@ -38,7 +38,11 @@ pub(super) fn decode_whole<T: Serialize + DeserializeOwned>(
     bytes: &[u8],
 ) -> Result<(T, Option<Loss>), Failure> {
     let (value, ignored) = codec::decode_unmarked(bytes).map_err(|error| {
-        Failure::unencodable::<T>(format!("this binary cannot decode what is stored: {}", error.why))
+        Failure::unencodable::<T>(format!(
+            "this binary cannot decode what another has stored: {}. Run that binary again, or give a field \
+             that it has removed `#[serde(default)]`",
+            error.why
+        ))
     })?;
     if ignored == codec::Ignored::Nothing {
         return Ok((value, None));

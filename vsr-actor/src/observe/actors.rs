@@ -17,7 +17,7 @@ meters! {
     /// Messages whose handler failed, and that wait for an operator.
     actor_dead_letters: Gauge;
     /// 1 while no queued message is delivered and no timer fires because there are more than
-    /// `dead_letters_max` dead letters, otherwise 0.
+    /// `dead_letters_max` dead letters or `hold_deliveries` is set, otherwise 0.
     actor_deliveries_paused: Gauge;
     /// Effects without a result, including failed and held ones.
     actor_pending_effects: Gauge;

@@ -301,6 +301,7 @@ impl<M: StateMachine> ReplicaBuilder<M> {
         let Self { mut id, mut members, machine, config, transport, replies, storage, .. } = self;
         let Self { hooks, listeners, place, joins, .. } = self;
         config.validate()?;
+        let holds_deliveries = config.hold_deliveries;
         let mut storage = storage.unwrap_or_else(|| Box::new(MemoryStorage::default()));
         let place = place.unwrap_or_else(|| Place {
             endpoints: endpoints([id]),
@@ -373,6 +374,7 @@ impl<M: StateMachine> ReplicaBuilder<M> {
             members,
             pause,
             clock: place.clock,
+            holds_deliveries,
             task,
         });
         // A long replay must not keep the caller from serving its health checks.

@@ -221,5 +221,5 @@ impl Executing {
 }
 
 fn failed(reason: String) -> ReplicaError {
-    ReplicaError::Callback { callback: "handle_commit", reason }
+    ReplicaError::Handlers { reason }
 }

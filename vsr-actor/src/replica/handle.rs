@@ -57,6 +57,7 @@ pub(crate) struct Inner<M: StateMachine> {
     pub(crate) members: MembersCell,
     pub(crate) pause: Arc<Pause>,
     pub(crate) clock: Clock,
+    pub(crate) holds_deliveries: bool,
     pub(crate) task: AbortHandle,
 }
 
@@ -76,6 +77,10 @@ impl<M: StateMachine> Drop for Inner<M> {
 }
 
 impl<M: StateMachine> Handle<M> {
+    pub(crate) fn holds_deliveries(&self) -> bool {
+        self.inner.holds_deliveries
+    }
+
     pub(crate) fn new(inner: Inner<M>) -> Self {
         Self { inner: Arc::new(inner) }
     }

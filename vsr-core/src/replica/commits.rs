@@ -344,7 +344,7 @@ impl Replica {
         }
     }
 
-    /// Stops applying for good, and takes a snapshot of all that was applied, so that the next start has
+    /// Stops applying permanently, and takes a snapshot of all that was applied, so that the next start has
     /// nothing to replay. [`Status::snapshot`](super::Status::snapshot) shows when it is durable.
     pub fn take_last_snapshot(&mut self) {
         (self.pause.stop_at, self.pause.is_final) = (Some(self.commits.emitted), true);

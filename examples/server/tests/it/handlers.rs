@@ -25,6 +25,7 @@ fn held_deliveries_are_the_way_back_from_a_timer_that_aborts_the_process() {
 
     let replica = site.start_alone("--hold-deliveries").ready();
     await_output(&[&replica], "deliveries are held");
+    replica.await_page("/metrics", r#"vsr_actor_deliveries_paused{group="0",replica="0"} 1"#);
     send(&replica, "ring");
     replica.await_page("/live", r#"["timers","1"]"#);
     send(&replica, "cancel");

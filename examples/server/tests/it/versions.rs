@@ -66,7 +66,9 @@ fn a_held_version_is_shown_rolled_back_and_activated() {
     let (_, list) = await_list(&site, &all, "held by R0, R1, R2: to end the upgrade, run");
     assert!(list.contains("Version 1 is active.") && list.contains("can still roll back"), "{list}");
     assert_eq!(list.lines().filter(|line| line.ends_with("  2 (holds)")).count(), 3, "{list}");
-    await_list(&site, &all, "Only the primary knows");
+    let (backup, _) = await_list(&site, &all, "Only the primary knows");
+    let (_, list) = site.run(&format!("members list --admin {},{}", backup.ports.admin(), admins(&all)));
+    assert!(list.contains("held by R0, R1, R2"), "the command finds the primary: {list}");
     assert_eq!(executing_version(&first), 1);
 
     third.stop();
@@ -89,7 +91,7 @@ fn a_held_version_is_shown_rolled_back_and_activated() {
     assert_eq!(executing_version(&third), 2);
     let (_, list) = await_list(&site, &all, "Version 2 is active.");
     assert!(!list.contains("roll back"), "{list}");
-    await_list(&site, &all, "The upgrade to format 2 is done");
+    await_list(&site, &all, "The actors have format 2 on all members");
     await_refusal(&site, &all, 2, "version 2 is already active");
     await_refusal(&site, &all, 1, "version 1 is lower than the active version 2");
 

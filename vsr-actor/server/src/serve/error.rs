@@ -124,7 +124,9 @@ impl ServeError {
                 }
             }
             Self::Replica(ReplicaError::Storage(error)) if !error.needs_a_person() => MAY_BE_TRIED_AGAIN,
-            Self::Replica(ReplicaError::Aborted) | Self::Task(_) => MAY_BE_TRIED_AGAIN,
+            Self::Replica(ReplicaError::Aborted | ReplicaError::Handlers { .. }) | Self::Task(_) => {
+                MAY_BE_TRIED_AGAIN
+            }
             // An operator or the application asked for this, so it is not a failure.
             Self::Replica(ReplicaError::Fenced(StopReason::Removed { .. })) | Self::Stopped => 0,
             Self::Replica(_) | Self::Directory(_) => NEEDS_A_PERSON,

@@ -4,7 +4,7 @@
 
 use super::Versions;
 
-pub(super) const ASK_THE_PRIMARY: &str = "Only the primary knows what all members offer: give its --admin.";
+pub(crate) const ASK_THE_PRIMARY: &str = "Only the primary knows what all members offer: give its --admin.";
 
 /// Returns nothing unless an upgrade is in progress.
 pub(super) fn next_steps(versions: &Versions) -> Vec<String> {

@@ -41,7 +41,7 @@ pub(super) fn verdict(versions: &Versions) -> Option<String> {
     // A member that was down at the switch is not listed as replaying, although it would.
     Some(match versions.names(|it| !it.heard || it.version < Some(versions.active)) {
         Some(unknown) => format!("The group has format 2, but no report from {unknown} confirms it."),
-        None => "The upgrade to format 2 is done: no member replays handlers, so they may change.".into(),
+        None => "The actors have format 2 on all members, so handlers may change.".into(),
     })
 }
 
@@ -64,7 +64,7 @@ mod tests {
     #[test]
     fn the_upgrade_is_done_only_if_the_primary_knows_that_no_member_replays() {
         for (members, expected) in [
-            ("2 2 2", "The upgrade to format 2 is done"),
+            ("2 2 2", "The actors have format 2 on all members"),
             ("2 2r 2", "The group has format 2, but R1 would still replay format 1"),
             ("2 2 2s", "The group has format 2, but no report from R2"),
             ("2 - 1", "The group has format 2, but no report from R1, R2"),
@@ -72,6 +72,9 @@ mod tests {
             let text = text(&Versions::example(2, members));
             assert!(text.starts_with(expected), "{members}: {text}");
         }
-        assert!(!text(&Versions { is_complete: false, ..Versions::example(2, "2 2 2") }).contains("done"));
+        assert!(
+            !text(&Versions { is_complete: false, ..Versions::example(2, "2 2 2") })
+                .contains("on all members")
+        );
     }
 }

@@ -286,7 +286,8 @@ impl<'a> Engine<'a> {
             if let Some(field) = outputs.dropped_field.as_ref().filter(|_| warned.insert(actor_type.name)) {
                 tracing::warn!(
                     target: "vsr::actors", actor = %to, field,
-                    "this version drops a stored field: if it was renamed, give it a serde alias"
+                    "this version does not know a stored field, and drops it once the version is active: if it \
+                     was renamed, give it a serde alias"
                 );
             }
             Ok(())

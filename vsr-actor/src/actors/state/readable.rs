@@ -79,6 +79,7 @@ impl State {
 fn advice(reason: String) -> String {
     format!(
         "this binary cannot decode the stored actors: {reason}. Keep the types and variants that are in use. \
-         Give a renamed field `#[serde(alias = \"its old name\")]`, and only a new one `#[serde(default)]`"
+         Give a renamed field `#[serde(alias = \"its old name\")]`, and `#[serde(default)]` only to a new one, or \
+         to one that a later binary has removed"
     )
 }

@@ -27,9 +27,9 @@ impl Drop for Visitor {
 
 thread_local!(static VISITS: RefCell<Vec<Visitor>> = const { RefCell::new(Vec::new()) });
 
-static GATES: [Gate; 6] = [const {
+static GATES: [Gate; 7] = [const {
     Gate { state: Mutex::new((0, false)), opened: Condvar::new(), thread_ended: Notify::const_new() }
-}; 6];
+}; 7];
 
 impl Gate {
     fn pass(&'static self) {
@@ -154,4 +154,19 @@ async fn a_message_runs_again_once_its_overdue_thread_has_ended() {
     GATES[4].thread_ended.notified().await;
     assert_eq!(ada.request(Ask::Pass(4)).await, Ok(1));
     GATES[5].set_open(true);
+}
+
+#[tokio::test]
+async fn a_replica_with_eight_lost_threads_stops_with_an_error_that_a_restart_cures() {
+    let mut config = Config::default();
+    config.handler_timeout = SECOND / 10;
+    let cluster = Cluster::builder(1, Actors::<Slow>::default).config(config).start().await.unwrap();
+    let (replica, system) = (cluster.handle(cluster.ids()[0]).unwrap(), ActorSystem::new(cluster.client()));
+    for key in 0..8 {
+        let actor = system.actor::<Slow>(key.to_string());
+        tokio::spawn(async move { actor.request(Ask::Pass(6)).await });
+    }
+    let error = replica.join().await.unwrap_err();
+    assert!(matches!(error, vsr_actor::ReplicaError::Handlers { .. }), "{error}");
+    GATES[6].set_open(true);
 }
