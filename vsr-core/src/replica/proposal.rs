@@ -28,7 +28,6 @@ impl Replica {
             self.advance_version();
         }
         if self.logs_results() {
-            self.give_way_to_older_binary();
             return self.propose_results();
         }
         while let Some(run) = self.build_run() {

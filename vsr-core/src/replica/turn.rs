@@ -25,6 +25,9 @@ impl Replica {
                         return;
                     }
                 }
+                if replica.logs_results() {
+                    replica.give_way_to_older_binary();
+                }
                 replica.hand_over_when_ready();
                 replica.propose();
                 replica.acknowledge();
