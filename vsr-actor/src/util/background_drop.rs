@@ -18,7 +18,19 @@ const SLICE: Duration = Duration::from_micros(500);
 /// How many parts are dropped between two readings of the clock.
 const PARTS_PER_LOOK: usize = 8;
 
-static THREADS: AtomicUsize = AtomicUsize::new(0);
+/// The number of background threads that are running.
+#[cfg(not(test))]
+fn threads() -> &'static AtomicUsize {
+    static THREADS: AtomicUsize = AtomicUsize::new(0);
+    &THREADS
+}
+
+/// Unit tests share a process. Each has its own count, so that they do not use up each other's threads.
+#[cfg(test)]
+fn threads() -> &'static AtomicUsize {
+    thread_local!(static THREADS: &'static AtomicUsize = Box::leak(Box::default()));
+    THREADS.with(|threads| *threads)
+}
 
 /// Drops the parts of a large value on a background thread.
 ///
@@ -78,17 +90,17 @@ fn drop_slowly(parts: impl Iterator) {
 }
 
 /// A permit for one background thread, with the number of threads that were already running.
-struct ThreadSlot(usize);
+struct ThreadSlot(usize, &'static AtomicUsize);
 
 impl ThreadSlot {
     fn take() -> Self {
-        Self(THREADS.fetch_add(1, Ordering::Relaxed))
+        Self(threads().fetch_add(1, Ordering::Relaxed), threads())
     }
 }
 
 impl Drop for ThreadSlot {
     fn drop(&mut self) {
-        THREADS.fetch_sub(1, Ordering::Relaxed);
+        self.1.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
