@@ -134,3 +134,13 @@ fn a_rolled_back_primary_that_installs_its_own_view_learns_the_commit_number() {
 fn a_replica_that_joins_is_not_drawn_into_a_group_of_wiped_founders() {
     assert_eq!(run(910_015_354, Options::default()).violation, None);
 }
+
+#[test]
+fn a_primary_hands_over_to_an_older_binary_in_the_turn_that_chooses_it() {
+    assert_eq!(run(912_270_715, Options::default()).violation, None);
+}
+
+#[test]
+fn a_primary_is_not_idle_while_committed_operations_wait_to_be_applied() {
+    assert_eq!(run(912_271_823, Options::default()).violation, None);
+}

@@ -99,7 +99,7 @@ impl Replica {
         primary.announced
             && !primary.abdicated
             && !votes
-            && self.commit == op
+            && self.commits.last_applied() == op
             && primary.commit_sent == op
             && primary.queue.len() == 0
             && primary.execution.is_idle()
