@@ -38,7 +38,7 @@ fn correct_actors_pass_and_every_situation_occurs() {
     let report = simulation(1).invariant(is_sound).seeds(16).run().unwrap();
     assert!(report.crashes > 0 && report.view_changes > 0 && report.snapshots_installed > 0);
     let requests = ["request repeated", "request panicked", "request overloaded", "request refused"];
-    let messages = ["message delivered", "dead letter retried", "dead letter discarded", "deliveries paused"];
+    let messages = ["message delivered", "dead letter retried", "dead letter discarded"];
     let timers = ["timers with equal due times", "timer replaced", "timer cancelled", "actor deleted"];
     let attempts = ["attempt failed", "attempt hung", "effect run twice", "second result of an effect"];
     let operators = ["effect given up", "effect discarded", "effects held", "actor too large"];
@@ -48,6 +48,13 @@ fn correct_actors_pass_and_every_situation_occurs() {
         &report,
         &[&requests[..], &messages, &timers, &attempts, &operators, &watchers, &resets].concat(),
     );
+}
+
+/// Few seeds draw so low a limit by themselves.
+#[test]
+fn correct_actors_pass_while_dead_letters_pause_the_deliveries() {
+    let crowded = simulation(1).invariant(is_sound).limits(|_, limits| limits.dead_letters_max = 1);
+    assert_occurred(&crowded.seeds(16).run().unwrap(), &["deliveries paused"]);
 }
 
 #[test]
