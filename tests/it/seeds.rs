@@ -144,3 +144,8 @@ fn a_primary_hands_over_to_an_older_binary_in_the_turn_that_chooses_it() {
 fn a_primary_is_not_idle_while_committed_operations_wait_to_be_applied() {
     assert_eq!(run(912_271_823, Options::default()).violation, None);
 }
+
+#[test]
+fn an_old_binary_seeds_a_group_that_it_can_run() {
+    assert_eq!(run(912_272_755, Options::default()).violation, None);
+}

@@ -295,6 +295,13 @@ impl Host {
         Ok(Some(Seen { at: status.applied, value: self.machine.value(name) }))
     }
 
+    /// The configuration of the installed binary, which may be too old to log results.
+    fn binary_config(&self) -> Config {
+        let mut config = self.config.clone();
+        config.can_log_results &= self.subject.can_log_results(config.version);
+        config
+    }
+
     /// Starts the replica on what its storage holds.
     pub(crate) fn start(
         &mut self,
@@ -316,9 +323,7 @@ impl Host {
         self.config.seed = seed;
         let Some(restored) = self.open(watch)? else { return Ok(()) };
         let mut effects = mem::take(&mut self.effects);
-        let mut config = self.config.clone();
-        config.can_log_results &= self.subject.can_log_results(config.version);
-        let started = Replica::start(now, config, restored, &mut effects);
+        let started = Replica::start(now, self.binary_config(), restored, &mut effects);
         self.effects = effects;
         match started {
             Ok(core) => self.core = Some(core),

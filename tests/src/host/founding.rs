@@ -42,7 +42,7 @@ impl Host {
             _ => {}
         }
         let mut remains = match founding {
-            Founding::Seed => Remains::empty(&self.config),
+            Founding::Seed => Remains::empty(&self.binary_config()),
             _ => Remains::new(source).map_err(|error| error.to_string())?,
         };
         let mut machine = self.subject.machine();
@@ -57,7 +57,7 @@ impl Host {
         }
         self.config.seed = seed;
         let state = machine.snapshot().map_err(|violation| violation.to_string())?;
-        let write = remains.found(&self.config, now.unix, state);
+        let write = remains.found(&self.binary_config(), now.unix, state);
         self.config.cluster = write.record.as_ref().map_or(self.config.cluster, |record| record.cluster);
         self.disk.wipe();
         self.disk.open().map_err(|failure| failure.to_string())?;
