@@ -3,6 +3,7 @@
 use crate::{
     Program,
     admin::FINAL,
+    settings::{OptionsError, refuse_empty_variable},
     sockets,
     tls::{self, ClientTls, TlsError},
 };
@@ -16,7 +17,7 @@ use hyper::{
 use hyper_util::rt::TokioIo;
 use std::{
     env, io,
-    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
     time::Duration,
 };
 use tokio::{
@@ -25,6 +26,7 @@ use tokio::{
     task::JoinSet,
     time::timeout,
 };
+use tracing::warn;
 
 /// Longer than a replica works on a request.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(75);
@@ -46,6 +48,9 @@ pub struct AdminClient {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum AdminError {
+    /// The environment variable for the address is empty.
+    #[error(transparent)]
+    Options(#[from] OptionsError),
     /// The request was not sent.
     #[error("no replica answers at {address} ({error}): give its admin port with --admin HOST:PORT")]
     #[non_exhaustive]
@@ -86,18 +91,20 @@ impl AdminClient {
     /// # Errors
     /// See [`AdminError`]. An error of the route itself is [`Refused`](AdminError::Refused).
     pub async fn call(&self, program: &Program, path: &str, body: String) -> Result<String, AdminError> {
-        self.text(self.address(program), program.admin_secret().as_deref(), Method::POST, path, body).await
+        self.text(self.address(program)?, program.admin_secret().as_deref(), Method::POST, path, body).await
     }
 
     /// Returns the address from the flag, or else that at which `serve` listens in this environment.
-    pub(crate) fn address(&self, program: &Program) -> String {
+    pub(crate) fn address(&self, program: &Program) -> Result<String, OptionsError> {
         let variable = || Some(reachable(&env::var_os(program.variable("admin"))?.to_string_lossy()));
-        self.admin.clone().or_else(variable).unwrap_or_else(|| "127.0.0.1:8400".to_owned())
+        let given = self.admin.clone().or_else(variable);
+        refuse_empty_variable(program, "admin", given.as_deref())?;
+        Ok(given.unwrap_or_else(|| "127.0.0.1:8400".to_owned()))
     }
 
     /// Reads a page that needs no token.
     pub(crate) async fn read(&self, program: &Program, path: &str) -> Result<String, AdminError> {
-        self.text(self.address(program), None, Method::GET, path, String::new()).await
+        self.text(self.address(program)?, None, Method::GET, path, String::new()).await
     }
 
     async fn text(
@@ -181,10 +188,27 @@ async fn send(
     path: &str,
     body: String,
 ) -> Result<AdminResponse, Failure> {
+    send_guarded(|ip| ip.to_canonical().is_loopback(), address, tls, secret, method, path, body).await
+}
+
+/// Keeps the secret off unencrypted connections to other machines, unless the port asks for it.
+///
+/// A replica refuses such a request whatever its secret is, so a forgotten --cacert must not reveal the secret.
+/// Only behind a tunnel, which makes the request look local, does a replica ask for it.
+async fn send_guarded(
+    is_local: fn(IpAddr) -> bool,
+    address: &str,
+    tls: &ClientTls,
+    secret: Option<&str>,
+    method: Method,
+    path: &str,
+    body: String,
+) -> Result<AdminResponse, Failure> {
     let connector = tls.connector().map_err(|error| Failure::Refused(TlsError::from(error).to_string()))?;
     let stream = TcpStream::connect(address).await.map_err(Failure::Unreachable)?;
     // A firewall may drop a connection silently while the replica prepares a long answer.
     sockets::keep_alive(&stream).map_err(Failure::Unreachable)?;
+    let is_private = connector.is_some() || stream.peer_addr().is_ok_and(|peer| is_local(peer.ip()));
     let stream: Box<dyn Socket> = match connector {
         None => Box::new(stream),
         Some(connector) => Box::new(
@@ -197,13 +221,13 @@ async fn send(
     let (mut sender, connection) = handshake(TokioIo::new(stream)).await.map_err(Failure::Broken)?;
     let mut connections = JoinSet::new();
     connections.spawn(connection);
-    let mut request = Request::new(Full::new(Bytes::from(body)));
+    let mut request = Request::new(Full::new(Bytes::from(body.clone())));
     let refused = |reason: &str| Failure::Refused(reason.to_owned());
-    *request.method_mut() = method;
+    *request.method_mut() = method.clone();
     *request.uri_mut() = Uri::try_from(path).map_err(|_| refused("the path is invalid"))?;
     let host = HeaderValue::try_from(address).map_err(|_| refused("the address is invalid"))?;
     request.headers_mut().insert(HOST, host);
-    if let Some(secret) = secret {
+    if let Some(secret) = secret.filter(|_| is_private) {
         let bearer = HeaderValue::try_from(format!("Bearer {secret}"));
         let bearer = bearer.map_err(|_| refused("the password or token contains a line break"))?;
         request.headers_mut().insert(AUTHORIZATION, bearer);
@@ -218,6 +242,13 @@ async fn send(
         }
     };
     let status = answer.status();
+    if status == StatusCode::UNAUTHORIZED && secret.is_some() && !is_private {
+        warn!(
+            "sending the token or password to {address} without encryption: start the replica with TLS, and \
+             give --cacert"
+        );
+        return Box::pin(send_guarded(|_| true, address, tls, secret, method, path, body)).await;
+    }
     let failure = if answer.headers().contains_key(FINAL) { Failure::Final } else { Failure::Refused };
     let body = answer.into_body();
     if status != StatusCode::OK {
@@ -233,7 +264,40 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
 
 #[cfg(test)]
 mod tests {
-    use super::reachable;
+    use super::*;
+    use crate::http::{self, Site, TEXT, full_response};
+    use std::sync::{Arc, Mutex};
+    use tokio::net::TcpListener;
+
+    /// Sends a token without TLS to a port that answers requests without one with `status`. Returns whether
+    /// the command succeeded, and for each request whether it had the token.
+    async fn tokens_seen(is_local: fn(IpAddr) -> bool, status: StatusCode) -> (bool, Vec<bool>) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let address = listener.local_addr().expect("it is bound").to_string();
+        let seen = Arc::new(Mutex::new(Vec::new()));
+        let recorded = seen.clone();
+        let site = Site::new(move |request, _| {
+            let has_token = request.headers().contains_key(AUTHORIZATION);
+            recorded.lock().expect("no panic").push(has_token);
+            async move { full_response(if has_token { StatusCode::OK } else { status }, TEXT, "") }
+        });
+        tokio::spawn(http::serve(listener, None, site, std::future::pending()));
+        let tls = ClientTls::default();
+        let sent =
+            send_guarded(is_local, &address, &tls, Some("token"), Method::GET, "/", String::new()).await;
+        (sent.is_ok(), seen.lock().expect("no panic").clone())
+    }
+
+    #[tokio::test]
+    async fn another_machine_gets_an_unencrypted_token_only_if_it_asks_for_it() {
+        assert_eq!(tokens_seen(|_| true, StatusCode::UNAUTHORIZED).await, (true, vec![true]));
+        // A replica with TLS answers 400, and one without TLS answers 403 to other machines.
+        for refusal in [StatusCode::BAD_REQUEST, StatusCode::FORBIDDEN] {
+            assert_eq!(tokens_seen(|_| false, refusal).await, (false, vec![false]));
+        }
+        assert_eq!(tokens_seen(|_| false, StatusCode::OK).await, (true, vec![false]));
+        assert_eq!(tokens_seen(|_| false, StatusCode::UNAUTHORIZED).await, (true, vec![false, true]));
+    }
 
     #[test]
     fn only_an_unspecified_address_becomes_loopback() {

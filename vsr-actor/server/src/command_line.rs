@@ -1,7 +1,7 @@
 //! The command line: a table of commands, of which the application can add or replace any.
 
 use crate::{
-    AdminClient, AdminError, Program, Settings, backup,
+    AdminClient, AdminError, Options, Program, Settings, backup,
     dev::{DevFlags, DevGroup, listen_for_all},
     machine::App,
     members::{MemberChange, UNKNOWN_CHANGE},
@@ -130,9 +130,9 @@ struct ServeCommand<T: Args> {
 
 fn serve<T: Overrides>(app: &Arc<App>, ServeCommand { settings, overrides }: ServeCommand<T>) -> ExitCode {
     let options = settings.load_with(overrides, &app.program).and_then(|(settings, overrides)| {
-        let mut config = app.config.clone();
+        let (mut config, port) = (app.config.clone(), overrides.client_port());
         overrides.apply(&mut config);
-        settings.options(config)
+        Ok(Options { client_connections: port.client_connections, ..settings.options(config)? })
     });
     match options {
         Ok(options) => {
@@ -176,7 +176,7 @@ fn members(app: &Arc<App>, MembersCommand { action, client }: MembersCommand) ->
     process::run(&program, Level::WARN, async {
         let spinner = progress::spinner("waiting for the group");
         let (mut failures, mut of_a_backup) = (Vec::new(), None);
-        for address in client.address(&program).split(',') {
+        for address in client.address(&program)?.split(',') {
             let client = AdminClient { admin: Some(address.trim().to_owned()), ..client.clone() };
             let answer = match &action {
                 MembersAction::List => client.read(&program, "/members").await,
@@ -223,7 +223,7 @@ struct TopCommand {
 }
 
 async fn top(app: Arc<App>, TopCommand { client, once }: TopCommand) -> Outcome {
-    let address = client.address(&app.program);
+    let address = client.address(&app.program)?;
     let mut stop = StopSignal::new()?;
     tokio::select! {
         ended = top::run(&address, &client.tls, once) => Ok(ended?),
@@ -245,7 +245,7 @@ struct BackupCommand {
 }
 
 async fn backup(app: Arc<App>, BackupCommand { to, client }: BackupCommand) -> Outcome {
-    let (address, secret) = (client.address(&app.program), app.program.admin_secret());
+    let (address, secret) = (client.address(&app.program)?, app.program.admin_secret());
     let mut stop = StopSignal::new()?;
     let summary = tokio::select! {
         fetched = backup::fetch_with(&address, &client.tls, secret.as_deref(), &to) => fetched?,

@@ -7,7 +7,7 @@ use crate::{
     machine::{App, BoxFuture, PortLaunch},
     replica::AnyCluster,
     serve::beside,
-    settings::Peer,
+    settings::{OptionsError, Peer, paths},
     sockets,
 };
 use std::{
@@ -24,7 +24,7 @@ use std::{
 use tokio::{net::TcpListener, sync::watch, task::JoinSet, time::sleep};
 use tracing::error;
 use vsr_actor::{
-    ClientSecurity, Cluster, ClusterError, ReplicaId, StateMachine, observe::prometheus::Metrics,
+    ClientSecurity, Cluster, ClusterError, FileLog, ReplicaId, StateMachine, observe::prometheus::Metrics,
 };
 
 /// The default port of the live page.
@@ -57,6 +57,9 @@ pub enum DevError {
         /// The cause.
         error: io::Error,
     },
+    /// The path of the data directory is mistyped.
+    #[error(transparent)]
+    Options(#[from] OptionsError),
     /// The group failed to start, or a replica stopped by itself.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
@@ -165,6 +168,9 @@ pub(crate) struct DevGroup {
 impl DevGroup {
     pub(crate) fn start(app: Arc<App>, data: Option<PathBuf>) -> BoxFuture<'static, Result<Self, DevError>> {
         Box::pin(async move {
+            if let Some(data) = &data {
+                paths::check_data(data, &FileLog::new(data.join("replica-0")))?;
+            }
             let (config, journal) = (app.config.clone(), Journal::default());
             let cluster =
                 app.machine.start_cluster(REPLICAS, config, data.as_deref(), journal.clone()).await?;

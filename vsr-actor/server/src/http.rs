@@ -165,6 +165,8 @@ async fn answer_all(stream: impl AsyncRead + AsyncWrite + Unpin, site: Site, cal
         .header_read_timeout(CONNECTION_TIMEOUT)
         .max_buf_size(REQUEST_BYTES_MAX)
         .keep_alive(false)
+        // Probes such as `nc -N` close their sending side after the request.
+        .half_close(true)
         .serve_connection(TokioIo::new(stream), answer)
         .await;
     if let Err(error) = served {
@@ -217,6 +219,10 @@ pub(crate) fn looks_proxied<B>(request: &Request<B>) -> bool {
 
 /// Returns whether a request comes from a page of this port, or from a client that is not a browser.
 pub(crate) fn has_own_origin(headers: &HeaderMap) -> bool {
+    // Images and links send no `Origin`. `none` means that the user typed the address.
+    if headers.get("sec-fetch-site").is_some_and(|site| site != "same-origin" && site != "none") {
+        return false;
+    }
     match (value(headers, ORIGIN), value(headers, HOST)) {
         // Browsers never send an `Origin` header that is not text.
         (None, _) => !headers.contains_key(ORIGIN),
@@ -228,6 +234,25 @@ pub(crate) fn has_own_origin(headers: &HeaderMap) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+
+    #[tokio::test]
+    async fn a_client_that_closes_its_sending_side_gets_its_answer() {
+        let (mut client, server) = duplex(1024);
+        client.write_all(b"GET /readyz HTTP/1.1\r\nHost: localhost\r\n\r\n").await.expect("it has room");
+        client.shutdown().await.expect("it is open");
+        let site = Site::new(|_, _| async {
+            // Like a probe that waits for the replica's task.
+            tokio::task::yield_now().await;
+            full_response(StatusCode::OK, TEXT, "ok")
+        });
+        let timer = IdleTimer::new(CONNECTION_TIMEOUT);
+        answer_all(server, site, Caller { address: [127, 0, 0, 1].into(), is_at_own_address: true, timer })
+            .await;
+        let mut answer = String::new();
+        client.read_to_string(&mut answer).await.expect("text");
+        assert!(answer.starts_with("HTTP/1.1 200"), "{answer:?}");
+    }
 
     #[test]
     fn pages_of_other_sites_are_told_from_those_of_this_port() {

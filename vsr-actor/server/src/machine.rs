@@ -4,14 +4,15 @@ use crate::{
     Program,
     live::Journal,
     replica::{AnyCluster, AnyReplica, handle},
-    settings::Peer,
+    settings::{OptionsError, Peer, paths},
 };
 use async_trait::async_trait;
 use std::{fmt, io, path::Path, pin::Pin, sync::Arc};
 use tokio::net::TcpListener;
 use vsr_actor::{
     Backup, ClientListener, ClientPort, ClientSecurity, Cluster, ClusterBuilder, ClusterError, Config,
-    FileLog, PortConfig, Queries, ReplicaBuilder, ReplicaError, ReplicaId, StateMachine, Tcp, VsrServer,
+    FileLog, PortConfig, Queries, ReplicaBuilder, ReplicaError, ReplicaId, StateMachine, StorageError, Tcp,
+    VsrServer,
     vsr_core::{ClusterId, Record},
 };
 
@@ -186,6 +187,8 @@ impl<M: StateMachine> Machine for Typed<M> {
         id: ReplicaId,
         cluster: &(dyn Fn(ClusterId) -> ClusterId + Sync),
     ) -> Result<Record, ReplicaError> {
+        let refused = |error: OptionsError| StorageError::new(error.to_string()).for_a_person();
+        paths::check_data(log.directory(), log).map_err(refused)?;
         log.force_from_with(from, id, cluster, (self.factory)()).await
     }
 

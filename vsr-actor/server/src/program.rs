@@ -1,6 +1,9 @@
 //! How an application presents itself to its operator: its name, and the wording of its messages.
 
-use crate::actors::{self, monitor::ReadStats};
+use crate::{
+    actors::{self, monitor::ReadStats},
+    settings::secrets::without_editor_marks,
+};
 use std::{
     env,
     error::Error,
@@ -113,8 +116,9 @@ impl Program {
 
     /// Returns the token or password that commands send to an admin port.
     pub(crate) fn admin_secret(&self) -> Option<String> {
-        let mut names = [TOKEN_VARIABLE].into_iter().chain(self.password_variable);
-        names.find_map(|name| env::var(name).ok().filter(|value| !value.is_empty()))
+        let names = [TOKEN_VARIABLE].into_iter().chain(self.password_variable);
+        let values = names.filter_map(|name| env::var(name).ok());
+        values.map(|value| without_editor_marks(&value).to_owned()).find(|value| !value.is_empty())
     }
 }
 

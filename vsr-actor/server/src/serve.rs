@@ -122,7 +122,8 @@ fn serve_clients(
     listener: TcpListener,
 ) -> Result<ClientListener, ServeError> {
     let (replica, mut config) = (Arc::downgrade(replica), app.port_config);
-    config.connections_max = sockets::places(1, config.connections_max);
+    let wanted = options.client_connections.map_or(config.connections_max, usize::from);
+    [config.connections_max] = sockets::shared_places([wanted]);
     let launch = PortLaunch {
         id: options.id,
         replica: Box::new(move || replica.upgrade()),

@@ -106,7 +106,7 @@ impl<M: StateMachine> Server<M> {
         self
     }
 
-    /// Sets the limits of the client port.
+    /// Sets the limits of the client port. `--client-connections` overrides `connections_max`.
     pub fn port_config(mut self, config: PortConfig) -> Self {
         self.port_config = config;
         self
@@ -153,7 +153,7 @@ impl<M: StateMachine> Server<M> {
     /// Adds a route to the admin port, which [`AdminClient::call`](crate::AdminClient::call) can call.
     ///
     /// The route answers POST requests, and is guarded like `/backup`. `answer` gets the replica and the body
-    /// of the request, which is text of at most 64 KiB. It has a minute, and is dropped earlier if the caller
+    /// of the request, which is text of at most 64 KiB. It has a minute, even if the caller
     /// disconnects. An error is sent with status 409. In `dev`, the replica is the primary if there is one.
     ///
     /// # Panics

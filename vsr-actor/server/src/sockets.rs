@@ -2,7 +2,7 @@
 
 use std::{io, net::SocketAddr, time::Duration};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, ToSocketAddrs, lookup_host};
-use tracing::info;
+use tracing::{info, warn};
 
 /// The listen backlog, the same as Redis's. The operating system may cap it.
 const BACKLOG: u32 = 511;
@@ -12,6 +12,8 @@ const KEEPALIVE_RETRIES: u32 = 3;
 
 /// File descriptors reserved for the log, peer connections, the admin port and DNS.
 const RESERVED: u64 = 256;
+/// File descriptors reserved for handshakes at the client port, which do not count as connections yet.
+const HANDSHAKES: u64 = 256;
 
 /// Checks that an address has a host and a port.
 ///
@@ -78,6 +80,26 @@ pub fn places(ports: usize, wanted: usize) -> usize {
              raise the limit (ulimit -n, LimitNOFILE) to {needed}"
         );
     }
+    places
+}
+
+/// Like [`places`], for the ports of one replica that has a port for remote clients. If the limit is too low
+/// for all `wanted` connections, the ports get shares in proportion.
+#[must_use]
+pub fn shared_places<const N: usize>(wanted: [usize; N]) -> [usize; N] {
+    let total = wanted.iter().fold(0, |sum: u64, it| sum.saturating_add(*it as u64));
+    let needed = total.saturating_add(RESERVED + HANDSHAKES);
+    let Some(limit) = raise_limit(needed) else { return wanted };
+    let left = limit - (RESERVED + HANDSHAKES).min(limit / 2);
+    if left >= total {
+        return wanted;
+    }
+    let places = wanted.map(|it| ((it as u128 * u128::from(left) / u128::from(total)) as usize).max(1));
+    let [got, asked] = [places, wanted].map(|all| all.map(|it| it.to_string()).join(" and "));
+    warn!(
+        "this process may open {limit} files, so it accepts {got} clients instead of {asked}: raise the \
+         limit (ulimit -n, LimitNOFILE) to {needed}"
+    );
     places
 }
 

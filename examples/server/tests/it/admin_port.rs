@@ -31,6 +31,35 @@ fn changes_are_refused_from_other_sites_through_proxies_and_by_get() {
 }
 
 #[test]
+fn an_image_or_a_link_on_another_site_starts_no_backup() {
+    let site = Site::new(TALLY);
+    let replica = site.start_alone("").ready();
+    for (path, from, status) in [
+        ("/backup", "cross-site", 403),
+        ("/backup", "same-site", 403),
+        ("/backup", "same-origin", 200),
+        ("/backup", "none", 200),
+        ("/", "cross-site", 200),
+    ] {
+        let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nSec-Fetch-Site: {from}\r\n\r\n");
+        let answer = replica.http(&request, None).expect("it answers");
+        assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{path} {from}: {answer}");
+    }
+}
+
+#[test]
+fn a_token_with_a_final_line_break_works_as_a_variable() {
+    let site = Site::new(TALLY);
+    site.write("token", "right\n");
+    let replica = site.start_alone("--admin-token-file token").ready();
+    for token in ["right\n", "\u{feff}right\r\n"] {
+        let (code, text) =
+            site.run_with("VSR_ADMIN_TOKEN", token, &format!("add 1 --admin {}", replica.ports.admin()));
+        assert_eq!(code, 0, "{token:?}: {text}");
+    }
+}
+
+#[test]
 fn a_token_guards_backups_changes_and_routes_with_and_without_tls() {
     for has_tls in [false, true] {
         let site = Site::new(TALLY);

@@ -57,6 +57,20 @@ async fn only_clients_with_a_certificate_get_in() {
     assert_eq!(add_one(&replica, ClientSecurity::certificates(files).expect("valid")).await, Some(1));
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn the_number_of_connections_is_a_setting() {
+    let site = Site::new(TALLY);
+    let replica = site.start_alone_with("TALLY_CLIENT_CONNECTIONS=1", "").ready();
+    let connect = || RemoteClient::<Tally>::connect([&replica.clients], ClientSecurity::none());
+    let first = connect().await.expect("the port has room");
+    assert_eq!(first.request(1).await, Ok(1));
+    let second =
+        tokio::spawn(RemoteClient::<Tally>::connect([replica.clients.clone()], ClientSecurity::none()));
+    tokio::task::block_in_place(|| await_output(&[&replica], "connections_max"));
+    second.abort();
+    site.fails("serve --client-connections 0", 2, "zero");
+}
+
 #[test]
 fn unsafe_or_incomplete_credentials_are_refused() {
     let site = Site::new(TALLY);

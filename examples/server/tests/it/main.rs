@@ -7,6 +7,7 @@ mod auto_replace;
 mod browser;
 mod client_port;
 mod commands;
+mod data_directory;
 mod guide;
 mod handlers;
 mod mistakes;

@@ -107,6 +107,13 @@ impl Site {
         self.spawn(self.binary, line, self.ports[0]).ended()
     }
 
+    /// Like [`run`](Self::run), with a variable whose value may contain white space.
+    pub(crate) fn run_with(&self, name: &str, value: &str, line: &str) -> (i32, String) {
+        let mut command = self.command(self.binary, line);
+        command.env(name, value);
+        self.spawn_command(command, self.ports[0]).ended()
+    }
+
     /// Runs a command that must succeed, and returns its output.
     #[track_caller]
     pub(crate) fn ok(&self, line: &str) -> String {
@@ -148,10 +155,13 @@ impl Site {
     }
 
     pub(crate) fn spawn(&self, binary: Binary, line: &str, ports: Ports) -> Process {
+        self.spawn_command(self.command(binary, line), ports)
+    }
+
+    pub(crate) fn spawn_command(&self, mut command: Command, ports: Ports) -> Process {
         static COUNT: AtomicU16 = AtomicU16::new(0);
         let log = self.directory.join(format!("output-{}", COUNT.fetch_add(1, Ordering::Relaxed)));
         let file = fs::File::create(&log).expect("writable");
-        let mut command = self.command(binary, line);
         let child = command.stdout(file.try_clone().expect("a descriptor")).stderr(file).spawn();
         Process { child: child.expect("the binary starts"), log, ports, clients: ports.clients() }
     }

@@ -46,6 +46,36 @@ fn serve_warns_of_a_mistyped_variable_without_its_value() {
 }
 
 #[test]
+fn an_empty_variable_is_named_unless_a_flag_overrides_it() {
+    let site = Site::new(TALLY);
+    for (name, command) in [
+        ("ADMIN", "serve"),
+        ("CLIENTS", "serve"),
+        ("LISTEN", "serve"),
+        ("JOIN", "serve"),
+        ("DATA", "serve"),
+        ("ID", "serve"),
+        ("ADMIN", "members list"),
+        ("ADMIN", "top --once"),
+        ("ADMIN", "backup --to monday"),
+        ("ADMIN", "add 1"),
+    ] {
+        let (code, text) = site.run(&format!("TALLY_{name}= {command}"));
+        let is_named = text.contains(&format!("TALLY_{name}: it is empty")) && !text.contains("--");
+        assert!(code != 0 && is_named, "{name} {command}: {text}");
+    }
+    site.start_alone_with("TALLY_ADMIN= TALLY_CLIENTS= TALLY_JOIN=", "").ready();
+}
+
+#[test]
+fn the_manifest_keeps_a_majority_through_a_drain_and_the_loss_of_a_node() {
+    let page = include_str!("../../../../docs/operations.md");
+    for text in ["kind: PodDisruptionBudget", "maxUnavailable: 1", "podAntiAffinity:"] {
+        assert!(page.contains(text), "{text}");
+    }
+}
+
+#[test]
 fn restore_announces_nothing_if_the_backup_is_missing() {
     let site = Site::new(TALLY);
     let (code, text) =

@@ -4,7 +4,7 @@
 use super::{DirectoryError, ServeError};
 use crate::{
     Program,
-    settings::{Options, Peer, cluster_of},
+    settings::{Options, Peer, cluster_of, paths},
 };
 use std::slice;
 use tracing::warn;
@@ -16,6 +16,7 @@ use vsr_actor::{
 /// Returns the record of the directory, if the replica may start on it with these members.
 pub(super) fn check(program: &Program, options: &Options) -> Result<Option<Record>, ServeError> {
     let (log, path) = (FileLog::new(&options.data), options.data.clone());
+    paths::check_data(&path, &log)?;
     let record = log.record().map_err(ReplicaError::from)?;
     if record.is_none() && log.is_interrupted() {
         return Err(DirectoryError::UnfinishedRestore { path }.into());

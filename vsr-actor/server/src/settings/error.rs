@@ -33,6 +33,15 @@ pub enum OptionsError {
         /// What is wrong with its value.
         reason: String,
     },
+    /// The path of a new data directory has text that only a shell removes or expands, such as quotes.
+    #[error("the data directory {path:?} {reason}")]
+    #[non_exhaustive]
+    DataDirectory {
+        /// The path as given.
+        path: PathBuf,
+        /// What is wrong with it, and the next step.
+        reason: &'static str,
+    },
     /// The host name does not end with an id.
     #[error(
         "--id-from-hostname needs a host name that ends with a hyphen and a number, such as db-2, but it is \

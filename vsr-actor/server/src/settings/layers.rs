@@ -1,6 +1,6 @@
 //! Completes flags from the environment and the configuration file.
 
-use super::{OptionsError, Settings, redact::redact};
+use super::{OptionsError, Settings, paths, redact::redact, service_links::is_of_service};
 use crate::{Program, program::TOKEN_VARIABLE};
 use clap::{Arg, ArgAction, Args, Command, error::ErrorKind};
 use serde::{Deserialize, de::DeserializeOwned};
@@ -21,18 +21,22 @@ pub trait Layer: Args + DeserializeOwned + Default {
     fn over(self, lower: Self) -> Self;
 }
 
-type Variables<'a> = &'a dyn Fn(&str) -> Option<OsString>;
+pub(super) type Variables<'a> = &'a dyn Fn(&str) -> Option<OsString>;
 
 impl Settings {
     /// Completes these settings from the environment, and then from the configuration file.
     ///
     /// Prints a warning to standard error for each variable that has the program's prefix but is no setting.
+    /// Variables that Kubernetes or Docker set for a service are never settings.
     ///
     /// # Errors
     /// Fails if a variable or the file has an invalid value, or if the file has an unknown key.
     pub fn load(self, program: &Program) -> Result<Self, OptionsError> {
         warn_of_unknown(program, &[flags::<Self>()]);
-        self.complete(program, Self::over, |table| Self::deserialize(Deserializer::from(table)))
+        let settings =
+            self.complete(program, Self::over, |table| Self::deserialize(Deserializer::from(table)))?;
+        settings.refuse_empty_addresses(program)?;
+        Ok(settings)
     }
 
     /// Like [`load`](Self::load), and also completes the application's `own` settings, which share the file.
@@ -47,7 +51,15 @@ impl Settings {
             in_file = T::deserialize(Deserializer::from(take_keys::<T>(&mut table)))?;
             Self::deserialize(Deserializer::from(table))
         })?;
+        settings.refuse_empty_addresses(program)?;
         Ok((settings, own.over(in_file)))
+    }
+
+    fn refuse_empty_addresses(&self, program: &Program) -> Result<(), OptionsError> {
+        refuse_empty_variable(program, "listen", self.listen.as_deref())?;
+        refuse_empty_variable(program, "clients", self.clients.as_deref())?;
+        refuse_empty_variable(program, "admin", self.admin.as_deref())?;
+        refuse_empty_variable(program, "join", self.join.first().map(String::as_str))
     }
 
     /// Like [`load`](Self::load), but ignores unknown keys, which may be the application's. It keeps both
@@ -77,8 +89,26 @@ impl Settings {
     }
 }
 
+const EMPTY: &str = "it is empty: set a value, or remove the variable";
+
+/// Checks a text setting that must not be empty. `flag` is its long name, and `value` its loaded value.
+///
+/// Loading accepts empty text, because it is valid for some settings, and a flag may override the variable.
+///
+/// # Errors
+/// Fails if the value and its environment variable are empty. The error names the variable.
+pub fn refuse_empty_variable(program: &Program, flag: &str, value: Option<&str>) -> Result<(), OptionsError> {
+    let name = program.variable(flag);
+    let is_empty = |text: &str| text.trim().is_empty();
+    if value.is_some_and(is_empty) && env::var(&name).is_ok_and(|text| is_empty(&text)) {
+        return Err(OptionsError::Variable { name, reason: EMPTY.to_owned() });
+    }
+    Ok(())
+}
+
 fn read(path: &Path) -> Result<String, OptionsError> {
-    fs::read_to_string(path).map_err(|error| OptionsError::Unreadable { path: path.into(), error })
+    fs::read_to_string(path)
+        .map_err(|error| OptionsError::Unreadable { path: path.into(), error: paths::explain(path, error) })
 }
 
 pub(super) fn flags<T: Args>() -> Command {
@@ -99,6 +129,15 @@ fn warn_of_unknown(program: &Program, known: &[Command]) {
     for name in names.filter(|name| is_unknown(program, known, name)) {
         let help = program.message("`serve --help`");
         eprintln!("warning: the environment variable {name} is not a setting, and is ignored: see {help}");
+    }
+    let longs = known.iter().flat_map(Command::get_arguments).filter_map(Arg::get_long);
+    for name in longs.map(|long| program.variable(long)) {
+        if is_of_service(&name, &|name| env::var_os(name)) {
+            eprintln!(
+                "warning: the environment variable {name} describes a Kubernetes Service or a Docker link, \
+                 and is ignored: give the setting as a flag, or set enableServiceLinks: false"
+            );
+        }
     }
 }
 
@@ -121,14 +160,18 @@ pub(super) fn from_variables<T: Layer>(
     for flag in flags::<T>().get_arguments() {
         let Some(long) = flag.get_long() else { continue };
         let name = program.variable(long);
-        let Some(value) = variables(&name) else { continue };
+        let Some(value) = variables(&name).filter(|_| !is_of_service(&name, variables)) else { continue };
         let invalid = |reason: &str| OptionsError::Variable { name: name.clone(), reason: reason.to_owned() };
         let value = value.to_str().ok_or_else(|| invalid("it is not UTF-8 text"))?;
         // The line is parsed after each variable, so that an error can name the variable that caused it.
         line.extend(words(flag, long, value));
         let matches = flags::<T>().try_get_matches_from(&line);
         let parsed = matches.and_then(|matches| T::from_arg_matches(&matches));
-        settings = parsed.map_err(|error| invalid(&cause(&error, flag, long)))?;
+        settings = match parsed {
+            Ok(parsed) => parsed,
+            Err(_) if value.trim().is_empty() => return Err(invalid(EMPTY)),
+            Err(error) => return Err(invalid(&cause(&error, flag, long))),
+        };
     }
     Ok(settings)
 }

@@ -21,6 +21,9 @@ pub struct Options {
     pub clients: Option<String>,
     /// The addresses at which clients reach members, where they are not the default ones.
     pub client_addresses: Vec<Peer>,
+    /// The maximum number of connections at the client port, or `None` for that of the server's
+    /// [`port_config`](crate::Server::port_config). The limit of open files may lower it.
+    pub client_connections: Option<NonZeroUsize>,
     /// How the client port and its clients authenticate each other.
     pub client_security: Option<ClientSecurity>,
     /// The address of the admin port.
@@ -111,6 +114,7 @@ impl Settings {
             listen: self.listen.unwrap_or_else(|| own.address.clone()),
             clients: Some(self.clients.unwrap_or_else(|| "127.0.0.1:7500".to_owned())),
             client_addresses: self.client_address,
+            client_connections: None,
             client_security,
             admin: self.admin.unwrap_or_else(|| "127.0.0.1:8400".to_owned()),
             data: self.data.ok_or(missing("data"))?,

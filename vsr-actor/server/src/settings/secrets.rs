@@ -1,6 +1,6 @@
 //! Loads the passwords, secrets and certificates that the flags of `serve` name.
 
-use super::{OptionsError, Settings};
+use super::{OptionsError, Settings, paths};
 use crate::{
     auth::Password,
     tls::{Tls, TlsFiles},
@@ -112,7 +112,7 @@ const NOT_UTF8: &str = "it is not UTF-8 text: save it as UTF-8";
 /// Returns what is wrong with the password, and what to do.
 pub fn parse_password(bytes: &[u8]) -> Result<Password, &'static str> {
     let text = str::from_utf8(bytes).ok().filter(|it| !it.contains('\0')).ok_or(NOT_UTF8)?;
-    let text = text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']);
+    let text = without_editor_marks(text);
     let is_invisible =
         |it: char| it.is_control() || matches!(it, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}');
     if text.is_empty() {
@@ -128,8 +128,14 @@ pub fn parse_password(bytes: &[u8]) -> Result<Password, &'static str> {
     }
 }
 
+/// Drops a byte order mark and final line breaks.
+pub(crate) fn without_editor_marks(text: &str) -> &str {
+    text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n'])
+}
+
 fn read(path: &Path) -> Result<Vec<u8>, OptionsError> {
-    fs::read(path).map_err(|error| OptionsError::Secret { path: path.into(), error })
+    fs::read(path)
+        .map_err(|error| OptionsError::Secret { path: path.into(), error: paths::explain(path, error) })
 }
 
 /// Refuses to start a secured replica without credentials, so that a forgotten flag cannot open its port.

@@ -64,6 +64,56 @@ fn no_variable_has_a_name_that_kubernetes_gives_to_a_service() {
     assert_eq!(variables(&injected), Ok(Settings::default()));
 }
 
+/// Settings of an application, with names that Kubernetes and Docker also use.
+#[derive(Debug, Default, PartialEq, serde::Deserialize, clap::Args)]
+struct Own {
+    #[arg(long)]
+    http_port: Option<u16>,
+    #[arg(long)]
+    http_service_host: Option<String>,
+    #[arg(long)]
+    http_service_port: Option<u16>,
+    #[arg(long)]
+    http_service_port_tls: Option<u16>,
+    #[arg(long)]
+    http_name: Option<String>,
+}
+
+impl Layer for Own {
+    fn over(self, _: Self) -> Self {
+        self
+    }
+}
+
+fn own(lines: &[&str]) -> Own {
+    let get = |name: &str| {
+        let prefix = format!("{}=", name.strip_prefix("MY_BANK_HTTP_")?);
+        lines.iter().flat_map(|line| line.split(' ')).find_map(|it| Some(it.strip_prefix(&prefix)?.into()))
+    };
+    from_variables(&Program::new("my-bank"), &get).expect("valid")
+}
+
+#[test]
+fn the_variables_of_a_service_are_not_settings() {
+    let service = "PORT=tcp://192.0.2.1:80 PORT_80_TCP=tcp://192.0.2.1:80 PORT_443_TCP=tcp://192.0.2.1:443 \
+                   SERVICE_HOST=192.0.2.1 SERVICE_PORT=80 SERVICE_PORT_TLS=443 NAME=/web/my-bank-http";
+    assert_eq!(own(&[service]), Own::default());
+    assert_eq!(own(&["PORT=udp://[2001:db8::1]:53"]), Own::default());
+    // The variables of a container override those of a service one by one.
+    assert_eq!(own(&["PORT=81", service]), Own { http_port: Some(81), ..Own::default() });
+    let given = "PORT=81 SERVICE_HOST=192.0.2.2 SERVICE_PORT=82 SERVICE_PORT_TLS=83 NAME=/a/b";
+    let expected = Own {
+        http_port: Some(81),
+        http_service_host: Some("192.0.2.2".into()),
+        http_service_port: Some(82),
+        http_service_port_tls: Some(83),
+        http_name: Some("/a/b".into()),
+    };
+    assert_eq!(own(&[given, service]), expected);
+    assert_eq!(own(&[given]), expected);
+    assert_eq!(own(&["NAME="]).http_name.as_deref(), Some(""), "an application may accept empty text");
+}
+
 #[test]
 fn an_invalid_variable_is_named() {
     for (name, value, reason) in [

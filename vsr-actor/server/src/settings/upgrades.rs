@@ -1,9 +1,9 @@
-//! The settings for upgrades and for recovering from a bad one, which only the built-in `serve` has.
+//! The settings that only the built-in `serve` has, mostly for upgrades and for recovering from a bad one.
 //!
 //! They are not part of [`Settings`](super::Settings), because applications flatten that into their own
 //! flags, where a new name could clash with one of theirs.
 
-use super::Layer;
+use super::{ClientPortSettings, Layer};
 use serde::Deserialize;
 use std::time::Duration;
 use vsr_actor::Config;
@@ -12,6 +12,8 @@ use vsr_actor::Config;
 pub(crate) trait Overrides: Layer {
     /// Changes the fields whose settings are given.
     fn apply(self, config: &mut Config);
+
+    fn client_port(&self) -> ClientPortSettings;
 }
 
 /// The settings of every server.
@@ -23,17 +25,27 @@ pub(crate) struct VersionSettings {
     /// an upgrade can be rolled back. Set it on all replicas.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     hold_version: Option<bool>,
+    #[command(flatten)]
+    #[serde(flatten)]
+    client_port: ClientPortSettings,
 }
 
 impl Layer for VersionSettings {
     fn over(self, lower: Self) -> Self {
-        Self { hold_version: self.hold_version.or(lower.hold_version) }
+        Self {
+            hold_version: self.hold_version.or(lower.hold_version),
+            client_port: self.client_port.over(lower.client_port),
+        }
     }
 }
 
 impl Overrides for VersionSettings {
     fn apply(self, config: &mut Config) {
         config.hold_version = self.hold_version.unwrap_or(config.hold_version);
+    }
+
+    fn client_port(&self) -> ClientPortSettings {
+        self.client_port
     }
 }
 
@@ -70,6 +82,10 @@ impl Overrides for ActorSettings {
         self.version.apply(config);
         config.hold_deliveries = self.hold_deliveries.unwrap_or(config.hold_deliveries);
         config.handler_timeout = self.handler_timeout.unwrap_or(config.handler_timeout);
+    }
+
+    fn client_port(&self) -> ClientPortSettings {
+        self.version.client_port
     }
 }
 
