@@ -17,7 +17,7 @@ use vsr_actor::{
 use vsr_server::{
     Program, Server, Settings,
     process::{self, Level, StopSignal},
-    settings::Layer,
+    settings::{ClientPortSettings, Layer, refuse_empty_variable},
 };
 
 type Outcome = Result<(), Box<dyn Error>>;
@@ -90,7 +90,7 @@ async fn dev<T: ActorTypes, const VERSION: u32>(
 #[derive(Args)]
 struct Serve {
     #[command(flatten)]
-    urls: Urls,
+    own: OwnSettings,
     #[command(flatten)]
     settings: Settings,
 }
@@ -98,20 +98,24 @@ struct Serve {
 #[derive(Args, Default, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[command(about = None, long_about = None)]
-struct Urls {
+struct OwnSettings {
     /// The URL of the payment provider, to which top-ups are posted.
     #[arg(long, value_name = "URL")]
     payment_url: Option<String>,
     /// The URL to which closed auctions are posted.
     #[arg(long, value_name = "URL")]
     webhook_url: Option<String>,
+    #[command(flatten)]
+    #[serde(flatten)]
+    client_port: ClientPortSettings,
 }
 
-impl Layer for Urls {
+impl Layer for OwnSettings {
     fn over(self, lower: Self) -> Self {
         Self {
             payment_url: self.payment_url.or(lower.payment_url),
             webhook_url: self.webhook_url.or(lower.webhook_url),
+            client_port: self.client_port.over(lower.client_port),
         }
     }
 }
@@ -119,17 +123,20 @@ impl Layer for Urls {
 fn serve<T: ActorTypes, const VERSION: u32>(
     server: impl Fn(Effects) -> Server<Actors<T, VERSION>>,
     program: &Program,
-    Serve { urls, settings }: Serve,
+    Serve { own, settings }: Serve,
 ) -> ExitCode {
     let receiver = |flag: &str, url: Option<String>| {
+        refuse_empty_variable(program, flag, url.as_deref()).map_err(|error| error.to_string())?;
         let url = url.ok_or_else(|| format!("--{flag} is missing: `auction mock` prints one for a trial"))?;
         Receiver::new(&url).map_err(|reason| format!("--{flag} is invalid: {reason}"))
     };
     let prepare = || -> Result<_, Box<dyn Error>> {
-        let (settings, urls) = settings.load_with(urls, program)?;
-        let payments = receiver("payment-url", urls.payment_url)?;
-        let server = server(effects(payments, receiver("webhook-url", urls.webhook_url)?));
-        Ok((server.options(settings)?, server))
+        let (settings, own) = settings.load_with(own, program)?;
+        let payments = receiver("payment-url", own.payment_url)?;
+        let server = server(effects(payments, receiver("webhook-url", own.webhook_url)?));
+        let mut options = server.options(settings)?;
+        options.client_connections = own.client_port.client_connections;
+        Ok((options, server))
     };
     match prepare() {
         Ok((options, server)) => {

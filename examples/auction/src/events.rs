@@ -32,7 +32,9 @@ pub(crate) async fn stream(
 ) -> Result<impl IntoResponse, Error> {
     let wallet = wallet_in(query)?;
     let invalid = || Error::bad_request("Last-Event-ID must be the id of an earlier event");
-    let last = headers.get("last-event-id").map(|id| id.to_str().ok()?.parse().ok());
+    // Some clients and proxies send an empty header before the first event.
+    let last =
+        headers.get("last-event-id").filter(|id| !id.is_empty()).map(|id| id.to_str().ok()?.parse().ok());
     let last = last.map(|position| position.ok_or_else(invalid)).transpose()?;
     let (sender, receiver) = mpsc::channel(16);
     // Any error ends the stream, and the browser resumes it. After an error status it would give up instead.
@@ -43,7 +45,9 @@ pub(crate) async fn stream(
             () = sender.closed() => {}
         }
     });
-    Ok(Sse::new(ReceiverStream::new(receiver)).keep_alive(KeepAlive::default()))
+    let events = Sse::new(ReceiverStream::new(receiver)).keep_alive(KeepAlive::default());
+    // Otherwise nginx holds the events back until its buffer is full.
+    Ok(([("x-accel-buffering", "no")], events))
 }
 
 async fn follow_auctions(

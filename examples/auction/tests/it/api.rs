@@ -2,8 +2,8 @@
 
 use crate::{
     http::{
-        Events, HOSTILE, await_balance, await_value, await_webhook, fund, get, post, sell_lamp, send, submit,
-        wallet_query,
+        Events, HOSTILE, await_balance, await_value, await_webhook, fund, get, post, response_headers,
+        sell_lamp, send, submit, wallet_query,
     },
     process::{CURRENT, Site},
 };
@@ -86,6 +86,15 @@ fn a_stream_resumes_at_another_front_end_or_is_reset() {
 }
 
 #[test]
+fn a_stream_is_not_buffered_by_nginx_and_an_empty_id_starts_a_new_one() {
+    let (site, _processes) = Site::small();
+    let [port, _] = site.fronts;
+    assert_eq!(Events::open(port, "", Some("")).expect("it listens").named().name, "reset");
+    let headers = response_headers(port, "/api/events").expect("it listens");
+    assert!(headers.iter().any(|line| line == "x-accel-buffering: no"), "{headers:?}");
+}
+
+#[test]
 fn bad_requests_get_clear_errors_and_change_nothing() {
     let (site, _processes) = Site::small();
     let [port, _] = site.fronts;
@@ -127,11 +136,13 @@ fn bad_requests_get_clear_errors_and_change_nothing() {
 fn a_server_does_not_start_without_valid_urls() {
     let site = Site::new(1);
     let url = format!("127.0.0.1:{}", site.mock);
-    for (flags, message) in [
-        (format!("--webhook-url http://{url}"), "--payment-url is missing"),
-        (format!("--payment-url http://{url} --webhook-url {url}"), "--webhook-url is invalid"),
+    for (line, message) in [
+        (format!("serve --webhook-url http://{url}"), "--payment-url is missing"),
+        (format!("serve --payment-url http://{url} --webhook-url {url}"), "--webhook-url is invalid"),
+        ("AUCTION_PAYMENT_URL= serve".to_owned(), "AUCTION_PAYMENT_URL: it is empty"),
+        ("AUCTION_CLIENT_CONNECTIONS=0 serve".to_owned(), "variable AUCTION_CLIENT_CONNECTIONS: "),
     ] {
-        let mut server = site.spawn(CURRENT, &format!("serve {flags}"));
+        let mut server = site.spawn(CURRENT, &line);
         assert!(server.wait().code() == Some(2) && server.output().contains(message), "{}", server.output());
     }
 }

@@ -10,16 +10,27 @@ use std::{
 /// Tries to break out of HTML, a URL, a JSON string, a header and an event frame.
 pub(crate) const HOSTILE: &str = "<b>\"é/../?&#%0a+\r\n\r\nid: 1\ndata: 💥";
 
-/// Sends a request, and returns the status and a reader for the body.
-fn start(port: u16, line: &str, headers: &str, body: &str) -> io::Result<(u16, BufReader<TcpStream>)> {
+/// Sends a request, and returns the status, the header lines and a reader for the body.
+fn start(
+    port: u16,
+    line: &str,
+    headers: &str,
+    body: &str,
+) -> io::Result<(u16, Vec<String>, BufReader<TcpStream>)> {
     let mut stream = TcpStream::connect(("127.0.0.1", port))?;
     stream.set_read_timeout(Some(PATIENCE))?;
     let head = format!("{line}\r\nHost: localhost\r\n{headers}Content-Length: {}", body.len());
     stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes())?;
     let mut reader = BufReader::new(stream);
     let status = read_line(&mut reader)?.split(' ').nth(1).and_then(|it| it.parse().ok()).expect("a status");
-    while !read_line(&mut reader)?.is_empty() {}
-    Ok((status, reader))
+    let lines = std::iter::repeat_with(|| read_line(&mut reader));
+    let headers =
+        lines.take_while(|line| !line.as_ref().is_ok_and(String::is_empty)).collect::<Result<_, _>>()?;
+    Ok((status, headers, reader))
+}
+
+pub(crate) fn response_headers(port: u16, path: &str) -> io::Result<Vec<String>> {
+    start(port, &format!("GET {path} HTTP/1.1"), "", "").map(|(_, headers, _)| headers)
 }
 
 /// Fails at an incomplete line, which a killed process may leave.
@@ -32,7 +43,7 @@ fn read_line(reader: &mut impl BufRead) -> io::Result<String> {
 
 pub(crate) fn send(port: u16, line: &str, headers: &str, body: &str) -> io::Result<(u16, String)> {
     let headers = format!("Connection: close\r\n{headers}");
-    let (status, mut reader) = start(port, &format!("{line} HTTP/1.1"), &headers, body)?;
+    let (status, _, mut reader) = start(port, &format!("{line} HTTP/1.1"), &headers, body)?;
     let mut text = String::new();
     reader.read_to_string(&mut text)?;
     Ok((status, text))
@@ -134,7 +145,7 @@ impl Events {
     pub(crate) fn open(port: u16, query: &str, last: Option<&str>) -> io::Result<Self> {
         let header = last.map(|id| format!("Last-Event-ID: {id}\r\n")).unwrap_or_default();
         // With HTTP/1.0, the stream is not split into chunks.
-        let (status, reader) = start(port, &format!("GET /api/events{query} HTTP/1.0"), &header, "")?;
+        let (status, _, reader) = start(port, &format!("GET /api/events{query} HTTP/1.0"), &header, "")?;
         assert_eq!(status, 200, "a browser would not reconnect");
         Ok(Self(reader))
     }
