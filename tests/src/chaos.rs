@@ -59,6 +59,9 @@ pub(crate) struct Arguments {
     #[arg(long, conflicts_with_all = ["operator", "kill_all", "bin", "upgrade_from"])]
     #[arg(required_if_eq_any = [("broken", "resubmits"), ("broken", "false-refusals")])]
     remote: bool,
+    /// With --remote: the clients connect with TLS, which a shared secret authenticates.
+    #[arg(long, requires = "remote")]
+    tls: bool,
     /// Runs a careless operator instead of the network and disk faults. After each operation, every replica
     /// is stopped in turn and the group must still accept writes.
     #[arg(long, conflicts_with_all = ["kill_all", "broken"])]
@@ -188,6 +191,9 @@ impl Arguments {
         if self.remote {
             command += " --remote";
         }
+        if self.tls {
+            command += " --tls";
+        }
         if let Some(origin) = self.origin {
             command += &format!(" --origin {origin:?}").to_lowercase();
         }
@@ -224,7 +230,7 @@ impl Arguments {
         let plan = Plan::new(seed, replicas, time, &disks);
         let mut remote = None;
         if self.remote {
-            remote = Some(RemoteClients::attach(&mut group, seed, self.broken).await?);
+            remote = Some(RemoteClients::attach(&mut group, seed, self.broken, self.tls).await?);
         }
         group.start_all()?;
         group.all_ready().await?;

@@ -26,12 +26,22 @@ use super::{
 use crate::resp_client::{Connection, Reply};
 use std::{cell::Cell, error::Error, fmt, io, net::SocketAddr, process::ExitCode, time::Duration};
 use tokio::time::{sleep, timeout};
+use vsr_actor::ClientSecurity;
 use vsr_test::Prng;
 
 /// The number of client processes.
 const PROCESSES: usize = 3;
 
 type Fallible<T = ()> = Result<T, Box<dyn Error>>;
+
+/// Returns the credentials of the client ports and their clients.
+fn security(has_tls: bool) -> ClientSecurity {
+    if has_tls {
+        ClientSecurity::shared_secret("the secret of the client ports in chaos").expect("it is long enough")
+    } else {
+        ClientSecurity::none()
+    }
+}
 
 /// The processes that `chaos --remote` starts.
 #[derive(Debug, clap::Subcommand)]
@@ -70,7 +80,12 @@ pub(super) struct RemoteClients {
 
 impl RemoteClients {
     /// Gives each replica of a group that has not started yet a client port, and prepares the clients.
-    pub(super) async fn attach(group: &mut Group, seed: u64, broken: Option<Broken>) -> io::Result<Self> {
+    pub(super) async fn attach(
+        group: &mut Group,
+        seed: u64,
+        broken: Option<Broken>,
+        has_tls: bool,
+    ) -> io::Result<Self> {
         let (program, replicas) = (std::env::current_exe()?, group.replicas.len());
         let ports = Ports::reserve(replicas + 2 * PROCESSES)?;
         let (client_ports, own_ports) = ports.addresses.split_at(replicas);
@@ -80,6 +95,7 @@ impl RemoteClients {
             replica.arguments.push(format!("--client-port={port}").into());
             let proxy = |id| format!("--client-address={}", network.address(id)).into();
             replica.arguments.extend((0..replicas).map(proxy));
+            replica.arguments.extend(has_tls.then(|| "--tls".into()));
         }
         let process = |(number, &[redis, admin]): (usize, &[SocketAddr; 2])| {
             let mut arguments = vec!["chaos-client".to_owned(), format!("--redis={redis}")];
@@ -88,6 +104,7 @@ impl RemoteClients {
             let seeds = (1..replicas).map(|id| network.address((id + number) % replicas));
             arguments.extend(seeds.map(|address| format!("--replica={address}")));
             arguments.extend(broken.map(|broken| format!("--broken={}", broken.name())));
+            arguments.extend(has_tls.then(|| "--tls".to_owned()));
             Replica {
                 program: program.clone(),
                 arguments: arguments.into_iter().map(Into::into).collect(),

@@ -3,6 +3,7 @@
 use super::{
     Broken, Fallible,
     front::{self, Answer, Request, error_text},
+    security,
     table::{Read, Table, Value, Write},
 };
 use std::{net::SocketAddr, sync::Arc, time::Duration};
@@ -26,21 +27,24 @@ pub(crate) struct Arguments {
     /// The address of a replica's client port.
     #[arg(long)]
     replica: Vec<String>,
+    #[arg(long)]
+    tls: bool,
     #[arg(long, value_enum)]
     broken: Option<Broken>,
 }
 
 impl Arguments {
     pub(super) async fn run(self) -> Fallible {
+        let security = security(self.tls);
         // The process may start while no replica can be reached.
         let client = loop {
-            match connect(&self.replica).await {
+            match connect(&self.replica, &security).await {
                 Ok(client) => break client,
                 Err(error) => eprintln!("{error}"),
             }
             sleep(Duration::from_millis(50)).await;
         };
-        let caller = Arc::new(Caller { client, addresses: self.replica, broken: self.broken });
+        let caller = Arc::new(Caller { client, addresses: self.replica, security, broken: self.broken });
         let answer = move |request| caller.clone().answer(request);
         tokio::try_join!(
             front::serve_commands(TcpListener::bind(self.redis).await?, answer),
@@ -50,14 +54,15 @@ impl Arguments {
     }
 }
 
-async fn connect(addresses: &[String]) -> Result<RemoteClient<Table>, String> {
-    let client = RemoteClient::connect(addresses.to_vec(), ClientSecurity::none()).await;
+async fn connect(addresses: &[String], security: &ClientSecurity) -> Result<RemoteClient<Table>, String> {
+    let client = RemoteClient::connect(addresses.to_vec(), security.clone()).await;
     client.map(|client| client.with_deadline(DEADLINE)).map_err(|error| error.to_string())
 }
 
 struct Caller {
     client: RemoteClient<Table>,
     addresses: Vec<String>,
+    security: ClientSecurity,
     broken: Option<Broken>,
 }
 
@@ -83,7 +88,8 @@ impl Caller {
     async fn write(&self, writes: Vec<Write>, random: &mut Prng) -> Result<Vec<Value>, RequestError> {
         let mut client = self.client.clone();
         if random.chance(SHORT_LIVED_PER_MILLE)
-            && let Ok(Ok(fresh)) = tokio::time::timeout(DEADLINE / 4, connect(&self.addresses)).await
+            && let Ok(Ok(fresh)) =
+                tokio::time::timeout(DEADLINE / 4, connect(&self.addresses, &self.security)).await
         {
             client = fresh;
         }

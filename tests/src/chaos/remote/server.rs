@@ -3,14 +3,15 @@
 use super::{
     Fallible, PROCESSES,
     front::{self, Answer, Request, error_text},
+    security,
     table::{Read, Table, Value},
 };
 use serde_json::json;
 use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 use tokio::{net::TcpListener, time::sleep};
 use vsr_actor::{
-    ChangeError, ClientPort, ClientSecurity, Config, DnsAddresses, ErrorChain, FileLog, Handle, Place, Query,
-    ReplicaBuilder, ReplicaError, ReplicaId, Tcp, TcpConfig, identify_for,
+    ChangeError, ClientPort, Config, DnsAddresses, ErrorChain, FileLog, Handle, Place, Query, ReplicaBuilder,
+    ReplicaError, ReplicaId, Tcp, TcpConfig, identify_for,
     vsr_core::{ClusterId, StopReason},
 };
 
@@ -30,6 +31,9 @@ pub(crate) struct Arguments {
     listen: SocketAddr,
     #[arg(long)]
     client_port: SocketAddr,
+    /// Whether the client port requires TLS.
+    #[arg(long)]
+    tls: bool,
     /// The address at which clients reach each replica, in the order of their ids.
     #[arg(long)]
     client_address: Vec<String>,
@@ -69,7 +73,7 @@ impl Arguments {
         let port = ClientPort::new(&replica)
             .query::<Read>()
             .addresses(move |id| self.client_address.get(id.0 as usize).cloned());
-        let listener = port.listen_on(TcpListener::bind(self.client_port).await?, ClientSecurity::none())?;
+        let listener = port.listen_on(TcpListener::bind(self.client_port).await?, security(self.tls))?;
         let (commanded, probed, peers) = (replica.clone(), replica.clone(), Arc::new(self.peer));
         let answer = move |request| answer(commanded.clone(), peers.clone(), request);
         let page = move |path: &str| match path {
