@@ -18,10 +18,10 @@ use crate::app;
 use crate::group::{AnyGroup, Front, Member};
 use crate::server::{Settings, serve_within};
 use crate::store::{Meter, Store};
-use std::net::SocketAddr;
+use std::{net::SocketAddr, num::NonZeroUsize};
 use tokio::net::TcpListener;
 use tracing::warn;
-use vsr_actor::observe::prometheus::Metrics;
+use vsr_actor::{PortConfig, observe::prometheus::Metrics};
 use vsr_server::{Running, sockets};
 
 /// A running replica and its listeners. Dropping it stops the replica as a crash would.
@@ -39,11 +39,11 @@ impl Serve {
     /// # Errors
     /// See [`ServeError`]. Nothing is left running after an error.
     pub async fn start(options: Options, metrics: Option<Metrics>) -> Result<Self, ServeError> {
-        let kit = options.clone().into_kit();
+        let mut kit = options.clone().into_kit();
         // A wrong address must fail before the directory is touched. If the start may wait for other
         // replicas, the port stays closed meanwhile, so that clients go elsewhere.
         let early = Some(listen(&options.redis).await?).filter(|_| kit.join.is_empty() && !kit.auto_replace);
-        let connections_max = sockets::places(1, options.settings.connections_max);
+        let connections_max = share_descriptors(options.settings.connections_max, &mut kit);
         let settings = Settings { connections_max, ..options.settings.clone() };
         let meter = Meter::default();
         let bounds = memory::bounds(options.maxmemory, &meter);
@@ -99,6 +99,17 @@ impl Serve {
     pub async fn shutdown(self) -> Result<(), ServeError> {
         self.running.shutdown().await
     }
+}
+
+/// Divides the limit of open files between the Redis port and the client port. Returns the Redis share.
+fn share_descriptors(wanted: usize, kit: &mut vsr_server::Options) -> usize {
+    if kit.clients.is_none() {
+        return sockets::places(1, wanted);
+    }
+    let remote = kit.client_connections.map_or(PortConfig::default().connections_max, usize::from);
+    let [redis, remote] = sockets::shared_places([wanted, remote]);
+    kit.client_connections = NonZeroUsize::new(remote);
+    redis
 }
 
 async fn listen(address: &str) -> Result<(TcpListener, SocketAddr), ServeError> {

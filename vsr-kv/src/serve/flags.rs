@@ -126,7 +126,7 @@ impl Flags {
         let Self { redis, requirepass, requirepass_file, reader, .. } = self;
         Options::new(
             settings,
-            RedisSettings { redis, requirepass, requirepass_file, reader, maxmemory: None },
+            RedisSettings { redis, requirepass, requirepass_file, reader, ..RedisSettings::default() },
         )
     }
 }

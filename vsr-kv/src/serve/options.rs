@@ -55,6 +55,7 @@ impl Options {
     pub(crate) fn new(settings: Settings, redis: RedisSettings) -> Result<Self, OptionsError> {
         let server = app::server();
         let (settings, redis) = settings.load_with(redis, server.program())?;
+        redis.refuse_empty_variables(server.program())?;
         let requirepass = redis.password()?;
         if requirepass.is_none() && !redis.reader.is_empty() {
             return Err(OptionsError::ReadersOnly);
@@ -64,6 +65,7 @@ impl Options {
         // The client port would bypass the protection of the Redis port, so it has no default, and needs its
         // own.
         kit.clients = clients;
+        kit.client_connections = redis.client_port.client_connections;
         let is_guarded = requirepass.is_some() || kit.tls.as_ref().is_some_and(Tls::asks_for_certificates);
         if is_guarded && kit.clients.is_some() && kit.client_security.is_none() {
             return Err(OptionsError::Missing { name: "client-secret-file" });

@@ -4,7 +4,10 @@ use super::{ByteCount, OptionsError};
 use crate::server::{self, Password, Reader};
 use serde::Deserialize;
 use std::{env, path::PathBuf};
-use vsr_server::settings::{Layer, parse_password, read_password};
+use vsr_server::{
+    Program,
+    settings::{ClientPortSettings, Layer, parse_password, read_password, refuse_empty_variable},
+};
 
 /// The environment variable for the client password, used if no setting gives one.
 const PASSWORD: &str = "VSR_REQUIREPASS";
@@ -32,6 +35,9 @@ pub(crate) struct RedisSettings {
     /// limit. Default: up to half of the memory available to the process.
     #[arg(long, value_name = "SIZE")]
     pub(super) maxmemory: Option<ByteCount>,
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub(super) client_port: ClientPortSettings,
 }
 
 impl Layer for RedisSettings {
@@ -44,11 +50,18 @@ impl Layer for RedisSettings {
             requirepass_file: if has_password { self.requirepass_file } else { lower.requirepass_file },
             reader: if self.reader.is_empty() { lower.reader } else { self.reader },
             maxmemory: self.maxmemory.or(lower.maxmemory),
+            client_port: self.client_port.over(lower.client_port),
         }
     }
 }
 
 impl RedisSettings {
+    pub(super) fn refuse_empty_variables(&self, program: &Program) -> Result<(), OptionsError> {
+        refuse_empty_variable(program, "redis", self.redis.as_deref())?;
+        let empty_password = self.requirepass.as_ref().is_some_and(|it| it.is(b"")).then_some("");
+        refuse_empty_variable(program, "requirepass", empty_password)
+    }
+
     /// Returns the password for full access, from a file, a flag or the environment.
     pub(super) fn password(&self) -> Result<Option<Password>, OptionsError> {
         let (name, password) = match (&self.requirepass_file, &self.requirepass, env::var_os(PASSWORD)) {

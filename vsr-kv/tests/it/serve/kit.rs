@@ -42,3 +42,27 @@ async fn a_remote_client_sees_the_keys_of_the_redis_port() {
     let client = RemoteClient::<Store>::connect([address], ClientSecurity::none()).await.expect("it listens");
     assert_eq!(client.request(Operation::Size).await, Ok(Reply::Int(1)));
 }
+
+#[test]
+fn the_redis_port_and_the_client_port_share_the_limit_of_open_files() {
+    let group = alone("open-files");
+    let mut arguments = group.arguments(0);
+    arguments.extend(["--data".to_owned(), group.data(0).display().to_string()]);
+    arguments.extend(["--clients", "127.0.0.1:0", "--client-connections", "5000"].map(str::to_owned));
+    let replica = Replica::start_with_files(812, &arguments, &group.directory.join("log-0"));
+    // Half of the limit is reserved, and the rest is divided in the ratio of 10 000 to 5000.
+    assert!(
+        replica.log().contains("accepts 270 and 135 clients instead of 10000 and 5000"),
+        "{}",
+        replica.log()
+    );
+}
+
+#[test]
+fn an_empty_variable_is_named() {
+    for name in ["VSR_KV_REDIS", "VSR_KV_REQUIREPASS"] {
+        let output = Command::new(env!("CARGO_BIN_EXE_vsr-kv")).arg("serve").env(name, "").output();
+        let text = String::from_utf8_lossy(&output.expect("it starts").stderr).into_owned();
+        assert!(text.contains(&format!("{name}: it is empty")), "{text}");
+    }
+}
