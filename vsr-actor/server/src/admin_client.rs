@@ -193,7 +193,7 @@ async fn send(
 
 /// Keeps the secret off unencrypted connections to other machines, unless the port asks for it.
 ///
-/// A replica refuses such a request whatever its secret is, so a forgotten --cacert must not reveal the secret.
+/// A replica refuses such a request whatever its secret is, so a forgotten --cacert must not reveal it.
 /// Only behind a tunnel, which makes the request look local, does a replica ask for it.
 async fn send_guarded(
     is_local: fn(IpAddr) -> bool,
