@@ -72,6 +72,11 @@ fn a_group_of_format_1_is_switched() {
     assert!(report.change_overs > 0);
 }
 
+#[test]
+fn a_reply_that_another_binary_stored_in_format_1_is_a_valid_repeat() {
+    simulation(3162).switched_from(OldBank::default).invariant(is_sound).seeds(1).run().unwrap();
+}
+
 /// Runs 100 seeds, or as many as `ACTOR_SEEDS` says.
 fn run_many(simulation: ActorSimulation<bank::Types, 1>) {
     let seeds = env::var("ACTOR_SEEDS").map_or(100, |seeds| seeds.parse().unwrap());

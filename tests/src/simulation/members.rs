@@ -65,7 +65,10 @@ impl Course {
         let Some((old, new)) = self.swarm.versions.filter(|_| self.world.checkers.executed() > 0) else {
             return;
         };
-        let (host, active) = (&self.world.hosts[replica], self.world.version());
+        let host = &self.world.hosts[replica];
+        // The replicas that know of an activation may all be down.
+        let stored = host.disk.record().and_then(|it| it.membership.as_ref()).map_or(0, |it| it.version);
+        let active = self.world.version().max(stored);
         let (known, is_old) = (host.config.version, host.config.version < new || host.is_rolled_back);
         let may_roll_back = self.world.checkers.old_builds_allowed && self.faults && active <= old;
         if is_old && (self.programs.chance(400) || active > known) {

@@ -136,6 +136,7 @@ pub(super) struct Executed {
     pub(super) submitted: Option<Submitted>,
     /// The actors are unchanged, because the operation is outdated or only a part of a result.
     pub(super) is_ignored: bool,
+    pub(super) is_format_1: bool,
     pub(super) result: Option<Result<Vec<u8>, Failure>>,
     pub(super) handlings: Vec<Handling>,
 }
@@ -179,6 +180,7 @@ impl<T: ActorTypes, const VERSION: u32> Group<T, VERSION> {
         let mut bytes = Vec::new();
         reply.encode(&mut bytes);
         self.note(input, inject::result_of(reply), handlings);
+        self.last.is_format_1 = true;
         bytes.truncate(ActorReply::<T, VERSION>::compared_bytes());
         Reply(format!("{:x}", vsr_core::checksum(&bytes)))
     }

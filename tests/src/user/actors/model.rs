@@ -48,7 +48,8 @@ pub(super) struct Effect {
 #[derive(Clone)]
 struct UsedKey {
     hash: u64,
-    reply: Vec<u8>,
+    /// `None` in format 1, where each binary stores the reply in its own type.
+    reply: Option<Vec<u8>>,
     time: u64,
     may_be_forgotten: bool,
 }
@@ -191,7 +192,7 @@ impl Model {
                 if idempotency.is_some() {
                     self.repeatable = Some(submitted.clone());
                 }
-                return self.on_call(to, idempotency.as_ref(), result, &last.handlings);
+                return self.on_call(to, idempotency.as_ref(), result, last);
             }
             Input::FinishEffect { id, actor, message } => {
                 let pending = self.ledger.effects.get_mut(id).filter(|it| it.finished_at.is_none());
@@ -224,7 +225,7 @@ impl Model {
         to: &ActorId,
         idempotency: Option<&(String, u64)>,
         result: &Result<Vec<u8>, Failure>,
-        handlings: &[Handling],
+        Executed { handlings, is_format_1, .. }: &Executed,
     ) -> Result<(), Violation> {
         let is_handled = |it: &&Handling| matches!(it.source, Source::Request) && it.emitted.is_some();
         let times = handlings.iter().filter(is_handled).count();
@@ -233,7 +234,7 @@ impl Model {
         let situation = match (result, used) {
             (Ok(reply), Some((used, hash))) if times == 0 => {
                 require!(
-                    used.hash == hash && used.reply == *reply,
+                    used.hash == hash && used.reply.as_ref().is_none_or(|first| first == reply),
                     "idempotency",
                     "the reply belongs to another request"
                 );
@@ -243,7 +244,7 @@ impl Model {
                 require!(times == 1, "delivery", "the request was handled {times} times");
                 let is_new = used.is_none_or(|(used, _)| used.may_be_forgotten);
                 require!(is_new, "idempotency", "the request was handled although its key was used");
-                let (reply, time) = (reply.clone(), self.status.now);
+                let (reply, time) = ((!is_format_1).then(|| reply.clone()), self.status.now);
                 let entry = |(key, hash)| (key, UsedKey { hash, reply, time, may_be_forgotten: false });
                 self.ledger.keys.extend(key.map(entry));
                 "request handled"
