@@ -157,6 +157,20 @@ tests:
         exp_samples:
           - { labels: '{alertname="VsrBackupBehind", job="kv", instance="b"}', value: 1 }
 
+  - name: a catch-up starts again
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="kv", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_catch_ups_abandoned_total{job="kv", instance="a", group="0", replica="0"}', values: 0x4 1x15 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 4m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="VsrCatchUpRestarted", job="kv", instance="a"}', value: 1 }
+
   - name: view changes are counted per cluster
     interval: 1m
     input_series:

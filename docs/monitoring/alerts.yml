@@ -89,6 +89,13 @@ groups:
           summary: Replica {{ $labels.peer }} of group {{ $labels.group }} is lagging behind the primary
           description: Its disk, CPU or network is slower than those of the other replicas.
 
+      - alert: VsrCatchUpRestarted
+        expr: increase(vsr_catch_ups_abandoned_total[30m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: A replica of group {{ $labels.group }} cannot catch up with {{ $labels.instance }}
+          description: Clients write faster than it receives data. Give it a faster link or disk, or reduce the writes until it has caught up.
+
       - alert: VsrUnsteady
         expr: sum by (job, cluster, group) (increase(vsr_view_changes_total[10m]) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 15
         labels: { severity: warning }

@@ -143,6 +143,12 @@ fn a_primary_hands_over_to_an_older_binary_in_the_turn_that_chooses_it() {
 #[test]
 fn a_primary_is_not_idle_while_committed_operations_wait_to_be_applied() {
     assert_eq!(run(912_271_823, Options::default()).violation, None);
+    assert_eq!(run(78_001_008, Options { changes: Some(true), ..Options::default() }).violation, None);
+}
+
+#[test]
+fn late_registrations_do_not_keep_a_healed_group_from_finishing() {
+    assert_eq!(run(910_009_671, Options::default()).violation, None);
 }
 
 #[test]

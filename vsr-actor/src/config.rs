@@ -125,12 +125,18 @@ pub struct ClientConfig {
     #[serde(with = "humantime_serde")]
     pub deadline: Duration,
     /// How long a client waits for a reply before it first resends its unanswered requests. The delay doubles
-    /// with each retry. Default: 100 ms.
+    /// with each retry. A remote client resends this early only what a replica has refused. Default: 100 ms.
     #[serde(with = "humantime_serde")]
     pub retry_min: Duration,
-    /// The longest delay between two retries. Default: 1 s.
+    /// The longest delay between two retries. A remote client tries another replica after twice this time
+    /// without progress. Default: 1 s.
     #[serde(with = "humantime_serde")]
     pub retry_max: Duration,
+    /// Seeds the jitter of the delays.
+    #[serde(skip)]
+    pub(crate) seed: Option<u64>,
+    #[serde(skip)]
+    pub(crate) is_remote: bool,
 }
 
 impl Default for Config {
@@ -168,13 +174,20 @@ impl Default for ClientConfig {
             deadline: Duration::from_secs(10),
             retry_min: Duration::from_millis(100),
             retry_max: Duration::from_secs(1),
+            seed: None,
+            is_remote: false,
         }
     }
 }
 
 impl ClientConfig {
     pub(crate) fn backoff(&self) -> Backoff {
-        Backoff::new(self.retry_min, self.retry_max, entropy())
+        Backoff::new(self.retry_min, self.retry_max, self.seed.unwrap_or_else(entropy))
+    }
+
+    /// Returns how long a remote client waits for a replica that neither answers nor moves bytes.
+    pub(crate) fn patience(&self) -> Option<Duration> {
+        self.is_remote.then(|| self.retry_max.saturating_mul(2))
     }
 }
 
@@ -197,7 +210,7 @@ impl Config {
         if let Some((name, value)) = queues.into_iter().find(|(_, capacity)| *capacity > MAILBOX_MAX) {
             return Err(ConfigError::TooLarge { name, value, max: MAILBOX_MAX });
         }
-        let ClientConfig { deadline, retry_min, retry_max } = self.client;
+        let ClientConfig { deadline, retry_min, retry_max, .. } = self.client;
         let times = [
             ("client.deadline", deadline),
             ("handler_timeout", self.handler_timeout),

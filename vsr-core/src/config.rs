@@ -184,14 +184,19 @@ pub struct Limits {
     pub log_keep_ops: u64,
     /// The maximum size of the operations counted by `log_keep_ops`, in bytes.
     pub log_keep_bytes: u64,
+    /// The most memory for trimmed entries that an unreachable member has missed, so that it needs no snapshot
+    /// after a restart. The default applies only while `log_keep_ops` and `log_keep_bytes` have theirs.
+    pub absent_keep_bytes: u64,
     /// The maximum number of operations in the log.
     ///
-    /// A slow snapshot or a slow state transfer can keep the log from being trimmed. At this limit, the
-    /// replica first trims the entries that others are still fetching, and then makes requests wait for the
-    /// snapshot. The log of a new view may be up to twice as large. Beyond that, the replica waits for a
-    /// snapshot, local or fetched, before it joins the view.
+    /// A slow snapshot keeps the log from being trimmed. At this limit, requests wait for the snapshot. The
+    /// log of a new view may be up to twice as large. Beyond that, the replica waits for a snapshot, local or
+    /// fetched, before it joins the view.
     pub log_ops_max: u64,
     /// The maximum size of the operations in the log, in bytes. It is enforced like `log_ops_max`.
+    ///
+    /// Trimmed entries stay in memory while another replica is catching up and needs them. They may use this
+    /// many bytes, or as many as the snapshot has if that is more.
     pub log_bytes_max: u64,
     /// The maximum size of the entries or the snapshot chunk in one state transfer message, in bytes.
     pub transfer_bytes_max: usize,
@@ -223,6 +228,7 @@ impl Default for Limits {
             snapshot_interval_bytes: 64 << 20,
             log_keep_ops: 16_384,
             log_keep_bytes: 32 << 20,
+            absent_keep_bytes: 256 << 20,
             log_ops_max: 4 << 20,
             log_bytes_max: 512 << 20,
             transfer_bytes_max: 1 << 20,
@@ -234,6 +240,19 @@ impl Default for Limits {
 }
 
 impl Limits {
+    /// Returns the `absent_keep_bytes` that applies. A program that has chosen how much of its log stays keeps
+    /// no more than that, unless it has chosen this limit too.
+    pub(crate) fn absent_bytes(&self) -> u64 {
+        let usual = Self::default();
+        let has_own_tail =
+            (self.log_keep_ops, self.log_keep_bytes) != (usual.log_keep_ops, usual.log_keep_bytes);
+        if has_own_tail && self.absent_keep_bytes == usual.absent_keep_bytes {
+            0
+        } else {
+            self.absent_keep_bytes
+        }
+    }
+
     fn validate(&self) -> Result<(), ConfigError> {
         let positive = [
             ("pipeline_ops_max", self.pipeline_ops_max),

@@ -126,6 +126,8 @@ pub enum Event {
     SnapshotSkipped { op: OpNumber },
     /// The start of the log was trimmed.
     Trimmed { through: OpNumber },
+    /// The entries that were kept for a replica that is catching up outgrew their limit, and were released.
+    CatchUpAbandoned { replica: ReplicaId, bytes: u64 },
     /// A session was opened.
     SessionRegistered { client: ClientId, session: SessionId },
     /// A session was evicted to make space for a new one.

@@ -494,6 +494,14 @@ switches! {
     KeepRequests = "keep-requests",
     /// L5: keep leading although a voter has an older binary.
     LeadBesideOlderBinary = "lead-beside-older-binary",
+    /// E2: keep no trimmed entries for a member that is unreachable.
+    KeepNothingForAbsent = "keep-nothing-for-absent",
+    /// E2: start a snapshot from any replica, although another one is sending entries.
+    TakeAnySnapshot = "take-any-snapshot",
+    /// P6: let the requests behind a gap fill the queue, so that the missing one is refused.
+    HeldFillsQueue = "held-fills-queue",
+    /// P10: join a group with the configured limits instead of the group's.
+    KeepOwnLimits = "keep-own-limits",
 }
 
 /// The rules that are switched off.

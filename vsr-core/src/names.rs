@@ -40,6 +40,7 @@ named! {
     SnapshotInstalled SnapshotTaken SnapshotFailed SnapshotSkipped Trimmed SessionRegistered SessionEvicted Duplicate Held
     Forwarded Refused ReadsAsked ReadsLeased ProbeOkReceived ReadIndexReceived ReadRefused Conflict DigestsDiffer
     ClockAhead ClockBehind TimeSkipped PeerUp PeerDown Ignored RivalHeard PredecessorHeard
+    CatchUpAbandoned
 }
 
 named! {

@@ -2,6 +2,7 @@
 
 mod applied;
 mod bootstrap;
+mod catch_up;
 mod change_guards;
 mod changes;
 mod commits;
@@ -73,6 +74,7 @@ use crate::{
 };
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
 use bootstrap::Bootstrapping;
+use catch_up::Served;
 use commits::Commits;
 pub use description::DescriptionMessage;
 use digests::Digests;
@@ -95,7 +97,6 @@ use recovery::Recovering;
 use requests::Credits;
 use restored::{check_record, restore_log, restore_replicated};
 use snapshot_receive::Incoming;
-use snapshot_send::Served;
 pub use status::Status;
 #[cfg(feature = "inject")]
 pub use test_hooks::Timer;
@@ -161,6 +162,9 @@ pub struct Replica {
     /// A complete snapshot that waits for the entries after it.
     arrived: Option<Arrived>,
     served: Served,
+    /// The replica that has sent the latest entries or snapshot, and how many more offers of a snapshot from
+    /// other replicas are declined in its favour.
+    log_source: Option<(ReplicaId, u8)>,
     durability: Durability,
     credits: Credits,
     reads: Reads,
@@ -300,6 +304,7 @@ impl Replica {
             staged: StageId(0),
             arrived: None,
             served: Served::default(),
+            log_source: None,
             durability: Durability::new(boot, formation, record.view, log_view, log.op()),
             credits: Credits::default(),
             reads: Reads::default(),

@@ -77,7 +77,7 @@ pub enum StopReason {
     },
     /// Too many replicas lost their logs at the same time for any of them to recover (rule F11).
     #[error(
-        "{} lost their logs at the same time, and recovering a log needs {needed} other replicas out of {replicas}: the group cannot continue; save the state of a replica that is still running, then wipe all replicas and create a new group from that state",
+        "{} lost their logs at the same time, and recovering a log needs {needed} other replicas out of {replicas}: the group cannot continue by itself. Keep the data directories, and `force` the replica with the most recent log. If the logs were in memory, create a new group from the state of a replica that is still running",
         names(recovering)
     )]
     MemoryLost {

@@ -52,6 +52,10 @@ const RULE_SWITCHES: &[(&str, RuleSwitch, &str, &str)] = &[
     ("L4", AssumeResults, "results_wait_for_a_member_that_cannot_log_them", "R2 version 2"),
     ("L4", KeepRequests, "results_begin_with_a_version_and_a_snapshot", "R0 snapshot 4"),
     ("L5", LeadBesideOlderBinary, "newer_binary_hands_over_to_an_older_voter", "R2 primary"),
+    ("E2", KeepNothingForAbsent, "restarted_member_needs_no_snapshot", "R2 snapshot 0"),
+    ("E2", TakeAnySnapshot, "retry_does_not_start_a_second_transfer", "R2 snapshot 4"),
+    ("P6", HeldFillsQueue, "held_requests_give_way_to_the_missing_one", "c1 1 = 1"),
+    ("P10", KeepOwnLimits, "newcomer_adopts_the_limits_of_its_group", "R1 sessions 2"),
 ];
 
 /// The same for scenarios in which a checker notices first, with the name of its property.

@@ -65,7 +65,7 @@ pub const RULES: &[Rule] = &[
         .also(&["vsr-core/src/suffix.rs: a_suffix_is_a_chain_from_its_base"]),
     // Snapshots.
     rule("E1", "The log is trimmed only up to a durable snapshot. The snapshot contains the state, the sessions and its position in the hash chain."),
-    rule("E2", "As far as its limits allow, the log retains the entries needed by a replica that is slightly behind or is already fetching them.")
+    rule("E2", "As far as its limits allow, a replica keeps the entries needed by one that is slightly behind, unreachable or catching up. That one prefers them to another snapshot.")
         .also(&["vsr-core/src/log.rs: trimming_keeps_what_the_limits_say"]),
     rule("E3", "The new primary first chooses the best log, and then fetches any earlier operations that it lacks, as a snapshot if necessary.")
         .also(&["tests/it/seeds.rs: fixed_seeds_hold_all_properties"]),
@@ -148,13 +148,13 @@ pub const RULES: &[Rule] = &[
     rule("P3", "DoViewChange contains the entire uncommitted log, whose size is bounded even after a restart."),
     rule("P4", "The log of a newer view is installed atomically. Its chunks are staged until then, and each chunk counts as proof that the peer is alive."),
     rule("P5", "Only replicas with normal status in a view supply the entries staged for that view. A transfer keeps one nonce throughout, and incoming messages do not each trigger a new request."),
-    rule("P6", "A session is an ordered window of requests. A request after a gap waits, a request beyond the window is rejected, and reusing a number for another operation is a conflict."),
+    rule("P6", "A session is an ordered window of requests. A request after a gap waits without keeping the missing one out, a request beyond the window is rejected, and reusing a number for another operation is a conflict."),
     rule("P7", "A replica reports a session as evicted only if it has applied the session's registration and the session is no longer in the table."),
     rule("P8", "A replica that has forwarded a request never reports that the request was not executed.")
         .also(&["vsr-actor/src/client/tests.rs: what_another_replica_may_have_taken_is_unknown"]),
     rule("P9", "The session table changes at commit. The reply is pending until the host supplies it.")
         .also(&["vsr-core/src/session.rs: a_reply_is_pending_until_it_is_handed_in"]),
-    rule("P10", "Limits that affect the replicated state belong to the group. Replicas configured with different limits do not form a group."),
+    rule("P10", "Limits that affect the replicated state belong to the group. Replicas configured with different limits do not form a group, and one that joins adopts those of the group."),
     rule("P11", "The completion of a write from before a restart is never mistaken for that of a later write."),
     rule("P12", "A group forms only once, when all members have empty storage. A member that is wiped later is no longer recognised."),
     rule("P13", "A received message that breaks the hash chain is ignored. A replica stops only if the chain is broken in its own storage."),

@@ -31,6 +31,7 @@ limits! {
     limits.snapshot_interval_bytes,
     limits.log_keep_ops,
     limits.log_keep_bytes,
+    limits.absent_keep_bytes,
     limits.log_ops_max,
     limits.log_bytes_max,
     limits.reads_max,

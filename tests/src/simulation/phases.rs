@@ -243,7 +243,9 @@ impl Course {
         let now = self.now;
         self.world.trace.tell(|| format!("{now}: everything is healed"));
         self.faults = false;
-        self.workload.active = self.workload.len().min(self.swarm.replicated.sessions_max as usize);
+        // One session is spare, because a late copy of a registration would otherwise evict a live one.
+        let sessions = self.swarm.replicated.sessions_max.saturating_sub(1).max(1);
+        self.workload.active = self.workload.len().min(sessions as usize);
         self.network.heal();
         for replica in 0..self.swarm.hosts() {
             self.sites[replica].paused_until = 0;

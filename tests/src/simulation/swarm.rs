@@ -107,6 +107,8 @@ impl Swarm {
         limits.transfer_bytes_max = prng.pick(&[64, 200, 1000, 1 << 20]).max(piece_bytes_min);
         // A full log stands still until a snapshot is done: some seeds get there.
         limits.log_ops_max = limits.log_keep_ops + limits.snapshot_interval_ops * prng.pick(&[1, 3, 1000]);
+        // Drawn aside, so that the other settings of a seed stay as they are.
+        limits.absent_keep_bytes = prng.clone().pick(&[0, 0, 3000, 30_000, 1 << 20]);
         limits.retransmit_bytes_max = prng.pick(&[1, 500, 1 << 20]);
         let mut replicated = ReplicatedLimits::default();
         let clients = prng.range(1, 6) as usize;

@@ -1,5 +1,9 @@
 //! The background task of a session. It opens the session, chooses a replica, resends requests and enforces
 //! deadlines.
+//!
+//! A local client resends on a timer, because a copy costs it nothing. A remote client's copy would race the
+//! original on the line. So it resends only what cannot be answered otherwise: after a refusal, a view change
+//! or a broken connection, or when its [patience](ClientConfig::patience) has run out.
 
 use super::{
     PrimaryHint,
@@ -58,10 +62,14 @@ pub(super) struct Driver<R> {
     /// The latest view and its primary, after the session's count of group changes.
     followed: Option<(u32, ViewNumber, ReplicaId)>,
     backoff: Backoff,
+    /// `None` for a local client.
+    patience: Option<Duration>,
     /// The number of consecutive resends without any reply.
     fruitless: u32,
     /// The time of the last reply or resend.
     last_sign: Instant,
+    /// When a remote client's connection last moved bytes that its requests may be waiting for.
+    moved_at: Option<Instant>,
     /// Delivers errors for the requests that the user's `Replies` answers.
     custom: Option<mpsc::Sender<Control<R>>>,
 }
@@ -107,8 +115,10 @@ impl<R: Send + 'static> Driver<R> {
             current_view: None,
             followed: None,
             backoff: config.backoff(),
+            patience: config.patience(),
             fruitless: 0,
             last_sign: Instant::now(),
+            moved_at: None,
             custom,
         };
         // The first request need not wait for the task to be scheduled.
@@ -180,17 +190,10 @@ impl<R: Send + 'static> Driver<R> {
             let at = after(self.last_sign.max(oldest), self.backoff.wait());
             due = Some(at);
             if at <= now {
-                self.fruitless += 1;
-                self.backoff.grow();
-                self.last_sign = now;
+                drop(state);
+                released = released.and(self.retry(now, oldest));
+                state = session.state();
                 due = Some(after(now, self.backoff.wait()));
-                if self.fruitless >= ATTEMPTS_PER_REPLICA {
-                    drop(state);
-                    self.rotate();
-                    state = session.state();
-                }
-                state.resend();
-                released = released.and(state.leave_blocked_session());
             }
         }
         // The permit may belong to a replica that is no longer the current one.
@@ -204,6 +207,40 @@ impl<R: Send + 'static> Driver<R> {
         drop(state);
         drop(stale);
         (notified, released.and(revoked))
+    }
+
+    /// Resends requests if that can help. The oldest of them was made at `oldest`.
+    fn retry(&mut self, now: Instant, oldest: Instant) -> Released<R> {
+        let (mut is_returned, mut is_moving) = (false, false);
+        if let Some(patience) = self.patience {
+            let waits_since = self.last_sign.max(oldest);
+            let activity = self.endpoints.borrow()[self.current].activity.clone();
+            self.moved_at = self.moved_at.max(activity.and_then(|it| it.moved_for_requests(waits_since)));
+            let quiet_since = self.moved_at.map_or(waits_since, |moved| moved.max(waits_since));
+            let mut state = self.session.state();
+            is_returned = state.resend_returned();
+            // The upload of a request that was then refused is no progress.
+            is_moving = quiet_since > waits_since && state.has_sent();
+            if !is_returned {
+                if now < after(quiet_since, patience) {
+                    return Released::default();
+                }
+                (self.fruitless, is_moving) = (self.fruitless.max(ATTEMPTS_PER_REPLICA), false);
+            }
+        }
+        self.fruitless += 1;
+        self.backoff.grow();
+        self.last_sign = now;
+        if self.fruitless >= ATTEMPTS_PER_REPLICA && !is_moving {
+            self.session.stalled.notify_one();
+            self.rotate();
+        }
+        if is_returned {
+            return Released::default();
+        }
+        let mut state = self.session.state();
+        state.resend();
+        state.leave_blocked_session()
     }
 
     fn hint(&self) -> Option<PrimaryHint> {
@@ -299,6 +336,9 @@ impl<R: Send + 'static> Driver<R> {
             };
             if !same_queue || (view.is_some() && view != self.current_view) {
                 state.resend();
+                if self.patience.is_some() {
+                    self.last_sign = Instant::now();
+                }
             }
             if same_queue { None } else { state.set_notifications(queue) }
         };

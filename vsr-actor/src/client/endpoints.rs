@@ -2,10 +2,11 @@
 
 use crate::{
     PrimaryHint, ReplicaError,
-    client::{SessionReady, read_job::ReadJob},
+    client::{SessionReady, activity::Activity, read_job::ReadJob},
+    util::ordered_watch,
 };
 use std::{fmt, sync::Arc};
-use tokio::sync::{mpsc, watch};
+use tokio::{sync::mpsc, time::Instant};
 use vsr_core::{ReplicaId, ViewNumber};
 
 /// The queues through which one replica receives requests and reads. It is generic over the reply type only,
@@ -23,19 +24,21 @@ pub(crate) struct Endpoint<R> {
     pub(crate) version: Option<u32>,
     /// Why the replica failed, until it is restarted.
     pub(crate) failed: Option<Arc<str>>,
+    /// Present for an open connection of a remote client.
+    pub(crate) activity: Option<Arc<Activity>>,
 }
 
 /// All replicas of a group in this process. A closed channel means that they have stopped permanently.
-pub(crate) type Endpoints<R> = watch::Sender<Vec<Endpoint<R>>>;
-pub(crate) type EndpointsView<R> = watch::Receiver<Vec<Endpoint<R>>>;
+pub(crate) type Endpoints<R> = ordered_watch::Sender<Vec<Endpoint<R>>>;
+pub(crate) type EndpointsView<R> = ordered_watch::Receiver<Vec<Endpoint<R>>>;
 
 /// Returns the endpoint of a replica that is not running.
 pub(crate) fn closed<R>(id: ReplicaId) -> Endpoint<R> {
-    Endpoint { id, queue: None, reads: None, started: None, version: None, failed: None }
+    Endpoint { id, queue: None, reads: None, started: None, version: None, failed: None, activity: None }
 }
 
 pub(crate) fn endpoints<R>(ids: impl IntoIterator<Item = ReplicaId>) -> Endpoints<R> {
-    watch::Sender::new(ids.into_iter().map(closed).collect())
+    ordered_watch::Sender::new(ids.into_iter().map(closed).collect())
 }
 
 /// Returns the latest primary that any endpoint knows, or that the `only` endpoint of a client knows.
@@ -57,6 +60,11 @@ pub(crate) fn version<R>(endpoints: &[Endpoint<R>]) -> Option<u32> {
 /// Returns the next open replica after `current`, which is `current` itself if no other one is open.
 pub(crate) fn next_open(current: usize, replicas: usize, open: impl Fn(usize) -> bool) -> Option<usize> {
     (1..=replicas).map(|step| (current + step) % replicas).find(|index| open(*index))
+}
+
+/// Returns the last progress of a transfer at an endpoint, or `since` if that is later.
+pub(super) fn quiet_since<R>(endpoint: &Endpoint<R>, since: Instant) -> Instant {
+    endpoint.activity.as_ref().map_or(since, |activity| activity.quiet_since(since))
 }
 
 /// Returns a replica that has failed, and the reason.

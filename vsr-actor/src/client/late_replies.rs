@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 /// Outcomes by serial number. The newest `max` replies and the newest `max` errors are kept.
 pub(super) struct LateReplies<R> {
-    max: usize,
+    pub(super) max: usize,
     /// Replies that no caller has taken, whether they have arrived or not.
     replies: BTreeMap<u64, ReplyReceiver<R>>,
     /// The errors of requests that were not executed, or whose outcome will never be known.

@@ -1,5 +1,6 @@
 //! The client: it takes operations and returns replies, and handles retries, failover and deadlines.
 
+pub(crate) mod activity;
 mod backlog;
 mod driver;
 pub(crate) mod endpoints;
@@ -34,7 +35,7 @@ pub(crate) use queue::Released;
 pub(crate) use source::{SessionReady, SessionRef};
 
 use crate::{
-    Config, Outcome, PayloadError, ReplyTo, RequestError, StateMachine,
+    ClientConfig, Config, Outcome, PayloadError, ReplyTo, RequestError, StateMachine,
     client::endpoints::{EndpointsView, version},
     encoding,
     observe::RequestSpan,
@@ -102,9 +103,9 @@ impl<M: StateMachine> Client<M> {
         // The driver must use the clock of its runtime, wherever this is called from.
         let _entered = runtime.enter();
         let session = Session::new(config.replicated.window as usize, config.limits.operation_bytes_max);
-        let route =
-            ReadRoute { endpoints: endpoints.clone(), only: preference.only(), config: config.client };
-        let driver = Driver::new(session.clone(), endpoints, preference, config.client, custom);
+        let client = ClientConfig { seed: config.client.seed.or(config.seed), ..config.client };
+        let route = ReadRoute { endpoints: endpoints.clone(), only: preference.only(), config: client };
+        let driver = Driver::new(session.clone(), endpoints, preference, client, custom);
         let driver: Work = Box::pin(driver.run());
         let driver = runtime.spawn(driver).abort_handle();
         let owner = Arc::new(SessionOwner { session, driver, timers: Timers(runtime.clone()) });
@@ -284,7 +285,7 @@ impl<M: StateMachine> Client<M> {
         let in_force = self.usable_version(M::introduced_in(operation))?;
         let mut scratch = Scratch::new();
         let encoded = encoding::write_operation::<M>(operation, in_force, &mut scratch.0);
-        let (bytes, bytes_max) = (scratch.0.len(), self.owner.session.operation_bytes_max);
+        let (bytes, bytes_max) = (scratch.0.len(), self.owner.session.operation_bytes_max());
         if bytes > bytes_max {
             return Err(RequestError::TooLarge { bytes, bytes_max });
         }
@@ -302,6 +303,11 @@ impl<M: StateMachine> Client<M> {
         match self.owner.timers.timeout_at(after(since, self.deadline), is_active).await {
             Some(true) => Ok(()),
             Some(false) => Err(RequestError::Stopped { outcome: Outcome::NotExecuted }),
+            None if self.route.config.is_remote && version(&self.route.endpoints.borrow()).is_none() => {
+                let refused = self.owner.session.state().refused.clone();
+                let no_primary = RequestError::NoPrimary { waited: self.deadline, hint: None };
+                Err(refused.map_or(no_primary, |reason| RequestError::Refused { reason }))
+            }
             None => self.usable_version(needed).map(drop),
         }
     }

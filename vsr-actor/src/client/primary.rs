@@ -72,7 +72,7 @@ pub struct PrimaryChanges(Changes<PrimaryHint>);
 impl PrimaryChanges {
     pub(crate) fn new<R: Send + 'static>(endpoints: EndpointsView<R>, only: Option<usize>) -> Self {
         let mut told = None;
-        Self(Changes::new(endpoints, move |endpoints: &Vec<Endpoint<R>>| {
+        Self(Changes::new(endpoints.into_inner(), move |endpoints: &Vec<Endpoint<R>>| {
             let news =
                 primary_hint(endpoints, only).filter(|hint| told.is_none_or(|view| view < hint.view))?;
             told = Some(news.view);

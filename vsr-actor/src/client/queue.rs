@@ -146,6 +146,12 @@ impl<R> RequestQueue<R> {
         }
     }
 
+    /// Changes the size of the window, once a remote client has learned its group's.
+    pub(super) fn resize(&mut self, window_max: usize) -> Released<R> {
+        (self.window_max, self.late_replies.max) = (window_max, window_max);
+        self.refill(Released::default())
+    }
+
     pub(super) fn client(&self) -> u64 {
         self.client
     }
@@ -336,6 +342,24 @@ impl<R> RequestQueue<R> {
         }
     }
 
+    /// Marks a request that the current replica has refused.
+    pub(super) fn mark_returned(&mut self, number: u64) {
+        self.request(number).into_iter().for_each(|request| request.is_returned = true);
+    }
+
+    /// Returns the index of the first of the `sent` requests that the current replica has refused.
+    pub(super) fn first_returned(&self, sent: usize) -> Option<usize> {
+        // A port refuses all that is behind a request that it has rejected.
+        let sent = self.window.iter().take(sent.min(self.sendable()));
+        sent.take_while(|it| !it.is_contested).position(|it| it.is_returned && !it.answered)
+    }
+
+    /// Records that a request was executed, although its outcome is ignored.
+    pub(super) fn ignore_outcome(&mut self, number: u64) {
+        self.copy_lost(number);
+        self.request(number).into_iter().for_each(QueuedRequest::lose_witness);
+    }
+
     /// Records that a replica lost a copy that it may have proposed.
     pub(super) fn copy_lost(&mut self, number: u64) {
         if let Some(request) = self.request(number) {
@@ -351,7 +375,7 @@ impl<R> RequestQueue<R> {
 
     /// Returns how many requests at the front of the window may be sent.
     pub(super) fn sendable(&self) -> usize {
-        self.first_rejected().unwrap_or(self.window.len())
+        self.first_rejected().unwrap_or(self.window.len()).min(self.window_max)
     }
 
     fn first_rejected(&self) -> Option<usize> {
@@ -360,31 +384,22 @@ impl<R> RequestQueue<R> {
 
     /// Returns whether a rejected request is the next one of the session.
     pub(super) fn is_blocked(&self) -> bool {
-        self.first_rejected() == Some(0)
+        self.window.front().is_some_and(|it| it.is_rejected || it.is_in_doubt())
     }
 
-    /// Fails a request whose copy the replica on `connection` has rejected. Returns `None` if another copy
-    /// may have been proposed. Its outcome may never become known, so the session must end.
-    pub(super) fn reject(
-        &mut self,
-        number: u64,
-        rejection: Rejection,
-        connection: u32,
-    ) -> Option<Released<R>> {
+    /// Fails a request whose copy a replica has rejected, unless another copy may have been proposed. Then it
+    /// waits for the outcome of that one.
+    pub(super) fn reject(&mut self, number: u64, rejection: Rejection) -> Released<R> {
         let mut released = Released::default();
-        let Some(request) = self.index(number).map(|index| &mut self.window[index]) else {
-            return Some(released);
-        };
+        let Some(request) = self.index(number).map(|index| &mut self.window[index]) else { return released };
         if request.may_be_proposed() {
-            // The same replica will reject the other copies too. And the requests before this one get their
-            // replies first: it is rejected again when it is resent.
-            let waits = request.was_sent_only_on(connection) && !request.maybe_proposed;
-            return (waits || request.answered || number > self.base).then_some(released);
+            request.is_contested = !request.answered;
+            return released;
         }
         (request.is_rejected, request.deadline, self.has_rejected) = (true, None, true);
         let error = rejection.into_error(request.operation.len());
         fail(request, error, &mut self.late_replies, &mut released);
-        Some(released)
+        released
     }
 
     /// Removes the rejected requests and renumbers those behind them, if none of those can have been

@@ -28,6 +28,10 @@ pub(super) struct QueuedRequest<R> {
     /// A replica lost a copy without answering, so the request may have been proposed.
     pub(super) maybe_proposed: bool,
     given_to: GivenTo,
+    /// The current replica has refused it since it was last sent.
+    pub(super) is_returned: bool,
+    /// A replica has rejected a copy since it was last sent, but another copy has no outcome.
+    pub(super) is_contested: bool,
     pub(super) refusal: Option<Refusal>,
 }
 
@@ -61,6 +65,8 @@ impl<R> QueuedRequest<R> {
             copies: 0,
             maybe_proposed: false,
             given_to: GivenTo::Nobody,
+            is_returned: false,
+            is_contested: false,
             refusal: None,
         }
     }
@@ -68,6 +74,7 @@ impl<R> QueuedRequest<R> {
     /// Records that a replica took a copy.
     pub(super) fn was_sent(&mut self, connection: u32) {
         self.copies += 1;
+        (self.is_returned, self.is_contested) = (false, false);
         self.given_to = match self.given_to {
             GivenTo::Nobody => GivenTo::One(connection),
             GivenTo::One(before) if before == connection => GivenTo::One(connection),
@@ -86,8 +93,13 @@ impl<R> QueuedRequest<R> {
 
     /// Forgets all copies, because the request moves to a new session.
     pub(super) fn start_over(&mut self) {
-        (self.copies, self.maybe_proposed) = (0, false);
+        (self.copies, self.maybe_proposed, self.is_contested) = (0, false, false);
         (self.given_to, self.refusal) = (GivenTo::Nobody, None);
+    }
+
+    /// Returns whether a replica other than the one that rejects it may have proposed it.
+    pub(super) fn is_in_doubt(&self) -> bool {
+        self.is_contested && (self.maybe_proposed || self.given_to == GivenTo::Several)
     }
 
     pub(super) fn may_be_proposed(&self) -> bool {

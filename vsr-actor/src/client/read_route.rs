@@ -1,11 +1,22 @@
 //! Chooses the replica for each attempt of a read.
 
 use super::{
-    endpoints::{Endpoint, EndpointsView, next_open},
+    endpoints::{Endpoint, EndpointsView, latest, next_open, quiet_since},
     read_job::ReadJob,
 };
-use crate::ClientConfig;
-use tokio::sync::mpsc;
+use crate::{ClientConfig, util::timers::after};
+use tokio::{sync::mpsc, time::Instant};
+use vsr_core::{ReplicaId, ViewNumber};
+
+/// When a remote client sent a query, and the latest view that it knew then.
+#[derive(Clone, Copy)]
+pub(super) struct Asked(Instant, Option<(ViewNumber, ReplicaId)>);
+
+impl Asked {
+    pub(super) fn at<R>(now: Instant, endpoints: &[Endpoint<R>]) -> Self {
+        Self(now, latest(endpoints))
+    }
+}
 
 pub(super) struct ReadRoute<R> {
     pub(super) endpoints: EndpointsView<R>,
@@ -15,6 +26,21 @@ pub(super) struct ReadRoute<R> {
 }
 
 impl<R> ReadRoute<R> {
+    /// Returns the replica at `index` if a remote client should keep waiting for its answer. A second answer
+    /// would only share the line with the first.
+    pub(super) fn keep(
+        &self,
+        endpoints: &[Endpoint<R>],
+        index: usize,
+        Asked(at, view): Asked,
+    ) -> Option<(usize, mpsc::Sender<ReadJob>)> {
+        let (endpoint, latest) = (&endpoints[index], latest(endpoints));
+        let quiet_since = quiet_since(endpoint, at);
+        let is_left_behind = latest > view && latest > endpoint.started && quiet_since == at;
+        let is_patient = Instant::now() < after(quiet_since, self.config.patience()?) && !is_left_behind;
+        endpoint.reads.clone().filter(|_| is_patient).map(|queue| (index, queue))
+    }
+
     /// Returns the client's current replica first, and then one replica after the other.
     pub(super) fn choose(
         &self,

@@ -3,7 +3,11 @@
 use super::Client;
 use crate::{
     Outcome, RequestError, Stale, StateMachine, Token,
-    client::read_job::{Attempt, ReadJob},
+    client::{
+        endpoints::quiet_since,
+        read_job::{Attempt, ReadJob},
+        read_route::Asked,
+    },
     util::timers::after,
 };
 use std::{future::poll_fn, pin::Pin, sync::Arc, task::Poll};
@@ -172,9 +176,23 @@ impl<M: StateMachine> Client<M> {
         let mut endpoints = self.route.endpoints.clone();
         let mut backoff = self.route.config.backoff();
         let (mut last, mut refusal) = (None, None);
-        let mut attempts = Attempts { newest: None, earlier: Vec::new() };
+        let mut attempts = Attempts { newest: None, earlier: Vec::new(), is_long_poll: false };
+        let mut asked = None;
         loop {
-            let found = self.route.choose(&endpoints.borrow_and_update(), session.replica(), last);
+            let (found, is_patient) = {
+                let endpoints = endpoints.borrow_and_update();
+                let open = last.filter(|index| attempts.is_open(*index) && !attempts.is_long_poll).zip(asked);
+                let kept = open.and_then(|(index, asked)| self.route.keep(&endpoints, index, asked));
+                let is_patient = kept.is_some();
+                if !is_patient {
+                    let now = if last.is_none() { begun } else { Instant::now() };
+                    asked = self.route.config.is_remote.then(|| Asked::at(now, &endpoints));
+                }
+                (kept.or_else(|| self.route.choose(&endpoints, session.replica(), last)), is_patient)
+            };
+            if last.is_some() && !is_patient && !attempts.is_long_poll {
+                session.stalled.notify_one();
+            }
             let retry_at = after(Instant::now(), backoff.wait()).min(deadline);
             if let Some((index, queue)) = found {
                 last = Some(index);
@@ -204,13 +222,17 @@ impl<M: StateMachine> Client<M> {
             {
                 return Err(RequestError::Stopped { outcome: Outcome::NotExecuted });
             }
-            backoff.grow();
+            if !is_patient {
+                backoff.grow();
+            }
             if Instant::now() >= deadline {
                 if let Some(reason) = session.state().refused.clone() {
                     return Err(RequestError::Refused { reason });
                 }
                 let (waited, hint) = (begun.elapsed(), self.primary_hint());
+                let is_moving = |index: usize| quiet_since(&endpoints.borrow()[index], begun) > begun;
                 return Err(match refusal {
+                    None if last.is_some_and(is_moving) => RequestError::Overloaded { waited },
                     Some(Refusal::Overloaded) => RequestError::Overloaded { waited },
                     Some(Refusal::Behind) => RequestError::Behind { waited, hint },
                     _ => RequestError::NoPrimary { waited, hint },
@@ -226,6 +248,8 @@ struct Attempts<T> {
     /// Kept apart so that a read without a retry allocates no list.
     newest: Option<(usize, oneshot::Receiver<Attempt<T>>)>,
     earlier: Vec<(usize, oneshot::Receiver<Attempt<T>>)>,
+    /// The read waits for an operation, so silence says nothing about its replica.
+    is_long_poll: bool,
 }
 
 impl<T> Attempts<T> {
@@ -242,6 +266,7 @@ impl<T> Attempts<T> {
     ) -> Option<()> {
         if !self.is_open(replica) {
             let (job, outcome) = new_job();
+            self.is_long_poll = job.waits_for > OpNumber(0);
             queue.send(job).await.ok()?;
             self.earlier.extend(self.newest.replace((replica, outcome)));
         }

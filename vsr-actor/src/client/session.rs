@@ -8,7 +8,7 @@
 use super::{
     queue::{Released, RequestQueue, TimeoutContext},
     queued_request::QueuedRequest,
-    source::{Rejection, Report, SessionReady, Source, Stamp},
+    source::{Report, SessionReady, Source, Stamp},
 };
 use crate::{
     Outcome, PrimaryHint, ReplyTo, RequestError, RequestId, state_machine::replies::ReplyReceiver,
@@ -41,7 +41,9 @@ pub(crate) struct Session<R> {
     seen: AtomicU64,
     /// Wakes the driver.
     pub(super) nudge: Notify,
-    pub(super) operation_bytes_max: usize,
+    /// Notified when a remote client's replica does not help it.
+    pub(crate) stalled: Notify,
+    operation_bytes_max: AtomicUsize,
     /// The index of the replica that reads try first.
     replica: AtomicUsize,
 }
@@ -62,6 +64,8 @@ pub(super) struct SessionState<R> {
     /// A registration is in flight, or was refused and waits for the next attempt.
     registering: bool,
     register_refusal: Option<Refusal>,
+    /// The current replica has refused the registration since it was last sent.
+    is_registration_returned: bool,
     pub(super) queue: RequestQueue<R>,
     /// How many requests at the front of the window were sent since the last [resend](Self::resend).
     sent: usize,
@@ -132,6 +136,7 @@ impl<R> Session<R> {
             id: None,
             registering: false,
             register_refusal: None,
+            is_registration_returned: false,
             queue: RequestQueue::new(entropy(), window),
             sent: 0,
             sent_max: usize::MAX,
@@ -148,7 +153,8 @@ impl<R> Session<R> {
             state: Mutex::new(state),
             this: this.clone(),
             nudge: Notify::new(),
-            operation_bytes_max,
+            stalled: Notify::new(),
+            operation_bytes_max: AtomicUsize::new(operation_bytes_max),
             replica: AtomicUsize::new(0),
             seen: AtomicU64::new(0),
         })
@@ -250,6 +256,28 @@ impl<R> Session<R> {
         };
     }
 
+    pub(super) fn operation_bytes_max(&self) -> usize {
+        self.operation_bytes_max.load(Ordering::Relaxed)
+    }
+
+    /// Sets the limits that a remote client has learned from its group.
+    pub(crate) fn set_limits(&self, window: usize, operation_bytes_max: usize) {
+        self.operation_bytes_max.store(operation_bytes_max, Ordering::Relaxed);
+        let _woken = {
+            let mut state = self.state();
+            (!state.closed).then(|| state.queue.resize(window))
+        };
+        self.nudge.notify_one();
+    }
+
+    /// Keeps waiting for a request that was executed, because another connection may still bring its reply.
+    pub(crate) fn ignore_outcome(&self, stamp: Stamp, number: u64) {
+        let mut state = self.state();
+        if state.generation == stamp.generation {
+            state.queue.ignore_outcome(number);
+        }
+    }
+
     /// Limits how many requests are in flight. A higher limit takes effect with the next reply.
     pub(crate) fn limit_in_flight(&self, max: usize) {
         self.state().sent_max = max.max(1);
@@ -334,7 +362,7 @@ impl<R> SessionState<R> {
     fn copy_unsent(&mut self, max: usize, bytes: &mut usize, into: &mut Vec<Request>) {
         let Some(session) = self.id else {
             if self.has_unsent() && max > 0 {
-                self.registering = true;
+                (self.registering, self.is_registration_returned) = (true, false);
                 into.push(Request::new(Origin::Register { client: self.client }, Bytes::new()));
             }
             return;
@@ -368,14 +396,8 @@ impl<R> SessionState<R> {
         self.queue.evict(witness)
     }
 
-    /// Handles a request that a replica will never accept.
-    fn reject(&mut self, number: u64, rejection: Rejection, connection: u32) -> Released<R> {
-        self.queue.copy_returned(number, None);
-        self.queue.reject(number, rejection, connection).unwrap_or_else(|| self.start_over(None))
-    }
-
     /// Starts a new session if the next number belongs to a rejected request, and cannot be given to the
-    /// request behind it. A session cannot skip a number.
+    /// request behind it because the outcome of some copy is unknown. A session cannot skip a number.
     pub(super) fn leave_blocked_session(&mut self) -> Released<R> {
         if self.queue.is_blocked() { self.start_over(None) } else { Released::default() }
     }
@@ -385,6 +407,22 @@ impl<R> SessionState<R> {
         self.queue.unshare();
         self.sent = 0;
         self.registering = false;
+    }
+
+    /// Marks what the current replica has refused as unsent, with all behind it. Returns whether there is any.
+    pub(super) fn resend_returned(&mut self) -> bool {
+        if self.registering && self.is_registration_returned {
+            self.registering = false;
+            return true;
+        }
+        let Some(index) = self.queue.first_returned(self.sent) else { return false };
+        self.queue.unshare();
+        self.sent = index;
+        true
+    }
+
+    pub(super) fn has_sent(&self) -> bool {
+        self.sent > 0
     }
 
     /// Changes the current replica. Returns the previous sender.
@@ -492,10 +530,19 @@ impl<R: Send + 'static> Source<R> for Session<R> {
                 (state.register_refusal, state.progress) = (None, true);
             }
             Report::Registered(_) | Report::Superseded => needs_driver = false,
-            Report::RegistrationRefused(refusal) => state.register_refusal = Some(refusal),
-            Report::Refused(number, refusal) => state.queue.copy_returned(number, Some(refusal)),
+            Report::RegistrationRefused(refusal) => {
+                state.register_refusal = Some(refusal);
+                state.is_registration_returned |= stamp.connection == state.connection;
+            }
+            Report::Refused(number, refusal) => {
+                state.queue.copy_returned(number, Some(refusal));
+                if stamp.connection == state.connection {
+                    state.queue.mark_returned(number);
+                }
+            }
             Report::Rejected(number, rejection) => {
-                released = state.reject(number, rejection, stamp.connection)
+                state.queue.copy_returned(number, None);
+                released = state.queue.reject(number, rejection);
             }
             // A lost registration is repeated only at the driver's next attempt. Repeating it at once would
             // loop forever if that attempt is what replaced it.

@@ -85,6 +85,18 @@ pub(crate) enum WireRefusal {
     Behind,
 }
 
+impl Report {
+    /// Returns how many copies of requests this is the outcome of.
+    pub(crate) fn copies(&self) -> usize {
+        match self {
+            Self::Registered(_) | Self::RegistrationRefused(_) | Self::Superseded => 0,
+            Self::Refused(..) | Self::Rejected(..) => 1,
+            Self::Lost(numbers) => numbers.len(),
+            Self::Evicted { .. } => usize::MAX,
+        }
+    }
+}
+
 impl Rejection {
     /// Returns the caller's error, for an operation of this size.
     pub(super) fn into_error(self, bytes: usize) -> RequestError {

@@ -170,6 +170,9 @@ fn what_another_replica_may_have_taken_is_unknown() {
     home.home_has(&[1]).notify(Report::Lost(vec![1]));
     home.session.state().resend();
     tell(home.home_has(&[1]).report(too_large(1)));
+    assert!(large.try_recv().is_err(), "the other copy may still be answered");
+    let released = home.session.state().leave_blocked_session();
+    tell(released);
     assert_eq!(large.try_recv(), Ok(Err(RequestError::SessionEvicted)));
     assert!(home.session.state().queue.is_empty());
     assert!(home.sent().0.is_empty());

@@ -338,6 +338,8 @@ meters! {
     snapshot_number: Gauge;
     /// Operations held in the log.
     log_operations: Gauge;
+    /// Memory of the trimmed entries that are kept for replicas that are catching up or unreachable.
+    catch_up_bytes: Gauge;
     /// Open sessions.
     sessions: Gauge;
     /// Pending reads that bypass the log.
@@ -473,6 +475,8 @@ meters! {
     snapshots_not_kept_total: Counter;
     /// Snapshots from other replicas installed.
     snapshots_installed_total: Counter;
+    /// Times that another replica had to start its catch-up again, because clients wrote too much meanwhile.
+    catch_ups_abandoned_total: Counter;
 
     /// Snapshots started.
     snapshots_begun_total: Counter;

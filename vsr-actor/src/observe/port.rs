@@ -6,7 +6,11 @@ use super::{
     meters::{Counter, Gauge, Handle, Labels, Metric, handle, handle_type, meters},
     value::{Field, Value},
 };
-use std::sync::{Mutex, PoisonError};
+use std::{
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
+use tokio::time::Instant;
 use tracing::Level;
 use vsr_core::ReplicaId;
 
@@ -33,7 +37,7 @@ table! {
         /// An incoming connection did not complete the handshake.
         CallerLost DEBUG "vsr.port.caller_lost" { address: String, reason: String } [port_callers_lost_total(1)];
         /// Refused or disconnected a client that has another secret or other types, violates the protocol, or
-        /// exceeds a limit.
+        /// exceeds a limit. Ten are logged per minute, and all are counted.
         Refused WARN "vsr.port.refused" { address: String, reason: String } [port_refusals_total(1)];
         /// Rejected an operation or a query. The client receives the reason, and stays connected.
         Rejected DEBUG "vsr.port.rejected" { address: String, reason: String } [port_rejections_total(1)];
@@ -68,15 +72,48 @@ meters! {
 pub(crate) struct PortTelemetry {
     id: ReplicaId,
     meters: Mutex<PortMeters>,
+    /// When the current minute of refusals began, and how many it had.
+    refusals: Mutex<Option<(Instant, u32)>>,
 }
 
 impl PortTelemetry {
     /// Registers the metrics with the current recorder.
     pub(crate) fn new(id: ReplicaId) -> Self {
-        Self { id, meters: Mutex::new(PortMeters::register(&[("replica", id.0.to_string())].into())) }
+        Self {
+            id,
+            meters: Mutex::new(PortMeters::register(&[("replica", id.0.to_string())].into())),
+            refusals: Mutex::default(),
+        }
     }
 
     pub(crate) fn report(&self, event: &PortEvent) {
-        event.tell(&mut self.meters.lock().unwrap_or_else(PoisonError::into_inner), self.id);
+        let meters = &mut *self.meters.lock().unwrap_or_else(PoisonError::into_inner);
+        if matches!(event, PortEvent::Refused { .. }) && !self.logs_refusal() {
+            return meters.port_refusals_total.take(1);
+        }
+        event.tell(meters, self.id);
+    }
+
+    /// Refused clients come back each second, and would flood the log.
+    fn logs_refusal(&self) -> bool {
+        let mut refusals = self.refusals.lock().unwrap_or_else(PoisonError::into_inner);
+        refusals.take_if(|(since, _)| since.elapsed() >= Duration::from_secs(60));
+        let (_, count) = refusals.get_or_insert_with(|| (Instant::now(), 0));
+        *count = count.saturating_add(1);
+        *count <= 10
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn ten_refusals_are_logged_per_minute() {
+        let telemetry = PortTelemetry::new(ReplicaId(0));
+        for _ in 0..2 {
+            assert_eq!((0..1000).filter(|_| telemetry.logs_refusal()).count(), 10);
+            tokio::time::advance(Duration::from_secs(60)).await;
+        }
     }
 }

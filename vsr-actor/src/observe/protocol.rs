@@ -75,6 +75,7 @@ impl<'a> Event<'a> {
             Core::SnapshotInstalled { op } => Self::SnapshotInstalled { op },
             Core::SnapshotSkipped { op } => Self::SnapshotSkipped { op },
             Core::Trimmed { through } => Self::Trimmed { through },
+            Core::CatchUpAbandoned { replica, bytes } => Self::CatchUpAbandoned { to: replica, bytes },
             Core::SessionRegistered { client, session } => Self::SessionRegistered { client, session },
             Core::SessionEvicted { session } => Self::SessionEvicted { session },
             Core::Duplicate { of } => Self::RequestDuplicate { of },

@@ -206,6 +206,11 @@ table! {
         /// Installed a snapshot from another replica.
         SnapshotInstalled INFO "vsr.state_transfer.snapshot_installed"
             { op: OpNumber } [snapshots_installed_total(1)];
+        /// Released the entries that a replica needs to catch up, because they outgrew both the snapshot and
+        /// `log_bytes_max`. That replica starts again with a newer snapshot. Clients write faster than it
+        /// receives data.
+        CatchUpAbandoned WARN "vsr.state_transfer.abandoned"
+            { to: ReplicaId, bytes: u64 } [catch_ups_abandoned_total(1)];
     }
     "vsr::replication" {
         /// Appended an entry to the log.

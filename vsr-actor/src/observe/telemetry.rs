@@ -174,6 +174,7 @@ impl Telemetry {
         meters.applied_number.take(status.applied.0 as f64);
         meters.snapshot_number.take(status.snapshot.0 as f64);
         meters.log_operations.take(status.log_ops as f64);
+        meters.catch_up_bytes.take(status.catch_up_bytes as f64);
         meters.sessions.take(status.sessions as f64);
         meters.reads_waiting.take(status.reads as f64);
     }

@@ -2,14 +2,15 @@
 
 use super::{
     security::describe,
-    wire::{Failure, MAGIC, VERSION, read_message, write_frame},
+    wire::{Failure, MAGIC, REPLY_TAG, VERSION, read_message, write_frame},
 };
+use crate::client::activity::Activity;
 use bytes::{Buf, Bytes, BytesMut};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     io,
     pin::Pin,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 use tokio::{
@@ -34,7 +35,15 @@ pub(super) type Stream = Pin<Box<dyn Duplex>>;
 
 pub(super) fn split(stream: Stream, timeout: Duration) -> (Reader, Writer) {
     let (read, write) = tokio::io::split(stream);
-    (Reader { half: read, buffer: BytesMut::new(), timeout }, Writer { half: write, timeout })
+    let reader = Reader { half: read, buffer: BytesMut::new(), timeout, activity: None };
+    (reader, Writer { half: write, timeout, activity: None })
+}
+
+/// Prepares a client's connection after its handshake. Its writes never time out, because a port reads
+/// nothing while it sends a long reply. The reader notices a dead connection.
+pub(super) fn report_to(activity: &Arc<Activity>, reader: &mut Reader, writer: &mut Writer) {
+    (reader.activity, writer.activity) = (Some(activity.clone()), Some(activity.clone()));
+    writer.timeout = Duration::MAX;
 }
 
 async fn in_time<T>(
@@ -52,6 +61,7 @@ pub(super) struct Reader {
     half: ReadHalf<Stream>,
     buffer: BytesMut,
     timeout: Duration,
+    activity: Option<Arc<Activity>>,
 }
 
 impl Reader {
@@ -124,7 +134,14 @@ impl Reader {
         loop {
             match self.buffered(bytes_max)? {
                 Some(frame) => return Ok(frame),
-                None => self.fill().await?,
+                None => {
+                    let is_reply = self.buffer.get(4..8) == Some(&REPLY_TAG.to_le_bytes());
+                    self.activity
+                        .iter()
+                        .filter(|_| !self.buffer.is_empty())
+                        .for_each(|it| it.moved(is_reply));
+                    self.fill().await?;
+                }
             }
         }
     }
@@ -141,6 +158,7 @@ impl Reader {
 pub(super) struct Writer {
     half: WriteHalf<Stream>,
     timeout: Duration,
+    activity: Option<Arc<Activity>>,
 }
 
 impl Writer {
@@ -157,6 +175,7 @@ impl Writer {
                 0 => return Err(Failure::temporary("the other side closed the connection")),
                 count => bytes = &bytes[count..],
             }
+            self.activity.iter().filter(|_| !bytes.is_empty()).for_each(|it| it.moved(false));
         }
         in_time(self.timeout, "read", self.half.flush()).await
     }

@@ -24,6 +24,9 @@ pub(super) struct Agreement {
     /// Why the client's operations cannot be accepted without names.
     operations_differ: Option<String>,
     pub(super) replies_are_named: bool,
+    /// Whether the operation has a serde encoding, and so a form with names and one without.
+    has_two_encodings: bool,
+    client_knows_names: bool,
 }
 
 const ADVICE: &str = "build the client with the server's types, or set `NAMED_SINCE` on both sides";
@@ -54,7 +57,12 @@ impl Schema {
                  give both the same `NAMED_SINCE`"
             )),
             (false, Some(difference)) => Err(difference),
-            (_, operations_differ) => Ok(Agreement { operations_differ, replies_are_named }),
+            (_, operations_differ) => Ok(Agreement {
+                operations_differ,
+                replies_are_named,
+                has_two_encodings: self.operation.is_some(),
+                client_knows_names: client.named_since.is_some(),
+            }),
         }
     }
 }
@@ -80,7 +88,14 @@ fn compare(read: Option<&[u8]>, written: Option<&[u8]>, name: &str) -> Result<()
 impl Agreement {
     /// Checks that every replica can decode and execute an operation while `version` is active. One that
     /// cannot would stop at it, also after a restart.
-    pub(super) fn check<M: StateMachine>(&self, operation: &Bytes, version: u32) -> Result<(), Rejection> {
+    ///
+    /// Returns the operation with names if the client has left them out although they are active. Other
+    /// replicas, and later releases, may have types that can read it only by name.
+    pub(super) fn check<M: StateMachine>(
+        &self,
+        operation: &Bytes,
+        version: u32,
+    ) -> Result<Option<Bytes>, Rejection> {
         let (all, names_are_active) = (0..operation.len(), has_names::<M>(version));
         if !(names_are_active && is_named(operation))
             && let Some(difference) = &self.operations_differ
@@ -90,15 +105,22 @@ impl Agreement {
                 None => Rejection::Unreadable(difference.clone()),
             });
         }
+        let lacks_names =
+            names_are_active && self.has_two_encodings && !(self.client_knows_names && is_named(operation));
+        let mut with_names = None;
         let needed = caught(|| {
-            let needed = M::introduced_in(&read_operation::<M>(operation, all.clone())?);
+            let decoded = read_operation::<M>(operation, all.clone())?;
+            if lacks_names {
+                decoded.encode_named(with_names.insert(Vec::new()))?;
+            }
+            let needed = M::introduced_in(&decoded);
             // Until names are active, some replicas may run a binary that cannot read them.
             let names = M::NAMED_SINCE.filter(|_| !names_are_active && is_named(operation));
             let names = names.filter(|_| M::Operation::decode_part(operation, all).is_err());
             Ok::<_, crate::PayloadError>(needed.max(names.unwrap_or(0)))
         });
         match needed {
-            Ok(Ok(needed)) if needed <= version => Ok(()),
+            Ok(Ok(needed)) if needed <= version => Ok(with_names.map(Bytes::from)),
             Ok(Ok(needed)) => Err(Rejection::NotInForce { needed, in_force: version }),
             Ok(Err(error)) => Err(Rejection::Unreadable(error.to_string())),
             Err(panic) => Err(Rejection::Unreadable(format!("decoding the operation panicked: {panic}"))),

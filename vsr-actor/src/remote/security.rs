@@ -55,20 +55,27 @@ impl Protected {
 }
 
 impl Proof {
-    /// Checks that a port's certificate is for the host that was dialled, or for the replica that it claims
-    /// to be. Otherwise any client with a certificate could pose as a port.
-    pub(super) fn check(&self, address: &str, cluster: ClusterId, id: ReplicaId) -> Result<(), Failure> {
+    /// Checks that a port's certificate is for the host of one of `addresses`, or for the replica that it claims
+    /// to be. Otherwise any client with a certificate could pose as a port. The first address was dialled.
+    pub(super) fn check(
+        &self,
+        addresses: &[String],
+        cluster: ClusterId,
+        id: ReplicaId,
+    ) -> Result<(), Failure> {
         #[cfg(feature = "tls")]
         if let Some(proof) = &self.0 {
-            let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-            if !proof.names_host(host) && proof.check(cluster, id).is_err() {
+            let hosts: Vec<_> =
+                addresses.iter().map(|it| it.rsplit_once(':').map_or(&**it, |it| it.0)).collect();
+            let host = hosts[0];
+            if !hosts.iter().any(|host| proof.names_host(host)) && proof.check(cluster, id).is_err() {
                 return Err(Failure::refusal(format!(
-                    "the port's certificate needs one of the DNS names {host}, {cluster} or r{}.{cluster}",
+                    "the port's certificate needs one of the names {host}, {cluster} or r{}.{cluster}",
                     id.0
                 )));
             }
         }
-        let _ = (address, cluster, id);
+        let _ = (addresses, cluster, id);
         Ok(())
     }
 }
@@ -95,7 +102,7 @@ impl ClientSecurity {
 
     /// Uses a certificate on each side, signed by one of the other side's `authorities`.
     ///
-    /// A port's certificate needs the host name that clients dial, or the cluster's name as in a [peer
+    /// A port's certificate needs the host name or IP address that clients dial, or the cluster's name as in a [peer
     /// certificate](PeerSecurity::certificates). A client's certificate may have any other names. Changed
     /// files take effect without a restart.
     ///

@@ -16,6 +16,9 @@ use vsr_core::{
 pub(super) const MAGIC: &[u8; 4] = b"vsrc";
 pub(super) const VERSION: u32 = 1;
 
+/// The first field of a [`ToClient::Reply`].
+pub(super) const REPLY_TAG: u32 = 3;
+
 /// The largest message without its payload. It also limits the frames of the handshake.
 pub(super) const MESSAGE_BYTES_MAX: usize = 1 << 20;
 /// The largest reply or answer.

@@ -46,7 +46,7 @@ impl<M: StateMachine> ReplicaTask<M> {
             Effect::Read { id, at } => {
                 if let Some(job) = self.reads.remove(id) {
                     self.enter_version_after(at);
-                    job.run(self.user.machine.state(), at);
+                    self.reads.run(job, self.user.machine.state(), at);
                 }
             }
             Effect::ReadRefused { id, reason } => {

@@ -23,6 +23,7 @@ use crate::{
         status::Publisher,
     },
     server::Host,
+    storage::Pinned,
     util::{clock::Clock, panics::called},
 };
 use std::{
@@ -89,8 +90,12 @@ impl<M: StateMachine> JoiningReplica<M> {
         let persisted = Persisted::default();
         let mut restored = self.storage.open(persisted.clone()).await?;
         if let Some(membership) = restored.record.as_ref().and_then(|record| record.membership.as_ref()) {
-            self.keep_limits(membership.limits, &persisted);
+            super::limits::keep_limits(&mut self.config, membership.limits, &self.formed_with, &persisted);
         }
+        // A replica that joins does not know yet whether its group has leases.
+        let may_have_leases =
+            self.config.replicated.lease_ms > 0 || (self.joins && self.formed_with.get().is_none());
+        self.clock = self.clock.suited_to(may_have_leases);
         self.check_types(&restored, &persisted).await?;
         let has_data = restored.snapshot.is_some() || !restored.entries.is_empty();
         let exchange = Exchange::new(
@@ -131,11 +136,14 @@ impl<M: StateMachine> JoiningReplica<M> {
         let Some(file) = self.storage.types_file().map(|types| Mark::path(&types)) else {
             return Ok(Replay::default());
         };
-        let mut job = Job::start(move || Mark::read(&file).map(|mark| (file, mark)));
+        let mut job =
+            Job::start(move || Mark::read(&file).map(|mark| (Pinned::around(&file).ok(), file, mark)));
         job.done().await;
-        let (file, mark) =
+        let (directory, file, mark) =
             job.take().flatten().ok_or_else(|| StorageError::new("the runtime was shut down"))??;
-        Ok(Replay::new::<M>(file, mark, restored))
+        let mut replay = Replay::new::<M>(file, mark, restored);
+        replay.directory = directory.map(Arc::new);
+        Ok(replay)
     }
 
     /// Refuses stored data that was written with other types, and stores the description of the present ones.
@@ -160,20 +168,9 @@ impl<M: StateMachine> JoiningReplica<M> {
         job.take().flatten().ok_or_else(|| StorageError::new("the runtime was shut down"))?
     }
 
-    /// A group keeps the limits that it was formed with.
-    fn keep_limits(&mut self, formed_with: ReplicatedLimits, persisted: &Persisted) {
-        let configured = std::mem::replace(&mut self.config.replicated, formed_with);
-        let differences = differences(&formed_with, &configured);
-        if !differences.is_empty() {
-            persisted.note(format!("the group keeps the limits that it was formed with: {differences}"));
-        }
-        let _ = self.formed_with.set(formed_with);
-        self.clock = self.clock.suited_to(formed_with.lease_ms > 0);
-    }
-
     fn into_task(self, id: ReplicaId, members: Vec<ReplicaId>, opened: Opened) -> ReplicaTask<M> {
         let Opened { core, persisted, effects, exchange, replay } = opened;
-        let Self { config, user, storage, mailbox, .. } = self;
+        let Self { config, formed_with, user, storage, mailbox, .. } = self;
         let Self { endpoints, index, clients, reads, clock, pause, listeners, joins, .. } = self;
         let telemetry = Telemetry::new(config.group, core.status(), clock, listeners);
         // Clients choose the encoding by the version, so they must have it before the task first runs.
@@ -192,6 +189,7 @@ impl<M: StateMachine> JoiningReplica<M> {
             endpoint,
             telemetry,
             config,
+            formed_with,
             clock,
             pause,
             members,
@@ -327,22 +325,4 @@ async fn next<M: StateMachine>(host: &mut Option<Host<M>>) {
         Some(host) => host.next().await,
         None => pending().await,
     }
-}
-
-/// Describes the configured limits that differ from the group's.
-fn differences(formed_with: &ReplicatedLimits, configured: &ReplicatedLimits) -> String {
-    let pairs = |limits: &ReplicatedLimits| {
-        [
-            ("sessions_max", limits.sessions_max),
-            ("window", limits.window),
-            ("session_reply_bytes_max", limits.session_reply_bytes_max),
-            ("digest_interval_ops", limits.digest_interval_ops),
-            ("lease_ms", limits.lease_ms),
-        ]
-    };
-    let all = pairs(formed_with).into_iter().zip(pairs(configured));
-    let differing = all.filter(|(formed, configured)| formed != configured);
-    let text =
-        differing.map(|((name, formed), (_, configured))| format!("{name} is {formed}, not {configured}"));
-    text.collect::<Vec<_>>().join(", ")
 }

@@ -14,6 +14,7 @@ mod freezing;
 pub(crate) mod handle;
 pub(crate) mod inbox;
 pub(crate) mod joining;
+mod limits;
 pub(crate) mod members;
 mod outbox;
 mod pending_requests;

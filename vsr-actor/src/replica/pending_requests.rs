@@ -4,15 +4,27 @@ use crate::client::{SessionRef, source::Report};
 use std::{
     collections::{HashMap, VecDeque},
     mem::take,
+    time::Duration,
 };
-use vsr_core::{ClientId, OpNumber, RequestNumber, SessionId, Time};
+use vsr_core::{ClientId, OpNumber, Refusal, RequestNumber, SessionId, Time};
+
+/// A registration of this age gives way to a new one. The replica may have missed its commit.
+const REGISTRATION_AGE_MAX: Duration = Duration::from_secs(1);
 
 pub(crate) struct PendingRequests<R> {
     /// By session slot, so that a request is found without hashing. Never more than `sessions_max`.
     slots: Vec<Slot<R>>,
     /// Never more than `sessions_max`.
-    registrations: HashMap<ClientId, SessionRef<R>>,
-    sessions_max: usize,
+    registrations: HashMap<ClientId, Registration<R>>,
+    /// Counts the registrations, so that they are answered in a repeatable order.
+    registered: u64,
+    pub(super) sessions_max: usize,
+}
+
+struct Registration<R> {
+    serial: u64,
+    since: Time,
+    session_ref: SessionRef<R>,
 }
 
 struct Slot<R> {
@@ -33,6 +45,8 @@ pub(crate) struct PendingRequest {
     pub(crate) checksum: u64,
     /// When the request arrived.
     pub(crate) since: Time,
+    /// It has replaced an earlier copy, which may have been proposed.
+    pub(crate) is_copy: bool,
 }
 
 /// The result of opening a session for pending requests.
@@ -58,13 +72,20 @@ impl<R> Drop for PendingRequests<R> {
                 session_ref.notify(Report::Lost(waiting.iter().map(|waiting| waiting.request.0).collect()));
             }
         }
-        self.registrations.values().for_each(|session_ref| session_ref.notify(Report::Lost(Vec::new())));
+        for client in self.registrations() {
+            self.registrations[&client].session_ref.notify(Report::Lost(Vec::new()));
+        }
     }
 }
 
 impl<R> PendingRequests<R> {
     pub(crate) fn new(sessions_max: u32) -> Self {
-        Self { slots: Vec::new(), registrations: HashMap::new(), sessions_max: sessions_max as usize }
+        Self {
+            slots: Vec::new(),
+            registrations: HashMap::new(),
+            registered: 0,
+            sessions_max: sessions_max as usize,
+        }
     }
 
     /// Records a client that waits for its session. Returns the client as the error if the table is full.
@@ -72,20 +93,27 @@ impl<R> PendingRequests<R> {
         &mut self,
         client: ClientId,
         session_ref: SessionRef<R>,
+        now: Time,
     ) -> Result<(), SessionRef<R>> {
         if self.registrations.len() >= self.sessions_max {
-            // Remove the clients that were dropped.
-            self.registrations.retain(|_, session_ref| session_ref.is_open());
+            let is_over = |it: &Registration<R>| {
+                !it.session_ref.is_open() || it.since.after(REGISTRATION_AGE_MAX) <= now
+            };
+            let mut over: Vec<_> =
+                self.registrations.extract_if(|_, it| is_over(it)).map(|(_, it)| it).collect();
+            over.sort_by_key(|it| it.serial);
+            over.iter().for_each(|it| it.session_ref.notify(Report::RegistrationRefused(Refusal::NoPrimary)));
         }
         if self.registrations.len() >= self.sessions_max && !self.registrations.contains_key(&client) {
             return Err(session_ref);
         }
-        self.registrations.insert(client, session_ref);
+        self.registered += 1;
+        self.registrations.insert(client, Registration { serial: self.registered, since: now, session_ref });
         Ok(())
     }
 
     pub(crate) fn take_registration(&mut self, client: ClientId) -> Option<SessionRef<R>> {
-        self.registrations.remove(&client)
+        self.registrations.remove(&client).map(|it| it.session_ref)
     }
 
     /// Prepares a session's slot for [`insert`](Self::insert).
@@ -135,7 +163,7 @@ impl<R> PendingRequests<R> {
         }
         match slot.waiting.binary_search_by_key(&waiting.request, |old| old.request) {
             Ok(at) => {
-                slot.waiting[at] = waiting;
+                slot.waiting[at] = PendingRequest { is_copy: true, ..waiting };
                 if let Some(session_ref) = &slot.session_ref {
                     session_ref.notify(Report::Lost(vec![waiting.request.0]));
                 }
@@ -205,7 +233,9 @@ impl<R> PendingRequests<R> {
 
     /// Returns the clients that wait for a session.
     pub(crate) fn registrations(&self) -> Vec<ClientId> {
-        self.registrations.keys().copied().collect()
+        let mut clients: Vec<_> = self.registrations.keys().copied().collect();
+        clients.sort_by_key(|client| self.registrations[client].serial);
+        clients
     }
 }
 
@@ -221,7 +251,7 @@ mod tests {
     }
 
     fn waiting(request: u64) -> PendingRequest {
-        PendingRequest { request: RequestNumber(request), checksum: CHECKSUM, since: Time(0) }
+        PendingRequest { request: RequestNumber(request), checksum: CHECKSUM, since: Time(0), is_copy: false }
     }
 
     /// Requests of `client` wait in `session`.
@@ -285,7 +315,7 @@ mod tests {
         let mut table = PendingRequests::new(1);
         let (first, second) = (Fixture::new(), Fixture::new());
         let mut register =
-            |client: u128, of: &Fixture| table.register(ClientId(client), of.session_ref()).is_ok();
+            |client: u128, of: &Fixture| table.register(ClientId(client), of.session_ref(), Time(0)).is_ok();
         assert!(register(1, &first) && register(1, &first), "another copy takes its place");
         assert!(!register(2, &second));
         first.close();

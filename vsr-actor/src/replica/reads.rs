@@ -1,8 +1,16 @@
 //! The reads that wait at a replica.
 
 use crate::client::read_job::ReadJob;
-use std::{any::Any, collections::HashMap};
-use vsr_core::{Effect, Input, Now, ReadId, ReadKind, Refusal, Replica, StatusName};
+use std::{
+    any::Any,
+    collections::{HashMap, VecDeque},
+    time::Duration,
+};
+use tokio::time::Instant;
+use vsr_core::{Effect, Input, Now, OpNumber, ReadId, ReadKind, Refusal, Replica, StatusName};
+
+/// A turn starts no further read after this time, so that many short reads cannot delay heartbeats.
+const TURN_TIME_MAX: Duration = Duration::from_millis(5);
 
 #[derive(Default)]
 pub(super) struct Reads {
@@ -11,6 +19,10 @@ pub(super) struct Reads {
     last: ReadId,
     /// The stale reads of this turn, which see the state at its end, and those that wait for an operation.
     stale: Vec<ReadJob>,
+    /// Reads for which their turn had no time. Any later state is recent enough for them.
+    postponed: VecDeque<ReadJob>,
+    /// When this turn began to run reads.
+    began: Option<Instant>,
 }
 
 impl Reads {
@@ -53,24 +65,46 @@ impl Reads {
     }
 
     pub(super) fn len(&self) -> usize {
-        self.waiting.len()
+        self.waiting.len() + self.postponed.len()
     }
 
-    /// Runs the stale reads. All effects of the turn must be done, so that `state` reflects the applied op.
-    pub(super) fn serve_stale(&mut self, core: &Replica, state: &dyn Any) {
-        if self.stale.is_empty() {
-            return;
+    pub(super) fn has_postponed(&self) -> bool {
+        !self.postponed.is_empty()
+    }
+
+    fn has_time(&mut self) -> bool {
+        let now = Instant::now();
+        now - *self.began.get_or_insert(now) < TURN_TIME_MAX
+    }
+
+    /// Runs a read on the state after `at`, or postpones it.
+    pub(super) fn run(&mut self, job: ReadJob, state: &dyn Any, at: OpNumber) {
+        if self.postponed.is_empty() && self.has_time() {
+            job.run(state, at);
+        } else {
+            self.postponed.push_back(job);
         }
-        let status = core.status();
-        let is_recovering = status.status == StatusName::Recovering;
-        let is_done =
-            |job: &mut ReadJob| is_recovering || job.waits_for <= status.applied || !job.work.is_wanted();
-        for job in self.stale.extract_if(.., is_done) {
-            if is_recovering {
-                job.refuse(Refusal::NoPrimary);
-            } else {
-                job.run(state, status.applied);
+    }
+
+    /// Runs the stale and the postponed reads. All effects of the turn must be done, so that `state` reflects the
+    /// applied op.
+    pub(super) fn end_turn(&mut self, core: &Replica, state: &dyn Any) {
+        if !self.stale.is_empty() || !self.postponed.is_empty() {
+            let status = core.status();
+            let is_recovering = status.status == StatusName::Recovering;
+            let is_done =
+                |job: &mut ReadJob| is_recovering || job.waits_for <= status.applied || !job.work.is_wanted();
+            self.postponed.extend(self.stale.extract_if(.., is_done));
+            while self.has_time()
+                && let Some(job) = self.postponed.pop_front()
+            {
+                if is_recovering {
+                    job.refuse(Refusal::NoPrimary);
+                } else {
+                    job.run(state, status.applied);
+                }
             }
         }
+        self.began = None;
     }
 }

@@ -77,13 +77,16 @@ impl<R> Requests<R> {
     ) -> usize {
         let (mut batch, mut count, max) = (take(&mut self.batch), 0, core.room().min(CLIENTS_MAX));
         let mut bytes = self.turn_bytes_max;
+        // Otherwise the session table is ahead of the replies.
+        let saw_all =
+            !effects.iter().any(|it| matches!(it, Effect::Commit { .. } | Effect::InstallSnapshot(_)));
         ready.retain_mut(|session| {
             if count == max || bytes == 0 {
                 return true;
             }
             let Some(session_ref) = session.take(max - count, &mut bytes, &mut batch) else { return false };
             count += batch.len();
-            if self.admit(session_ref, &batch, now.monotonic, core, telemetry) {
+            if self.admit(session_ref, &batch, (now.monotonic, saw_all), core, telemetry) {
                 core.step_requests(now, &batch, effects);
             }
             batch.clear();
@@ -100,19 +103,20 @@ impl<R> Requests<R> {
         count
     }
 
-    /// Records the requests of one session as pending. Returns false if they were rejected instead.
+    /// Records the requests of one session as pending. Returns false if they were rejected instead. `saw_all`
+    /// says that every pending request that the session table reflects has been answered.
     fn admit(
         &mut self,
         session_ref: SessionRef<R>,
         requests: &[Request],
-        since: Time,
+        (since, saw_all): (Time, bool),
         core: &Replica,
         telemetry: &mut Telemetry,
     ) -> bool {
         let session = match requests.first().map(|request| request.origin) {
             Some(Origin::Request { session, .. }) => session,
             Some(Origin::Register { client }) => {
-                let registered = self.pending.register(client, session_ref);
+                let registered = self.pending.register(client, session_ref, since);
                 return registered
                     .map_err(|it| it.notify(Report::RegistrationRefused(Refusal::Overloaded)))
                     .is_ok();
@@ -124,7 +128,7 @@ impl<R> Requests<R> {
             numbers.for_each(|number| session_ref.notify(Report::Refused(number, refusal)));
             return false;
         }
-        let evicted = |returned| Report::Evicted { saw_all: false, returned };
+        let evicted = |returned| Report::Evicted { saw_all, returned };
         let opened = if self.is_unknown(session, core) {
             Opened::Outdated(session_ref)
         } else {
@@ -158,7 +162,7 @@ impl<R> Requests<R> {
         let is_watched = telemetry.is_watched();
         for request in requests {
             let Origin::Request { request: number, checksum, .. } = request.origin else { continue };
-            self.pending.insert(session, PendingRequest { request: number, checksum, since });
+            self.pending.insert(session, PendingRequest { request: number, checksum, since, is_copy: false });
             if is_watched {
                 telemetry.request_started(core, session, number);
             }
@@ -257,7 +261,11 @@ impl<R> Requests<R> {
                 return Ok(());
             }
         };
-        let Some(PendingRequest { since, .. }) = self.pending.take(session, request) else { return Ok(()) };
+        let Some(waiting) = self.pending.take(session, request) else { return Ok(()) };
+        if waiting.is_copy && matches!(answer, Answer::Refused(refusal) if refusal != Refusal::TooLarge) {
+            // The earlier copy may still be executed, and its reply may be too large for the session table.
+            self.pending.insert(session, waiting);
+        }
         let Some(session_ref) = self.pending.session_ref(session) else { return Ok(()) };
         let reply = match &answer {
             // An unreadable reply is the client's error, but a panic stops the replica.
@@ -272,7 +280,7 @@ impl<R> Requests<R> {
             Answer::Refused(refusal) => Some(refusal.name()),
             answer => Some(answer.name()),
         };
-        telemetry.request_answered(core, (session, request, since), failed);
+        telemetry.request_answered(core, (session, request, waiting.since), failed);
         match answer {
             Answer::Reply(_) | Answer::ReplyGone | Answer::Conflict => {
                 self.outbox.push_unaddressed(reply);

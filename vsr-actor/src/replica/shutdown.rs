@@ -1,5 +1,6 @@
 //! Tracks a graceful shutdown: a primary waits for its successor, and then the replica takes a snapshot.
 
+use crate::{ReplicaError, StorageError};
 use std::time::Duration;
 use vsr_core::{OpNumber, Replica, Status, StatusName, Time, ViewNumber};
 
@@ -8,6 +9,14 @@ const QUICK_BYTES: u64 = 64 << 20;
 
 /// How long a shutdown waits for its snapshot.
 const SNAPSHOT_WAIT: Duration = Duration::from_secs(2);
+
+/// How long a shutdown waits for its last files, and then for the storage to close.
+pub(super) const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(super) fn hangs() -> ReplicaError {
+    StorageError::new(format!("the last writes did not finish within {CLOSE_TIMEOUT:?}: check the disk"))
+        .into()
+}
 
 /// A shutdown in progress.
 pub(crate) struct Shutdown {

@@ -6,11 +6,12 @@ use super::{
     executing::Executing,
     freezing::Loan,
     inbox::{self, Inbox, yield_once},
+    limits::keep_limits,
     members::tracker::{MemberTracker, propose_change},
     reads::Reads,
     replay::Replay,
     requests::Requests,
-    shutdown::Shutdown,
+    shutdown::{CLOSE_TIMEOUT, Shutdown, hangs},
     state_machine::Machine,
     types::exchange::Exchange,
     user_code::UserCode,
@@ -32,9 +33,17 @@ use crate::{
         panics::{called, caught_future},
     },
 };
-use std::{future::Future, pin::pin, sync::Arc, task::Context, time::Duration};
-use tokio::task::yield_now;
-use vsr_core::{Body, Effect, Input, Now, Replica, ReplicaId, Snapshot, StatusName, StopReason, Time};
+use std::{
+    future::Future,
+    pin::pin,
+    sync::{Arc, OnceLock},
+    task::Context,
+    time::Duration,
+};
+use tokio::{task::yield_now, time::timeout};
+use vsr_core::{
+    Body, Effect, Input, Now, Replica, ReplicaId, ReplicatedLimits, Snapshot, StatusName, StopReason, Time,
+};
 
 /// How long a turn waits for a larger batch at most. Other tasks of the runtime may be slow.
 const GATHER_MAX: Duration = Duration::from_millis(4);
@@ -57,6 +66,8 @@ pub(crate) struct ReplicaTask<M: StateMachine> {
     endpoint: EndpointGuard<M::Reply>,
     pub(super) telemetry: Telemetry,
     pub(super) config: Config,
+    /// The limits of the group, for the replica's clients.
+    formed_with: Arc<OnceLock<ReplicatedLimits>>,
     /// Effects that are still to be carried out, in order.
     pub(super) effects: Vec<Effect>,
     /// Inputs that carrying out effects has produced.
@@ -87,6 +98,7 @@ pub(super) struct Joined<M: StateMachine> {
     pub(super) endpoint: EndpointGuard<M::Reply>,
     pub(super) telemetry: Telemetry,
     pub(super) config: Config,
+    pub(super) formed_with: Arc<OnceLock<ReplicatedLimits>>,
     pub(super) clock: Clock,
     pub(super) pause: Arc<Pause>,
     pub(super) members: Vec<ReplicaId>,
@@ -108,7 +120,7 @@ pub(crate) async fn run<M: StateMachine>(ready: ReadyToRun<M>) {
     let result = result.unwrap_or_else(|reason| Err(ReplicaError::Bug { reason }));
     // `terminate` needs the state machine, and it must be gone when the publisher ends.
     let returned = caught_future(task.end_loan()).await;
-    let result = result.and(returned.unwrap_or_else(|reason| Err(ReplicaError::Bug { reason })));
+    let mut result = result.and(returned.unwrap_or_else(|reason| Err(ReplicaError::Bug { reason })));
     // A caller that has removed this replica waits to see the new membership.
     publisher.members(Members::of(&task.core));
     task.user.terminate(result.as_ref().err(), &mut task.telemetry).await;
@@ -116,7 +128,9 @@ pub(crate) async fn run<M: StateMachine>(ready: ReadyToRun<M>) {
     let was_removed = matches!(result, Err(ReplicaError::Fenced(StopReason::Removed { .. })));
     if result.is_ok() || was_removed {
         // A panic while closing does not change why the replica stopped.
-        drop(caught_future(task.writes.storage.close()).await);
+        if timeout(CLOSE_TIMEOUT, caught_future(task.writes.storage.close())).await.is_err() {
+            result = result.and(Err(hangs()));
+        }
     }
     task.telemetry.ended(result.as_ref().err());
     task.endpoint.ended(result.as_ref().err());
@@ -129,7 +143,7 @@ impl<M: StateMachine> ReplicaTask<M> {
     pub(super) fn new(joined: Joined<M>) -> Self {
         let Joined { mut core, effects, mut user, exchange, replay, writes, mailbox, endpoint, .. } = joined;
         core.set_pauses_at_snapshots(Machine::<M>::is_slow_to_freeze());
-        let Joined { telemetry, config, clock, pause, members, .. } = joined;
+        let Joined { telemetry, config, formed_with, clock, pause, members, .. } = joined;
         if const { M::RESULT_HOOKS.is_some() } {
             user.machine.holds_ticks = config.hold_deliveries;
             user.machine.replayed_through = Some(core.status().op);
@@ -157,6 +171,7 @@ impl<M: StateMachine> ReplicaTask<M> {
             endpoint,
             telemetry,
             config,
+            formed_with,
             pause,
         }
     }
@@ -174,7 +189,9 @@ impl<M: StateMachine> ReplicaTask<M> {
             self.members.publish(&self.core, &mut *self.user.transport, &mut self.telemetry, publisher)?;
             self.telemetry.check()?;
             if !is_running {
-                return self.note_last().await;
+                return timeout(CLOSE_TIMEOUT, self.write_last_files())
+                    .await
+                    .unwrap_or_else(|_| Err(hangs()));
             }
             self.wait().await;
             // The pause is checked last, so that no input that arrives during it is handled early.
@@ -195,6 +212,15 @@ impl<M: StateMachine> ReplicaTask<M> {
         }
     }
 
+    async fn write_last_files(&mut self) -> Result<(), ReplicaError> {
+        let types = self.user.machine.types().clone();
+        if types.is_storing() {
+            // A failure was logged already, and the next start completes the description from the log.
+            super::background::Job::start(move || drop(types.store())).done().await;
+        }
+        self.note_last().await
+    }
+
     /// Waits until there is something to do.
     async fn wait(&mut self) {
         let held_back_until = self.requests_held_back_until();
@@ -208,6 +234,7 @@ impl<M: StateMachine> ReplicaTask<M> {
             shutdown.as_ref().map(Shutdown::deadline),
             host.as_deref().and_then(Host::deadline),
             self.replay.deadline(core),
+            (self.reads.has_postponed() && loan.is_none()).then_some(Time(0)),
             if self.has_more_work { Some(Time(0)) } else { executing.deadline() },
         ];
         let deadline = deadlines.into_iter().flatten().fold(core.deadline(), Time::min);
@@ -405,7 +432,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         // Only now does the state reflect the op that the protocol reports as applied.
         if !self.user.machine.is_lent() {
             self.enter_version_after(self.core.last_applied());
-            self.reads.serve_stale(&self.core, self.user.machine.state());
+            self.reads.end_turn(&self.core, self.user.machine.state());
             let wants_to_stop =
                 self.user.run_callbacks(now.monotonic, || self.core.status(), &mut self.telemetry)?;
             if wants_to_stop && self.shutdown.is_none() {
@@ -489,8 +516,19 @@ impl<M: StateMachine> ReplicaTask<M> {
         self.shutdown.is_some()
     }
 
+    /// A replica that joins learns the limits of its group only from its first membership.
+    fn adopt_limits(&mut self) {
+        if self.formed_with.get().is_none()
+            && let Some(membership) = self.core.membership()
+        {
+            keep_limits(&mut self.config, membership.limits, &self.formed_with, &self.writes.persisted);
+            self.requests.pending.sessions_max = membership.limits.sessions_max as usize;
+        }
+    }
+
     /// Publishes changes of the status to watchers and clients.
     fn publish_status(&mut self, publisher: &Publisher) -> Result<(), ReplicaError> {
+        self.adopt_limits();
         let status = self.core.status();
         if publisher.publish(&status, self.writes.stalled.as_ref()) {
             self.telemetry.status(&status);

@@ -5,7 +5,7 @@ mod memory;
 mod stage;
 
 pub use file_log::{Durability, FileLog, Inspection, remove_large_file};
-pub(crate) use file_log::{failed_at, read_whole, write_alone};
+pub(crate) use file_log::{Pinned, failed_at, read_whole, write_alone};
 pub use memory::MemoryStorage;
 pub use stage::{MemoryStage, Stage};
 

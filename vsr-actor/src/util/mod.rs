@@ -5,6 +5,7 @@ pub(crate) mod backoff;
 pub(crate) mod changes;
 pub(crate) mod clock;
 pub(crate) mod handshakes;
+pub(crate) mod ordered_watch;
 pub(crate) mod panics;
 pub(crate) mod random;
 pub(crate) mod tasks;

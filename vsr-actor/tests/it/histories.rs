@@ -91,3 +91,73 @@ async fn an_applicant_that_stopped_a_moment_ago_is_not_admitted() {
     let refused = founder.change(founder.members().now.change().learner(IDS[1], "")).await;
     assert_eq!(refused, Err(ChangeError::NotHeard { id: IDS[1] }));
 }
+
+/// Lets a forced replica 0 stop replica 1, in a group of two with a history id and few sessions.
+async fn stop_a_member_by_force(machines: &mut Machines, root: &Directory) -> Handle<Counter> {
+    let mut config = Config::default();
+    config.replicated.sessions_max = 8;
+    log_of(root, IDS[0]).seed(IDS[0], &config, Counter::default()).await.unwrap();
+    let cluster = Cluster::builder(1, Counter::default).data_dir(&root.0).start().await.unwrap();
+    cluster.add().await.unwrap();
+    for _ in 0..20 {
+        cluster.client().request(1).await.unwrap();
+    }
+    cluster.await_convergence().await.unwrap();
+    for id in [IDS[1], IDS[0]] {
+        cluster.crash(id).await.unwrap();
+    }
+    log_of(root, IDS[0]).force(Counter::default()).await.unwrap();
+    let forced = machines.start(IDS[0], stored(root, IDS[0])).await;
+    assert!(machines.start(IDS[1], stored(root, IDS[1])).await.join().await.is_err());
+    forced
+}
+
+fn log_of(root: &Directory, id: ReplicaId) -> FileLog {
+    FileLog::new(root.0.join(format!("replica-{}", id.0)))
+}
+
+fn stored(root: &Directory, id: ReplicaId) -> ReplicaBuilder<Counter> {
+    ReplicaBuilder::new(id, IDS, Counter::default()).storage(log_of(root, id))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_that_a_force_has_stopped_is_forced_with_its_own_limits_and_history() {
+    let (mut machines, root) = (Machines::default(), Directory::new());
+    let first = stop_a_member_by_force(&mut machines, &root).await;
+    assert_eq!(first.client().request(100).await, Ok(120));
+    let record = log_of(&root, IDS[1]).force(Counter::default()).await.unwrap();
+    assert_eq!(record.membership.unwrap().limits.sessions_max, 8);
+    let second = machines.start(IDS[1], stored(&root, IDS[1])).await;
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    assert!(first.status().health.is_running(), "the second is only a rival");
+    first.shutdown().await.unwrap();
+    assert_eq!(second.client().with_deadline(Duration::from_secs(60)).request(0).await, Ok(20));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_that_joins_adopts_the_limits_of_its_group() {
+    let (mut machines, disk) = (Machines::default(), Directory::new());
+    let founder = machines.seed(&disk).await;
+    assert_eq!(founder.client().request(0).await, Ok(100));
+    let mut config = Config::default();
+    (config.replicated.sessions_max, config.replicated.window) = (1, 5000);
+    let joiner = ReplicaBuilder::join(IDS[1], [IDS[0]], Counter::default()).config(config);
+    let joiner = machines.start(IDS[1], joiner).await;
+    founder.change(founder.members().now.change().learner(IDS[1], "")).await.unwrap();
+    for total in 101..104 {
+        assert_eq!(joiner.client().request(1).await, Ok(total));
+    }
+    assert_eq!(joiner.members().now.limits, founder.members().now.limits);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restarted_backup_learns_that_the_last_reconfiguration_is_done() {
+    let cluster = Cluster::in_process(2, Counter::default).await.unwrap();
+    cluster.add().await.unwrap();
+    let backup = ReplicaId((cluster.primary().await.unwrap().0 + 1) % 3);
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    cluster.crash(backup).await.unwrap();
+    cluster.restart(backup).await.unwrap();
+    cluster.client_at(backup).unwrap().request(1).await.unwrap();
+    assert!(cluster.handle(backup).unwrap().members().settled);
+}

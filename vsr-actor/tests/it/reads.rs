@@ -375,3 +375,27 @@ async fn writes_and_reads_beside_the_log_are_one_linearizable_history() {
     assert!(reads > 200, "{reads} reads of {} calls", calls.len());
     check::<Spec>(&calls).expect("linearizable");
 }
+
+#[tokio::test]
+async fn a_burst_of_short_reads_lets_a_request_through() {
+    use std::sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    };
+    let (cluster, done) = (crate::common::cluster(1).await, Arc::new(AtomicUsize::new(0)));
+    let client = cluster.client().with_deadline(std::time::Duration::from_secs(60));
+    crate::common::add(&client, 1).await.unwrap();
+    let mut reads = tokio::task::JoinSet::new();
+    for _ in 0..200 {
+        let (client, done) = (client.clone(), done.clone());
+        let busy = move |_: &_| {
+            std::thread::sleep(std::time::Duration::from_millis(2));
+            done.fetch_add(1, Ordering::Relaxed)
+        };
+        reads.spawn(async move { client.read_linearizable(busy).await });
+    }
+    reads.join_next().await.unwrap().unwrap().unwrap();
+    crate::common::add(&client, 2).await.unwrap();
+    assert!(done.load(Ordering::Relaxed) < 100, "a turn runs three such reads at most");
+    assert!(reads.join_all().await.iter().all(Result::is_ok));
+}

@@ -444,3 +444,36 @@ fn callers_that_occupy_the_blocking_pool_are_served_across_a_snapshot() {
     });
     runtime.block_on(caller).unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_primary_that_is_cut_off_is_not_ready_while_it_encodes() {
+    let gate = Arc::default();
+    let cluster = Cluster::builder(3, factory::<false>(&gate)).config(config()).start().await.unwrap();
+    let (client, _closed) = (cluster.client(), gate.close(&[0]));
+    for _ in 0..3 {
+        client.request(1).await.unwrap();
+    }
+    gate.until_waiting(1).await;
+    let primary = cluster.handle(ReplicaId(0)).unwrap();
+    pass(Duration::from_secs(3)).await;
+    assert!(primary.status().is_ready());
+    cluster.isolate(ReplicaId(0)).unwrap();
+    pass(Duration::from_secs(3)).await;
+    assert!(!primary.status().is_ready());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_client_of_another_replica_is_served_while_the_primary_encodes_a_backup() {
+    let (gate, directory) = (Arc::default(), Directory::new());
+    let cluster = Cluster::builder(3, factory::<false>(&gate)).start().await.unwrap();
+    cluster.client().request(1).await.unwrap();
+    let (primary, _closed) = (cluster.handle(ReplicaId(0)).unwrap(), gate.close(&[0]));
+    std::fs::create_dir_all(&directory.0).unwrap();
+    let file = directory.0.join("backup");
+    tokio::spawn(async move { primary.backup(file, |_| ()).await });
+    gate.until_waiting(1).await;
+    let client = cluster.handle(ReplicaId(1)).unwrap().client();
+    let mut ticket = pin!(client.try_submit(1).unwrap());
+    pass(Duration::from_secs(2)).await;
+    assert_eq!(tokio::time::timeout(Duration::ZERO, ticket.as_mut()).await, Ok(Ok(2)));
+}

@@ -130,14 +130,15 @@ impl Replica {
             self.stop(StopReason::BootstrapConflict { peer });
             return Err(Ignored::Malformed);
         }
-        if theirs.limits != self.config.replicated && !self.mutated(Mutation::IgnoreLimits) {
-            self.stop(StopReason::LimitsDiffer { peer, theirs: theirs.limits, ours: self.config.replicated });
-            return Err(Ignored::Malformed);
-        }
         let expected = theirs.members[self.roles.me].incarnation;
         if expected != self.incarnation {
             let (replica, found) = (self.config.replica, self.incarnation);
             self.stop(StopReason::StrangeIncarnation { peer, replica, expected, found });
+            return Err(Ignored::Malformed);
+        }
+        // This comes last, because a replica that replaces a lost disk will adopt the limits.
+        if theirs.limits != self.config.replicated && !self.mutated(Mutation::IgnoreLimits) {
+            self.stop(StopReason::LimitsDiffer { peer, theirs: theirs.limits, ours: self.config.replicated });
             return Err(Ignored::Malformed);
         }
         Ok(())

@@ -10,7 +10,7 @@
 //! The host freezes the state and writes it in the background. The session table is shared with the snapshot,
 //! not copied. A failed snapshot is retried when the next one is due, or after ten heartbeat timeouts.
 
-use super::Replica;
+use super::{Mode, Replica};
 use crate::{
     answer::{Answer, Asked},
     config::Limits,
@@ -150,6 +150,7 @@ impl Replica {
     /// Passes committed operations to the host. Stops at a snapshot, or at the limit for one turn.
     pub(super) fn commit_operations(&mut self) {
         self.log.free_some();
+        self.review_pins();
         let mut room = self.config.limits.turn_ops_max;
         if self.mutated(Mutation::SkipUnapplied) && self.commits.emitted < self.commit {
             let newest = self.log.entry_with(self.commit).map(|entry| entry.first().0 - 1);
@@ -239,6 +240,9 @@ impl Replica {
             Origin::Register { client } => {
                 self.settled(Asked::Register(client));
                 let Registered { session, fresh, evicted } = self.sessions.register(client, op);
+                if let Mode::Primary(primary) = &mut self.mode {
+                    primary.queue.opened(op, session);
+                }
                 if let Some(session) = evicted {
                     self.observe(Event::SessionEvicted { session });
                 }

@@ -2,8 +2,7 @@
 //! the storage checks here (rule F1).
 //!
 //! The log is trimmed when a snapshot becomes durable. It keeps `log_keep_ops` operations (at most
-//! `log_keep_bytes`) below the snapshot, and the entries that other replicas are fetching. Above
-//! `log_ops_max` or `log_bytes_max` it drops the latter. If it is still too large, nothing is appended until
+//! `log_keep_bytes`) below the snapshot. Above `log_ops_max` or `log_bytes_max`, nothing is appended until
 //! the next snapshot is durable.
 
 use super::{Mode, Replica, rollback::NO_LOG};
@@ -313,23 +312,13 @@ impl Replica {
         }
     }
 
-    /// Keeps a tail for slightly lagging replicas (rule E2). Entries that are being fetched stay only while
-    /// the log has capacity, so a slow replica never blocks the others.
+    /// Keeps a tail for slightly lagging replicas (rule E2).
     pub(super) fn trim_behind(&mut self, snapshot: OpNumber) {
         let limits = &self.config.limits;
         let kept = self.log.trim_point(snapshot, limits.log_keep_ops, limits.log_keep_bytes);
         let through = if self.mutated(Mutation::KeepNoTail) { snapshot } else { kept };
-        let wanted = self.served.lowest(self.now.monotonic).unwrap_or(through).min(through);
-        self.trim_log(wanted);
-        if self.log_is_oversized() && wanted < through {
-            self.served.release_through(through);
-            self.trim_log(through);
-        }
-    }
-
-    fn trim_log(&mut self, through: OpNumber) {
         if through > self.log.base() {
-            self.log.trim_through(through);
+            self.trim_and_keep(through);
             self.durability.trimmed(through);
             self.observe(Event::Trimmed { through });
         }

@@ -6,7 +6,7 @@
 
 use super::restored::{restore_log, restore_replicated};
 use crate::{
-    config::Config,
+    config::{Config, ReplicatedLimits},
     effect::{Entries, Write},
     entry::Entry,
     heads::Origin,
@@ -14,7 +14,7 @@ use crate::{
     id::{EpochNumber, Hash, Incarnation, OpNumber, ReplicaId, ViewNumber, WriteId},
     input::{LogState, Restored},
     log::Point,
-    membership::{Member, Membership, Record},
+    membership::{Extras, Member, Membership, Record},
     mutation::{Mutation, RuleSwitch},
     rng::Rng,
     session::{Begin, Sessions},
@@ -53,6 +53,8 @@ pub struct Remains {
     logs_results: bool,
     /// Whether there was no previous group.
     is_empty: bool,
+    /// Whether a request was skipped because its session is not in the table.
+    has_missed_session: bool,
 }
 
 /// Why a new group cannot be created from a storage.
@@ -67,9 +69,32 @@ pub enum RemainsError {
         "the log in this storage is lost or damaged: use another replica of the group that still has its log"
     )]
     LogLost,
+    /// A forced group of an earlier release has stopped the replica, which lost its group's limits by that.
+    #[error(
+        "a forced group has stopped this replica, and its log cannot be replayed because the limits of its own group are unknown: use another replica of that group, or a backup"
+    )]
+    LimitsUnknown,
     /// The contents of the storage are inconsistent.
     #[error(transparent)]
     Broken(#[from] StartError),
+}
+
+/// Returns the membership to which the log of a removed replica belongs. Its record holds the one that
+/// `removed` it, which may be of another history, or have a later version than its data.
+fn own_membership(record: &Record, removed: Membership, logged: Option<Membership>) -> Membership {
+    let own = logged.unwrap_or_else(|| Membership {
+        members: vec![Member { id: record.replica, incarnation: record.incarnation }],
+        limits: ReplicatedLimits { extras: Extras::NONE, ..removed.limits },
+        ..Membership::default()
+    });
+    let is_same_history =
+        removed.history() == own.history() && removed.epoch.0 < own.epoch.0 + EPOCHS_LEFT_OUT / 2;
+    // A force must name the later members of its own history, so that they stop.
+    if is_same_history && removed.epoch > own.epoch {
+        Membership { limits: own.limits, version: own.version, ..removed }
+    } else {
+        own
+    }
 }
 
 impl Remains {
@@ -80,10 +105,22 @@ impl Remains {
     /// Returns an error if the storage was never used, has lost its log, or is inconsistent.
     pub fn new(restored: Restored) -> Result<Self, RemainsError> {
         let Restored { record, snapshot, entries, log, .. } = restored;
-        let record = record.ok_or(RemainsError::NeverUsed)?;
-        let membership = record.membership.clone().ok_or(RemainsError::NeverUsed)?;
+        let mut record = record.ok_or(RemainsError::NeverUsed)?;
+        let mut membership = record.membership.clone().ok_or(RemainsError::NeverUsed)?;
         if log == LogState::Lost {
             return Err(RemainsError::LogLost);
+        }
+        let mut are_limits_in_doubt = false;
+        if record.is_removed() {
+            let in_snapshot = snapshot.as_ref().and_then(|it| it.membership());
+            let logged =
+                entries.iter().filter_map(Entry::decides).chain(in_snapshot).max_by_key(|it| it.epoch);
+            // Release 34a88bf announced a force with the default limits, whatever those of the group were.
+            are_limits_in_doubt = logged.is_none()
+                && membership.since.0 == 0
+                && membership.limits == ReplicatedLimits::default();
+            membership = own_membership(&record, membership, logged);
+            record.membership = Some(membership.clone());
         }
         let base = snapshot.as_ref().map_or(Point::default(), |snapshot| snapshot.point());
         let end = restore_log(base, entries.clone())?.end();
@@ -96,7 +133,7 @@ impl Remains {
             None => (Sessions::new(membership.limits), Membership::default()),
         };
         let entries: Vec<Entry> = entries.into_iter().filter(|entry| entry.first() > base.op).collect();
-        Ok(Self {
+        let remains = Self {
             record,
             membership,
             snapshot,
@@ -107,7 +144,17 @@ impl Remains {
             version: at_start.version,
             logs_results: at_start.logs_results(),
             is_empty: false,
-        })
+            has_missed_session: false,
+        };
+        if are_limits_in_doubt && remains.clone().misses_a_session() {
+            return Err(RemainsError::LimitsUnknown);
+        }
+        Ok(remains)
+    }
+
+    fn misses_a_session(mut self) -> bool {
+        while self.next_run().is_some() {}
+        self.has_missed_session
     }
 
     /// Returns the starting point of a seeded group: no log and no predecessor, with the cluster, limits and
@@ -139,6 +186,7 @@ impl Remains {
             version: config.version,
             logs_results: config.can_log_results,
             is_empty: true,
+            has_missed_session: false,
         }
     }
 
@@ -204,6 +252,7 @@ impl Remains {
             }
             Origin::Request { session, request, acked_below, checksum } => {
                 let begun = self.sessions.begin(session, request, acked_below, checksum, entry.op(index));
+                self.has_missed_session |= matches!(begun, Begin::NoSession);
                 matches!(begun, Begin::Execute)
             }
         }

@@ -14,11 +14,11 @@
 
 use super::{Mode, Replica, durability::Formation};
 use crate::{
-    config::Config,
+    config::{Config, ReplicatedLimits},
     event::Event,
     history::History,
     id::{Incarnation, ReplicaId, Time},
-    membership::{Member, Membership, Place},
+    membership::{Extras, Member, Membership, Place},
     message::{Body, Bootstrap},
     mutation::RuleSwitch,
     stop::StopReason,
@@ -134,6 +134,8 @@ impl Replica {
                 epoch: self.epoch(),
                 members: vec![self.own()],
                 places,
+                // The receiver stores this in place of its own membership, and needs them to replay its log.
+                limits: ReplicatedLimits { extras: Extras::NONE, ..self.config.replicated },
                 ..Membership::default()
             };
             self.send_to(

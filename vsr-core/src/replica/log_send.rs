@@ -60,7 +60,7 @@ impl Replica {
             self.remind_if_behind(from, after);
         }
         let to = self.id_of(from);
-        let part = match self.piece_for(to, after, held) {
+        let part = match self.piece_for(to, (after, hash), held) {
             Some(piece) => {
                 let (op, offset) = (piece.header.op, piece.offset);
                 self.observe(Event::PieceSent { to, op, offset });
@@ -82,9 +82,10 @@ impl Replica {
     ) -> Result<Suffix, Ignored> {
         let start = (after >= self.log.base()).then(|| self.log.point_at(after)).flatten();
         let any = self.mutated(Mutation::AnswerAnyHash);
-        let start = start.filter(|point| point.hash == hash || any).ok_or(Ignored::ChainBroken)?;
+        let start = start.filter(|point| point.hash == hash || any).map(|start| (&self.log, start));
+        let (log, start) = start.or_else(|| self.trimmed_log(after, hash)).ok_or(Ignored::ChainBroken)?;
         let until = if normal { self.log.op() } else { self.commit };
-        let suffix = self.log.suffix(start, until, self.config.limits.transfer_bytes_max);
+        let suffix = log.suffix(start, until, self.config.limits.transfer_bytes_max);
         if !normal && suffix.entries.is_empty() {
             return Err(Ignored::NothingNew);
         }

@@ -11,7 +11,8 @@ use crate::{
     id::{EpochNumber, Hash as LogHash, Incarnation, Nonce, OpNumber, ReplicaId, Time, ViewNumber},
     membership::{Member, Membership},
     message::{Body, Bootstrap, Message, NewState, Part},
-    mutation::Mutation,
+    mutation::{Mutation, RuleSwitch},
+    session::Sessions,
     snapshot::Held,
     stop::StopReason,
 };
@@ -316,11 +317,10 @@ impl Replica {
         let Some(membership) = body.membership.filter(|_| theirs > mine) else {
             return Err(Ignored::AlreadyFormed);
         };
-        let (theirs, ours) = (membership.limits, self.config.replicated);
-        if self.membership.is_none() && theirs != ours && !self.mutated(Mutation::IgnoreLimits) {
+        if self.membership.is_none() && !self.switched_off(RuleSwitch::KeepOwnLimits) {
             // With different limits, this replica's state would diverge from the group's (rule P10).
-            self.stop(StopReason::LimitsDiffer { peer: from, theirs, ours });
-            return Ok(());
+            self.config.replicated = membership.limits;
+            self.sessions = Sessions::new(membership.limits);
         }
         if Some(membership.epoch) > mine.0 {
             self.gossip.newer = Some(Box::new(membership));
@@ -506,7 +506,7 @@ impl Replica {
             self.observe(Event::NewStateSent { to, after, op: suffix.op() });
             self.keep_for(to, after, None);
             (first, Part::Entries(suffix))
-        } else if let Some(piece) = self.piece_for(to, after, held) {
+        } else if let Some(piece) = self.piece_for(to, (after, hash), held) {
             self.observe(Event::PieceSent { to, op: piece.header.op, offset: piece.offset });
             (if piece.header.op <= since { first } else { own }, Part::Snapshot(piece))
         } else {

@@ -170,7 +170,9 @@ impl Replica {
         let sessions_max = self.config.replicated.sessions_max;
         let forgets = self.mutated(Mutation::ProposeLoggedAgain);
         for entry in self.log.entries_after(self.commits.emitted()).filter(|_| !forgets) {
-            entry.run().heads().iter().for_each(|head| queue.note_logged(head.origin, sessions_max));
+            for head in entry.run().heads() {
+                queue.note_logged(head.origin, sessions_max, self.commits.emitted());
+            }
         }
         let is_hasty = self.switched_off(RuleSwitch::ExecuteBeforeInherited);
         let inherited = if is_hasty { OpNumber(0) } else { self.log.op() };

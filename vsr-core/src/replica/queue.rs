@@ -5,7 +5,7 @@ use crate::{
     answer::Asked,
     config::{Config, Limits},
     heads::Origin,
-    id::{ClientId, RequestNumber, SessionId, Time},
+    id::{ClientId, OpNumber, RequestNumber, SessionId, Time},
     run::{Request, Run},
     trace_context::TraceContext,
 };
@@ -35,6 +35,8 @@ pub(crate) struct RequestQueue {
     /// The highest admitted number of each session, by slot. Sessions without a request in this view have
     /// none.
     admitted: Vec<Option<(SessionId, RequestNumber)>>,
+    /// The same for sessions whose registration is not applied yet. Their slots still belong to others.
+    opening: BTreeMap<SessionId, RequestNumber>,
     /// Clients whose registration is not committed yet.
     pub(super) registering: BTreeSet<ClientId>,
 }
@@ -95,24 +97,44 @@ impl RequestQueue {
             held: BTreeMap::new(),
             waiting: vec![Waiting::default(); replicas],
             admitted: Vec::new(),
+            opening: BTreeMap::new(),
             registering: BTreeSet::new(),
         }
     }
 
     /// Counts a request in the log as admitted, so that a resent copy is not proposed again (rule P6).
-    pub(crate) fn note_logged(&mut self, origin: Origin, sessions_max: u32) {
+    pub(crate) fn note_logged(&mut self, origin: Origin, sessions_max: u32, applied: OpNumber) {
         match origin {
             Origin::Register { client } => {
                 self.registering.insert(client);
             }
             Origin::Request { session, request, .. } if session.slot < sessions_max => {
+                self.note_if_opening(session, applied);
                 self.note_admitted(session, request);
             }
             Origin::Request { .. } | Origin::Tick | Origin::Change => {}
         }
     }
 
+    /// Tracks a session apart from its slot if its registration follows the operation `applied`.
+    pub(super) fn note_if_opening(&mut self, session: SessionId, applied: OpNumber) {
+        if session.number > applied {
+            self.opening.entry(session).or_insert(RequestNumber(0));
+        }
+    }
+
+    /// Records that the registration at `op` was applied, and has given the client this session.
+    pub(super) fn opened(&mut self, op: OpNumber, session: SessionId) {
+        let admitted = self.opening.remove(&session);
+        self.opening.retain(|other, _| other.number > op);
+        admitted.into_iter().for_each(|request| self.note_admitted(session, request));
+    }
+
     fn note_admitted(&mut self, session: SessionId, request: RequestNumber) {
+        if let Some(highest) = self.opening.get_mut(&session) {
+            *highest = request.max(*highest);
+            return;
+        }
         let slot = session.slot as usize;
         if self.admitted.len() <= slot {
             self.admitted.resize(slot + 1, None);
@@ -125,7 +147,7 @@ impl RequestQueue {
     pub(super) fn highest(&self, session: SessionId, last: RequestNumber) -> RequestNumber {
         match self.admitted.get(session.slot as usize) {
             Some(Some((found, admitted))) if *found == session => last.max(*admitted),
-            _ => last,
+            _ => self.opening.get(&session).map_or(last, |admitted| last.max(*admitted)),
         }
     }
 
@@ -273,6 +295,14 @@ impl RequestQueue {
             operations.advance(bytes);
         }
         (body, taken)
+    }
+
+    /// Drops the last held request that came from one replica, and returns it.
+    pub(super) fn drop_last_held(&mut self, from: usize) -> Option<Asked> {
+        let (&(session, request), _) = self.held.iter().rfind(|(_, held)| held.from == from)?;
+        let held = self.held.remove(&(session, request))?;
+        self.waiting[from].remove(held.request.operation.len());
+        Some(Asked::Request(session, request))
     }
 
     /// Drops requests that were held for too long, and returns those that came from replica `me`.

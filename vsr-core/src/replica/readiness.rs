@@ -70,6 +70,8 @@ pub(crate) struct Following {
     /// The replica counts as behind if it has not applied `until` by `late_at`.
     until: OpNumber,
     late_at: Time,
+    /// When the last message from a primary arrived.
+    heard_at: Time,
 }
 
 impl Replica {
@@ -79,6 +81,7 @@ impl Replica {
         let (now, applied, target) =
             (self.now.monotonic, self.commits.last_applied(), self.mode.commit_target());
         let following = &mut self.following;
+        following.heard_at = now;
         if following.view != Some(self.view) {
             *following = Following { view: Some(self.view), until: target, late_at: now, ..*following };
         } else if applied >= following.until {
@@ -101,6 +104,25 @@ impl Replica {
             && !self.votes.has(self.roles.me)
     }
 
+    /// Whether the others have been silent for too long while applying is paused. The host may excuse that
+    /// silence, which prevents a failover but does not let this replica serve.
+    pub(super) fn is_cut_off_while_paused(&self) -> bool {
+        if !self.pause.is_active {
+            return false;
+        }
+        let patience = self.config.heartbeat_timeout * (2 << self.config.pace_max());
+        let is_recent = |time: Time| self.now.monotonic < time.after(patience);
+        match &self.mode {
+            Mode::Primary(primary) => {
+                let is_heard = |place: &usize| primary.progress[*place].heard.is_some_and(is_recent);
+                let heard = 1 + self.other_voters().filter(is_heard).count();
+                2 * heard <= self.replicas() && !is_recent(self.timers.normal_since)
+            }
+            Mode::Backup(_) => !is_recent(self.following.heard_at),
+            _ => false,
+        }
+    }
+
     /// Returns why the replica cannot serve, or `None` if it can.
     pub(super) fn unready(&self) -> Option<Unready> {
         let applied = self.commits.last_applied();
@@ -114,6 +136,8 @@ impl Replica {
             Mode::Stopped => return Some(Unready::Stopped),
             Mode::Primary(primary) if primary.abdicated => return Some(Unready::Abdicated),
             Mode::Primary(primary) if !primary.announced => return Some(Unready::NoPrimary),
+            Mode::Primary(_) if self.is_cut_off_while_paused() => return Some(Unready::Abdicated),
+            Mode::Backup(_) if self.is_cut_off_while_paused() => return Some(Unready::PrimarySilent),
             // Reads wait until the view's initial log is applied.
             Mode::Primary(_) => applied < self.start_op,
             Mode::Backup(_) if self.following.view != Some(self.view) || self.votes.has(self.roles.me) => {

@@ -13,11 +13,12 @@ use super::{
 use crate::{
     answer::{Answer, Asked, Refusal},
     config::Limits,
+    entry::Entry,
     event::{Event, Ignored},
     heads::Origin,
-    id::{Time, ViewNumber},
+    id::{RequestNumber, SessionId, Time, ViewNumber},
     message::Body,
-    mutation::Mutation,
+    mutation::{Mutation, RuleSwitch},
     run::{Request, Run, RunBuilder},
 };
 use alloc::{collections::BTreeMap, vec::Vec};
@@ -57,6 +58,8 @@ enum Admission {
     Next,
     /// A lower number of its session is missing.
     Held,
+    /// It is the next one of its session, but the queue is full.
+    NoRoom,
     /// It is already queued or in the log.
     Nowhere,
 }
@@ -188,11 +191,21 @@ impl Replica {
     /// Admits, holds or refuses a request. A copy of a request in flight is dropped, because the commit will
     /// answer it.
     fn enqueue(&mut self, request: &Request, from: usize) -> Result<(), Refusal> {
-        let admission = self.admission(request, from)?;
+        let mut admission = self.admission(request, from)?;
+        // Held requests give way, or they would keep out the very request that they wait for (rule P6).
+        while matches!(admission, Admission::NoRoom) {
+            let Mode::Primary(primary) = &mut self.mode else { return Err(Refusal::NoPrimary) };
+            let dropped = primary.queue.drop_last_held(from).ok_or(Refusal::Overloaded)?;
+            if from == self.roles.me {
+                self.refuse(dropped, Refusal::Overloaded);
+            }
+            admission = self.admission(request, from)?;
+        }
         let Mode::Primary(primary) = &mut self.mode else { return Err(Refusal::NoPrimary) };
         let queue = &mut primary.queue;
         match (admission, request.origin) {
             (Admission::Next, Origin::Request { session, request: number, .. }) => {
+                queue.note_if_opening(session, self.commits.emitted());
                 queue.admit_next(session, number, request, from);
             }
             (Admission::Next, Origin::Register { client }) => {
@@ -204,7 +217,7 @@ impl Replica {
                 queue.hold(session, number, held);
                 self.observe_step(Event::Held { of: Asked::Request(session, number) });
             }
-            (Admission::Next | Admission::Held | Admission::Nowhere, _) => {}
+            (Admission::Next | Admission::Held | Admission::NoRoom | Admission::Nowhere, _) => {}
         }
         Ok(())
     }
@@ -229,8 +242,10 @@ impl Replica {
         };
         let any_window = self.mutated(Mutation::ExceedWindow);
         let window = if any_window { u64::MAX / 2 } else { u64::from(self.config.replicated.window) };
-        // A session whose registration is not applied here yet: the client tries again.
-        let Some(last) = self.sessions.last(session) else { return Err(Refusal::NoPrimary) };
+        let last =
+            self.sessions.last(session).or_else(|| self.is_opening(session).then_some(RequestNumber(0)));
+        // The session is not known here yet: the client tries again.
+        let Some(last) = last else { return Err(Refusal::NoPrimary) };
         #[cfg(feature = "inject")]
         let last = self.appended.get(&session).map_or(last, |appended| last.max(*appended));
         if !is_in_window(request, acked_below, window) {
@@ -242,7 +257,8 @@ impl Replica {
         if under_way && !again {
             Ok(Admission::Nowhere)
         } else if !has_room() {
-            Err(Refusal::Overloaded)
+            let is_refused = too_early || self.switched_off(RuleSwitch::HeldFillsQueue);
+            if is_refused { Err(Refusal::Overloaded) } else { Ok(Admission::NoRoom) }
         } else if request.0 > highest.0 + window {
             Err(Refusal::OutsideWindow)
         } else if too_early && !self.mutated(Mutation::AdmitGaps) {
@@ -250,6 +266,21 @@ impl Replica {
         } else {
             Ok(Admission::Next)
         }
+    }
+
+    /// Whether a session's registration is committed, but not applied here. Its client may have learned of the
+    /// session from a backup, and must not wait while this replica's applying is paused. Results can only be
+    /// computed for a session in the table.
+    fn is_opening(&self, session: SessionId) -> bool {
+        let op = session.number;
+        let registers = |entry: &Entry| {
+            matches!(entry.origin((op.0 - entry.first().0) as usize), Origin::Register { .. })
+        };
+        self.commits.emitted() < op
+            && op <= self.commit
+            && session.slot < self.config.replicated.sessions_max
+            && !self.logs_results()
+            && self.log.entry_with(op).is_some_and(registers)
     }
 
     fn add_to_forward(&mut self, of: Asked, request: &Request) {

@@ -17,7 +17,7 @@ use crate::{
     event::{Event, Ignored},
     id::{OpNumber, ReplicaId, StageId, Time, ViewNumber},
     input::Staged,
-    mutation::Mutation,
+    mutation::{Mutation, RuleSwitch},
     snapshot::{Arrived, Held, Piece, Snapshot, SnapshotHeader, StagePart},
     state::{BlobError, State},
     suffix::Suffix,
@@ -25,6 +25,9 @@ use crate::{
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
 use bytes::Bytes;
 use core::hash::{Hash, Hasher};
+
+/// How often a replica that has the log is asked again, before a snapshot from another one is accepted.
+const OFFERS_DECLINED: u8 = 3;
 
 /// A partly received snapshot.
 #[derive(Clone, Debug)]
@@ -97,6 +100,7 @@ impl Replica {
         }
         self.forget_incoming(|incoming| incoming.header.op <= reached);
         self.check_piece(piece)?;
+        self.prefer_log_source(from)?;
         self.make_room_for(piece)?;
         self.take_piece(from, piece)?;
         self.note_progress(view);
@@ -104,6 +108,25 @@ impl Replica {
             self.fetch();
         }
         Ok(())
+    }
+
+    /// Records the sender of entries or of a whole snapshot, which keeps the entries that follow.
+    pub(super) fn note_log_source(&mut self, from: ReplicaId) {
+        self.log_source = Some((from, OFFERS_DECLINED));
+    }
+
+    /// Declines a new snapshot while another replica may still have the entries. A retry asks any replica, and
+    /// would otherwise start the whole transfer again (rule E2).
+    fn prefer_log_source(&mut self, from: ReplicaId) -> Result<(), Ignored> {
+        let may_decline = self.incoming.is_none() && !self.switched_off(RuleSwitch::TakeAnySnapshot);
+        let preferred = self.log_source.take().filter(|(source, left)| *source != from && *left > 0);
+        let (Some((source, left)), Some(transfer), true) = (preferred, &mut self.transfer, may_decline)
+        else {
+            return Ok(());
+        };
+        (self.log_source, transfer.source) = (Some((source, left - 1)), source);
+        self.fetch();
+        Err(Ignored::OtherSnapshot)
     }
 
     /// Returns the view being fetched and how far its log has arrived. Entries that exceed the log's capacity
@@ -240,7 +263,10 @@ impl Replica {
         let Some(incoming) = self.incoming.take_if(is_whole) else { return false };
         let (from, op) = (incoming.from, incoming.header.op);
         match self.assemble_snapshot(incoming) {
-            Ok(arrived) => self.use_arrived(arrived),
+            Ok(arrived) => {
+                self.note_log_source(from);
+                self.use_arrived(arrived);
+            }
             // Another replica is asked at the next interval.
             Err(reason) => self.observe(Event::PiecesDiscarded { from, op, reason }),
         }

@@ -285,6 +285,7 @@ impl Replica {
         let op = self.log.op();
         if op > before {
             self.observe(Event::NewStateReceived { from, after, op });
+            self.note_log_source(from);
             self.note_progress(self.view);
         }
         self.end_transfer_or(op > before, commit);
@@ -295,7 +296,9 @@ impl Replica {
     pub(super) fn end_transfer_or(&mut self, fetch: bool, commit: OpNumber) {
         self.learn_commit(commit);
         let op = self.log.op();
-        self.transfer.take_if(|transfer| op >= transfer.target);
+        if self.transfer.take_if(|transfer| op >= transfer.target).is_some() {
+            self.log_source = None;
+        }
         if fetch && self.transfer.is_some() {
             self.fetch();
         }
@@ -314,6 +317,7 @@ impl Replica {
         }
         if op > before {
             self.observe(Event::NewStateReceived { from, after: before, op });
+            self.note_log_source(from);
             self.note_progress(view);
             self.acknowledge_staged_if_mutated();
         }

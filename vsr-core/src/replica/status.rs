@@ -40,6 +40,8 @@ pub struct Status {
     pub snapshot: OpNumber,
     /// The number of operations in the log.
     pub log_ops: u64,
+    /// The memory of the trimmed entries that are kept for replicas that are catching up or unreachable.
+    pub catch_up_bytes: u64,
     /// The number of open sessions.
     pub sessions: usize,
     /// The number of pending reads.
@@ -76,6 +78,7 @@ impl Status {
             applied: op,
             snapshot: op,
             log_ops: 0,
+            catch_up_bytes: 0,
             sessions: 0,
             reads: 0,
             peers: 0,
@@ -125,13 +128,14 @@ impl Replica {
             view: self.view,
             log_view: self.log_view,
             primary: self.id_of(self.primary_of(self.view)),
-            is_primary: self.is_primary(),
+            is_primary: self.is_primary() && !self.is_cut_off_while_paused(),
             op: self.log.op(),
             commit: self.commit,
             commit_target: self.mode.commit_target().max(self.commit),
             applied: self.commits.last_applied(),
             snapshot: self.snapshot.as_ref().map_or(OpNumber(0), |snapshot| snapshot.op()),
             log_ops: self.log.op().0 - self.log.base().0,
+            catch_up_bytes: self.served.bytes(),
             sessions: self.sessions.len(),
             reads: self.reads.len(),
             peers: self.peers.up(),

@@ -68,6 +68,7 @@ impl Replica {
             staged: _,
             arrived,
             served,
+            log_source,
             durability,
             credits,
             reads,
@@ -87,6 +88,7 @@ impl Replica {
         (roles, gossip, ends_epoch, incarnation, membership, mode, view, log_view, start_op).hash(hasher);
         (log, commit, commits, sessions, snapshot).hash(hasher);
         (votes, transfer, asked_last, fetched, fetched_view, incoming, arrived, served).hash(hasher);
+        log_source.hash(hasher);
         (durability, credits, reads, pause).hash(hasher);
         (timers.failure_at.is_some(), next_tick, leaving, appended).hash(hasher);
     }

@@ -111,3 +111,37 @@ async fn a_client_outlives_its_only_seed_with_default_and_with_given_addresses()
         assert_eq!(client.request(1).await, Ok(2), "{are_given}");
     }
 }
+
+/// Needs 16 000 file descriptors: `ulimit -n 16384`.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes a minute: see .ci/release"]
+async fn five_thousand_clients_with_tls_are_served_by_three_servers() {
+    const CLIENTS: u64 = 5000;
+    assert_eq!(vsr_server::sockets::places(1, 15_000), 15_000, "raise the limit of open files");
+    let site = Site::new(TALLY);
+    site.write("clients", SECRET);
+    let replicas = site.start_all("--client-secret-file clients --client-connections 5000");
+    let (addresses, began) = (replicas.each_ref().map(|it| it.clients.clone()), std::time::Instant::now());
+    let security = ClientSecurity::shared_secret(SECRET).expect("long enough");
+    let mut calls = tokio::task::JoinSet::new();
+    for _ in 0..CLIENTS {
+        let client = RemoteClient::<Tally>::builder().lazy().connect(addresses.clone(), security.clone());
+        let client = client.await.expect("it is lazy").with_deadline(std::time::Duration::from_secs(300));
+        calls.spawn(async move { (client.request(1).await, client) });
+    }
+    let served = calls.join_all().await;
+    let mut totals: Vec<_> = served.iter().map(|(total, _)| total.clone().expect("it is served")).collect();
+    totals.sort_unstable();
+    assert!(totals.into_iter().eq(1..=CLIENTS), "each request is executed once");
+    println!("all were served after {:?}", began.elapsed());
+    for replica in &replicas {
+        let has_all = |line: &str| line.starts_with("vsr_port_connections{") && line.ends_with(" 5000");
+        crate::process::until(|| {
+            let metrics = replica.await_page("/metrics", "vsr_port_connections{");
+            metrics.lines().any(has_all).then_some(()).ok_or("some clients are not connected".into())
+        });
+        let (peak, lines) = (replica.peak_memory(), replica.output().lines().count());
+        println!("{} MiB at most, and {lines} lines of log", peak >> 20);
+        assert!(peak < 1 << 30 && lines < 200);
+    }
+}

@@ -230,6 +230,14 @@ pub(crate) struct Process {
 }
 
 impl Process {
+    /// Returns the most bytes that were resident at once.
+    pub(crate) fn peak_memory(&self) -> u64 {
+        let status =
+            std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).expect("this is Linux");
+        let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB"));
+        peak.and_then(|kibibytes| kibibytes.parse::<u64>().ok()).expect("the status has it") << 10
+    }
+
     /// Returns all that it has printed and logged.
     pub(crate) fn output(&self) -> String {
         String::from_utf8_lossy(&fs::read(&self.log).expect("it was created")).into_owned()

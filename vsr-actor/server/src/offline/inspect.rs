@@ -47,7 +47,7 @@ pub fn inspect(directory: &Path) -> Result<String, OfflineError> {
         line("removed", "this replica was removed from the group".into());
     }
     if let Some(what) = damage {
-        line("damaged", format!("{what}: the figures above stop at the damage"));
+        line("damaged", format!("{what}: the figures above cover what is still readable"));
     }
     Ok(text)
 }

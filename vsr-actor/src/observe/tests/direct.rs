@@ -82,6 +82,7 @@ fn samples() -> Vec<Event> {
         Event::SnapshotFailed { op, reason: BlobError::new("no room") },
         Event::SnapshotSkipped { op },
         Event::Trimmed { through: after },
+        Event::CatchUpAbandoned { replica: from, bytes: 100 },
         Event::SessionRegistered { client: ClientId(9), session },
         Event::SessionEvicted { session },
         Event::Duplicate { of },

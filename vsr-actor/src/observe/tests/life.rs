@@ -197,6 +197,7 @@ const UNSEEN: &[(&str, &str)] = &[
     ("vsr.recovery.rolled_back", "nobody puts an older state in the place of a storage"),
     ("vsr.snapshot.failed", "memory has room for states"),
     ("vsr.snapshot.slow", "no snapshot takes the hour that counts as slow here"),
+    ("vsr.state_transfer.abandoned", "no transfer outlasts its entries"),
     ("vsr.state_transfer.snapshot_discarded", "nobody damages a snapshot on its way"),
     ("vsr.state_transfer.snapshot_not_kept", "memory has room for states"),
     ("vsr.state_transfer.snapshot_unreadable", "memory can be read"),

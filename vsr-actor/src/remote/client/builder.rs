@@ -3,17 +3,17 @@
 use super::{
     ConnectError, RemoteClient,
     connection::FIRST_IN_FLIGHT,
-    directory::{Address, Directory},
+    directory::{Address, Directory, NO_REPLICA},
     links::{Dialing, Links},
 };
 use crate::{
     Client, ClientConfig, ClientSecurity, Config, Payload, StateMachine,
-    client::Preference,
+    client::{Preference, endpoints::endpoints},
     observe::ClientTelemetry,
     remote::{
         frames::Stream,
         schema::{Schema, default_name},
-        wire::{Hello, Welcome},
+        wire::Hello,
     },
     util::{tasks::Work, timers::after},
 };
@@ -38,6 +38,7 @@ use vsr_core::{ClusterId, GroupId, ReplicaId};
 ///     let mut config = ClientConfig::default();
 ///     config.deadline = Duration::from_secs(2);
 ///     let builder: RemoteClientBuilder<Counter> = RemoteClient::builder().config(config).name("counter");
+///     let builder = builder.lazy().seed(1);
 ///     builder.cluster(ClusterId(7)).group(GroupId(1)).connect(["a:7500", "b:7500"], security).await
 /// }
 /// ```
@@ -47,19 +48,35 @@ pub struct RemoteClientBuilder<M> {
     cluster: Option<ClusterId>,
     group: Option<GroupId>,
     name: String,
+    is_lazy: bool,
     machine: PhantomData<fn(&M)>,
 }
 
 impl<M: StateMachine> RemoteClientBuilder<M> {
     pub(super) fn new() -> Self {
         let (config, name) = (ClientConfig::default(), default_name::<M>());
-        Self { config, cluster: None, group: None, name, machine: PhantomData }
+        Self { config, cluster: None, group: None, name, is_lazy: false, machine: PhantomData }
     }
 
     /// Sets the deadline and the retry delays. The deadline also limits the wait for the first connection.
-    /// `retry_min` should exceed the round-trip time to the replicas.
     pub fn config(mut self, config: ClientConfig) -> Self {
-        self.config = config;
+        self.config = ClientConfig { seed: self.config.seed, ..config };
+        self
+    }
+
+    /// Seeds the jitter of the retry delays, so that a test with a paused clock can be repeated exactly.
+    pub fn seed(mut self, seed: u64) -> Self {
+        self.config.seed = Some(seed);
+        self
+    }
+
+    /// Makes [`connect`](Self::connect) and [`over`](Self::over) return at once, so the client can be created
+    /// before any server is up. Each call waits for a connection until its own deadline.
+    ///
+    /// Until the first connection, the client does not know the group's version. So `try_submit` fails with
+    /// [`NotInForce`](crate::RequestError::NotInForce) if the operation's encoding depends on it.
+    pub fn lazy(mut self) -> Self {
+        self.is_lazy = true;
         self
     }
 
@@ -134,14 +151,31 @@ impl<M: StateMachine> RemoteClientBuilder<M> {
         security: ClientSecurity,
         dial: Box<dyn Fn(&Address) -> Dialing + Send + Sync>,
     ) -> Result<RemoteClient<M>, ConnectError> {
-        let mut config = Config { client: self.config, ..Config::default() };
+        let mut config =
+            Config { client: ClientConfig { is_remote: true, ..self.config }, ..Config::default() };
         config.validate().map_err(ConnectError::Config)?;
         if seeds.is_empty() {
             return Err(ConnectError::NoAddress);
         }
         let telemetry = Arc::new(ClientTelemetry::new(&self.name));
+        // The first handshake brings the real limits.
+        config.limits.operation_bytes_max = usize::MAX;
+        let endpoints = endpoints([NO_REPLICA]);
+        let client = Client::<M>::start(
+            &config,
+            endpoints.subscribe(),
+            Preference::Primary,
+            &Runtime::current(),
+            None,
+        );
+        client.session().limit_in_flight(FIRST_IN_FLIGHT);
         let links = Arc::new(Links {
-            directory: Directory::new(seeds, self.cluster, telemetry.clone()),
+            directory: Directory::new(
+                seeds,
+                self.cluster,
+                (endpoints, client.session().clone()),
+                telemetry.clone(),
+            ),
             hello: Hello { group: self.group, machine: self.name, schema: Schema::of::<M>() },
             config: self.config,
             decode: |bytes| match M::NAMED_SINCE {
@@ -151,16 +185,12 @@ impl<M: StateMachine> RemoteClientBuilder<M> {
             dial,
             security,
         });
-        // The links stop when no receiver is left, so also if this future is dropped.
-        let endpoints = links.directory.endpoints.subscribe();
+        // The links stop when the client is dropped, so also if this future is.
         let running: Work = Box::pin(links.clone().run());
         tokio::spawn(running);
-        let welcome = first_welcome(&links.directory, self.config).await?;
-        (config.replicated.window, config.limits.operation_bytes_max) =
-            (welcome.window, welcome.operation_bytes_max);
-        let client = Client::<M>::start(&config, endpoints, Preference::Primary, &Runtime::current(), None);
-        client.session().limit_in_flight(FIRST_IN_FLIGHT);
-        links.directory.session.get_or_init(|| client.session().clone());
+        if !self.is_lazy {
+            first_connection(&links.directory, self.config).await?;
+        }
         Ok(RemoteClient { client, telemetry })
     }
 }
@@ -171,23 +201,14 @@ async fn dial_tcp(address: String) -> io::Result<Stream> {
     Ok(Box::pin(stream))
 }
 
-async fn first_welcome<R>(directory: &Directory<R>, config: ClientConfig) -> Result<Welcome, ConnectError> {
+async fn first_connection<R>(directory: &Directory<R>, config: ClientConfig) -> Result<(), ConnectError> {
     let (deadline, mut is_late) = (after(Instant::now(), config.deadline), false);
     loop {
-        let failures = match directory.progress() {
-            Ok(welcome) => return Ok(welcome),
-            Err(failures) => failures,
-        };
-        let refused = failures
-            .iter()
-            .find_map(|(address, it)| Some((address, it.as_ref().filter(|it| it.is_refusal)?)));
-        if let Some((address, failure)) = refused
+        let Some(failures) = directory.attempts() else { return Ok(()) };
+        if let Some((address, reason)) = directory.refusal()
             && (is_late || failures.iter().all(|(_, failure)| failure.is_some()))
         {
-            return Err(ConnectError::Refused {
-                address: address.to_string(),
-                reason: failure.reason.clone(),
-            });
+            return Err(ConnectError::Refused { address: address.to_string(), reason });
         }
         if is_late {
             let attempts = failures.iter().map(|(address, failure)| {

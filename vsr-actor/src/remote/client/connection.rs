@@ -8,11 +8,10 @@ use crate::{
         SessionReady,
         endpoints::version,
         read_job::ReadJob,
-        session::Session,
         source::{Rejection, Report, Source, Stamp},
     },
     remote::{
-        frames::{Output, Reader, Writer},
+        frames::{Output, Reader, Writer, report_to},
         wire::{
             Consistency, Failure, MESSAGE_BYTES_MAX, NoAnswer, NoReply, REPLY_BYTES_MAX, ToClient, ToPort,
             Welcome,
@@ -23,11 +22,11 @@ use crate::{
 use bytes::Bytes;
 use std::{
     any::type_name,
-    collections::HashMap,
+    collections::BTreeMap,
     convert::Infallible,
     sync::{Mutex, MutexGuard, PoisonError},
 };
-use tokio::{select, sync::mpsc};
+use tokio::{select, sync::mpsc, time::Instant};
 use vsr_core::{OpNumber, Origin, Refusal, Request};
 
 /// No further request is taken while this many bytes are unwritten.
@@ -54,6 +53,7 @@ pub(super) async fn serve<R: Send + 'static>(
     entry: &Entry<'_, R>,
     decode: DecodeReply<R>,
 ) -> Failure {
+    report_to(&entry.activity, &mut reader, &mut writer);
     let (output, queries) = (Output::default(), Mutex::default());
     let connection = Connection { welcome, directory, entry, decode, output, queries };
     select! {
@@ -70,12 +70,12 @@ struct Connection<'a, R> {
     entry: &'a Entry<'a, R>,
     decode: DecodeReply<R>,
     output: Output,
-    /// The unanswered queries by id. The port answers each, so none stays forever.
-    queries: Mutex<HashMap<u64, ReadJob>>,
+    /// The unanswered queries by id, and when each was sent. The port answers each, so none stays forever.
+    queries: Mutex<BTreeMap<u64, (ReadJob, Instant)>>,
 }
 
 impl<R: Send + 'static> Connection<'_, R> {
-    fn queries(&self) -> MutexGuard<'_, HashMap<u64, ReadJob>> {
+    fn queries(&self) -> MutexGuard<'_, BTreeMap<u64, (ReadJob, Instant)>> {
         self.queries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -104,25 +104,37 @@ impl<R: Send + 'static> Connection<'_, R> {
             if let Some(session) =
                 ready.as_mut().and_then(|it| it.take(usize::MAX / 2, &mut bytes, &mut batch))
             {
-                batch.drain(..).for_each(|request| self.send_request(session.stamp, request));
+                self.send_requests(session.stamp, &mut batch);
             }
             ready.take_if(|ready| !ready.has_more());
         }
     }
 
-    fn send_request(&self, stamp: Stamp, Request { origin, operation, trace }: Request) {
-        let bytes_max = self.welcome.operation_bytes_max;
-        match origin {
-            Origin::Register { client } => self.output.push(&ToPort::Register { stamp, client }, &[]),
-            // This replica has a lower limit than the first one, and would close the connection.
-            Origin::Request { request, .. } if operation.len() > bytes_max => {
-                self.report(stamp, Report::Rejected(request.0, Rejection::TooLarge { bytes_max }));
+    fn send_requests(&self, stamp: Stamp, batch: &mut Vec<Request>) {
+        let (bytes_max, mut has_gap, mut sent) = (self.welcome.operation_bytes_max, false, 0);
+        for Request { origin, operation, trace } in batch.drain(..) {
+            match origin {
+                Origin::Register { client } => self.output.push(&ToPort::Register { stamp, client }, &[]),
+                // Like the port, this keeps back what is behind a rejected request.
+                Origin::Request { request, .. } if has_gap => {
+                    self.report(stamp, Report::Refused(request.0, Refusal::Overloaded));
+                }
+                // This replica has a lower limit than the first one, and would close the connection.
+                Origin::Request { request, .. } if operation.len() > bytes_max => {
+                    has_gap = true;
+                    self.report(stamp, Report::Rejected(request.0, Rejection::TooLarge { bytes_max }));
+                }
+                Origin::Request { session, request, acked_below, .. } => {
+                    let (number, acked_below, trace) = (request.0, acked_below.0, trace.as_deref().copied());
+                    let message = ToPort::Request { stamp, session, number, acked_below, trace };
+                    self.output.push(&message, &operation);
+                    sent += 1;
+                }
+                Origin::Tick | Origin::Change => {}
             }
-            Origin::Request { session, request, acked_below, .. } => {
-                let (number, acked_below, trace) = (request.0, acked_below.0, trace.as_deref().copied());
-                self.output.push(&ToPort::Request { stamp, session, number, acked_below, trace }, &operation);
-            }
-            Origin::Tick | Origin::Change => {}
+        }
+        if sent > 0 {
+            self.entry.activity.sent(sent);
         }
     }
 
@@ -133,7 +145,7 @@ impl<R: Send + 'static> Connection<'_, R> {
             return job.run(&QueryResult::Err(RequestError::TooLarge { bytes, bytes_max }), OpNumber(0));
         }
         self.output.push(&ToPort::Query { id, consistency: Consistency::of(&job), name: name.into() }, query);
-        self.queries().insert(id, job);
+        self.queries().insert(id, (job, Instant::now()));
     }
 
     async fn receive(&self, reader: &mut Reader) -> Result<Infallible, Failure> {
@@ -150,6 +162,14 @@ impl<R: Send + 'static> Connection<'_, R> {
                         caught(|| (self.decode)(payload)).unwrap_or_else(|panic| Err(unreadable::<R>(panic)));
                     (stamp, number, op, decoded.map_err(RequestError::Reply))
                 }
+                // This short answer may have overtaken the reply to an earlier copy.
+                ToClient::NoReply { stamp, number, why: NoReply::Gone, .. }
+                    if self.entry.another_may_answer() =>
+                {
+                    self.entry.activity.unanswered.remove(1);
+                    self.directory.session.ignore_outcome(stamp, number);
+                    continue;
+                }
                 ToClient::NoReply { stamp, number, op, why } => {
                     let error = match why {
                         NoReply::Gone => RequestError::ReplyGone,
@@ -163,7 +183,8 @@ impl<R: Send + 'static> Connection<'_, R> {
                     continue;
                 }
             };
-            let Some(session) = self.session() else { continue };
+            self.entry.activity.replied();
+            let session = &self.directory.session;
             // The session table keeps the replies in flight, in case the connection breaks.
             session.limit_in_flight(kept_bytes / reply_bytes.max(1));
             session.complete(stamp, number..number.saturating_add(1), op, &mut callers);
@@ -178,11 +199,14 @@ impl<R: Send + 'static> Connection<'_, R> {
         match message {
             ToClient::Goodbye(failure) => return Err(failure),
             ToClient::Status(status) => self.entry.update(&status),
-            ToClient::Report(stamp, report) => self.report(stamp, report),
+            ToClient::Report(stamp, report) => {
+                self.entry.activity.unanswered.remove(report.copies());
+                self.report(stamp, report);
+            }
             ToClient::Answer { id, op } => self.answer(id, Ok(payload), op),
             ToClient::NoAnswer { id, why: NoAnswer::Refused(refusal) } => {
                 let job = self.queries().remove(&id);
-                job.into_iter().for_each(|job| job.refuse(refusal));
+                job.into_iter().for_each(|(job, _)| job.refuse(refusal));
             }
             ToClient::NoAnswer { id, why: NoAnswer::Rejected(reason) } => {
                 self.answer(id, Err(RequestError::Rejected { reason }), OpNumber(0));
@@ -197,10 +221,6 @@ impl<R: Send + 'static> Connection<'_, R> {
         Ok(())
     }
 
-    fn session(&self) -> Option<&Session<R>> {
-        self.directory.session.get().map(|session| &**session)
-    }
-
     fn report(&self, stamp: Stamp, report: Report) {
         let report = match report {
             // Another replica has reported that version, so this one only lags behind.
@@ -209,15 +229,20 @@ impl<R: Send + 'static> Connection<'_, R> {
             {
                 Report::Refused(number, Refusal::Behind)
             }
+            // Another replica may accept its copy. A new session could then overtake that request.
+            Report::Rejected(number, _) if self.entry.another_may_answer() => {
+                Report::Refused(number, Refusal::Behind)
+            }
             other => other,
         };
-        let failed = self.session().map(|session| session.report(stamp, report));
-        failed.into_iter().flat_map(|released| released.errors).for_each(|(to, error)| to.send(Err(error)));
+        let failed = self.directory.session.report(stamp, report).errors;
+        failed.into_iter().for_each(|(to, error)| to.send(Err(error)));
     }
 
     fn answer(&self, id: u64, result: QueryResult, op: OpNumber) {
-        let job = self.queries().remove(&id);
-        job.into_iter().for_each(|job| job.run(&result, op));
+        let Some((job, sent)) = self.queries().remove(&id) else { return };
+        self.entry.activity.answered_query_of(sent);
+        job.run(&result, op);
     }
 }
 

@@ -3,24 +3,28 @@
 use crate::{
     client::{
         SessionReady,
+        activity::Activity,
         endpoints::{Endpoints, closed},
         read_job::ReadJob,
         session::Session,
     },
     observe::{ClientEvent, ClientTelemetry},
-    remote::wire::{Failure, GroupStatus, Welcome},
+    remote::{
+        frames::TIMEOUT,
+        wire::{Failure, GroupStatus, MemberInfo, Welcome},
+    },
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
 use vsr_core::{ClusterId, GroupId, ReplicaId};
 
 /// The id of an endpoint that has no connection.
-const NO_REPLICA: ReplicaId = ReplicaId(u32::MAX);
+pub(super) const NO_REPLICA: ReplicaId = ReplicaId(u32::MAX);
 
 /// What a dialer connects to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,8 +37,7 @@ pub(super) struct Directory<R> {
     known: Mutex<Known>,
     /// One endpoint per open connection. A closed one is reused.
     pub(super) endpoints: Endpoints<R>,
-    /// Set as soon as the first connection has told the group's limits.
-    pub(super) session: OnceLock<Arc<Session<R>>>,
+    pub(super) session: Arc<Session<R>>,
     /// Notified when the [wanted](Self::wanted) addresses may have changed.
     pub(super) addresses_changed: Notify,
     /// Notified when an attempt to connect has ended.
@@ -42,6 +45,7 @@ pub(super) struct Directory<R> {
     pub(super) telemetry: Arc<ClientTelemetry>,
 }
 
+#[derive(Default)]
 struct Known {
     /// Never empty.
     seeds: Vec<Address>,
@@ -50,8 +54,12 @@ struct Known {
     group: Option<Welcome>,
     /// By the index of their endpoints.
     connections: BTreeMap<usize, Connection>,
+    /// The members as each replica has last described them, in the newest epoch. Their addresses may differ.
+    reports: BTreeMap<ReplicaId, Vec<MemberInfo>>,
     /// The last failure of each address, until it connects.
     failures: BTreeMap<Address, Failure>,
+    /// The wanted addresses that have led to the group at some time.
+    proven: BTreeSet<Address>,
 }
 
 struct Connection {
@@ -65,7 +73,9 @@ struct Connection {
 pub(super) struct Entry<'a, R> {
     directory: &'a Directory<R>,
     index: usize,
+    replica: ReplicaId,
     pub(super) outdated: CancellationToken,
+    pub(super) activity: Arc<Activity>,
 }
 
 pub(super) type Queues<R> = (mpsc::Sender<SessionReady<R>>, mpsc::Sender<ReadJob>);
@@ -74,14 +84,14 @@ impl<R> Directory<R> {
     pub(super) fn new(
         seeds: Vec<Address>,
         cluster: Option<ClusterId>,
+        (endpoints, session): (Endpoints<R>, Arc<Session<R>>),
         telemetry: Arc<ClientTelemetry>,
     ) -> Self {
-        let known =
-            Known { seeds, cluster, group: None, connections: BTreeMap::new(), failures: BTreeMap::new() };
+        let known = Mutex::new(Known { seeds, cluster, ..Known::default() });
         Self {
-            known: Mutex::new(known),
-            endpoints: Endpoints::new(vec![closed(NO_REPLICA)]),
-            session: OnceLock::new(),
+            known,
+            endpoints,
+            session,
             addresses_changed: Notify::new(),
             attempted: Notify::new(),
             telemetry,
@@ -97,27 +107,51 @@ impl<R> Directory<R> {
     /// members later.
     pub(super) fn wanted(&self) -> BTreeSet<Address> {
         let known = &mut *self.known();
-        let is_seed =
-            |id| known.connections.values().any(|it| it.replica == id && known.seeds.contains(&it.address));
-        let members = known.group.iter().flat_map(|group| &group.status.members).filter(|it| !is_seed(it.id));
-        let learned = members.filter_map(|member| match known.seeds[0] {
-            Address::Tcp(_) => member.address.clone().map(Address::Tcp),
-            Address::Custom(_) => Some(Address::Custom(member.id)),
-        });
-        let mut wanted: BTreeSet<_> = known.seeds.iter().cloned().chain(learned).collect();
-        // A member's port may know no address for it, although the client has reached it.
-        let is_member = |id| known.group.iter().flat_map(|it| &it.status.members).any(|it| it.id == id);
-        let kept = known.connections.values().filter(|it| is_member(it.replica) && !is_seed(it.replica));
-        wanted.extend(kept.map(|it| it.address.clone()));
+        let mut wanted: BTreeSet<_> = known.seeds.iter().cloned().collect();
+        for MemberInfo { id, .. } in known.members() {
+            let connected =
+                || known.connections.values().filter(|it| it.replica == *id).map(|it| &it.address);
+            match connected().find(|it| known.seeds.contains(it)).or(connected().next()) {
+                Some(address) => wanted.extend([address.clone()]),
+                None if matches!(known.seeds[0], Address::Custom(_)) => wanted.extend([Address::Custom(*id)]),
+                None => {
+                    let reported = known.reports.values().flatten().filter(|it| it.id == *id);
+                    wanted.extend(reported.filter_map(|it| it.address.clone().map(Address::Tcp)));
+                }
+            }
+        }
         known.failures.retain(|address, _| wanted.contains(address));
+        known.proven.retain(|address| wanted.contains(address));
         wanted
     }
 
-    /// Returns the first handshake, or else the last failure of each seed.
-    pub(super) fn progress(&self) -> Result<Welcome, Vec<(Address, Option<Failure>)>> {
+    pub(super) fn seeds(&self) -> Vec<Address> {
+        self.known().seeds.clone()
+    }
+
+    /// Returns the seeds that may lead to more members, as a load balancer does. There are none while the client
+    /// is connected to a majority, because one of those is in every quorum.
+    pub(super) fn seeds_to_probe(&self) -> Vec<Address> {
+        let known = self.known();
+        let connected = known.members().iter().filter(|it| known.is_connected_to(it.id)).count();
+        let works = |seed: &&Address| known.connections.values().any(|it| it.address == **seed);
+        known.seeds.iter().filter(|_| connected * 2 <= known.members().len()).filter(works).cloned().collect()
+    }
+
+    pub(super) fn is_connected_to(&self, replica: ReplicaId) -> bool {
+        self.known().is_connected_to(replica)
+    }
+
+    /// Returns `None` after the first handshake, and until then the last failure of each seed.
+    pub(super) fn attempts(&self) -> Option<Vec<(Address, Option<Failure>)>> {
         let known = self.known();
         let failures = known.seeds.iter().map(|seed| (seed.clone(), known.failures.get(seed).cloned()));
-        known.group.clone().ok_or_else(|| failures.collect())
+        known.group.is_none().then(|| failures.collect())
+    }
+
+    /// Returns an address and its reason if the client has no connection because it is refused.
+    pub(super) fn refusal(&self) -> Option<(Address, String)> {
+        self.known().refusal()
     }
 
     pub(super) fn failed(&self, address: &Address, failure: Failure) {
@@ -153,12 +187,18 @@ impl<R> Directory<R> {
                 old_queues.push(self.close_endpoint(index));
             }
             self.endpoints.send_modify(|endpoints| endpoints.iter_mut().for_each(|it| it.version = None));
-            failed = self.session.get().map(|session| session.change_group());
+            failed = Some(self.session.change_group());
             known.group = None;
+            known.reports.clear();
+        }
+        if known.group.is_none() {
+            self.session.set_limits(welcome.window as usize, welcome.operation_bytes_max);
         }
         known.cluster = Some(welcome.cluster);
         known.group.get_or_insert_with(|| welcome.clone());
         known.failures.remove(address);
+        known.proven.insert(address.clone());
+        let activity = Arc::new(Activity::default());
         let index = (0..).find(|index| !known.connections.contains_key(index)).unwrap_or_default();
         let (outdated, replica) = (CancellationToken::new(), welcome.replica);
         let connection = Connection { address: address.clone(), replica, outdated: outdated.clone() };
@@ -168,7 +208,7 @@ impl<R> Directory<R> {
             endpoints.resize_with(endpoints.len().max(index + 1), || closed(NO_REPLICA));
             let endpoint = &mut endpoints[index];
             (endpoint.id, endpoint.queue, endpoint.reads) = (replica, Some(queues.0), Some(queues.1));
-            endpoint.started = welcome.status.started;
+            (endpoint.started, endpoint.activity) = (welcome.status.started, Some(activity.clone()));
             endpoint.version = endpoint.version.max(Some(welcome.status.version));
         });
         drop(known);
@@ -177,7 +217,7 @@ impl<R> Directory<R> {
             self.telemetry.report(&ClientEvent::GroupReplaced { address: address.to_string() });
         }
         failed.into_iter().flat_map(|released| released.errors).for_each(|(to, error)| to.send(Err(error)));
-        let entry = Entry { directory: self, index, outdated };
+        let entry = Entry { directory: self, index, replica, outdated, activity };
         entry.update(&welcome.status);
         self.attempted.notify_one();
         Ok(entry)
@@ -185,10 +225,7 @@ impl<R> Directory<R> {
 
     /// Tells the session whether a refusal is the reason for having no connection.
     fn explain(&self, known: &Known) {
-        let refusal = known.failures.iter().find(|(_, it)| it.is_refusal && known.connections.is_empty());
-        if let Some(session) = self.session.get() {
-            session.set_refused(refusal.map(|(address, failure)| format!("{address}: {}", failure.reason)));
-        }
+        self.session.set_refused(known.refusal().map(|(address, reason)| format!("{address}: {reason}")));
     }
 
     /// Returns the queues, which must be dropped without a lock.
@@ -196,7 +233,7 @@ impl<R> Directory<R> {
         let mut queues = None;
         self.endpoints.send_modify(|endpoints| {
             let endpoint = &mut endpoints[index];
-            (endpoint.id, endpoint.started) = (NO_REPLICA, None);
+            (endpoint.id, endpoint.started, endpoint.activity) = (NO_REPLICA, None, None);
             queues = endpoint.queue.take().zip(endpoint.reads.take());
         });
         queues
@@ -204,6 +241,25 @@ impl<R> Directory<R> {
 }
 
 impl Known {
+    fn members(&self) -> &[MemberInfo] {
+        self.group.as_ref().map_or(&[], |group| &group.status.members)
+    }
+
+    fn is_connected_to(&self, replica: ReplicaId) -> bool {
+        self.connections.values().any(|it| it.replica == replica)
+    }
+
+    /// A refusal is the cause only if most addresses give one. Otherwise an address is outdated, and the group
+    /// is down.
+    fn refusal(&self) -> Option<(Address, String)> {
+        let asked: BTreeSet<_> =
+            if self.proven.is_empty() { self.seeds.iter().collect() } else { self.proven.iter().collect() };
+        let refusals: Vec<_> =
+            self.failures.iter().filter(|(address, it)| it.is_refusal && asked.contains(address)).collect();
+        let is_cause = self.connections.is_empty() && refusals.len() * 2 > asked.len();
+        is_cause.then(|| (refusals[0].0.clone(), refusals[0].1.reason.clone()))
+    }
+
     /// Checks a handshake, and returns whether its group replaces the one that the client has used.
     fn check(&self, welcome: &Welcome) -> Result<bool, Failure> {
         let (cluster, group): (ClusterId, GroupId) = (welcome.cluster, welcome.group);
@@ -234,18 +290,23 @@ impl Known {
 }
 
 impl<R> Entry<'_, R> {
+    /// Returns whether another connection has unanswered requests, and has not been idle for long.
+    pub(super) fn another_may_answer(&self) -> bool {
+        let endpoints = self.directory.endpoints.borrow();
+        let mut all = endpoints.iter().filter_map(|endpoint| endpoint.activity.as_ref());
+        all.any(|it| !Arc::ptr_eq(it, &self.activity) && it.may_answer(TIMEOUT))
+    }
+
     /// Records a new status of the connection's replica.
     pub(super) fn update(&self, status: &GroupStatus) {
         let known = &mut *self.directory.known();
         let Some(group) = known.group.as_mut().filter(|_| !self.outdated.is_cancelled()) else { return };
         if status.epoch > group.status.epoch {
             group.status = status.clone();
-        } else if status.epoch == group.status.epoch {
-            // Replicas may know different addresses. The first one is kept, so that they do not alternate.
-            let members = group.status.members.iter_mut().zip(&status.members);
-            members
-                .filter(|(old, _)| old.address.is_none())
-                .for_each(|(old, new)| old.address = new.address.clone());
+            known.reports.clear();
+        }
+        if status.epoch == group.status.epoch {
+            known.reports.insert(self.replica, status.members.clone());
         }
         self.directory.endpoints.send_if_modified(|endpoints| {
             let endpoint = &mut endpoints[self.index];

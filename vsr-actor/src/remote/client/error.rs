@@ -30,8 +30,8 @@ pub enum ConnectError {
     /// The configuration is invalid.
     #[error("the configuration is not valid: {0}")]
     Config(ConfigError),
-    /// No address worked, and at least one side refused the other. Retrying will not help until a setting or
-    /// a program changes.
+    /// No address worked, and at most of them one side refused the other. Retrying will not help until a
+    /// setting or a program changes.
     #[error("cannot connect to {address}: {reason}")]
     Refused {
         /// The address, or the id of the replica.

@@ -46,6 +46,26 @@ impl<R: Send + 'static> Links<R> {
             () = self.directory.endpoints.closed() => {}
             never = self.security.keep_renewed(false, report) => match never {},
             () = self.follow_directory() => {}
+            () = self.probe_when_stalled() => {}
+        }
+    }
+
+    /// Behind a load balancer, a new connection is the only way to another replica.
+    async fn probe_when_stalled(self: &Arc<Self>) {
+        let (mut extra, mut turn) = (JoinSet::new(), 0);
+        loop {
+            self.directory.session.stalled.notified().await;
+            while extra.try_join_next().is_some() {}
+            let seeds = self.directory.seeds_to_probe();
+            turn += 1;
+            if let Some(seed) = seeds.get(turn % seeds.len().max(1)).cloned() {
+                let links = self.clone();
+                let probe: Work = Box::pin(async move {
+                    let _ = caught_future(links.connect_and_serve(&seed, true)).await;
+                });
+                extra.spawn(probe);
+                sleep(self.config.retry_max).await;
+            }
         }
     }
 
@@ -74,7 +94,7 @@ impl<R: Send + 'static> Links<R> {
         let mut backoff = self.config.backoff();
         loop {
             let began = Instant::now();
-            let served = caught_future(self.connect_and_serve(&address)).await;
+            let served = caught_future(self.connect_and_serve(&address, false)).await;
             match served
                 .unwrap_or_else(|panic| Err(Failure::temporary(format!("the transport panicked: {panic}"))))
             {
@@ -92,11 +112,15 @@ impl<R: Send + 'static> Links<R> {
         }
     }
 
-    /// Returns why the connection ended, or as the error why it could not be established.
-    async fn connect_and_serve(&self, address: &Address) -> Result<Failure, Failure> {
+    /// Returns why the connection ended, or as the error why it could not be established. A probe is kept only
+    /// if it reaches a replica to which there is no connection yet.
+    async fn connect_and_serve(&self, address: &Address, is_probe: bool) -> Result<Failure, Failure> {
         let too_slow = |_| Failure::temporary(format!("no handshake within {TIMEOUT:?}"));
         let (reader, writer, welcome, renewed) =
             timeout(TIMEOUT, self.handshake(address)).await.map_err(too_slow)??;
+        if is_probe && self.directory.is_connected_to(welcome.replica) {
+            return Err(Failure::temporary("the client is already connected to this replica"));
+        }
         let ((requests, ready), (reads, jobs)) = (mpsc::channel(1), mpsc::channel(READS_MAX));
         let entry = self.directory.open(address, &welcome, (requests, reads))?;
         let connected = ClientEvent::Connected { address: address.to_string(), replica: welcome.replica };
@@ -121,7 +145,10 @@ impl<R: Send + 'static> Links<R> {
         match reader.next(MESSAGE_BYTES_MAX).await? {
             (ToClient::Goodbye(failure), _) => Err(failure),
             (ToClient::Welcome(welcome), _) if version == VERSION && welcome.window > 0 => {
-                written.and_then(|()| proof.check(&address.to_string(), welcome.cluster, welcome.replica))?;
+                // A learned address is often an IP address, which the certificate need not have.
+                let mut addresses = vec![address.to_string()];
+                addresses.extend(self.directory.seeds().iter().map(Address::to_string));
+                written.and_then(|()| proof.check(&addresses, welcome.cluster, welcome.replica))?;
                 Ok((reader, writer, *welcome, renewed))
             }
             _ => Err(Failure::refusal("the server's handshake is not valid")),

@@ -2,7 +2,7 @@
 
 use super::{
     config::PortConfig,
-    queries::{PendingQuery, QueryTable, shortened},
+    queries::{PendingQuery, QueryBudget, QueryTable, shortened},
     relay::{EncodeReply, Relay, close},
     replica::Replica,
 };
@@ -21,21 +21,15 @@ use crate::{
     util::tasks::Work,
 };
 use bytes::Bytes;
-use std::{convert::Infallible, pin::pin, sync::Arc};
-use tokio::{
-    select,
-    sync::{Semaphore, mpsc},
-    time::timeout,
-};
+use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
+use tokio::{select, sync::mpsc, time::timeout};
 use vsr_core::{Origin, Refusal, Request, RequestNumber};
 
 /// The bytes of a frame beyond its operation or query.
 const HEADER_BYTES_MAX: usize = 1024;
-/// Further queries are refused while the unanswered ones have this size. Each counts as at least
-/// [`QUERY_BYTES_MIN`].
-const QUERIES_BYTES_MAX: usize = 1 << 20;
-const QUERY_BYTES_MIN: usize = 512;
 const BACKLOG_BYTES_MAX: usize = 4 << 20;
+/// How long a connection that the port ends waits for the outcomes of its requests in flight.
+pub(super) const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A connection whose handshake has been read.
 pub(super) struct Accepted {
@@ -57,7 +51,7 @@ pub(super) struct Target<R> {
     pub(super) queries: Arc<QueryTable>,
 }
 
-type Check = fn(&Agreement, &Bytes, u32) -> Result<(), Rejection>;
+type Check = fn(&Agreement, &Bytes, u32) -> Result<Option<Bytes>, Rejection>;
 
 /// Serves a connection until it ends. `ended` receives the reason.
 pub(super) fn serve<R: Send + 'static>(
@@ -73,7 +67,7 @@ pub(super) fn serve<R: Send + 'static>(
         relay: Arc::new(Relay::new(output.clone(), encode, config.reply_bytes_max)),
         output: output.clone(),
         requests: requests.clone(),
-        query_bytes: Arc::new(Semaphore::new(QUERIES_BYTES_MAX)),
+        query_budget: QueryBudget::default(),
         operation_bytes_max: welcome.operation_bytes_max,
         backlog_max: BACKLOG_BYTES_MAX.min(config.reply_bytes_max / 2),
         arrived: Vec::new(),
@@ -86,7 +80,12 @@ pub(super) fn serve<R: Send + 'static>(
         telemetry,
     };
     Box::pin(async move {
-        let _closes = CloseOnDrop(input.relay.clone());
+        let relay = CloseOnDrop(input.relay.clone());
+        let stop = async {
+            let failure = stop.await;
+            let _ = timeout(DRAIN_TIMEOUT, relay.0.drain()).await;
+            failure
+        };
         let (status, version) = (welcome.status.clone(), watcher.version());
         let mut writing = pin!(async {
             writer.begin(&ToClient::Welcome(Box::new(welcome))).await?;
@@ -127,7 +126,7 @@ struct Input<R> {
     agreement: Agreement,
     check: Check,
     queries: Arc<QueryTable>,
-    query_bytes: Arc<Semaphore>,
+    query_budget: QueryBudget,
     operation_bytes_max: usize,
     /// No further frame is read while more bytes than this wait for the client.
     backlog_max: usize,
@@ -155,12 +154,13 @@ impl<R: Send + 'static> Input<R> {
                         if number == 0 || number > u64::MAX / 2 || acked_below > number {
                             return Err(Failure::refusal(format!("{number} is not a valid request number")));
                         }
-                        if self.admit(stamp, number, &payload, version) {
+                        // The checksum is that of the client's bytes, so that every port computes the same.
+                        let checksum = vsr_core::checksum(&payload);
+                        if let Some(operation) = self.admit(stamp, number, payload, version) {
                             let (request, acked_below) = (RequestNumber(number), RequestNumber(acked_below));
-                            let checksum = vsr_core::checksum(&payload);
                             let origin = Origin::Request { session, request, acked_below, checksum };
                             let trace = trace.map(Arc::new);
-                            self.arrived.push((stamp, Request { origin, operation: payload, trace }));
+                            self.arrived.push((stamp, Request { origin, operation, trace }));
                         }
                     }
                     ToPort::Query { id, consistency, name } => {
@@ -178,17 +178,25 @@ impl<R: Send + 'static> Input<R> {
         }
     }
 
-    /// Returns whether a request may go to the replica. If not, reports that to the client.
-    fn admit(&mut self, stamp: Stamp, number: u64, operation: &Bytes, version: u32) -> bool {
+    /// Returns the operation if the request may go to the replica. If not, reports that to the client.
+    fn admit(&mut self, stamp: Stamp, number: u64, operation: Bytes, version: u32) -> Option<Bytes> {
         self.rejected.take_if(|(of, rejected)| *of != stamp || number <= *rejected);
-        let checked = if self.rejected.is_some() {
+        let checked = if !self.relay.expect_outcome() {
+            Err(Report::Refused(number, Refusal::NoPrimary))
+        } else if self.rejected.is_some() {
             Err(Report::Refused(number, Refusal::Overloaded))
-        } else if operation.len() > self.operation_bytes_max {
-            Err(self.reject(stamp, number, Rejection::TooLarge { bytes_max: self.operation_bytes_max }))
         } else {
-            (self.check)(&self.agreement, operation, version).map_err(|why| self.reject(stamp, number, why))
+            self.checked(operation, version).map_err(|why| self.reject(stamp, number, why))
         };
-        checked.map_err(|report| self.relay.report(stamp, report)).is_ok()
+        checked.map_err(|report| self.relay.report(stamp, report)).ok()
+    }
+
+    fn checked(&self, operation: Bytes, version: u32) -> Result<Bytes, Rejection> {
+        let bytes_max = self.operation_bytes_max;
+        let fitting =
+            |it: Bytes| (it.len() <= bytes_max).then_some(it).ok_or(Rejection::TooLarge { bytes_max });
+        let operation = fitting(operation)?;
+        (self.check)(&self.agreement, &operation, version)?.map_or(Ok(operation), fitting)
     }
 
     fn reject(&mut self, stamp: Stamp, number: u64, rejection: Rejection) -> Report {
@@ -206,9 +214,8 @@ impl<R: Send + 'static> Input<R> {
     }
 
     async fn query(&mut self, id: u64, consistency: Consistency, name: &str, query: Bytes) {
-        let share = query.len().clamp(QUERY_BYTES_MIN, QUERIES_BYTES_MAX) as u32;
         // Waiting would hold up the requests behind the query.
-        let Ok(_permit) = self.query_bytes.clone().try_acquire_many_owned(share) else {
+        let Some(_share) = self.query_budget.take(query.len()) else {
             return self
                 .output
                 .push(&ToClient::NoAnswer { id, why: NoAnswer::Refused(Refusal::Overloaded) }, &[]);
@@ -216,7 +223,7 @@ impl<R: Send + 'static> Input<R> {
         match self.queries.decode(name, &query).map_err(shortened) {
             Ok(run) => {
                 let (output, backlog_max) = (self.output.clone(), self.backlog_max);
-                let work = Box::new(PendingQuery { id, run, output, backlog_max, _permit });
+                let work = Box::new(PendingQuery { id, run, output, backlog_max, _share });
                 let _ = self.reads.send(consistency.job(work)).await;
             }
             Err(reason) => {

@@ -78,6 +78,7 @@ impl Port {
         };
         let stop = Box::pin(async move {
             select! {
+                biased;
                 () = shutdown.cancelled() => Failure::temporary("the port is shutting down"),
                 () = renewed => Failure::temporary("the port has new certificates"),
             }

@@ -1,8 +1,13 @@
 //! Accepts the TCP connections of a client port.
 
-use super::handshake::Port;
+use super::{connection::DRAIN_TIMEOUT, handshake::Port};
 use crate::{ClientSecurity, observe::PortEvent, util::handshakes::PendingHandshakes};
-use std::{net::SocketAddr, pin::pin, sync::Arc, time::Duration};
+use std::{
+    net::SocketAddr,
+    pin::pin,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 use tokio::{
     net::TcpListener,
     select,
@@ -12,12 +17,15 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// The most handshakes in progress. Each may hold a frame of 1 MiB.
-const HANDSHAKES_MAX: usize = 256;
+/// Handshakes may take all free places for connections, and this many more.
+const EXTRA_HANDSHAKES: usize = 256;
+/// When all places are taken, a handshake of this age gives way. A younger one may just be far away, so new
+/// connections wait in the socket's backlog.
+const HANDSHAKE_GRACE: Duration = Duration::from_secs(2);
 /// The pause after `accept` fails, for example because the process is out of file descriptors.
 const PAUSE: Duration = Duration::from_millis(100);
 /// How long a shutdown waits for clients to read their last replies.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+const SHUTDOWN_TIMEOUT: Duration = DRAIN_TIMEOUT.saturating_add(Duration::from_secs(1));
 
 /// A [`ClientPort`](crate::ClientPort) that accepts TCP connections. Dropping it closes the port and all its
 /// connections.
@@ -47,8 +55,8 @@ impl ClientListener {
         self.address
     }
 
-    /// Closes the port, and waits up to a second until the clients have read the replies that are ready. They
-    /// send their unanswered requests to other replicas.
+    /// Closes the port, and waits up to two seconds until the requests in flight are answered. The clients
+    /// send all others to another replica.
     pub async fn shutdown(mut self) {
         self.shutdown.cancel();
         self.task.join_next().await;
@@ -57,11 +65,16 @@ impl ClientListener {
 
 async fn accept(listener: TcpListener, shared: Arc<(Port, ClientSecurity)>, shutdown: CancellationToken) {
     let (port, security) = &*shared;
-    let (mut handshakes, mut connections) = (PendingHandshakes::new(HANDSHAKES_MAX), JoinSet::new());
-    let (established, mut to_serve) = mpsc::channel(HANDSHAKES_MAX);
+    let (mut handshakes, mut connections) = (PendingHandshakes::new(usize::MAX), JoinSet::new());
+    let (established, mut to_serve) = mpsc::channel(EXTRA_HANDSHAKES);
     let report = |reason| port.telemetry.report(&PortEvent::CertificatesUnusable { reason });
     let mut renewal = pin!(security.keep_renewed(true, report));
     loop {
+        let places = port.config.connections_max.saturating_sub(port.open.load(Ordering::Relaxed));
+        let next = async {
+            handshakes.wait_for_room(places.saturating_add(EXTRA_HANDSHAKES), HANDSHAKE_GRACE).await;
+            listener.accept().await
+        };
         let accepted = select! {
             biased;
             () = shutdown.cancelled() => break,
@@ -71,7 +84,7 @@ async fn accept(listener: TcpListener, shared: Arc<(Port, ClientSecurity)>, shut
                 connections.spawn(connection);
                 continue;
             }
-            accepted = listener.accept() => accepted,
+            accepted = next => accepted,
         };
         let (stream, address) = match accepted {
             Ok(accepted) => accepted,

@@ -10,8 +10,16 @@ use crate::{
     util::panics::caught,
 };
 use bytes::Bytes;
-use std::{any::Any, collections::BTreeMap, fmt, marker::PhantomData, sync::Arc};
-use tokio::sync::OwnedSemaphorePermit;
+use std::{
+    any::Any,
+    collections::BTreeMap,
+    fmt,
+    marker::PhantomData,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+};
 use vsr_core::{OpNumber, Refusal};
 
 /// A set of [queries](Query), for several ports of the same state machine.
@@ -87,6 +95,32 @@ impl QueryTable {
     }
 }
 
+/// The bytes of one connection's unanswered queries.
+#[derive(Default)]
+pub(super) struct QueryBudget(Arc<AtomicUsize>);
+
+/// One query's part of the budget.
+pub(super) struct Share(Arc<AtomicUsize>, usize);
+
+impl QueryBudget {
+    const BYTES_MAX: usize = 1 << 20;
+    const QUERY_BYTES_MIN: usize = 512;
+
+    /// A query of any size is admitted while the budget is not used up, so small ones cannot starve it.
+    pub(super) fn take(&self, bytes: usize) -> Option<Share> {
+        let bytes = bytes.max(Self::QUERY_BYTES_MIN);
+        let add = |used| (used < Self::BYTES_MAX).then_some(used + bytes);
+        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
+        Some(Share(self.0.clone(), bytes))
+    }
+}
+
+impl Drop for Share {
+    fn drop(&mut self) {
+        self.0.fetch_sub(self.1, Ordering::Relaxed);
+    }
+}
+
 /// A query on its way through the replica.
 pub(super) struct PendingQuery {
     pub(super) id: u64,
@@ -94,8 +128,7 @@ pub(super) struct PendingQuery {
     pub(super) output: Arc<Output>,
     /// An answer is refused while more bytes than this wait for the client.
     pub(super) backlog_max: usize,
-    /// The query's share of the connection's memory.
-    pub(super) _permit: OwnedSemaphorePermit,
+    pub(super) _share: Share,
 }
 
 impl Work for PendingQuery {

@@ -6,6 +6,7 @@ use crate::{
     PayloadError, ReplyTo, RequestError,
     client::{
         Released,
+        activity::Unanswered,
         scratch::Scratch,
         source::{Report, Source, Stamp},
     },
@@ -20,7 +21,7 @@ use std::{
     ops::Range,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
 };
 use tokio::sync::Notify;
@@ -52,6 +53,11 @@ struct ReplyWriter<R> {
     bytes_max: usize,
     /// Requests that were executed, and whose replies are not in the output yet.
     unsent: AtomicUsize,
+    unanswered: Unanswered,
+    /// No more requests are admitted.
+    is_draining: AtomicBool,
+    /// Notified at each outcome while draining.
+    answered: Notify,
 }
 
 fn size(request: &Request) -> usize {
@@ -64,7 +70,15 @@ pub(super) fn close(output: &Output, failure: Failure) {
 
 impl<R> Relay<R> {
     pub(super) fn new(output: Arc<Output>, encode: EncodeReply<R>, reply_bytes_max: usize) -> Self {
-        let replies = ReplyWriter { output, encode, bytes_max: reply_bytes_max, unsent: AtomicUsize::new(0) };
+        let replies = ReplyWriter {
+            output,
+            encode,
+            bytes_max: reply_bytes_max,
+            unsent: AtomicUsize::new(0),
+            unanswered: Unanswered::default(),
+            is_draining: AtomicBool::new(false),
+            answered: Notify::new(),
+        };
         Self { waiting: Mutex::default(), taken: Notify::new(), replies: Arc::new(replies) }
     }
 
@@ -79,6 +93,20 @@ impl<R> Relay<R> {
         waiting.bytes += arrived.iter().map(|(_, request)| size(request)).sum::<usize>();
         waiting.requests.extend(arrived.drain(..));
         !waiting.requests.is_empty() && !std::mem::replace(&mut waiting.notified, true)
+    }
+
+    /// Counts a request that has arrived, and returns whether it may be admitted.
+    pub(super) fn expect_outcome(&self) -> bool {
+        self.replies.unanswered.add(1);
+        !self.replies.is_draining.load(Ordering::SeqCst)
+    }
+
+    /// Admits no more requests, and waits until the outcomes of the others are in the output.
+    pub(super) async fn drain(&self) {
+        self.replies.is_draining.store(true, Ordering::SeqCst);
+        while !self.replies.unanswered.is_zero() {
+            self.replies.answered.notified().await;
+        }
     }
 
     /// Closes the output, and frees all that was not sent or taken.
@@ -165,15 +193,19 @@ impl<R: Send + 'static> Source<R> for Relay<R> {
         }
         match report {
             Report::Superseded => close(output, Failure::temporary("the client has a newer connection")),
-            report => self.replies.push(&ToClient::Report(stamp, report), &[]),
+            report => {
+                let copies = report.copies();
+                self.replies.push(&ToClient::Report(stamp, report), &[], copies);
+            }
         }
         Released::default()
     }
 }
 
 impl<R> ReplyWriter<R> {
-    /// Queues a frame, or closes the connection. The client relies on no frame being left out.
-    fn push(&self, message: &ToClient, payload: &[u8]) {
+    /// Queues the outcome of `copies` requests, or closes the connection. The client relies on no frame being
+    /// left out.
+    fn push(&self, message: &ToClient, payload: &[u8], copies: usize) {
         if !self.output.try_push(message, payload, self.bytes_max) {
             let reason = format!(
                 "more than {} bytes of replies wait for the client: read them faster, keep fewer requests in \
@@ -181,6 +213,10 @@ impl<R> ReplyWriter<R> {
                 self.bytes_max
             );
             close(&self.output, Failure::refusal(reason));
+        }
+        self.unanswered.remove(copies);
+        if self.is_draining.load(Ordering::SeqCst) {
+            self.answered.notify_one();
         }
     }
 }
@@ -211,8 +247,8 @@ impl<R> DueReply<R> {
             Err(_) => Err(NoReply::Gone),
         };
         match sent {
-            Ok(()) => self.writer.push(&ToClient::Reply { stamp, number, op }, &bytes.0),
-            Err(why) => self.writer.push(&ToClient::NoReply { stamp, number, op, why }, &[]),
+            Ok(()) => self.writer.push(&ToClient::Reply { stamp, number, op }, &bytes.0, 1),
+            Err(why) => self.writer.push(&ToClient::NoReply { stamp, number, op, why }, &[], 1),
         }
         self.is_sent = true;
         self.writer.unsent.fetch_sub(1, Ordering::Release);

@@ -66,7 +66,7 @@ impl<R: Send + 'static> Replica<R> {
             window: members.now.limits.window,
             operation_bytes_max: local.config.limits.operation_bytes_max,
             session_reply_bytes_max: members.now.limits.session_reply_bytes_max,
-            status: watcher.status(&members, &PeerAddresses::default()),
+            status: watcher.status(&members, None),
         };
         Ok(Self { requests, reads, welcome, watcher })
     }
@@ -87,7 +87,7 @@ impl<R> StatusWatcher<R> {
             let ids = members.now.everybody().map(|member| member.id).collect();
             let _ = self.control.send(Control::Members(MembersCommand::Addresses(ids, asked))).await;
             let Ok(peers) = answer.await else { return };
-            let status = self.status(&members, &peers);
+            let status = self.status(&members, Some(&peers));
             if status != last {
                 changed(&status);
                 last = status;
@@ -103,16 +103,17 @@ impl<R> StatusWatcher<R> {
         }
     }
 
-    fn status(&mut self, members: &Members, peers: &PeerAddresses) -> GroupStatus {
+    /// No address is guessed until the transport has told its `peers`.
+    fn status(&mut self, members: &Members, peers: Option<&PeerAddresses>) -> GroupStatus {
         let started = self.endpoints.borrow_and_update()[self.index].started;
         let now = &members.now;
         let describe = |Member { id, incarnation }| {
             let place = now.place(id).cloned().unwrap_or_default();
-            let peer = Some(&place.replicas).filter(|it| !it.is_empty()).or(peers.members.get(&id));
+            let peer = Some(&place.replicas).filter(|it| !it.is_empty()).or_else(|| peers?.members.get(&id));
             let address = (!place.clients.is_empty())
                 .then(|| place.clients.clone())
                 .or_else(|| self.addresses.given.as_ref()?(id))
-                .or_else(|| shifted(peer?, peers.own_port, self.addresses.own_port?));
+                .or_else(|| shifted(peer?, peers?.own_port, self.addresses.own_port?));
             MemberInfo { id, incarnation, address }
         };
         GroupStatus {

@@ -14,6 +14,7 @@ use super::{
 use crate::{
     ReplicaError, StateMachine, StorageError,
     codec::{MARK_BYTES, is_named, missing_field},
+    storage::Pinned,
 };
 use mark::Mark;
 use std::{
@@ -36,6 +37,7 @@ const DIGEST_SHARE: u32 = 100;
 pub(super) struct Replay {
     /// `None` for a storage without files.
     file: Option<PathBuf>,
+    pub(super) directory: Option<Arc<Pinned>>,
     /// The note of the earlier run, until the replay has reached it.
     expected: Option<Mark>,
     /// A snapshot that a higher version has written, and that version.
@@ -187,7 +189,9 @@ impl<M: StateMachine> ReplicaTask<M> {
         self.replay.noted = Some(op);
         // At the switch, the earlier note must stay until a snapshot covers the requests.
         if op > OpNumber(0) || !self.core.logs_results() {
-            self.replay.writing = Some(Job::start(move || mark.write(&file)));
+            let directory = self.replay.directory.clone();
+            let write = move || directory.map_or(Ok(()), |it| it.check()).and_then(|()| mark.write(&file));
+            self.replay.writing = Some(Job::start(write));
         }
         Ok(())
     }

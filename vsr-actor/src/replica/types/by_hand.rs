@@ -37,7 +37,7 @@ impl TypeCheck {
         if !is_checked || checked.state.conflict.is_some() {
             checked.give_up_state();
         }
-        checked.save()
+        Ok(())
     }
 
     /// Checks a state after `restore` has read it as one value of the type `read`, and before the state
@@ -54,7 +54,7 @@ impl TypeCheck {
             }
             checked.state.own = Some((read, read.layout()));
         }
-        self.check_own_state(state, true)
+        self.check_own_state(state, true).map(|()| self.store_soon())
     }
 }
 

@@ -8,6 +8,7 @@
 mod by_hand;
 mod description;
 pub(crate) mod exchange;
+mod file;
 
 use crate::{
     Payload, Persisted, StateMachine, StorageError,
@@ -17,7 +18,6 @@ use bytes::Bytes;
 pub(crate) use description::Description;
 use std::{
     ops::Range,
-    path::PathBuf,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 use vsr_core::{Entry, Origin, ReplicaId, State};
@@ -25,7 +25,13 @@ use vsr_core::{Entry, Origin, ReplicaId, State};
 /// The type check of one replica. Clones share it, because snapshots are written and restored on other
 /// threads.
 #[derive(Clone)]
-pub(crate) struct TypeCheck(Arc<Mutex<Checked>>);
+pub(crate) struct TypeCheck(Arc<Shared>);
+
+struct Shared {
+    checked: Mutex<Checked>,
+    /// Locked during a write, and before `checked`.
+    file: Mutex<Option<file::TypesFile>>,
+}
 
 struct Checked {
     operation: Tracked,
@@ -37,8 +43,10 @@ struct Checked {
     has_custom_state: bool,
     /// The digest of the last state that passed, so that the start does not decode it twice.
     checked_state: Option<u128>,
-    /// The `types` file, and the encoded description that it holds.
-    file: Option<(PathBuf, Vec<u8>)>,
+    has_file: bool,
+    /// A thread is writing the file, and the description has changed since it last looked.
+    is_storing: bool,
+    has_changed: bool,
     /// Where warnings go while a replica runs.
     persisted: Option<Persisted>,
     warnings: Vec<String>,
@@ -102,22 +110,25 @@ impl Tracked {
 
 impl TypeCheck {
     pub(crate) fn new<M: StateMachine>() -> Self {
-        Self(Arc::new(Mutex::new(Checked {
+        let checked = Mutex::new(Checked {
             operation: Tracked::new("Operation", M::Operation::operation_type()),
             state: Tracked::new("State", M::state_type()),
             named_since: M::NAMED_SINCE,
             is_by_hand: M::state_type().is_none(),
             has_custom_state: false,
             checked_state: None,
-            file: None,
+            has_file: false,
+            is_storing: false,
+            has_changed: false,
             persisted: None,
             warnings: Vec::new(),
-        })))
+        });
+        Self(Arc::new(Shared { checked, file: Mutex::default() }))
     }
 
     fn lock(&self) -> MutexGuard<'_, Checked> {
         // User code runs under the lock only where its panics are caught.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.checked.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Sends warnings to the observers of a replica.
@@ -159,14 +170,6 @@ impl TypeCheck {
             .map_or(Ok(()), |why| Err(changed(why)))
     }
 
-    /// Keeps the description in `file` from now on.
-    pub(crate) fn keep_in(&self, file: PathBuf) -> Result<(), StorageError> {
-        let mut checked = self.lock();
-        let content = std::fs::read(&file).unwrap_or_default();
-        checked.file = Some((file, content));
-        checked.save()
-    }
-
     /// Decodes `values` if the comparison needs them, and compares. Returns a place that could not be
     /// compared.
     fn examine(
@@ -200,7 +203,8 @@ impl TypeCheck {
 
     /// Checks operations before they are applied. Returns whether the description has grown.
     pub(crate) fn check_operations(&self, entry: &Entry, range: Range<usize>) -> Result<bool, StorageError> {
-        let checked = &mut *self.lock();
+        let mut guard = self.lock();
+        let checked = &mut *guard;
         let (may_be_named, mut has_grown) = (checked.named_since.is_some(), false);
         for bytes in operations(entry, range).filter(|bytes| !may_be_named || !is_named(bytes)) {
             let Some((own, layout)) = &mut checked.operation.own else { break };
@@ -215,8 +219,9 @@ impl TypeCheck {
                 return Err(changed(why));
             }
         }
+        drop(guard);
         if has_grown {
-            checked.save()?;
+            self.store_soon();
         }
         Ok(has_grown)
     }
@@ -226,7 +231,7 @@ impl TypeCheck {
         if self.lock().is_by_hand || self.is_named(state)? {
             Ok(())
         } else {
-            self.check_own_state(state, true)
+            self.check_own_state(state, true).map(|()| self.store_soon())
         }
     }
 
@@ -240,9 +245,9 @@ impl TypeCheck {
         if self.is_named(state)? {
             Ok(())
         } else if self.lock().is_by_hand {
-            self.written_by_hand(state, written)
+            self.written_by_hand(state, written).and_then(|()| self.store())
         } else {
-            self.check_own_state(state, false)
+            self.check_own_state(state, false).and_then(|()| self.store())
         }
     }
 
@@ -267,7 +272,6 @@ impl TypeCheck {
             return Err(changed(why));
         }
         checked.warn_of(undescribed.filter(|_| is_foreign));
-        checked.save()?;
         checked.checked_state = Some(state.digest());
         Ok(())
     }
@@ -283,7 +287,9 @@ impl TypeCheck {
         theirs: Description,
         adopts: bool,
     ) -> Result<(), StorageError> {
-        let checked = &mut *self.lock();
+        let mut guard = self.lock();
+        let checked = &mut *guard;
+        let before = checked.description().encode();
         if checked.is_by_hand && theirs.state.as_ref().is_some_and(Layout::is_dynamic) {
             checked.give_up_state();
         }
@@ -295,13 +301,18 @@ impl TypeCheck {
             }
         }
         checked.checked_state = None;
-        checked.save()?;
-        match checked.operation.conflict.as_ref().or(checked.state.conflict.as_ref()) {
+        let has_changed = checked.description().encode() != before;
+        let result = match checked.operation.conflict.as_ref().or(checked.state.conflict.as_ref()) {
             Some(why) if checked.named_since.is_none() => {
                 Err(changed(&format!("compared with {peer}, {why}")))
             }
             _ => Ok(()),
+        };
+        drop(guard);
+        if has_changed {
+            self.store_soon();
         }
+        result
     }
 
     pub(crate) fn description(&self) -> Description {
@@ -331,19 +342,6 @@ impl TypeCheck {
 impl Checked {
     fn description(&self) -> Description {
         Description { operation: self.operation.stored.clone(), state: self.state.stored.clone() }
-    }
-
-    fn save(&mut self) -> Result<(), StorageError> {
-        let description = self.description();
-        let Some((file, content)) = self.file.as_mut().filter(|_| !description.is_empty()) else {
-            return Ok(());
-        };
-        let encoded = description.encode();
-        if *content != encoded {
-            description::write(file, &encoded)?;
-            *content = encoded;
-        }
-        Ok(())
     }
 
     fn warn_of(&mut self, undescribed: Option<String>) {

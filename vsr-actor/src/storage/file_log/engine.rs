@@ -54,6 +54,8 @@ pub(super) struct Options {
     pub(super) prepare_ahead: bool,
     /// The boot id of the machine.
     pub(super) boot: Option<String>,
+    /// Identifies the present mount of the directory's file system.
+    pub(super) mount: Option<String>,
 }
 
 /// Why a batch was not written.
@@ -449,7 +451,7 @@ impl Engine {
         if self.options.durability == Durability::Sync {
             return Ok(());
         }
-        let marked = marker::clear(&*self.files, self.options.boot.as_deref());
+        let marked = marker::clear(&*self.files, self.options.cache());
         marked.map_err(|error| failed(&*self.files, "record a clean shutdown in", "", error))
     }
 

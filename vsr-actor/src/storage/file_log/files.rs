@@ -22,6 +22,10 @@ pub(super) trait Files: fmt::Debug + Send + Sync {
     fn remove(&self, name: &str) -> io::Result<()>;
     /// Fsyncs the directory, which makes earlier creations, renames and removals durable.
     fn sync_names(&self) -> io::Result<()>;
+    /// Fails if the next start would not find the open files.
+    fn check_place(&self) -> io::Result<()> {
+        Ok(())
+    }
     /// Returns the path of a file, for messages.
     fn path(&self, name: &str) -> String;
 }

@@ -141,6 +141,7 @@ impl FileLog {
             }
         }
         let ground = ground.or_else(|| stand_on(&log, None));
+        let (has_ground, written) = (ground.is_some(), newest.slot.sequence);
         let (snapshot, entries) = match ground {
             Some(ground) => (ground.snapshot, ground.entries),
             None => (newest_snapshot, Vec::new()),
@@ -149,13 +150,20 @@ impl FileLog {
         let op = entries.last().map_or(at, |entry| entry.last().max(at));
         let record = record.unwrap_or(newest.slot.record);
         let commit = contents.commit.min(op).max(at);
+        let (boot, mount) = (marker::boot(), marker::mount(&self.directory));
+        let is_trusted =
+            marker::is_trusted(&*files, &names, marker::Cache(boot.as_deref(), mount.as_deref()));
+        let doubts = [
+            (!is_trusted.unwrap_or(false), marker::UNTRUSTED),
+            (is_given_up, "an earlier start did not trust the log, and gave it up"),
+            (log.sequence < written.max(1), "the end of the log is missing"),
+            (!has_ground, "the snapshot from which the log continues is missing"),
+        ];
+        let doubt = doubts.into_iter().find(|(applies, _)| *applies && record.formed);
+        let damage = damage.or(doubt.map(|(_, what)| what.to_owned()));
         // Any part of a log is better than none. A log without operations counts only if the group never had
         // any.
-        let is_whole = damage.is_none()
-            && !is_given_up
-            && log.sequence >= newest.slot.sequence.max(1)
-            && record.start_op.0 == 0
-            && marker::is_trusted(&*files, &names, marker::boot().as_deref()).unwrap_or(false);
+        let is_whole = damage.is_none() && record.start_op.0 == 0;
         let log = if op.0 == 0 && record.formed && !is_whole { LogState::Lost } else { LogState::Intact };
         let restored = Restored { record: Some(record.clone()), snapshot, entries, commit, log };
         Ok(Some(Inspection { record, op, commit, snapshot: at, damage, restored }))

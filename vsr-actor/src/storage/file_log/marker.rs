@@ -1,34 +1,55 @@
-//! The marker file `unflushed`, which exists while the log may hold writes that were not fsynced. It contains
-//! the machine's boot id, because such writes survive in the page cache until the next boot.
+//! The marker file `unflushed`, which exists while the log may hold writes that were not fsynced. Such writes
+//! survive in the page cache until the machine reboots or the volume is unmounted, so it names both.
+//!
+//! Format 1 is the boot id alone. Format 2 has three lines: `unflushed 2`, the boot id and the mount.
 
-use super::{files::Files, names::UNFLUSHED};
-use std::io;
+use super::{engine::Options, files::Files, names::UNFLUSHED};
+use std::{fs, io, path::Path};
 
-/// Returns whether the log is complete: all writes were fsynced, or the machine has not rebooted since.
-pub(super) fn is_trusted(files: &dyn Files, names: &[String], boot: Option<&str>) -> io::Result<bool> {
+pub(super) const UNTRUSTED: &str =
+    "the machine may have crashed before all writes were fsynced, or the volume was unmounted";
+
+/// The boot and the mount that hold the page cache. Either may be unknown.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Cache<'a>(pub(super) Option<&'a str>, pub(super) Option<&'a str>);
+
+impl Options {
+    pub(super) fn cache(&self) -> Cache<'_> {
+        Cache(self.boot.as_deref(), self.mount.as_deref())
+    }
+}
+
+impl Cache<'_> {
+    fn text(self) -> Option<String> {
+        Some(format!("unflushed 2\n{}\n{}\n", self.0?, self.1?))
+    }
+}
+
+/// Returns whether the log is complete: all writes were fsynced, or the page cache still has them.
+pub(super) fn is_trusted(files: &dyn Files, names: &[String], cache: Cache<'_>) -> io::Result<bool> {
     if !names.iter().any(|name| name == UNFLUSHED) {
         return Ok(true);
     }
     let file = files.open(UNFLUSHED)?;
     let mut found = vec![0; file.len()?.min(256) as usize];
     file.read_at(0, &mut found)?;
-    Ok(boot.is_some_and(|boot| boot.as_bytes() == found))
+    Ok([cache.0, cache.text().as_deref()].into_iter().flatten().any(|text| text.as_bytes() == found))
 }
 
-/// Creates the marker. Only its name must be durable: after a crash, no contents can match the new boot id.
-pub(super) fn set(files: &dyn Files, boot: Option<&str>) -> io::Result<()> {
+/// Creates the marker. Only its name must be durable: after a crash, no contents can match the new cache.
+pub(super) fn set(files: &dyn Files, cache: Cache<'_>) -> io::Result<()> {
     let file = files.create(UNFLUSHED)?;
-    file.write_at(0, boot.unwrap_or_default().as_bytes())?;
+    file.write_at(0, cache.text().unwrap_or_default().as_bytes())?;
     files.sync_names()
 }
 
 /// Removes the marker, once everything is fsynced.
-pub(super) fn clear(files: &dyn Files, boot: Option<&str>) -> io::Result<()> {
+pub(super) fn clear(files: &dyn Files, cache: Cache<'_>) -> io::Result<()> {
     match files.remove(UNFLUSHED) {
         Ok(()) => files.sync_names().inspect_err(|_| {
             // If the marker were gone from the cache but still on disk, it would reappear after a crash and
             // invalidate the log.
-            let _ = set(files, boot);
+            let _ = set(files, cache);
         }),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(error) => Err(error),
@@ -40,12 +61,42 @@ pub(super) fn clear(files: &dyn Files, boot: Option<&str>) -> io::Result<()> {
 pub(super) fn distrust(files: &dyn Files) {
     if files.open(UNFLUSHED).is_ok() {
         // The disk is failing, and the caller already reports that.
-        let _ = set(files, None);
+        let _ = set(files, Cache::default());
     }
 }
 
 /// Returns the machine's boot id, if the system has one.
 pub(super) fn boot() -> Option<String> {
-    let id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+    let id = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     Some(id.trim().to_owned()).filter(|id| !id.is_empty())
+}
+
+/// Identifies the present mount of the file system that holds `directory`.
+///
+/// The kernel makes a new entry in sysfs whenever it mounts one of these file systems, and a restarted container
+/// sees the same one. For others there is only the mount id, which the kernel may use again.
+#[cfg(unix)]
+pub(super) fn mount(directory: &Path) -> Option<String> {
+    use std::os::{fd::AsRawFd, unix::fs::MetadataExt};
+    let opened = fs::File::open(directory).ok()?;
+    let device = opened.metadata().ok()?.dev();
+    let (major, minor) =
+        ((device >> 8 & 0xfff) | (device >> 32 & !0xfff), (device & 0xff) | (device >> 12 & 0xffff_ff00));
+    let in_sysfs = || {
+        let link = fs::read_link(format!("/sys/dev/block/{major}:{minor}")).ok()?;
+        ["ext4", "xfs", "f2fs"].into_iter().find_map(|kind| {
+            let entry = fs::metadata(Path::new("/sys/fs").join(kind).join(link.file_name()?)).ok()?;
+            Some(format!("{kind} {}", entry.ino()))
+        })
+    };
+    in_sysfs().or_else(|| {
+        let info = fs::read_to_string(format!("/proc/self/fdinfo/{}", opened.as_raw_fd())).ok()?;
+        let id = info.lines().find_map(|line| line.strip_prefix("mnt_id:"))?;
+        Some(format!("mount {} {major}:{minor}", id.trim()))
+    })
+}
+
+#[cfg(not(unix))]
+pub(super) fn mount(_: &Path) -> Option<String> {
+    None
 }

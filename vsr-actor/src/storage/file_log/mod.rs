@@ -13,6 +13,7 @@ mod marker;
 mod names;
 mod opening;
 mod paused;
+mod pinned;
 mod pool;
 mod record_file;
 mod replacement;
@@ -35,6 +36,7 @@ pub use files::remove_large_file;
 use files::{Directory, Files};
 pub use inspection::Inspection;
 use paused::Hold;
+pub(crate) use pinned::Pinned;
 use stage::Stages;
 use std::{
     path::{Path, PathBuf},
@@ -225,6 +227,7 @@ impl FileLog {
             idle_after: Duration::from_secs(30),
             prepare_ahead: true,
             boot: marker::boot(),
+            mount: None,
         }
     }
 }
@@ -278,12 +281,13 @@ fn open(
 ) -> Result<(Open, Restored), StorageError> {
     let failed = |what: &str, error| files::failed_at(&directory.display(), what, error);
     Directory(directory.clone()).create_durably().map_err(|error| failed("create the directory", error))?;
+    let pinned = Pinned::new(directory.clone()).map_err(|error| failed("open", error))?;
     let lock = lock::take(&directory)?;
     replacement::recover(&directory)?;
     #[cfg(unix)]
     Directory(directory.clone()).hide_from_others();
-    let files: Arc<dyn Files> = Arc::new(Directory(directory.clone()));
-    let opened = opening::open(files.clone(), options)?;
+    let files: Arc<dyn Files> = Arc::new(pinned);
+    let opened = opening::open(files.clone(), Options { mount: marker::mount(&directory), ..options })?;
     for note in opened.notes {
         persisted.note(format!("{}: {note}", directory.display()));
     }

@@ -87,14 +87,12 @@ fn read(files: &Arc<dyn Files>, names: &[String], options: &Options) -> Result<R
     let Found { record_file, newest, agree } = RecordFile::open(&**files, names)?;
     let slot = newest.as_ref().map(|newest| &newest.slot);
     let from = slot.map_or(0, |slot| slot.log_from);
-    let trusted = marker::is_trusted(&**files, names, options.boot.as_deref());
+    let trusted = marker::is_trusted(&**files, names, options.cache());
     let trusted = trusted.map_err(|error| failed(&**files, "read the file `unflushed` in", "", error))?;
     let log = match scan::scan(&**files, names, from)? {
         Scan::Suspect(what) => Err(what),
         // Without a record, no write was ever reported as complete.
-        Scan::Clean(_) if !trusted && slot.is_some() => {
-            Err("the machine may have crashed before all writes were fsynced".into())
-        }
+        Scan::Clean(_) if !trusted && slot.is_some() => Err(marker::UNTRUSTED.into()),
         Scan::Clean(log) => match slot {
             Some(slot) if slot.sequence > log.sequence => Err(format!(
                 "frame {} was written, but the log in {} ends at frame {}",
@@ -406,7 +404,7 @@ impl Engine {
                     _ => None,
                 };
                 if let Some((from, to)) = erased {
-                    segment.file.write_at(from, &vec![0; (to - from) as usize])?;
+                    erase(segment, from, to)?;
                 }
                 if index == 0 || erases { segment.file.sync() } else { Ok(()) }
             };
@@ -431,10 +429,41 @@ impl Engine {
             segment::name_again(&*self.files, segment.number)?;
         }
         self.files.sync_names()?;
-        marker::clear(&*self.files, self.options.boot.as_deref())?;
+        marker::clear(&*self.files, self.options.cache())?;
         if self.options.durability == Durability::Sync {
             return Ok(());
         }
-        marker::set(&*self.files, self.options.boot.as_deref())
+        match marker::set(&*self.files, self.options.cache()) {
+            // A log that fsyncs every write needs no marker.
+            Err(error) if is_full(&error) => {
+                self.options.durability = Durability::Sync;
+                marker::clear(&*self.files, self.options.cache())
+            }
+            set => set,
+        }
     }
+}
+
+fn is_full(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
+/// Writes zeros. On a full disk it skips the blocks that need space and read as zeros, because those are holes.
+fn erase(segment: &Segment, mut from: u64, to: u64) -> io::Result<()> {
+    const BLOCK: u64 = 4096;
+    match segment.file.write_at(from, &vec![0; (to - from) as usize]) {
+        Err(error) if is_full(&error) => {}
+        written => return written,
+    }
+    while from < to {
+        let mut block = vec![0; ((from / BLOCK + 1) * BLOCK).min(to) as usize - from as usize];
+        if let Err(error) = segment.file.write_at(from, &block) {
+            segment.file.read_at(from, &mut block)?;
+            if !is_full(&error) || block.iter().any(|byte| *byte != 0) {
+                return Err(error);
+            }
+        }
+        from += block.len() as u64;
+    }
+    Ok(())
 }

@@ -30,6 +30,8 @@ pub(super) struct Work {
     pub(super) persisted: Persisted,
     /// Set when the `FileLog` is dropped.
     pub(super) abandoned: Arc<AtomicBool>,
+    /// Set when the `FileLog` is closed.
+    pub(super) closing: Arc<AtomicBool>,
     /// Writes that were taken from the queue and are not complete.
     batch: Vec<Write>,
     /// When `batch` is retried, while the storage is stalled.
@@ -57,6 +59,7 @@ impl Work {
             engine,
             persisted,
             abandoned: Arc::default(),
+            closing: Arc::default(),
             batch: Vec::new(),
             retry_at: None,
             flush_at: None,
@@ -85,6 +88,10 @@ impl Work {
                     return Ok(next.map_or(Next::WhenWoken, Next::At));
                 }
             }
+        }
+        // Nothing depends on stalled writes, because they were never reported. The earlier ones need their fsync.
+        if self.retry_at.is_some() && self.closing.load(Ordering::Acquire) {
+            return self.close().map(|()| Next::Never);
         }
         if self.abandoned.load(Ordering::Acquire) {
             return Ok(Next::Never);
@@ -146,7 +153,13 @@ impl Work {
 
     /// Writes a batch. Returns false if the storage is stalled. The next call must then pass the same batch.
     pub(super) fn write(&mut self, batch: &[Write]) -> Result<bool, StorageError> {
-        match self.engine.write(batch) {
+        let written = self.engine.write(batch).and_then(|()| {
+            let files = &*self.engine.files;
+            files
+                .check_place()
+                .map_err(|error| Fault::Failed(super::files::failed(files, "write to", "", error)))
+        });
+        match written {
             Ok(()) => {
                 let last = batch.last().expect("a batch has a first write").id;
                 self.last = Some(last);

@@ -23,6 +23,7 @@ pub(super) struct Writer {
     writes: Option<Sender<Write>>,
     task: Arc<Task>,
     abandoned: Arc<AtomicBool>,
+    closing: Arc<AtomicBool>,
     ended: Option<oneshot::Receiver<()>>,
 }
 
@@ -35,7 +36,7 @@ impl Writer {
     ) -> io::Result<Self> {
         let (writes, waiting) = mpsc::channel();
         let (end, ended) = oneshot::channel();
-        let abandoned = work.abandoned.clone();
+        let (abandoned, closing) = (work.abandoned.clone(), work.closing.clone());
         let mut running = Some((work, waiting, release, end));
         let task = pool.task(move || {
             let Some((work, waiting, ..)) = &mut running else { return Next::Never };
@@ -54,7 +55,7 @@ impl Writer {
         })?;
         // The first turn sets the timer for a log that stays idle.
         task.wake();
-        Ok(Self { writes: Some(writes), task, abandoned, ended: Some(ended) })
+        Ok(Self { writes: Some(writes), task, abandoned, closing, ended: Some(ended) })
     }
 
     /// Queues a write. Returns false if the task has ended.
@@ -64,8 +65,9 @@ impl Writer {
         is_queued
     }
 
-    /// Waits until all writes are durable. A paused clock does not advance meanwhile.
+    /// Waits until all writes are durable, or one is stalled. A paused clock does not advance meanwhile.
     pub(super) async fn close(&mut self, is_paused: bool) {
+        self.closing.store(true, Ordering::Release);
         self.writes = None;
         self.task.wake();
         // The task sends nothing on this channel; it only drops the sender.

@@ -289,7 +289,7 @@ impl<S> Secured<S> {
     #[must_use]
     pub fn proof(&self) -> PeerProof {
         if !self.is_named {
-            return PeerProof { names: None };
+            return PeerProof { names: None, certificate: None };
         }
         PeerProof::of(self.stream.get_ref().1.peer_certificates().and_then(<[_]>::first))
     }

@@ -1,7 +1,7 @@
 //! Rare orders of events, slow connections and wrong addresses.
 
 use super::{
-    Items, Ledger, Write, config, items,
+    Items, Ledger, NewerWrite as Newer, Write, config, connect_newer, items, ms,
     network::{Fault, Network},
     start,
     strangers::hello,
@@ -13,25 +13,19 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
-    time::Duration,
 };
 use tokio::{io::AsyncWriteExt, time::sleep};
 use vsr_actor::{
     ClientPort, Cluster, Config, Outcome, RemoteClient, ReplicaId, RequestError, Ticket, Verdict,
     doc_example::Counter,
-    prelude::*,
     vsr_core::{Body, ClusterId},
 };
 
 const R0: ReplicaId = ReplicaId(0);
 const R1: ReplicaId = ReplicaId(1);
 
-fn ms(count: u64) -> Duration {
-    Duration::from_millis(count)
-}
-
 /// The client reaches R0 only.
-fn only_r0(cluster: &Cluster<Ledger>) -> Network {
+pub(super) fn only_r0(cluster: &Cluster<Ledger>) -> Network {
     let port = with_queries(ClientPort::new(&cluster.handle(R0).unwrap()));
     Network::serving(move |id, stream| {
         if id != R0 {
@@ -171,24 +165,8 @@ async fn one_frame_with_a_wrong_session_does_not_lock_out_its_owner() {
 
 #[tokio::test(start_paused = true)]
 async fn a_rejection_after_a_reconnect_spares_the_requests_before_it() {
-    #[derive(Serialize, Deserialize)]
-    enum Newer {
-        Add(u64),
-        Large(u64, usize),
-        Pad(String),
-        Unknown,
-    }
-    #[derive(Serialize, Deserialize)]
-    struct Idea;
-    impl StateMachine for Idea {
-        type Operation = Newer;
-        type Reply = (usize, String);
-        fn handle_commit(&mut self, _: &Commit, _: Newer) -> (usize, String) {
-            unreachable!("only clients use this type")
-        }
-    }
     let (_cluster, network) = start(1, Config::default()).await;
-    let client = network.connect_with(RemoteClient::<Idea>::builder().name("Ledger")).await.unwrap();
+    let client = connect_newer(&network).await.unwrap();
     client.request(Newer::Add(0)).await.unwrap();
     let mut is_first = true;
     network.set_rule(move |frame| match frame.is_request() && std::mem::take(&mut is_first) {

@@ -3,15 +3,19 @@
 mod edge_cases;
 mod faults;
 mod groups;
+mod line;
+mod lines;
 pub(crate) mod network;
+mod recovery;
 mod rules;
+mod seeded;
 mod strangers;
 mod tcp;
 mod types;
 
 use network::Network;
 use std::{sync::Arc, time::Duration};
-use vsr_actor::{ClientPort, Config, Query, prelude::*};
+use vsr_actor::{ClientPort, Config, ConnectError, Query, RemoteClient, prelude::*};
 
 /// Keeps what it is given, in order, so that loss, repetition and disorder are visible.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -66,8 +70,62 @@ impl Query<At> for Ledger {
     }
 }
 
+/// The answer has this many bytes. The text only makes the query large.
+#[derive(Clone, Serialize, Deserialize)]
+struct Report(usize, String);
+
+impl Query<Report> for Ledger {
+    type Answer = String;
+    const NAME: &str = "report";
+
+    fn query(&self, Report(bytes, _): Report) -> String {
+        "x".repeat(bytes)
+    }
+}
+
+/// The ledger as a newer client knows it.
+#[derive(Serialize, Deserialize)]
+struct NewerLedger;
+
+#[derive(Serialize, Deserialize)]
+enum NewerWrite {
+    Add(u64),
+    Large(u64, usize),
+    Pad(String),
+    Unknown,
+}
+
+impl StateMachine for NewerLedger {
+    type Operation = NewerWrite;
+    type Reply = (usize, String);
+
+    fn handle_commit(&mut self, _: &Commit, _: NewerWrite) -> (usize, String) {
+        unreachable!("only clients use this type")
+    }
+}
+
+impl<Q: vsr_actor::Payload> Query<Q> for NewerLedger
+where
+    Ledger: Query<Q>,
+{
+    type Answer = <Ledger as Query<Q>>::Answer;
+    const NAME: &str = <Ledger as Query<Q>>::NAME;
+
+    fn query(&self, _: Q) -> Self::Answer {
+        unreachable!("only clients use this type")
+    }
+}
+
+async fn connect_newer(network: &Network) -> Result<RemoteClient<NewerLedger>, ConnectError> {
+    network.connect_with(RemoteClient::builder().name("Ledger")).await
+}
+
 fn with_queries(port: ClientPort<Ledger>) -> ClientPort<Ledger> {
-    port.query::<Items>().query::<At>()
+    port.query::<Items>().query::<At>().query::<Report>()
+}
+
+fn ms(count: u64) -> Duration {
+    Duration::from_millis(count)
 }
 
 fn config(sessions_max: u32) -> Config {

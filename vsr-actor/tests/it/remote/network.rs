@@ -1,5 +1,6 @@
 //! In-memory connections between clients and ports, with a fault possible at every frame.
 
+use super::line::Line;
 use std::{
     io,
     sync::{Arc, Mutex},
@@ -18,7 +19,10 @@ use vsr_actor::{
 pub(super) const REQUEST: u32 = 2;
 pub(super) const REPLY: u32 = 3;
 
-#[derive(Clone, Copy, Debug)]
+/// The address of a load balancer, which gives each new connection to the next replica that is ready.
+const BALANCER: ReplicaId = ReplicaId(100);
+
+#[derive(Clone, Copy, Debug, Hash)]
 pub(super) struct Frame {
     /// Counts the connections from 0.
     pub(super) connection: usize,
@@ -51,10 +55,18 @@ pub(super) enum Fault {
 }
 
 type Rule = Box<dyn FnMut(Frame) -> Fault + Send>;
-type Serve = Box<dyn Fn(ReplicaId, DuplexStream) -> io::Result<()> + Send>;
+type Serve = Box<dyn FnMut(ReplicaId, DuplexStream) -> io::Result<()> + Send>;
 
 #[derive(Clone)]
-pub(crate) struct Network(Arc<Mutex<State>>);
+pub(crate) struct Network(Arc<Mutex<State>>, Access);
+
+/// How one client reaches the network.
+#[derive(Clone, Default)]
+struct Access {
+    line: Option<Line>,
+    /// Whether it reaches only the load balancer.
+    is_balanced: bool,
+}
 
 struct State {
     serve: Serve,
@@ -75,11 +87,18 @@ impl Network {
     pub(super) fn serving(
         serve: impl Fn(ReplicaId, DuplexStream) -> io::Result<()> + Send + 'static,
     ) -> Self {
-        Self(Arc::new(Mutex::new(State {
-            serve: Box::new(serve),
-            rule: Box::new(|_| Fault::None),
-            connections: 0,
-        })))
+        let state = State { serve: Box::new(serve), rule: Box::new(|_| Fault::None), connections: 0 };
+        Self(Arc::new(Mutex::new(state)), Access::default())
+    }
+
+    /// Returns this network as a client at the end of `line` sees it.
+    pub(super) fn over(&self, line: &Line) -> Self {
+        Self(self.0.clone(), Access { line: Some(line.clone()), ..self.1 })
+    }
+
+    /// Returns this network as a client behind the load balancer sees it.
+    pub(super) fn balanced(&self) -> Self {
+        Self(self.0.clone(), Access { is_balanced: true, ..self.1.clone() })
     }
 
     /// New connections go to this cluster.
@@ -88,9 +107,17 @@ impl Network {
         cluster: &Arc<Cluster<M>>,
         port: fn(ClientPort<M>) -> ClientPort<M>,
     ) {
-        let cluster = Arc::downgrade(cluster);
+        let (cluster, mut turn) = (Arc::downgrade(cluster), 0);
         self.0.lock().unwrap().serve = Box::new(move |id, stream| {
-            let replica = cluster.upgrade().and_then(|cluster| cluster.handle(id).ok());
+            let replica = cluster.upgrade().and_then(|cluster| {
+                if id != BALANCER {
+                    return cluster.handle(id).ok();
+                }
+                let all = cluster.ids().iter().filter_map(|id| cluster.handle(*id).ok());
+                let ready: Vec<_> = all.filter(|replica| replica.status().is_ready()).collect();
+                turn += 1;
+                ready.get(turn % ready.len().max(1)).cloned()
+            });
             tokio::spawn(
                 port(ClientPort::new(&replica.ok_or(io::ErrorKind::ConnectionRefused)?)).serve(stream),
             );
@@ -121,7 +148,10 @@ impl Network {
         (self.0.lock().unwrap().serve)(id, theirs).map(|()| ours)
     }
 
-    fn dial(&self, replica: ReplicaId) -> io::Result<DuplexStream> {
+    pub(super) fn dial(&self, replica: ReplicaId) -> io::Result<DuplexStream> {
+        if self.1.is_balanced && replica != BALANCER {
+            return Err(io::ErrorKind::HostUnreachable.into());
+        }
         let (from_port, to_port) = split(self.raw(replica)?);
         let (ours, theirs) = duplex(1 << 16);
         let (from_client, to_client) = split(theirs);
@@ -144,7 +174,10 @@ impl Network {
                 let _ = tokio::io::copy(&mut from_port, &mut tokio::io::sink()).await;
             }
         });
-        Ok(ours)
+        Ok(match &self.1.line {
+            Some(line) => line.extend(ours),
+            None => ours,
+        })
     }
 
     /// Copies frames until the connection is cut. Returns a frame that is to arrive late.
@@ -158,7 +191,9 @@ impl Network {
         loop {
             let length = from.read_u32_le().await?;
             let mut bytes = length.to_le_bytes().to_vec();
-            bytes.resize(4 + length as usize, 0);
+            // The end of a large frame is passed on as it arrives.
+            let rest = u64::from(length.saturating_sub(1024));
+            bytes.resize(4 + length.min(1024) as usize, 0);
             from.read_exact(&mut bytes[4..]).await?;
             let tag = bytes[4..].first_chunk().map(|tag| u32::from_le_bytes(*tag));
             let fault = tag.map_or(Fault::None, |tag| (self.0.lock().unwrap().rule)(Frame { tag, ..frame }));
@@ -166,12 +201,19 @@ impl Network {
                 Fault::None => {}
                 Fault::Delay(delay) => sleep(delay).await,
                 Fault::Cut(count) => {
+                    from.take(rest).read_to_end(&mut bytes).await?;
                     return to.write_all(&bytes[..count.min(bytes.len())]).await.map(|()| None);
                 }
                 Fault::HalfOpen => return tokio::io::copy(from, &mut tokio::io::sink()).await.map(|_| None),
-                Fault::Late(delay) => return Ok(Some((delay, bytes))),
+                Fault::Late(delay) => {
+                    from.take(rest).read_to_end(&mut bytes).await?;
+                    return Ok(Some((delay, bytes)));
+                }
             }
             to.write_all(&bytes).await?;
+            if rest > 0 {
+                tokio::io::copy(&mut from.take(rest), to).await?;
+            }
         }
     }
 
@@ -179,8 +221,11 @@ impl Network {
         &self,
         builder: RemoteClientBuilder<M>,
     ) -> Result<RemoteClient<M>, ConnectError> {
-        let network = self.clone();
-        builder.over([ReplicaId(0)], move |id| std::future::ready(network.dial(id))).await
+        let (network, seed) = (self.clone(), if self.1.is_balanced { BALANCER } else { ReplicaId(0) });
+        builder
+            .seed(self.connections() as u64)
+            .over([seed], move |id| std::future::ready(network.dial(id)))
+            .await
     }
 
     /// Connects a client that knows only replica 0 at first.

@@ -6,7 +6,10 @@ use std::{
     sync::{Arc, Mutex},
     time::Duration,
 };
-use tokio::{net::TcpListener, time::timeout};
+use tokio::{
+    net::{TcpListener, TcpStream},
+    time::timeout,
+};
 use tokio_stream::StreamExt;
 use vsr_actor::{
     ClientListener, ClientPort, ClientSecurity, ConnectError, FileLog, Handle, RemoteClient, ReplicaBuilder,
@@ -30,28 +33,84 @@ async fn adjacent_sockets() -> (TcpListener, TcpListener) {
     }
 }
 
-#[tokio::test]
-async fn one_address_is_enough_to_survive_the_loss_of_its_replica() {
+/// Starts three servers, whose client ports are one above their peer ports.
+async fn three_servers() -> Vec<(Tcp, Handle<Ledger>, ClientListener)> {
     let (ids, mut sockets) = ([0, 1, 2].map(ReplicaId), Vec::new());
     for _ in ids {
         sockets.push(adjacent_sockets().await);
     }
     let peers: Vec<_> =
         ids.into_iter().zip(sockets.iter().map(|(peer, _)| peer.local_addr().unwrap())).collect();
-    let mut servers: Vec<(Tcp, Handle<Ledger>, ClientListener)> = Vec::new();
+    let mut servers = Vec::new();
     for (id, (peer, client)) in ids.into_iter().zip(sockets) {
         let tcp = Tcp::listen(peer, TcpConfig::new(id, ids), StaticAddresses::new(peers.clone())).unwrap();
         let replica = tcp.start(ReplicaBuilder::new(id, ids, Ledger::default())).await.unwrap();
         let listener = with_queries(ClientPort::new(&replica)).listen_on(client, ClientSecurity::none());
         servers.push((tcp, replica, listener.unwrap()));
     }
+    servers
+}
+
+async fn survives_the_loss_of_its_seed(mut servers: Vec<(Tcp, Handle<Ledger>, ClientListener)>) {
     let client = connect(servers[0].2.local_addr()).await;
     client.request(Write::Add(1)).await.unwrap();
     // The addresses come right behind the handshake, so before this answer.
     assert_eq!(client.query(Items).await.unwrap(), [1]);
     drop(servers.remove(0));
     assert_eq!(client.request(Write::Add(2)).await.unwrap().0, 1);
-    assert_ne!(client.primary_hint().unwrap().replica, ids[0]);
+    assert_ne!(client.primary_hint().unwrap().replica, ReplicaId(0));
+}
+
+#[tokio::test]
+async fn one_address_is_enough_to_survive_the_loss_of_its_replica() {
+    let servers = three_servers().await;
+    servers[0].1.client().with_deadline(PATIENCE).query(Items).await.unwrap();
+    survives_the_loss_of_its_seed(servers).await;
+}
+
+#[tokio::test]
+async fn one_address_is_enough_after_the_members_have_changed() {
+    let servers = three_servers().await;
+    let first = &servers[0].1;
+    first.client().with_deadline(PATIENCE).query(Items).await.unwrap();
+    let at = |(tcp, replica, _): &(Tcp, Handle<Ledger>, _)| (replica.id(), tcp.local_addr().to_string());
+    let change = servers.iter().map(at).fold(first.members().now.change(), |it, (id, at)| it.at(id, at));
+    first.change(change).await.unwrap();
+    survives_the_loss_of_its_seed(servers).await;
+}
+
+#[tokio::test]
+async fn a_port_that_shuts_down_answers_what_it_has_admitted() {
+    let cluster = Cluster::in_process(3, Ledger::default).await.unwrap();
+    let primary = cluster.handle(cluster.primary().await.unwrap()).unwrap();
+    let listener = ClientPort::new(&primary).listen("127.0.0.1:0", ClientSecurity::none()).await.unwrap();
+    let client = connect(listener.local_addr()).await;
+    client.request(Write::Add(0)).await.unwrap();
+    let (before, mut status) = (primary.status().protocol.op, primary.watch_status());
+    let _slow = cluster.rule(|_, _, _| vsr_actor::Verdict::Delay(Duration::from_millis(100)));
+    let ticket = client.with_deadline(Duration::from_secs(5)).try_submit(Write::Add(1)).unwrap();
+    while status.latest().protocol.op == before {
+        status.next().await.unwrap();
+    }
+    listener.shutdown().await;
+    assert_eq!(ticket.await.map(|reply| reply.0), Ok(1));
+}
+
+#[tokio::test]
+async fn slow_handshakes_are_not_aborted_by_later_ones() {
+    let cluster = Cluster::in_process(1, Ledger::default).await.unwrap();
+    let port = ClientPort::new(&cluster.handle(cluster.primary().await.unwrap()).unwrap());
+    let listener = port.listen("127.0.0.1:0", ClientSecurity::none()).await.unwrap();
+    let mut silent = Vec::new();
+    for _ in 0..300 {
+        silent.push(TcpStream::connect(listener.local_addr()).await.unwrap());
+    }
+    // The port accepts connections in order, so it now has all of them.
+    connect(listener.local_addr()).await;
+    let oldest = Arc::new(Mutex::new(Some(silent.remove(0))));
+    let dial =
+        move |_| std::future::ready(oldest.lock().unwrap().take().ok_or(std::io::ErrorKind::NotFound.into()));
+    RemoteClient::<Ledger>::over([ReplicaId(0)], dial).await.unwrap();
 }
 
 #[tokio::test]

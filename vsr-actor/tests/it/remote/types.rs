@@ -97,7 +97,7 @@ async fn an_unknown_or_undecodable_query_is_rejected() {
     let (_cluster, network) = start(1, Config::default()).await;
     let client = connect::<Client>(&network, "Ledger").await.unwrap();
     let error = client.query(Items).await.unwrap_err().to_string();
-    assert!(error.contains(r#"no query "sum", only ["at", "items"]"#), "{error}");
+    assert!(error.contains(r#"no query "sum", only ["at", "items", "report"]"#), "{error}");
     assert!(matches!(client.query("one".to_owned()).await, Err(RequestError::Rejected { .. })));
     assert!(matches!(client.query("x".repeat(5 << 20)).await, Err(RequestError::TooLarge { .. })));
     assert!(matches!(
@@ -161,4 +161,43 @@ async fn with_names_the_order_may_differ_and_the_port_checks_versions_and_depth(
         assert!(matches!(rejected, Err(RequestError::Rejected { .. })), "{rejected:?}");
     }
     assert_eq!(client.request(Other::Move { down: 0, up: 1 }).await, Ok(5));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_operation_without_names_cannot_stop_a_release_with_other_types() {
+    #[derive(Serialize, Deserialize)]
+    struct Deposit {
+        cents: u32,
+    }
+    #[derive(Serialize, Deserialize)]
+    struct WithMemo {
+        cents: u32,
+        #[serde(default)]
+        memo: String,
+    }
+    #[derive(Serialize, Deserialize)]
+    #[serde(bound = "")]
+    struct Bank<O>(u64, #[serde(skip)] PhantomData<fn(O)>);
+    impl<O: Payload> StateMachine for Bank<O> {
+        type Operation = O;
+        type Reply = u64;
+        const NAMED_SINCE: Option<u32> = Some(0);
+
+        fn handle_commit(&mut self, _: &Commit, _: O) -> u64 {
+            self.0 += 1;
+            self.0
+        }
+    }
+    let directory = crate::file_log::Directory::new();
+    let cluster =
+        Cluster::builder(1, || Bank::<Deposit>(0, PhantomData)).data_dir(&directory.0).start().await;
+    let cluster = Arc::new(cluster.unwrap());
+    cluster.primary().await.unwrap();
+    let network = Network::new(&cluster, |port| port.name("Bank"));
+    let client = connect::<Idea<Deposit, u64>>(&network, "Bank").await.unwrap();
+    assert_eq!(client.request(Deposit { cents: 5 }).await, Ok(1));
+    // A graceful stop would take a snapshot, and leave nothing to replay.
+    cluster.crash(vsr_actor::ReplicaId(0)).await.unwrap();
+    let next = Cluster::builder(1, || Bank::<WithMemo>(0, PhantomData)).data_dir(&directory.0).start().await;
+    assert_eq!(next.unwrap().client().request(WithMemo { cents: 1, memo: String::new() }).await, Ok(2));
 }

@@ -69,10 +69,18 @@ async fn both_sides_verify_certificates_and_a_client_cannot_pose_as_a_port() {
         assert!(connect(&port, secret(b'a')).await.is_err());
     }
     let refusal = connect(&listen(&cluster, with(&web)).await, with(&web)).await.unwrap_err();
-    assert_eq!(
-        refusal,
-        "the port's certificate needs one of the DNS names localhost, cluster-0 or r0.cluster-0"
-    );
+    assert_eq!(refusal, "the port's certificate needs one of the names localhost, cluster-0 or r0.cluster-0");
+}
+
+#[tokio::test]
+async fn a_certificate_may_name_the_ip_address_of_a_port() {
+    let (cluster, authority) = (cluster(1).await, Authority::new("web-address"));
+    let web = with(&authority.sign("web", "web", |_| ()));
+    for (name, is_valid) in [("127.0.0.1", true), ("127.0.0.2", false)] {
+        let port = listen(&cluster, with(&authority.sign("port", name, |_| ()))).await;
+        let connected = RemoteClient::<Journal>::connect([port.local_addr()], web.clone()).await;
+        assert_eq!(connected.is_ok(), is_valid, "{name}: {connected:?}");
+    }
 }
 
 #[tokio::test]

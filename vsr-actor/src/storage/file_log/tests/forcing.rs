@@ -96,7 +96,7 @@ async fn a_log_that_nobody_may_trust_is_better_than_none() {
     fs::write(directory.join("unflushed"), "another boot").expect("there is room");
     let log = FileLog::new(directory);
     let found = log.inspect().expect("it can be read").expect("a replica was there");
-    assert_eq!((found.record.replica, found.damage.clone()), (ID, None));
+    assert!(found.record.replica == ID && found.damage.is_some());
     assert!(found.op.0 >= 2 && found.commit <= found.op);
     let record = log.force(Counter::default()).await.expect("there is a log");
     assert!(epoch(&record) >= EpochNumber(1 << 16));

@@ -13,6 +13,7 @@ mod pool;
 mod script;
 mod sizes;
 mod stages;
+mod volumes;
 mod writer;
 
 use super::{
@@ -39,6 +40,7 @@ fn options() -> Options {
         idle_after: Duration::from_secs(3600),
         prepare_ahead: false,
         boot: Some("this boot".into()),
+        mount: Some("this mount".into()),
     }
 }
 
