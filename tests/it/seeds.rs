@@ -155,3 +155,8 @@ fn late_registrations_do_not_keep_a_healed_group_from_finishing() {
 fn an_old_binary_seeds_a_group_that_it_can_run() {
     assert_eq!(run(912_272_755, Options::default()).violation, None);
 }
+
+#[test]
+fn a_replica_installs_the_entries_that_were_kept_for_it_in_a_new_view() {
+    assert_eq!(run(159, Options::default()).violation, None);
+}
