@@ -188,19 +188,26 @@ impl Replica {
         }
     }
 
+    /// Held requests give way, or they would keep out the very request that they wait for (rule P6).
+    #[cold]
+    fn drop_a_held_request(&mut self, from: usize) -> Result<(), Refusal> {
+        let Mode::Primary(primary) = &mut self.mode else { return Err(Refusal::NoPrimary) };
+        let dropped = primary.queue.drop_last_held(from).ok_or(Refusal::Overloaded)?;
+        if from == self.roles.me {
+            self.refuse(dropped, Refusal::Overloaded);
+        }
+        Ok(())
+    }
+
     /// Admits, holds or refuses a request. A copy of a request in flight is dropped, because the commit will
     /// answer it.
     fn enqueue(&mut self, request: &Request, from: usize) -> Result<(), Refusal> {
-        let mut admission = self.admission(request, from)?;
-        // Held requests give way, or they would keep out the very request that they wait for (rule P6).
-        while matches!(admission, Admission::NoRoom) {
-            let Mode::Primary(primary) = &mut self.mode else { return Err(Refusal::NoPrimary) };
-            let dropped = primary.queue.drop_last_held(from).ok_or(Refusal::Overloaded)?;
-            if from == self.roles.me {
-                self.refuse(dropped, Refusal::Overloaded);
+        let admission = loop {
+            match self.admission(request, from)? {
+                Admission::NoRoom => self.drop_a_held_request(from)?,
+                admission => break admission,
             }
-            admission = self.admission(request, from)?;
-        }
+        };
         let Mode::Primary(primary) = &mut self.mode else { return Err(Refusal::NoPrimary) };
         let queue = &mut primary.queue;
         match (admission, request.origin) {
