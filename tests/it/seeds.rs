@@ -157,6 +157,6 @@ fn an_old_binary_seeds_a_group_that_it_can_run() {
 }
 
 #[test]
-fn a_replica_installs_the_entries_that_were_kept_for_it_in_a_new_view() {
+fn kept_entries_do_not_overfill_the_log_of_a_new_view() {
     assert_eq!(run(159, Options::default()).violation, None);
 }

@@ -498,6 +498,8 @@ switches! {
     KeepNothingForAbsent = "keep-nothing-for-absent",
     /// E2: start a snapshot from any replica, although another one is sending entries.
     TakeAnySnapshot = "take-any-snapshot",
+    /// B12: install all the entries that another replica has kept, however many there are.
+    InstallAllThatWasKept = "install-all-that-was-kept",
     /// P6: let the requests behind a gap fill the queue, so that the missing one is refused.
     HeldFillsQueue = "held-fills-queue",
     /// P10: join a group with the configured limits instead of the group's.

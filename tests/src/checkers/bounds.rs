@@ -7,18 +7,10 @@ use vsr_core::{Limits, Replica, Status, StatusName, ViewNumber};
 #[derive(Debug)]
 pub(super) struct Bounds {
     log_ops_max: u64,
-    logs: BTreeMap<usize, SeenLog>,
+    /// How long the log of each replica was when it came to its status and view.
+    installed: BTreeMap<usize, (StatusName, ViewNumber, u64)>,
     pipeline_max: u64,
     room_max: usize,
-}
-
-/// A replica's log after its last step.
-#[derive(Clone, Debug)]
-struct SeenLog {
-    view: (StatusName, ViewNumber),
-    ops: u64,
-    /// The length with which it was installed, as far as that was allowed.
-    allowed: u64,
 }
 
 impl Bounds {
@@ -27,7 +19,7 @@ impl Bounds {
         let beyond = limits.pipeline_ops_max + limits.turn_ops_max + 2 * limits.entry_ops_max as u64;
         Self {
             log_ops_max: limits.log_ops_max + limits.snapshot_interval_ops + beyond,
-            logs: BTreeMap::new(),
+            installed: BTreeMap::new(),
             // One more may change the members.
             pipeline_max: limits.pipeline_ops_max + 1,
             room_max: limits.queue_ops_max.max(limits.forward_ops_max),
@@ -35,7 +27,7 @@ impl Bounds {
     }
 
     /// Nothing may make a full log longer but a view's log, which is installed whole: then it may hold twice
-    /// as much. A log that was not full may also take all the trimmed entries that its source has kept for it.
+    /// as much.
     pub(super) fn after_step(
         &mut self,
         replica: usize,
@@ -44,17 +36,12 @@ impl Bounds {
     ) -> Result<(), Violation> {
         let grows =
             |what: &str| Err(Violation::new("J15 bounded", format!("replica {replica}, {what}: {status:?}")));
-        let (max, view) = (self.log_ops_max, (status.status, status.log_view));
-        let allowed_after =
-            |before: u64| if before <= max { status.log_ops } else { status.log_ops.min(2 * max) };
-        let seen = self.logs.entry(replica).or_insert(SeenLog { view, ops: 0, allowed: status.log_ops });
-        if seen.view != view {
-            // A restart finds the log that was allowed before.
-            let allowed = allowed_after(seen.ops).max(seen.allowed.min(status.log_ops));
-            (seen.view, seen.allowed) = (view, allowed);
+        let installed =
+            self.installed.entry(replica).or_insert((status.status, status.log_view, status.log_ops));
+        if (installed.0, installed.1) != (status.status, status.log_view) {
+            *installed = (status.status, status.log_view, status.log_ops);
         }
-        seen.ops = status.log_ops;
-        if status.log_ops > seen.allowed.max(max) {
+        if status.log_ops > installed.2.clamp(self.log_ops_max, 2 * self.log_ops_max) {
             return grows("log");
         }
         if status.op.0 - status.commit.0 > self.pipeline_max {

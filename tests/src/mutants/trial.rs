@@ -54,6 +54,7 @@ const RULE_SWITCHES: &[(&str, RuleSwitch, &str, &str)] = &[
     ("L5", LeadBesideOlderBinary, "newer_binary_hands_over_to_an_older_voter", "R2 primary"),
     ("E2", KeepNothingForAbsent, "restarted_member_needs_no_snapshot", "R2 snapshot 0"),
     ("E2", TakeAnySnapshot, "retry_does_not_start_a_second_transfer", "R2 snapshot 4"),
+    ("B12", InstallAllThatWasKept, "kept_entries_do_not_overfill_a_log", "R2 log_ops 0"),
     ("P6", HeldFillsQueue, "held_requests_give_way_to_the_missing_one", "c1 1 = 1"),
     ("P10", KeepOwnLimits, "newcomer_adopts_the_limits_of_its_group", "R1 sessions 2"),
 ];

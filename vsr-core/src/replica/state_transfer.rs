@@ -19,7 +19,7 @@ use crate::{
     id::{Hash, Nonce, OpNumber, ReplicaId, ViewNumber},
     log::Point,
     message::{Body, NewState, Part},
-    mutation::Mutation,
+    mutation::{Mutation, RuleSwitch},
     snapshot::Arrived,
     stop::StopReason,
     suffix::Suffix,
@@ -321,6 +321,11 @@ impl Replica {
             self.note_progress(view);
             self.acknowledge_staged_if_mutated();
         }
+        if !self.has_room_to_stage()
+            && let Some(transfer) = &mut self.transfer
+        {
+            transfer.keep_what_is_needed();
+        }
         self.use_what_is_staged(op > before);
         if op > before { Ok(()) } else { Err(Ignored::NothingNew) }
     }
@@ -444,19 +449,30 @@ impl Replica {
 
     /// Whether the log has capacity for the staged entries. Even a full log accepts a view's log, because the
     /// group may need this replica. But a replica whose snapshot never completes would grow with every view,
-    /// so at twice its limits it waits for a snapshot.
+    /// and a source may have kept more entries than any log holds. So at twice its limits it waits for a
+    /// snapshot.
     pub(super) fn has_room_to_stage(&self) -> bool {
         let Some(transfer) = self.transfer.as_ref().filter(|it| it.reached() > self.log.op()) else {
             return true;
         };
-        if self.arrived.is_some() || self.mutated(Mutation::JoinWithoutRoom) {
+        let limits = &self.config.limits;
+        let staged_ops = transfer.reached().0 - transfer.staged.base.0;
+        // A received snapshot replaces the local log.
+        let keeps_log = self.arrived.is_none();
+        let (ops, bytes) = if keeps_log {
+            (transfer.reached().0 - self.log.base().0, self.log.bytes() + transfer.bytes)
+        } else {
+            (staged_ops, transfer.bytes)
+        };
+        if ops / 2 <= limits.log_ops_max && bytes / 2 <= limits.log_bytes_max {
             return true;
         }
-        let limits = &self.config.limits;
-        let ops = transfer.reached().0 - self.log.base().0;
-        let bytes = self.log.bytes() + transfer.bytes;
-        let fits = ops / 2 <= limits.log_ops_max && bytes / 2 <= limits.log_bytes_max;
-        fits || !(self.snapshot_in_progress() || self.snapshot_is_owed())
+        // Whoever has committed more than a whole log has a newer snapshot, or is about to write one.
+        let has_newer_snapshot = staged_ops.saturating_sub(limits.pipeline_ops_max) > limits.log_ops_max
+            || transfer.bytes.saturating_sub(limits.pipeline_bytes_max as u64) > limits.log_bytes_max;
+        let fetches = has_newer_snapshot && !self.switched_off(RuleSwitch::InstallAllThatWasKept);
+        let waits = keeps_log && (self.snapshot_in_progress() || self.snapshot_is_owed());
+        !(fetches || waits) || self.mutated(Mutation::JoinWithoutRoom)
     }
 
     /// Completes the chosen log, which begins at its owner's commit-number. Missing entries below that come

@@ -116,6 +116,14 @@ impl Transfer {
         self.staged.entries.push(entry.clone());
     }
 
+    /// Drops the entries that the replica does not need to enter the view. It fetches them afterwards.
+    pub(super) fn keep_what_is_needed(&mut self) {
+        let Some(needed) = self.start_op.map(|start_op| start_op.max(self.target)) else { return };
+        while let Some(entry) = self.staged.entries.pop_if(|entry| entry.first() > needed) {
+            self.bytes -= entry.bytes() as u64;
+        }
+    }
+
     pub(super) fn restart_at(&mut self, point: Point) {
         self.bytes = 0;
         self.staged = Suffix { base: point.op, base_hash: point.hash, entries: alloc::vec::Vec::new() };
