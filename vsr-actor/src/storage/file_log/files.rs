@@ -1,7 +1,7 @@
 //! The file operations that the engine uses. Tests replace them with a directory in memory that tracks what
 //! was fsynced.
 
-use super::names::is_own_file;
+use super::{format::SECTOR, names::is_own_file};
 use crate::{StorageError, util::random::entropy};
 use std::{
     fmt, fs, io,
@@ -22,6 +22,10 @@ pub(super) trait Files: fmt::Debug + Send + Sync {
     fn remove(&self, name: &str) -> io::Result<()>;
     /// Fsyncs the directory, which makes earlier creations, renames and removals durable.
     fn sync_names(&self) -> io::Result<()>;
+    /// Reads a range of a file from the disk itself. After a failed fsync, the page cache may have other bytes.
+    fn read_uncached(&self, _name: &str, _offset: u64, _bytes: usize) -> io::Result<Vec<u8>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
     /// Fails if the next start would not find the open files.
     fn check_place(&self) -> io::Result<()> {
         Ok(())
@@ -80,6 +84,26 @@ pub(super) fn is_lack(error: &io::Error) -> bool {
     use io::ErrorKind::{Interrupted, OutOfMemory, QuotaExceeded, ResourceBusy, StorageFull, WouldBlock};
     let kinds = [Interrupted, OutOfMemory, QuotaExceeded, ResourceBusy, StorageFull, WouldBlock];
     kinds.contains(&error.kind()) || lacks_descriptors(error)
+}
+
+/// Writes whole sectors that the disk may already have. If there is no space even for that, as in a sparse file
+/// or on a copy-on-write file system, writes only the sectors that the disk lacks. The caller must fsync.
+pub(super) fn rewrite(
+    files: &dyn Files,
+    name: &str,
+    file: &dyn DataFile,
+    offset: u64,
+    bytes: &[u8],
+) -> io::Result<()> {
+    let lack = match file.write_at(offset, bytes) {
+        Err(error) if is_lack(&error) => error,
+        written => return written,
+    };
+    file.sync()?;
+    let on_disk = files.read_uncached(name, offset, bytes.len()).map_err(|_| lack)?;
+    let sectors = (offset..).step_by(SECTOR).zip(bytes.chunks(SECTOR).zip(on_disk.chunks(SECTOR)));
+    let mut differing = sectors.filter(|(_, (wanted, found))| wanted != found);
+    differing.try_for_each(|(at, (wanted, _))| file.write_at(at, wanted))
 }
 
 /// A directory of the file system.
@@ -158,6 +182,25 @@ impl Files for Directory {
     fn sync_names(&self) -> io::Result<()> {
         // Other systems cannot open a directory for an fsync.
         if cfg!(unix) { fs::File::open(&self.0)?.sync_all() } else { Ok(()) }
+    }
+
+    #[cfg(target_os = "linux")]
+    fn read_uncached(&self, name: &str, offset: u64, bytes: usize) -> io::Result<Vec<u8>> {
+        use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+        // Direct I/O needs an aligned offset, length and buffer.
+        const BLOCK: usize = 64 << 10;
+        let file =
+            fs::File::options().read(true).custom_flags(nix::libc::O_DIRECT).open(self.0.join(name))?;
+        let skipped = (offset % BLOCK as u64) as usize;
+        let length = (skipped + bytes).next_multiple_of(BLOCK);
+        let mut buffer = vec![0; length + BLOCK];
+        let start = buffer.as_ptr().addr().wrapping_neg() % BLOCK;
+        let aligned = &mut buffer[start..][..length];
+        let read = file.read_at(aligned, offset - skipped as u64)?;
+        aligned[..read]
+            .get(skipped..skipped + bytes)
+            .map(Vec::from)
+            .ok_or(io::ErrorKind::UnexpectedEof.into())
     }
 
     fn path(&self, name: &str) -> String {
@@ -380,6 +423,21 @@ mod tests {
     fn the_error_for_too_many_open_files_names_the_limit() {
         let error = failed_at(&"data/lock", "open", io::Error::from_raw_os_error(24));
         assert!(error.to_string().starts_with("cannot open data/lock (raise `ulimit -n`"), "{error}");
+    }
+
+    #[test]
+    fn any_range_can_be_read_past_the_cache() {
+        let (files, name) = (Directory(std::env::temp_dir()), format!("vsr-direct-{}", std::process::id()));
+        let bytes: Vec<_> = (0..200 * SECTOR).map(|at| (at % 251) as u8).collect();
+        fs::write(files.path(&name), &bytes).expect("there is room");
+        for range in [0..SECTOR, 3 * SECTOR..130 * SECTOR, 199 * SECTOR..bytes.len()] {
+            match files.read_uncached(&name, range.start as u64, range.len()) {
+                // Some file systems have no direct I/O.
+                Err(error) => assert_eq!(error.kind(), io::ErrorKind::InvalidInput),
+                Ok(read) => assert!(read == bytes[range]),
+            }
+        }
+        files.remove(&name).expect("it is there");
     }
 
     #[test]

@@ -150,7 +150,7 @@ impl FileLog {
         let op = entries.last().map_or(at, |entry| entry.last().max(at));
         let record = record.unwrap_or(newest.slot.record);
         let commit = contents.commit.min(op).max(at);
-        let (boot, mount) = (marker::boot(), marker::mount(&self.directory));
+        let (boot, mount) = (marker::boot(), super::mount::identify(&self.directory).ok().flatten());
         let is_trusted =
             marker::is_trusted(&*files, &names, marker::Cache(boot.as_deref(), mount.as_deref()));
         let doubts = [

@@ -4,7 +4,7 @@
 //! Format 1 is the boot id alone. Format 2 has three lines: `unflushed 2`, the boot id and the mount.
 
 use super::{engine::Options, files::Files, names::UNFLUSHED};
-use std::{fs, io, path::Path};
+use std::{fs, io};
 
 pub(super) const UNTRUSTED: &str =
     "the machine may have crashed before all writes were fsynced, or the volume was unmounted";
@@ -20,7 +20,7 @@ impl Options {
 }
 
 impl Cache<'_> {
-    fn text(self) -> Option<String> {
+    pub(super) fn text(self) -> Option<String> {
         Some(format!("unflushed 2\n{}\n{}\n", self.0?, self.1?))
     }
 }
@@ -69,34 +69,4 @@ pub(super) fn distrust(files: &dyn Files) {
 pub(super) fn boot() -> Option<String> {
     let id = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     Some(id.trim().to_owned()).filter(|id| !id.is_empty())
-}
-
-/// Identifies the present mount of the file system that holds `directory`.
-///
-/// The kernel makes a new entry in sysfs whenever it mounts one of these file systems, and a restarted container
-/// sees the same one. For others there is only the mount id, which the kernel may use again.
-#[cfg(unix)]
-pub(super) fn mount(directory: &Path) -> Option<String> {
-    use std::os::{fd::AsRawFd, unix::fs::MetadataExt};
-    let opened = fs::File::open(directory).ok()?;
-    let device = opened.metadata().ok()?.dev();
-    let (major, minor) =
-        ((device >> 8 & 0xfff) | (device >> 32 & !0xfff), (device & 0xff) | (device >> 12 & 0xffff_ff00));
-    let in_sysfs = || {
-        let link = fs::read_link(format!("/sys/dev/block/{major}:{minor}")).ok()?;
-        ["ext4", "xfs", "f2fs"].into_iter().find_map(|kind| {
-            let entry = fs::metadata(Path::new("/sys/fs").join(kind).join(link.file_name()?)).ok()?;
-            Some(format!("{kind} {}", entry.ino()))
-        })
-    };
-    in_sysfs().or_else(|| {
-        let info = fs::read_to_string(format!("/proc/self/fdinfo/{}", opened.as_raw_fd())).ok()?;
-        let id = info.lines().find_map(|line| line.strip_prefix("mnt_id:"))?;
-        Some(format!("mount {} {major}:{minor}", id.trim()))
-    })
-}
-
-#[cfg(not(unix))]
-pub(super) fn mount(_: &Path) -> Option<String> {
-    None
 }

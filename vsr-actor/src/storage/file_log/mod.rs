@@ -10,6 +10,7 @@ mod format;
 mod inspection;
 mod lock;
 mod marker;
+mod mount;
 mod names;
 mod opening;
 mod paused;
@@ -287,7 +288,16 @@ fn open(
     #[cfg(unix)]
     Directory(directory.clone()).hide_from_others();
     let files: Arc<dyn Files> = Arc::new(pinned);
-    let opened = opening::open(files.clone(), Options { mount: marker::mount(&directory), ..options })?;
+    let mount = mount::identify(&directory).map_err(|error| failed("identify the mount of", error))?;
+    let options = Options { mount, ..options };
+    if options.durability != Durability::Sync && options.cache().text().is_none() {
+        persisted.note(format!(
+            "{}: cannot tell whether this file system keeps its cache between two starts, so a crash of the \
+             process loses the log, as a crash of the machine does. To keep the log, fsync every write",
+            directory.display()
+        ));
+    }
+    let opened = opening::open(files.clone(), options)?;
     for note in opened.notes {
         persisted.note(format!("{}: {note}", directory.display()));
     }

@@ -8,7 +8,7 @@
 use super::{
     Durability,
     engine::{Engine, FrameSummary, GROWTH, Journal, NextSegment, Options, Tail},
-    files::{Files, failed, ignore_not_found, is_lack},
+    files::{Files, failed, ignore_not_found, is_lack, rewrite},
     format::{Identity, SECTOR, SnapshotName, check_counter},
     marker,
     names::{self, ERASING},
@@ -73,6 +73,7 @@ pub(super) fn open(files: Arc<dyn Files>, options: Options) -> Result<Opened, St
         false => reading.unused(files.clone(), options)?,
     };
     opened.engine.settle().map_err(io("fsync"))?;
+    opened.notes.extend(opened.engine.set_marker().map_err(io("write the file `unflushed` in"))?);
     if let (LogState::Lost, Some(_)) = (opened.restored.log, &opened.restored.record) {
         opened.notes.push("the replica will recover its log from the other replicas".into());
     }
@@ -176,7 +177,7 @@ impl Reading {
         let log = std::mem::replace(&mut self.log, Err(String::new()));
         let mut engine = self.engine(files, options, next_number);
         if let Some(newest) = &newest {
-            let written = engine.record_file.write_again(newest, agree);
+            let written = engine.record_file.write_again(&*engine.files, newest, agree);
             written.map_err(|error| failed(&*engine.files, "write", "record", error))?;
             if !agree {
                 notes.push("the two copies in the file `record` differed, and were repaired".into());
@@ -203,12 +204,16 @@ impl Reading {
                 notes.push(format!("the log cannot be trusted and is not used: {what}"));
             }
         }
-        let slot_is_right = newest
-            .is_some_and(|newest| (newest.slot.log_from, &newest.slot.record) == (engine.log_from, &record));
-        if !slot_is_right {
+        let stored = newest.map(|newest| newest.slot).filter(|slot| slot.record == record);
+        if stored.as_ref().is_none_or(|slot| slot.log_from != engine.log_from) {
             let slot = Slot { sequence: engine.sequence, log_from: engine.log_from, record: record.clone() };
-            let written = engine.record_file.write(&*engine.files, &slot);
-            written.map_err(|error| failed(&*engine.files, "write", "record", error))?;
+            // Excluding the removed segments of an intact log can wait for the next record. If one of them
+            // reappears after a crash, the log is at worst lost.
+            let can_wait = stored.is_some() && matches!(engine.journal, Journal::Open(_));
+            match engine.record_file.write(&*engine.files, &slot) {
+                Err(error) if can_wait && is_lack(&error) => {}
+                written => written.map_err(|error| failed(&*engine.files, "write", "record", error))?,
+            }
         }
         engine.record = Some(record);
         Ok(Opened { engine, restored, notes })
@@ -392,9 +397,11 @@ impl Engine {
             let _ = self.files.create(ERASING);
         }
         for (index, segment) in from_last.iter().enumerate() {
+            let name = names::segment(segment.number);
+            let write_at = |offset, bytes: &[u8]| rewrite(&*self.files, &name, &*segment.file, offset, bytes);
             let write = || {
                 if index == 0 {
-                    segment.file.write_at(log.unflushed.0, &log.unflushed.1)?;
+                    write_at(log.unflushed.0, &log.unflushed.1)?;
                 }
                 // Zeros in a sparse segment need space, and a full disk may be what tore the frame. But
                 // after a failed erasure, sectors that read as zeros may not be zeros on the disk.
@@ -404,7 +411,7 @@ impl Engine {
                     _ => None,
                 };
                 if let Some((from, to)) = erased {
-                    erase(segment, from, to)?;
+                    write_at(from, &vec![0; (to - from) as usize])?;
                 }
                 if index == 0 || erases { segment.file.sync() } else { Ok(()) }
             };
@@ -412,14 +419,14 @@ impl Engine {
                 if !is_lack(&error) {
                     marker::distrust(&*self.files);
                 }
-                failed(&*self.files, "rewrite the end of", &names::segment(segment.number), error)
+                failed(&*self.files, "rewrite the end of", &name, error)
             })?;
         }
         let erased = if erases { ignore_not_found(self.files.remove(ERASING)) } else { Ok(true) };
         erased.map(|_| ()).map_err(|error| failed(&*self.files, "remove", ERASING, error))
     }
 
-    /// Fsyncs the directory, and sets or clears the marker according to the durability.
+    /// Fsyncs the directory, and clears the marker.
     fn settle(&mut self) -> io::Result<()> {
         if self.sequence == 1 {
             // Until there is a second frame, the rename that ends the first write may not be durable.
@@ -429,41 +436,25 @@ impl Engine {
             segment::name_again(&*self.files, segment.number)?;
         }
         self.files.sync_names()?;
-        marker::clear(&*self.files, self.options.cache())?;
+        marker::clear(&*self.files, self.options.cache())
+    }
+
+    /// Sets the marker if the durability needs it. Returns a warning if there is no space for it.
+    fn set_marker(&mut self) -> io::Result<Option<String>> {
         if self.options.durability == Durability::Sync {
-            return Ok(());
+            return Ok(None);
         }
         match marker::set(&*self.files, self.options.cache()) {
-            // A log that fsyncs every write needs no marker.
-            Err(error) if is_full(&error) => {
+            Err(error) if is_lack(&error) => {
+                // An empty marker would invalidate the log at the next start.
+                marker::clear(&*self.files, self.options.cache())?;
                 self.options.durability = Durability::Sync;
-                marker::clear(&*self.files, self.options.cache())
+                Ok(Some(format!(
+                    "cannot write the file `unflushed` ({error}), so every write is fsynced until the next \
+                     start: free some disk space, and restart the replica"
+                )))
             }
-            set => set,
+            set => set.map(|()| None),
         }
     }
-}
-
-fn is_full(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
-}
-
-/// Writes zeros. On a full disk it skips the blocks that need space and read as zeros, because those are holes.
-fn erase(segment: &Segment, mut from: u64, to: u64) -> io::Result<()> {
-    const BLOCK: u64 = 4096;
-    match segment.file.write_at(from, &vec![0; (to - from) as usize]) {
-        Err(error) if is_full(&error) => {}
-        written => return written,
-    }
-    while from < to {
-        let mut block = vec![0; ((from / BLOCK + 1) * BLOCK).min(to) as usize - from as usize];
-        if let Err(error) = segment.file.write_at(from, &block) {
-            segment.file.read_at(from, &mut block)?;
-            if !is_full(&error) || block.iter().any(|byte| *byte != 0) {
-                return Err(error);
-            }
-        }
-        from += block.len() as u64;
-    }
-    Ok(())
 }

@@ -81,6 +81,10 @@ impl Files for Pinned {
         self.checked()?.sync_names()
     }
 
+    fn read_uncached(&self, name: &str, offset: u64, bytes: usize) -> io::Result<Vec<u8>> {
+        self.checked()?.read_uncached(name, offset, bytes)
+    }
+
     fn check_place(&self) -> io::Result<()> {
         self.check()
     }

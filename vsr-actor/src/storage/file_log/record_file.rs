@@ -2,7 +2,7 @@
 //! so a crash damages at most one (rule F4).
 
 use super::{
-    files::{DataFile, Files, failed, ignore_not_found},
+    files::{DataFile, Files, failed, ignore_not_found, rewrite},
     format::{HeaderError, Identity, SectorHeader, VERSION, check_counter},
     names::{NEW_RECORD, RECORD},
 };
@@ -149,12 +149,13 @@ impl RecordFile {
 
     /// Rewrites both copies from the newest one, because an earlier process may have failed to fsync it. A
     /// copy is only overwritten with its own bytes, or after the other copy is durable.
-    pub(super) fn write_again(&self, found: &Newest, agree: bool) -> io::Result<()> {
-        self.file.write_at((found.copy * SLOT) as u64, &found.bytes)?;
+    pub(super) fn write_again(&self, files: &dyn Files, found: &Newest, agree: bool) -> io::Result<()> {
+        let write = |copy| rewrite(files, RECORD, &*self.file, (copy * SLOT) as u64, &found.bytes);
+        write(found.copy)?;
         if !agree {
             self.file.sync()?;
         }
-        self.file.write_at(((1 - found.copy) * SLOT) as u64, &found.bytes)?;
+        write(1 - found.copy)?;
         self.file.sync()
     }
 

@@ -331,6 +331,13 @@ impl Files for Memory {
         flushed
     }
 
+    fn read_uncached(&self, name: &str, offset: u64, bytes: usize) -> io::Result<Vec<u8>> {
+        let disk = self.disk();
+        let inode = *disk.names.get(name).ok_or(io::ErrorKind::NotFound)?;
+        let range = disk.inodes[inode].flushed.get(offset as usize..offset as usize + bytes);
+        Ok(range.ok_or(io::ErrorKind::UnexpectedEof)?.into())
+    }
+
     fn path(&self, name: &str) -> String {
         format!("memory/{name}")
     }

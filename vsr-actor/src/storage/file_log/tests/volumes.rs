@@ -10,11 +10,7 @@ use super::{
     memory::Step,
     models, open, open_with, options, script,
 };
-use std::{
-    collections::BTreeMap,
-    io::ErrorKind,
-    sync::atomic::{AtomicUsize, Ordering},
-};
+use std::{collections::BTreeMap, io::ErrorKind};
 use vsr_core::{LogState, Restored};
 
 type Contents = BTreeMap<String, Vec<u8>>;
@@ -29,6 +25,11 @@ fn after_the_story(options: Options) -> (Contents, Restored) {
     let (mut engine, _) = open_with(&disk, options).expect("it is empty");
     batches.iter().for_each(|batch| engine.write(batch).expect("the disk is good"));
     (disk.contents(), models(&batches).pop().expect("there is one"))
+}
+
+/// Lets every write fail, as a full copy-on-write file system does.
+fn fill(disk: &Memory) {
+    disk.rule(|step, _| (step == Step::Write).then_some(ErrorKind::StorageFull));
 }
 
 #[test]
@@ -64,16 +65,35 @@ fn both_formats_of_the_marker_are_read() {
 }
 
 #[test]
-fn an_unfinished_erasure_needs_no_space_for_holes() {
+fn a_log_opens_on_a_disk_that_cannot_even_overwrite() {
     let (mut files, model) = after_the_story(options());
-    files.insert(ERASING.into(), Vec::new());
-    let (disk, writes) = (Memory::with(&files), AtomicUsize::new(0));
-    // The first write repeats the last frames, which have their blocks.
-    disk.rule(move |step, name| {
-        let is_log = step == Step::Write && name.starts_with("log-");
-        (is_log && writes.fetch_add(1, Ordering::Relaxed) > 0).then_some(ErrorKind::StorageFull)
+    for was_erasing in [false, true] {
+        files.extend(was_erasing.then(|| (ERASING.into(), Vec::new())));
+        let disk = Memory::with(&files);
+        fill(&disk);
+        let (mut engine, found) = open(&disk).expect("the disk already has every byte");
+        holds(&found, &model).unwrap();
+        disk.no_rule();
+        engine.write(&[script::nothing(1)]).expect("there is room again");
+        drop(engine);
+        holds(&open(&disk).expect("it is intact").1, &model).unwrap();
+    }
+}
+
+#[test]
+fn a_frame_that_only_the_cache_has_is_not_trusted_on_a_full_disk() {
+    let disk = Memory::with(&after_the_story(options()).0);
+    disk.forget();
+    let (mut engine, _) = open(&disk).expect("it is intact");
+    engine.write(&[script::nothing(1)]).expect("the disk is good");
+    disk.rule(|step, name| {
+        (step == Step::Sync && name.starts_with("log-")).then_some(ErrorKind::StorageFull)
     });
-    holds(&open(&disk).expect("the rest reads as zeros").1, &model).unwrap();
+    engine.write(&[script::nothing(2)]).expect_err("the fsync fails");
+    drop(engine);
+    fill(&disk);
+    let error = open(&disk).map(drop).expect_err("the frame cannot be made durable").to_string();
+    assert!(error.contains("free some disk space"), "{error}");
 }
 
 #[test]
