@@ -18,9 +18,13 @@ impl PendingHandshakes {
         Self { max, tasks: JoinSet::new(), by_age: VecDeque::new() }
     }
 
-    fn remove_finished(&mut self) {
+    /// Scans the list only when it seems full or half of it has finished, because a scan for each of thousands of handshakes is slow.
+    fn is_full(&mut self, max: usize) -> bool {
         while self.tasks.try_join_next().is_some() {}
-        self.by_age.retain(|(_, task)| !task.is_finished());
+        if self.by_age.len() >= max.min(2 * self.tasks.len()) {
+            self.by_age.retain(|(_, task)| !task.is_finished());
+        }
+        self.by_age.len() >= max
     }
 
     fn abort_oldest(&mut self) {
@@ -29,9 +33,8 @@ impl PendingHandshakes {
 
     /// Waits until fewer than `max` are in progress, and aborts only those older than `grace`. Cancel-safe.
     pub(crate) async fn wait_for_room(&mut self, max: usize, grace: Duration) {
-        loop {
-            self.remove_finished();
-            let Some((began, _)) = self.by_age.front().filter(|_| self.by_age.len() >= max) else { return };
+        while self.is_full(max) {
+            let Some((began, _)) = self.by_age.front() else { return };
             if timeout_at(*began + grace, self.tasks.join_next()).await.is_err() {
                 self.abort_oldest();
             }
@@ -39,8 +42,7 @@ impl PendingHandshakes {
     }
 
     pub(crate) fn add(&mut self, handshake: impl Future<Output = ()> + Send + 'static) {
-        self.remove_finished();
-        while self.by_age.len() >= self.max.max(1) {
+        while self.is_full(self.max.max(1)) {
             self.abort_oldest();
         }
         self.by_age.push_back((Instant::now(), self.tasks.spawn(handshake)));
