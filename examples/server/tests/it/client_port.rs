@@ -114,7 +114,7 @@ async fn a_client_outlives_its_only_seed_with_default_and_with_given_addresses()
 
 /// Needs 16 000 file descriptors: `ulimit -n 16384`.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "takes a minute: see .ci/release"]
+#[ignore = "needs an optimised build: see .ci/release"]
 async fn five_thousand_clients_with_tls_are_served_by_three_servers() {
     const CLIENTS: u64 = 5000;
     assert_eq!(vsr_server::sockets::places(1, 15_000), 15_000, "raise the limit of open files");

@@ -5,7 +5,7 @@ use crate::transport::pki::{Version, provider};
 use ring::hkdf;
 use std::sync::Arc;
 use tokio_rustls::rustls::{
-    ClientConfig, ConfigBuilder, ServerConfig, WantsVerifier,
+    ClientConfig, ConfigBuilder, NamedGroup, ServerConfig, WantsVerifier,
     client::{AlwaysResolvesClientRawPublicKeys, Resumption},
     pki_types::{CertificateDer, PrivatePkcs8KeyDer},
     server::AlwaysResolvesServerRawPublicKeys,
@@ -79,7 +79,10 @@ fn server() -> ConfigBuilder<ServerConfig, WantsVerifier> {
 }
 
 fn client() -> ConfigBuilder<ClientConfig, WantsVerifier> {
-    ClientConfig::builder_with_provider(provider())
+    // A server prefers P-384 if it is offered, which makes a handshake several times as expensive as X25519 does.
+    let mut provider = Arc::unwrap_or_clone(provider());
+    provider.kx_groups.retain(|group| group.name() != NamedGroup::secp384r1);
+    ClientConfig::builder_with_provider(Arc::new(provider))
         .with_protocol_versions(&[&TLS13])
         .expect("the provider has TLS 1.3")
 }
