@@ -9,8 +9,12 @@ const DAY: u64 = 24 * 3600 * 1_000_000_000;
 /// Replicated time deviates from the monotonic clock by at most one part in this many.
 const SLEW: u64 = 100;
 
-/// The longest plausible downtime of a group. A larger jump of the wall clock is treated as an error.
-const STANDSTILL_MAX: u64 = 366 * DAY;
+/// The longest plausible downtime of a group. A larger jump of the wall clock is treated as an error, even if all
+/// replicas have it, because they often share a time server.
+const STANDSTILL_MAX: u64 = 5 * 366 * DAY;
+
+/// Two clocks agree if they differ by at most this.
+const AGREEMENT: u64 = 2_000_000_000;
 
 /// 2025-01-01. An earlier time must have come from a wrong clock.
 const EARLIEST: u64 = 20_089 * DAY;
@@ -29,22 +33,55 @@ pub struct ReplicatedTime {
     /// Whether an operation was proposed or received since the replica started. Until then, the group's
     /// downtime is unknown.
     followed: bool,
+    #[serde(skip)]
+    witness: Witness,
+}
+
+/// What the other replicas have said about the time, while this one has not followed it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Witness {
+    None,
+    /// The latest time that one has reported, and the local monotonic time at which that arrived.
+    Said(u64, Time),
+    /// The machine has slept, so a report may be from before that.
+    Ignored,
 }
 
 impl ReplicatedTime {
     /// Creates the time of a replica that starts at `at`, with a log whose last timestamp is `last`.
     pub(crate) fn restored(last: u64, at: Time) -> Self {
-        Self { last, at, followed: false }
+        Self { last, at, followed: false, witness: Witness::None }
     }
 
     /// Records an operation that was just proposed with this timestamp.
     pub(crate) fn follow(&mut self, timestamp: u64, at: Time) {
-        *self = Self { last: timestamp, at, followed: true };
+        *self = Self { last: timestamp, at, followed: true, witness: Witness::None };
     }
 
     /// Records that this replica cannot know whether the group kept running.
     pub(crate) fn lose_track(&mut self) {
-        self.followed = false;
+        (self.followed, self.witness) = (false, Witness::Ignored);
+    }
+
+    /// Returns the time to report to the other replicas, or `None` if this one has no idea.
+    pub(crate) fn testimony(&self, now: Now) -> Option<u64> {
+        let steady = self.steady(now.monotonic);
+        if self.followed { Some(self.at(now)) } else { (now.unix >= steady).then_some(now.unix) }
+    }
+
+    /// Records another replica's [testimony](Self::testimony).
+    pub(crate) fn hear(&mut self, time: u64, at: Time) {
+        if !self.followed
+            && self.witness != Witness::Ignored
+            && self.witnessed(at).is_none_or(|said| said < time)
+        {
+            self.witness = Witness::Said(time, at);
+        }
+    }
+
+    fn witnessed(&self, now: Time) -> Option<u64> {
+        let Witness::Said(time, at) = self.witness else { return None };
+        Some(time.saturating_add(now.0.saturating_sub(at.0)))
     }
 
     /// Records an operation that was proposed with this timestamp at an unknown moment.
@@ -70,19 +107,20 @@ impl ReplicatedTime {
     #[must_use]
     pub fn at(&self, now: Now) -> u64 {
         let (steady, slack) = (self.steady(now.monotonic), self.slack(now.monotonic));
-        if self.skipped(now).is_some() {
-            return now.unix;
+        if let Some(skipped) = self.skipped(now) {
+            return steady + skipped;
         }
         now.unix.clamp(steady - slack, steady.saturating_add(slack))
     }
 
     /// Returns how far the time would jump if an operation were proposed now. It jumps only once, after
-    /// downtime.
+    /// downtime, and no further than another replica confirms.
     pub(crate) fn skipped(&self, now: Now) -> Option<u64> {
         let steady = self.steady(now.monotonic);
-        let ahead = now.unix.checked_sub(steady)?;
-        let plausible = ahead <= STANDSTILL_MAX || steady < EARLIEST;
-        (!self.followed && plausible).then_some(ahead)
+        let ahead = now.unix.checked_sub(steady).filter(|_| !self.followed)?;
+        let doubt = self.witnessed(now.monotonic).filter(|said| said.saturating_add(AGREEMENT) < now.unix);
+        let ahead = doubt.map_or(ahead, |said| said.saturating_sub(steady));
+        (ahead <= STANDSTILL_MAX || steady < EARLIEST).then_some(ahead)
     }
 
     /// Returns the monotonic nanoseconds until replicated time reaches `time`, unless a clock is set.
@@ -184,6 +222,35 @@ mod tests {
         assert_eq!(started.at(now(7 + SECOND, START - DAY)), START + SECOND - SECOND / 100);
         let unset = ReplicatedTime::restored(60 * SECOND, Time(7));
         assert_eq!(unset.at(now(7, START)), START, "the clock of the last start was not set");
+    }
+
+    #[test]
+    fn a_jump_goes_no_further_than_the_latest_other_clock() {
+        let after = |own: u64, others: &[u64]| {
+            let mut started = ReplicatedTime::restored(START, Time(0));
+            others.iter().for_each(|ahead| started.hear(START + ahead, Time(0)));
+            started.at(now(0, START + own)) - START
+        };
+        assert_eq!(after(400 * DAY, &[]), 400 * DAY);
+        assert_eq!(after(9 * HOUR, &[SECOND, 0]), SECOND, "its own clock is wrong");
+        assert_eq!(after(3650 * DAY, &[HOUR]), HOUR);
+        assert_eq!(after(HOUR, &[9 * HOUR]), HOUR, "the other clock is wrong");
+        assert_eq!(after(HOUR, &[0, HOUR - SECOND]), HOUR);
+        assert_eq!(after(3650 * DAY, &[3650 * DAY]), 0, "the time server is wrong");
+    }
+
+    #[test]
+    fn a_restarted_replica_whose_clock_is_behind_its_log_reports_no_time() {
+        let started = ReplicatedTime::restored(START, Time(0));
+        assert_eq!([0, START + HOUR].map(|unix| started.testimony(now(0, unix))), [None, Some(START + HOUR)]);
+    }
+
+    #[test]
+    fn a_report_from_before_a_sleep_does_not_count() {
+        let mut time = running();
+        time.lose_track();
+        time.hear(START, Time(0));
+        assert_eq!(time.at(now(0, START + DAY)), START + DAY);
     }
 
     #[test]

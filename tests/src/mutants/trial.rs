@@ -55,6 +55,7 @@ const RULE_SWITCHES: &[(&str, RuleSwitch, &str, &str)] = &[
     ("E2", KeepNothingForAbsent, "restarted_member_needs_no_snapshot", "R2 snapshot 0"),
     ("E2", TakeAnySnapshot, "retry_does_not_start_a_second_transfer", "R2 snapshot 4"),
     ("B12", InstallAllThatWasKept, "kept_entries_do_not_overfill_a_log", "R2 log_ops 0"),
+    ("B8", TrustOwnClock, "restarted_primary_does_not_jump_to_its_wrong_clock", "R1 time at most 10s"),
     ("P6", HeldFillsQueue, "held_requests_give_way_to_the_missing_one", "c1 1 = 1"),
     ("P10", KeepOwnLimits, "newcomer_adopts_the_limits_of_its_group", "R1 sessions 2"),
 ];

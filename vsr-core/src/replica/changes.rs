@@ -12,10 +12,10 @@ use crate::{
     effect::Effect,
     event::Ignored,
     heads::Origin,
-    id::{EpochNumber, Hash, Nonce, Now, OpNumber, ReplicaId, ViewNumber},
+    id::{EpochNumber, Hash, Nonce, Now, OpNumber, ReplicaId},
     membership::Membership,
     message::Body,
-    mutation::Mutation,
+    mutation::{Mutation, RuleSwitch},
     run::Run,
 };
 use alloc::vec::Vec;
@@ -159,22 +159,30 @@ impl Replica {
         &mut self,
         from: usize,
         nonce: Nonce,
-        said: Hash,
+        (time, said): (OpNumber, Hash),
     ) -> Result<(), Ignored> {
+        if (HAS_TIME..u64::MAX).contains(&time.0) && !self.switched_off(RuleSwitch::TrustOwnClock) {
+            self.time.hear(time.0 - HAS_TIME, self.now.monotonic);
+        }
         self.on_row(from, nonce, said);
         if nonce != QUESTION {
             self.on_build(self.id_of(from), said);
         } else if self.durability.view() < self.view {
             return Err(Ignored::NotDurable);
         } else {
-            self.send(from, version_message(self.view, self.own_build(), ANSWER));
+            self.send(from, self.version_message(ANSWER));
         }
         Ok(())
     }
+
+    /// Builds a version request or response. Its op-number carries this replica's time (rule B8). Older releases
+    /// ignore that or do not answer, because no log reaches it.
+    pub(super) fn version_message(&self, nonce: Nonce) -> Body {
+        let time = self.time.testimony(self.now).filter(|_| self.config.probes_links);
+        let after = time.map_or(u64::MAX, |time| HAS_TIME.saturating_add(time));
+        Body::GetState { view: self.view, after: OpNumber(after), hash: self.own_build(), nonce, held: None }
+    }
 }
 
-/// Builds a version request or response. Older releases do not answer it, because no log reaches that
-/// op-number.
-pub(super) fn version_message(view: ViewNumber, build: Hash, nonce: Nonce) -> Body {
-    Body::GetState { view, after: OpNumber(u64::MAX), hash: build, nonce, held: None }
-}
+/// Marks the op-number of a version message as a time. Older releases send the highest op-number.
+const HAS_TIME: u64 = 1 << 63;

@@ -14,7 +14,6 @@
 
 use super::{
     Replica,
-    changes::version_message,
     nonces::{ANSWER, QUESTION},
 };
 use crate::{
@@ -118,7 +117,7 @@ impl Replica {
     }
 
     fn send_row(&mut self, to: usize, nonce: Nonce) {
-        self.send(to, version_message(self.view, self.own_build(), nonce));
+        self.send(to, self.version_message(nonce));
     }
 
     /// Takes the row out of a version message, and counts an answer.

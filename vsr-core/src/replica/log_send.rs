@@ -30,7 +30,7 @@ impl Replica {
             return self.on_reminder(from, view, after);
         }
         if nonce.0 < RESERVED_NONCES {
-            return self.on_version_message(from, nonce, hash);
+            return self.on_version_message(from, nonce, (after, hash));
         }
         self.observe(Event::GetStateReceived { from: self.id_of(from), view, after });
         if self.durability.view() < self.view {

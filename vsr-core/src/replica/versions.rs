@@ -12,7 +12,7 @@
 //! A group begins to log results together with a version, if all reachable members can (rule L4). An upgrade
 //! of this library alone can therefore be rolled back.
 
-use super::{Mode, Replica, changes::version_message};
+use super::{Mode, Replica};
 use crate::{
     change::ChangeError,
     id::{Hash, OpNumber, ReplicaId, Time},
@@ -240,7 +240,7 @@ impl Replica {
     }
 
     pub(super) fn ask_for_build(&mut self, id: ReplicaId) {
-        let question = version_message(self.view, self.own_build(), super::nonces::QUESTION);
+        let question = self.version_message(super::nonces::QUESTION);
         self.send_to(id, question);
     }
 

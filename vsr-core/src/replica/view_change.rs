@@ -297,6 +297,10 @@ impl Replica {
             op: log.suffix.op(),
             commit: log.suffix.base,
         });
+        if self.config.probes_links && to == self.primary_of(self.view) {
+            // The next primary may have just started, and must not jump to a wrong clock of its own (rule B8).
+            self.send(to, self.version_message(super::nonces::ANSWER));
+        }
         self.send(to, Body::DoViewChange(Box::new(log)));
     }
 
