@@ -304,3 +304,30 @@ tests:
       - expr: *firing
         eval_time: 12m
         exp_samples: []
+
+  - name: old effects and limits that are nearly reached count at the primary
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="shop", instance="a", group="0", replica="0"}', values: 1x30 }
+      - { series: 'vsr_transport_info{job="shop", instance="a", cluster="1", replica="0"}', values: 1x30 }
+      - { series: 'vsr_is_primary{job="shop", instance="a", group="0", replica="0"}', values: 1x30 }
+      - { series: 'vsr_actor_oldest_effect_age{job="shop", instance="a", group="0", replica="0", effect="mail"}', values: 0+60x22 0x7 }
+      - { series: 'vsr_actor_oldest_effect_age{job="shop", instance="a", group="0", replica="0", effect="payout"}', values: 1x30 }
+      - { series: 'vsr_actor_limit_usage{job="shop", instance="a", group="0", replica="0", limit="effects_max"}', values: 0+0.045x22 0x7 }
+      # This backup is cut off, and keeps an old state.
+      - { series: 'vsr_transport_info{job="shop", instance="b", cluster="1", replica="1"}', values: 1x30 }
+      - { series: 'vsr_is_primary{job="shop", instance="b", group="0", replica="1"}', values: 0x30 }
+      - { series: 'vsr_actor_oldest_effect_age{job="shop", instance="b", group="0", replica="1", effect="payout"}', values: 5000x30 }
+      - { series: 'vsr_actor_limit_usage{job="shop", instance="b", group="0", replica="1", limit="queue_max"}', values: 1x30 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 15m
+        exp_samples: []
+      - expr: group by (alertname, effect, limit) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="VsrEffectOld", effect="mail"}', value: 1 }
+          - { labels: '{alertname="VsrActorLimitNear", limit="effects_max"}', value: 1 }
+      - expr: *firing
+        eval_time: 25m
+        exp_samples: []

@@ -185,7 +185,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: Group {{ $labels.group }} delivers no queued messages and fires no timers
+          summary: Group {{ $labels.group }} holds back queued messages and timers
           description: Its primary runs with --hold-deliveries, or it has more than dead_letters_max dead letters. Restart without the flag, retry or discard the dead letters, or raise the limit with the command `actors limits`.
 
       - alert: VsrEffectsFailed
@@ -196,10 +196,26 @@ groups:
           summary: Group {{ $labels.group }} has {{ $value }} failed effects
           description: They were given up. The command `effects list` shows why. Retry or discard them.
 
+      - alert: VsrEffectOld
+        expr: max by (job, cluster, group, effect) ((vsr_actor_oldest_effect_age and ignoring (effect) vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 900
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: An effect {{ $labels.effect }} of group {{ $labels.group }} has had no result for {{ $value | humanizeDuration }}
+          description: Its receiver may be down or too slow, or the type is held. The command `effects list --failing` shows the errors.
+
+      - alert: VsrActorLimitNear
+        expr: max by (job, cluster, group, limit) ((vsr_actor_limit_usage and ignoring (limit) vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0.8
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Group {{ $labels.group }} uses {{ $value | humanizePercentage }} of {{ $labels.limit }}
+          description: At the limit, calls are refused or messages wait. Remove the cause, or raise the limit with the command `actors limits`.
+
       - alert: VsrEffectsHeld
         expr: max by (job, cluster, group) ((vsr_actor_effects_held and vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) == 1
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: Group {{ $labels.group }} runs no effects
-          description: It was restored or forced. Check them with the command `effects list`, then run `effects resume`.
+          description: An operator has held them, or it was restored or forced. Check them with the command `effects list`, then run `effects resume`.

@@ -1,23 +1,17 @@
 //! The command line: the commands of `vsr-server`, with `front` and `mock` added.
 
-use crate::{
-    effects::{Receiver, effects},
-    mock,
-};
+use crate::{effects::effects, mock};
 use axum::{Router, serve::ListenerExt};
 use clap::Args;
-use serde::Deserialize;
 use std::{error::Error, io, net::SocketAddr, path::PathBuf, process::ExitCode, time::Duration};
 use tokio::net::TcpListener;
 use vsr_actor::{
     ClientSecurity, RemoteClient,
-    actors::{ActorSystem, ActorTypes, Actors, Effects},
-    observe::prometheus,
+    actors::{ActorSystem, ActorTypes, Actors},
 };
 use vsr_server::{
-    Program, Server, Settings,
+    Server,
     process::{self, Level, StopSignal},
-    settings::{ClientPortSettings, Layer, refuse_empty_variable},
 };
 
 type Outcome = Result<(), Box<dyn Error>>;
@@ -29,20 +23,10 @@ const DEFAULT_ADDRESS: &str = "127.0.0.1:3000";
 ///
 /// The actor types and the routes are parameters so that the chaos test can build a later release.
 pub fn run<T: ActorTypes, const VERSION: u32>(release: &'static str, routes: Routes) -> ExitCode {
-    let server = move |effects: Effects| {
-        Server::<Actors<T, VERSION>>::with_actors("auction", effects)
-            .about("An auction site on durable actors")
-            .version(release)
-    };
-    let dev = move |program: &Program, flags| process::run(program, Level::WARN, dev(server, routes, flags));
-    // The effects depend on the flags, so `dev` and `serve` each build a server of their own.
-    let commands = server(Effects::new());
-    if std::env::args_os().len() == 1 {
-        return dev(commands.program(), Dev::default());
-    }
-    commands
-        .command("dev", dev)
-        .command("serve", move |program, flags| serve(server, program, flags))
+    Server::<Actors<T, VERSION>>::with_effects_from("auction", effects)
+        .about("An auction site on durable actors")
+        .version(release)
+        .demo(move |flags, cluster| demo(flags, routes().with_state(ActorSystem::new(cluster.client()))))
         .command("front", move |program, flags| {
             process::run(program, Level::WARN, front::<T, VERSION>(routes, flags))
         })
@@ -51,103 +35,21 @@ pub fn run<T: ActorTypes, const VERSION: u32>(release: &'static str, routes: Rou
 }
 
 /// Runs three replicas, a front end and the mock in this process. This is the default command.
-#[derive(Args, Default)]
-struct Dev {
+#[derive(Args)]
+struct Demo {
     /// The address of the site. Default: 127.0.0.1:3000, or a free port if that is in use.
     #[arg(long, value_name = "ADDRESS")]
     listen: Option<SocketAddr>,
-    /// The data directory. Without it, the data is lost when the process exits.
-    #[arg(long, value_name = "DIR")]
-    data: Option<PathBuf>,
 }
 
-async fn dev<T: ActorTypes, const VERSION: u32>(
-    server: impl Fn(Effects) -> Server<Actors<T, VERSION>>,
-    routes: Routes,
-    Dev { listen, data }: Dev,
-) -> Outcome {
-    let any_port = SocketAddr::from(([127, 0, 0, 1], 0));
-    let site = match bind(listen.unwrap_or(DEFAULT_ADDRESS.parse()?)).await {
-        Err(_) if listen.is_none() => bind(any_port).await?,
-        site => site?,
+async fn demo(Demo { listen }: Demo, site: Router) -> Result<String, Box<dyn Error>> {
+    let listener = match bind(listen.unwrap_or(DEFAULT_ADDRESS.parse()?)).await {
+        Err(_) if listen.is_none() => bind(([127, 0, 0, 1], 0).into()).await?,
+        listener => listener?,
     };
-    let mock = bind(any_port).await?;
-    let mock_url = format!("http://{}/", mock.local_addr()?);
-    tokio::spawn(axum::serve(mock, mock::routes(false)).into_future());
-
-    let receiver = |path| Receiver::new(&format!("{mock_url}{path}"));
-    let metrics = prometheus::record()?;
-    let mut group = server(effects(receiver("charges")?, receiver("webhooks")?)).start_dev(data).await?;
-    println!("Replicas, which you can crash: http://{}/", group.open_page(None, Some(metrics)).await?);
-    println!("Mock charges and webhooks: {mock_url}");
-    serve_site(site, routes().with_state(ActorSystem::new(group.cluster().client()))).await?;
-    Ok(group.shutdown().await?)
-}
-
-/// Runs one replica of a group.
-///
-/// Each flag is also a key of the --config file, and an environment variable such as AUCTION_PAYMENT_URL.
-#[derive(Args)]
-struct Serve {
-    #[command(flatten)]
-    own: OwnSettings,
-    #[command(flatten)]
-    settings: Settings,
-}
-
-#[derive(Args, Default, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-#[command(about = None, long_about = None)]
-struct OwnSettings {
-    /// The URL of the payment provider, to which top-ups are posted.
-    #[arg(long, value_name = "URL")]
-    payment_url: Option<String>,
-    /// The URL to which closed auctions are posted.
-    #[arg(long, value_name = "URL")]
-    webhook_url: Option<String>,
-    #[command(flatten)]
-    #[serde(flatten)]
-    client_port: ClientPortSettings,
-}
-
-impl Layer for OwnSettings {
-    fn over(self, lower: Self) -> Self {
-        Self {
-            payment_url: self.payment_url.or(lower.payment_url),
-            webhook_url: self.webhook_url.or(lower.webhook_url),
-            client_port: self.client_port.over(lower.client_port),
-        }
-    }
-}
-
-fn serve<T: ActorTypes, const VERSION: u32>(
-    server: impl Fn(Effects) -> Server<Actors<T, VERSION>>,
-    program: &Program,
-    Serve { own, settings }: Serve,
-) -> ExitCode {
-    let receiver = |flag: &str, url: Option<String>| {
-        refuse_empty_variable(program, flag, url.as_deref()).map_err(|error| error.to_string())?;
-        let url = url.ok_or_else(|| format!("--{flag} is missing: `auction mock` prints one for a trial"))?;
-        Receiver::new(&url).map_err(|reason| format!("--{flag} is invalid: {reason}"))
-    };
-    let prepare = || -> Result<_, Box<dyn Error>> {
-        let (settings, own) = settings.load_with(own, program)?;
-        let payments = receiver("payment-url", own.payment_url)?;
-        let server = server(effects(payments, receiver("webhook-url", own.webhook_url)?));
-        let mut options = server.options(settings)?;
-        options.client_connections = own.client_port.client_connections;
-        Ok((options, server))
-    };
-    match prepare() {
-        Ok((options, server)) => {
-            process::serve(program, options.threads, |metrics| server.start(options, Some(metrics)))
-        }
-        Err(error) => {
-            let _ = process::fail(program, &*error);
-            // The code for wrong settings, after which a supervisor need not restart the process.
-            ExitCode::from(2)
-        }
-    }
+    let banner = site_banner(&listener)?;
+    tokio::spawn(serve(listener, site));
+    Ok(banner)
 }
 
 /// Runs a stateless web front end for a group of servers.
@@ -176,7 +78,9 @@ async fn front<T: ActorTypes, const VERSION: u32>(routes: Routes, flags: Front) 
     };
     let client = RemoteClient::<Actors<T, VERSION>>::connect(flags.servers, security).await?;
     let system = ActorSystem::remote(client.with_deadline(flags.deadline));
-    serve_site(bind(flags.listen).await?, routes().with_state(system)).await
+    let listener = bind(flags.listen).await?;
+    let banner = site_banner(&listener)?;
+    serve_until_signal(listener, routes().with_state(system), &banner).await
 }
 
 /// Runs a mock payment provider and webhook receiver. It declines charges above 1000.00.
@@ -202,20 +106,22 @@ async fn bind(address: SocketAddr) -> Result<TcpListener, String> {
     TcpListener::bind(address).await.map_err(explain)
 }
 
-async fn serve_site(listener: TcpListener, site: Router) -> Outcome {
+fn site_banner(listener: &TcpListener) -> io::Result<String> {
     let warning = "The site has no login: every visitor can use every wallet.";
-    let banner = format!("Auctions: http://{}/\n{warning}", listener.local_addr()?);
-    serve_until_signal(listener, site, &banner).await
+    Ok(format!("Auctions: http://{}/\n{warning}", listener.local_addr()?))
+}
+
+async fn serve(listener: TcpListener, routes: Router) -> io::Result<()> {
+    // Nagle's algorithm would delay an event that closely follows another.
+    axum::serve(listener.tap_io(|stream| _ = stream.set_nodelay(true)), routes).await
 }
 
 /// Does not wait for open requests: event streams never end, and clients retry everything else.
 async fn serve_until_signal(listener: TcpListener, routes: Router, banner: &str) -> Outcome {
     let mut stop = StopSignal::new()?;
     println!("{banner}");
-    // Nagle's algorithm would delay an event that closely follows another.
-    let listener = listener.tap_io(|stream| _ = stream.set_nodelay(true));
     tokio::select! {
-        result = axum::serve(listener, routes) => Ok(result?),
+        result = serve(listener, routes) => Ok(result?),
         result = stop.received() => Ok(result?),
     }
 }

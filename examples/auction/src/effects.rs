@@ -2,31 +2,64 @@
 
 use crate::{
     domain::{Charge, Webhook},
+    mock,
     web::describe,
 };
 use axum::{
     body::Bytes,
-    http::{Request, StatusCode, Uri, header::CONTENT_TYPE},
+    http::{
+        Request, StatusCode, Uri,
+        header::{CONTENT_TYPE, RETRY_AFTER},
+    },
 };
 use http_body_util::Full;
 use hyper_util::{
     client::legacy::{Client, connect::HttpConnector},
     rt::TokioExecutor,
 };
+use serde::Deserialize;
 use serde_json::{Value, json};
-use vsr_actor::actors::{Attempt, EffectError, Effects};
+use std::time::Duration;
+use vsr_actor::actors::{Attempt, EffectError, Effects, Retry};
+use vsr_server::{
+    Program,
+    settings::{Layer, refuse_empty_variable},
+};
+
+#[derive(clap::Args, Default, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct Receivers {
+    /// The URL of the payment provider, to which top-ups are posted. `dev` uses its mock by default.
+    #[arg(long, value_name = "URL")]
+    payment_url: Option<String>,
+    /// The URL to which closed auctions are posted. `dev` uses its mock by default.
+    #[arg(long, value_name = "URL")]
+    webhook_url: Option<String>,
+}
+
+impl Layer for Receivers {
+    fn over(self, lower: Self) -> Self {
+        Self {
+            payment_url: self.payment_url.or(lower.payment_url),
+            webhook_url: self.webhook_url.or(lower.webhook_url),
+        }
+    }
+}
 
 /// A receiver of effects. Its URL comes from the operator's settings, never from a user.
 #[derive(Clone)]
-pub(crate) struct Receiver {
+struct Receiver {
     client: Client<HttpConnector, Full<Bytes>>,
     url: Uri,
 }
 
 impl Receiver {
-    pub(crate) fn new(url: &str) -> Result<Self, &'static str> {
+    fn new(program: &Program, flag: &str, url: Option<String>) -> Result<Self, EffectError> {
+        refuse_empty_variable(program, flag, url.as_deref())?;
+        let url = url.ok_or_else(|| format!("--{flag} is missing: `auction mock` prints one for a trial"))?;
         let url = url.parse().ok().filter(|url: &Uri| url.scheme_str() == Some("http"));
-        let url = url.ok_or("it must be a URL that starts with http://")?;
+        let url =
+            url.ok_or_else(|| format!("--{flag} is invalid: it must be a URL that starts with http://"))?;
         Ok(Self { client: Client::builder(TokioExecutor::new()).build_http(), url })
     }
 
@@ -35,14 +68,32 @@ impl Receiver {
             .header(CONTENT_TYPE, "application/json")
             .header("Idempotency-Key", &attempt.key)
             .body(Full::from(body.to_string()))?;
-        Ok(self.client.request(request).await?.status())
+        let response = self.client.request(request).await?;
+        let seconds = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
+        match (response.status(), seconds) {
+            (status @ (StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE), Some(seconds)) => {
+                Err(Retry::after(Duration::from_secs(seconds), format!("the receiver answered {status}"))
+                    .into())
+            }
+            (status, _) => Ok(status),
+        }
     }
 }
 
-pub(crate) fn effects(payments: Receiver, webhooks: Receiver) -> Effects {
-    Effects::new()
+pub(crate) fn effects(program: &Program, mut urls: Receivers) -> Result<Effects, EffectError> {
+    if program.is_dev() {
+        let mock = mock::spawn()?;
+        println!("Mock charges and webhooks: {mock}");
+        urls = urls.over(Receivers {
+            payment_url: Some(format!("{mock}charges")),
+            webhook_url: Some(format!("{mock}webhooks")),
+        });
+    }
+    let payments = Receiver::new(program, "payment-url", urls.payment_url)?;
+    let webhooks = Receiver::new(program, "webhook-url", urls.webhook_url)?;
+    Ok(Effects::new()
         .on(move |effect, attempt| charge(payments.clone(), effect, attempt))
-        .on(move |effect, attempt| notify(webhooks.clone(), effect, attempt))
+        .on(move |effect, attempt| notify(webhooks.clone(), effect, attempt)))
 }
 
 async fn charge(to: Receiver, Charge(cents): Charge, attempt: Attempt) -> Result<bool, EffectError> {

@@ -76,3 +76,12 @@ fn record(
         status
     }
 }
+
+/// Serves the mock on a free port of this machine, and returns its URL.
+pub(crate) fn spawn() -> std::io::Result<String> {
+    let socket = tokio::net::TcpSocket::new_v4()?;
+    socket.bind(([127, 0, 0, 1], 0).into())?;
+    let url = format!("http://{}/", socket.local_addr()?);
+    tokio::spawn(axum::serve(socket.listen(128)?, routes(false)).into_future());
+    Ok(url)
+}

@@ -5,17 +5,16 @@
 mod actors;
 
 use actors::{Receipt, Shop};
-use std::process::ExitCode;
-use vsr_actor::actors::{Attempt, EffectConfig, EffectError, Effects};
+use std::{io, process::ExitCode};
+use vsr_actor::actors::{Attempt, EffectConfig, Effects};
 use vsr_server::Server;
 
 /// A repeated attempt has the same key, so it only writes the same file again.
-async fn write_receipt(receipt: Receipt, attempt: Attempt) -> Result<(), EffectError> {
-    Ok(tokio::fs::write(format!("receipts/{}", attempt.key), receipt.item).await?)
+async fn write_receipt(receipt: Receipt, attempt: Attempt) -> io::Result<()> {
+    tokio::fs::write(format!("receipts/{}", attempt.key), receipt.item).await
 }
 
 fn main() -> ExitCode {
-    let mut config = EffectConfig::default();
-    config.attempts_max = Some(1);
-    Server::<Shop>::with_actors("shop", Effects::new().on_with(config, write_receipt)).run()
+    let effects = Effects::new().register(EffectConfig::new().attempts_max(1), write_receipt);
+    Server::<Shop>::with_actors("shop", effects).run()
 }

@@ -35,7 +35,7 @@ fn assert_found(bug: Bug, property: &str, text: &str) {
 
 #[test]
 fn correct_actors_pass_and_every_situation_occurs() {
-    let report = simulation(1).invariant(is_sound).seeds(16).run().unwrap();
+    let report = simulation(1).invariant(is_sound).seeds(40).run().unwrap();
     assert!(report.crashes > 0 && report.view_changes > 0 && report.snapshots_installed > 0);
     let requests = ["request repeated", "request panicked", "request overloaded", "request refused"];
     let messages = ["message delivered", "dead letter retried", "dead letter discarded"];
@@ -44,6 +44,9 @@ fn correct_actors_pass_and_every_situation_occurs() {
     let operators = ["effect given up", "effect discarded", "effects held", "actor too large"];
     let watchers = ["event seen", "progress seen", "watcher moved", "watcher dropped by its feed"];
     let resets = ["watcher too slow", "watcher reset by a restore"];
+    let outages = ["receiver down", "actor waits", "attempt announced", "force with uncommitted effects"];
+    let commands = ["effects held by an operator", "effect discarded", "effect cancelled", "timer repeated"];
+    assert_occurred(&report, &[outages, commands].concat());
     assert_occurred(
         &report,
         &[&requests[..], &messages, &timers, &attempts, &operators, &watchers, &resets].concat(),
@@ -54,7 +57,7 @@ fn correct_actors_pass_and_every_situation_occurs() {
 #[test]
 fn correct_actors_pass_while_dead_letters_pause_the_deliveries() {
     let crowded = simulation(1).invariant(is_sound).limits(|_, limits| limits.dead_letters_max = 1);
-    assert_occurred(&crowded.seeds(16).run().unwrap(), &["deliveries paused"]);
+    assert_occurred(&crowded.seeds(48).run().unwrap(), &["deliveries paused"]);
 }
 
 #[test]
@@ -68,7 +71,7 @@ fn an_added_field_and_an_added_message_pass_near_the_size_limit() {
 
 #[test]
 fn a_group_of_format_1_is_switched() {
-    let report = simulation(1).switched_from(OldBank::default).invariant(is_sound).seeds(8).run().unwrap();
+    let report = simulation(1).switched_from(OldBank::default).invariant(is_sound).seeds(24).run().unwrap();
     assert!(report.change_overs > 0);
 }
 
@@ -143,6 +146,24 @@ fn a_second_result_of_an_effect_is_found() {
 }
 
 #[test]
+fn a_key_that_names_two_effects_after_a_force_is_found() {
+    // The same bug also misleads watchers, which some seeds notice first.
+    let mut failures =
+        (60..400).filter_map(|seed| with_bug(Bug::KeepEra, || simulation(seed).seeds(1).run()).err());
+    assert!(failures.any(|it| it.what.contains("two effects have the key")));
+}
+
+#[test]
+fn a_message_that_overtakes_a_waiting_one_is_found() {
+    assert_found(Bug::OvertakeWaiting, "delivery", "twice or out of order");
+}
+
+#[test]
+fn a_command_that_ends_the_backoff_of_other_effects_is_found() {
+    assert_found(Bug::ForgetBackoff, "effect", "before the end of its backoff");
+}
+
+#[test]
 fn a_size_limit_in_encoded_bytes_is_found_in_format_1() {
     let upgrade = || simulation(1).switched_from(OldBank::default).seeds(SEEDS_MAX).run();
     assert_failure(with_bug(Bug::LimitEncodedBytes, upgrade), "determinism", "");
@@ -161,7 +182,7 @@ fn a_broken_invariant_names_its_seed_and_its_request() {
 #[test]
 fn an_effect_without_an_outcome_is_reported() {
     let result = ActorSimulation::new(1, Actors::<bank::Types, 1>::default).workload(request).run();
-    assert_failure(result, "panic", r#"the effect "payout" has no simulated outcome"#);
+    assert_failure(result, "panic", "has no simulated outcome");
 }
 
 #[test]

@@ -188,7 +188,7 @@ impl Admin {
             return Ok(outcome(faults::inject(&cluster, text.trim()).await));
         }
         if let Some((_, route)) = self.app.routes.iter().find(|(route, _)| *route == path) {
-            return Ok(outcome(route(&self.roster()?.replica, text).await));
+            return Ok(outcome(route(&self.app, &self.roster()?.replica, text).await));
         }
         let order = match parse_activation(&text) {
             Some(version) => version.map(Order::Activate),

@@ -1,20 +1,22 @@
 //! The command line: a table of commands, of which the application can add or replace any.
 
+mod run_replicas;
+
+pub(crate) use run_replicas::Demo;
+
 use crate::{
-    AdminClient, AdminError, Options, Program, Settings, backup,
-    dev::{DevFlags, DevGroup, listen_for_all},
+    AdminClient, AdminError, Program, backup,
     machine::App,
     members::{MemberChange, UNKNOWN_CHANGE},
     offline::{self, ForceFlags, Restore},
     process::{self, Level, StopSignal},
     program::print,
-    progress, serve,
-    settings::{ActorSettings, Overrides, VersionSettings},
+    progress,
+    settings::{ActorSettings, NoSettings, VersionSettings},
     top,
 };
 use clap::{ArgMatches, Args, Subcommand};
-use std::{error::Error, path::PathBuf, process::ExitCode, sync::Arc};
-use vsr_actor::observe::prometheus;
+use std::{env, error::Error, path::PathBuf, process::ExitCode, sync::Arc};
 
 type Handler = Arc<dyn Fn(&Arc<App>, &ArgMatches) -> ExitCode + Send + Sync>;
 type Outcome = Result<(), Box<dyn Error>>;
@@ -54,10 +56,10 @@ impl Command {
 /// Parses the arguments of this process, runs the command, and returns the exit code.
 pub(crate) fn run(app: &Arc<App>, own: &[Command]) -> ExitCode {
     let mut commands = vec![
-        Command::quiet("dev", dev),
+        Command::dev::<NoSettings>(None),
         match app.program.actors {
-            Some(_) => Command::new("serve", serve::<ActorSettings>),
-            None => Command::new("serve", serve::<VersionSettings>),
+            Some(_) => Command::serve::<ActorSettings, NoSettings>(None),
+            None => Command::serve::<VersionSettings, NoSettings>(None),
         },
         Command::new("members", members),
         Command::quiet("top", top),
@@ -80,68 +82,15 @@ pub(crate) fn run(app: &Arc<App>, own: &[Command]) -> ExitCode {
     if let Some(version) = version {
         line = line.version(version);
     }
-    let matches = line.get_matches();
+    let mut words: Vec<_> = env::args_os().collect();
+    if let Some(demo) = &app.demo {
+        line = line.mut_subcommand("dev", |dev| demo.flags(dev));
+        words.extend((words.len() == 1).then(|| "dev".into()));
+    }
+    let matches = line.get_matches_from(words);
     let chosen = commands.iter().find_map(|it| Some((it, matches.subcommand_matches(it.name)?)));
     let (command, flags) = chosen.expect("clap requires a subcommand");
     (command.run)(app, flags)
-}
-
-/// Runs a group of three replicas in this process, for development.
-#[derive(Args)]
-struct DevCommand {
-    /// The client port of the first replica; the other two use the next two ports. 0 picks free ports.
-    #[arg(long, default_value_t = 7500, value_parser = clap::value_parser!(u16).range(0..=65533))]
-    port: u16,
-    #[command(flatten)]
-    flags: DevFlags,
-}
-
-async fn dev(app: Arc<App>, DevCommand { port, flags }: DevCommand) -> Outcome {
-    let mut stop = StopSignal::new()?;
-    let metrics = prometheus::record()?;
-    // Bound first, so that the group never runs with a port missing.
-    let listeners = listen_for_all(port).await?;
-    let addresses: Vec<_> = listeners.iter().map(|(_, address)| format!("clients {address}")).collect();
-    let mut dev = DevGroup::start(app, (!flags.memory).then_some(flags.data)).await?;
-    dev.serve_clients(listeners)?;
-    dev.open_page(flags.admin_port, Some(metrics)).await?;
-    tokio::select! {
-        primary = dev.cluster.primary() => {
-            print(&format!("{}\n", dev.banner(primary?, &|index| addresses[index].clone(), "")));
-            stop.received().await?;
-        }
-        result = stop.received() => result?,
-    }
-    print("\nShutting down.\n");
-    Ok(dev.shutdown().await?)
-}
-
-/// Runs one replica of a group, for production.
-///
-/// Each flag is also a key of the --config file, and an environment variable: the program's name and the
-/// flag's, in upper case and joined by underscores. In a variable, commas separate the items of a list.
-#[derive(Args)]
-struct ServeCommand<T: Args> {
-    #[command(flatten)]
-    settings: Settings,
-    #[command(flatten)]
-    overrides: T,
-}
-
-fn serve<T: Overrides>(app: &Arc<App>, ServeCommand { settings, overrides }: ServeCommand<T>) -> ExitCode {
-    let options = settings.load_with(overrides, &app.program).and_then(|(settings, overrides)| {
-        let (mut config, port) = (app.config.clone(), overrides.client_port());
-        overrides.apply(&mut config);
-        Ok(Options { client_connections: port.client_connections, ..settings.options(config)? })
-    });
-    match options {
-        Ok(options) => {
-            let threads = options.threads;
-            let start = async { serve::start(app.clone(), options, Some(prometheus::record()?)).await };
-            process::serve_boxed(&app.program, threads, Box::pin(start))
-        }
-        Err(error) => process::fail(&app.program, &error),
-    }
 }
 
 /// Lists or changes the members of a running group, or activates a version.

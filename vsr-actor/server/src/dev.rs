@@ -176,7 +176,7 @@ impl DevGroup {
                 app.machine.start_cluster(REPLICAS, config, data.as_deref(), journal.clone()).await?;
             let (tasks, stop) = (JoinSet::new(), watch::channel(false).0);
             let mut group = Self { app, cluster, data, journal, page: None, tasks, stop };
-            if !group.app.tasks.is_empty() {
+            if !group.app.tasks.is_empty() || group.app.effects.is_some() {
                 group.tasks.spawn(accompany(group.app.clone(), group.cluster.clone(), group.stopped()));
             }
             Ok(group)
@@ -273,13 +273,14 @@ impl DevGroup {
 /// Runs the application's tasks beside each replica, and again after each restart, until `stop` completes.
 async fn accompany(app: Arc<App>, cluster: AnyCluster, stop: impl Future<Output = ()>) {
     let (mut accompanied, mut lives, mut stop) = (BTreeSet::new(), JoinSet::new(), std::pin::pin!(stop));
+    let stop_effects = watch::Sender::new(false);
     loop {
         let running = cluster.statuses().into_iter().filter(|status| status.health.is_running());
         for replica in running.filter_map(|status| cluster.replica(status.protocol.replica)) {
             if accompanied.insert(replica.id()) {
-                let app = app.clone();
+                let (app, stop) = (app.clone(), stop_effects.subscribe());
                 lives.spawn(async move {
-                    if let Err(reason) = beside::run_tasks(&app, &replica).await {
+                    if let Err(reason) = beside::run_tasks(&app, &replica, stop).await {
                         error!("the tasks of {} have stopped until it restarts: {reason}", replica.id());
                         let _ = replica.join().await;
                     }
@@ -288,7 +289,11 @@ async fn accompany(app: Arc<App>, cluster: AnyCluster, stop: impl Future<Output 
             }
         }
         tokio::select! {
-            () = &mut stop => return lives.shutdown().await,
+            () = &mut stop => {
+                stop_effects.send_replace(true);
+                stop_effects.closed().await;
+                return lives.shutdown().await;
+            }
             Some(Ok(id)) = lives.join_next() => { accompanied.remove(&id); }
             () = sleep(CHECK_INTERVAL) => {}
         }

@@ -39,6 +39,7 @@ use update::ConsoleInfo;
 use vsr_actor::{ReplicaId, Tcp, TcpConnection, TcpPeer, observe::prometheus::Metrics};
 
 const HTML: HeaderValue = HeaderValue::from_static("text/html; charset=utf-8");
+const PAGE: &str = concat!(include_str!("live/page.html"), include_str!("live/actors.html"));
 const EVENTS: HeaderValue = HeaderValue::from_static("text/event-stream");
 /// The page may connect only to this port, and other pages may not frame it.
 const POLICY: HeaderValue = HeaderValue::from_static(
@@ -62,6 +63,7 @@ struct LiveState {
     rates: Mutex<Rates>,
     /// The figures at the last sample.
     panels: Mutex<Vec<PanelInfo>>,
+    actor_types: Mutex<Vec<String>>,
     /// One permit for each watcher.
     places: Arc<Semaphore>,
     /// `None` if all replicas are in this process.
@@ -72,7 +74,7 @@ struct LiveState {
 
 /// Returns the page, which is a single static file.
 pub(crate) fn page() -> Response<ResponseBody> {
-    let mut response = full_response(StatusCode::OK, HTML, include_str!("live/page.html"));
+    let mut response = full_response(StatusCode::OK, HTML, PAGE);
     response.headers_mut().insert(CONTENT_SECURITY_POLICY, POLICY);
     response
 }
@@ -91,6 +93,7 @@ impl Live {
             metrics,
             rates: Mutex::default(),
             panels: Mutex::default(),
+            actor_types: Mutex::default(),
             places: Arc::new(Semaphore::new(WATCHERS_MAX)),
             tcp,
             group: Mutex::default(),
@@ -120,6 +123,7 @@ impl Live {
             let now = Instant::now();
             self.rates(|rates| rates.sample(self::now(), now - last, self.committed(), &metrics));
             actors.sample(program, self.group()).await;
+            *lock(&self.0.actor_types) = actors.types();
             *lock(&self.0.panels) =
                 [actors.panels(program), figures::read(&program.panels, &metrics)].concat();
             last = now;
@@ -167,6 +171,7 @@ impl Live {
         let (events, events_seen) = self.0.journal.since(seen.events);
         let mut update = Update { first: seen.replicas.is_none(), seconds, events, ..Update::default() };
         update.panels = lock(&self.0.panels).clone();
+        update.actor_types = lock(&self.0.actor_types).clone();
         update.console = self.0.program.console.as_ref().map(ConsoleInfo::from);
         if let Some(group) = self.group() {
             let (statuses, roster) = (group.statuses(), group.roster());

@@ -2,6 +2,8 @@
 
 use crate::{
     Program,
+    actors::effects::EffectsTask,
+    command_line::Demo,
     live::Journal,
     replica::{AnyCluster, AnyReplica, handle},
     settings::{OptionsError, Peer, paths},
@@ -19,7 +21,7 @@ use vsr_actor::{
 pub(crate) type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 pub(crate) type Task = Arc<dyn Fn(&AnyReplica) -> BoxFuture<'static, ()> + Send + Sync>;
 pub(crate) type Route =
-    Arc<dyn Fn(&AnyReplica, String) -> BoxFuture<'static, Result<String, String>> + Send + Sync>;
+    Arc<dyn Fn(&App, &AnyReplica, String) -> BoxFuture<'static, Result<String, String>> + Send + Sync>;
 
 /// A [`Server`](crate::Server) without the type of its state machine.
 #[derive(Clone)]
@@ -29,6 +31,9 @@ pub(crate) struct App {
     pub(crate) port_config: PortConfig,
     pub(crate) machine: Arc<dyn Machine>,
     pub(crate) tasks: Vec<Task>,
+    /// `None` unless the state machine hosts actors.
+    pub(crate) effects: Option<EffectsTask>,
+    pub(crate) demo: Option<Demo>,
     pub(crate) routes: Vec<(&'static str, Route)>,
 }
 

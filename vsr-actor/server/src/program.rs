@@ -41,6 +41,7 @@ pub struct Program {
     pub(crate) console: Option<Console>,
     /// `None` unless the state machine hosts actors.
     pub(crate) actors: Option<ReadStats>,
+    pub(crate) is_dev: bool,
 }
 
 /// A section of the live page that shows metrics.
@@ -69,7 +70,14 @@ impl Program {
             panels: Vec::new(),
             console: None,
             actors: None,
+            is_dev: false,
         }
+    }
+
+    /// Returns whether the built-in command `dev` is running.
+    #[must_use]
+    pub fn is_dev(&self) -> bool {
+        self.is_dev
     }
 
     /// Formats an error with its causes. It names settings by their flags, and commands as an operator types

@@ -99,7 +99,9 @@ async fn start_process(
         background.spawn(auto_replace::admit_replacements(program, roster.clone(), tcp.clone(), config));
     }
     let ((report, task_failure), replica) = (watch::channel(None), roster.replica.clone());
-    background.spawn(async move { _ = report.send_replace(beside::run_tasks(&app, &replica).await.err()) });
+    let (stop_effects, stop) = watch::channel(false);
+    background
+        .spawn(async move { _ = report.send_replace(beside::run_tasks(&app, &replica, stop).await.err()) });
     Ok(Process {
         roster,
         state,
@@ -110,6 +112,7 @@ async fn start_process(
         scheme: if options.tls.is_some() { "https" } else { "http" },
         ports: JoinSet::new(),
         stop_ports: watch::channel(false).0,
+        stop_effects,
         task_failure,
         background,
     })

@@ -1,9 +1,11 @@
 //! Describes an application, and runs it.
 
 use crate::{
-    Options, Program, Running, ServeError, Settings, admin,
+    Options, Program, Running, ServeError, Settings,
+    actors::effects::EffectsTask,
+    admin,
     backup::{self, BackupError},
-    command_line::{self, Command},
+    command_line::{self, Command, Demo},
     dev::{Dev, DevError, DevGroup},
     machine::{App, Route, Task, Typed},
     offline::{self, Force, ForceFlags, OfflineError, Restore},
@@ -13,13 +15,16 @@ use crate::{
     settings::OptionsError,
 };
 use std::{
+    any::Any,
+    error::Error,
     fmt,
     path::{Path, PathBuf},
     process::ExitCode,
     sync::Arc,
 };
 use vsr_actor::{
-    Config, Handle, Payload, PortConfig, Query, StateMachine, VsrServer, observe::prometheus::Metrics,
+    Cluster, Config, Handle, Payload, PortConfig, Query, StateMachine, VsrServer,
+    observe::prometheus::Metrics,
 };
 
 /// A state machine as a service. [`run`](Self::run) gives it a command line, and [`start`](Self::start)
@@ -52,8 +57,10 @@ pub struct Server<M: StateMachine> {
     port_config: PortConfig,
     machine: Typed<M>,
     tasks: Vec<Task>,
-    routes: Vec<(&'static str, Route)>,
-    commands: Vec<Command>,
+    pub(crate) effects: Option<EffectsTask>,
+    demo: Option<Demo>,
+    pub(crate) routes: Vec<(&'static str, Route)>,
+    pub(crate) commands: Vec<Command>,
 }
 
 impl<M: StateMachine> Server<M> {
@@ -75,13 +82,15 @@ impl<M: StateMachine> Server<M> {
     }
 
     fn of(name: &'static str, machine: Typed<M>) -> Self {
-        let (tasks, routes, commands) = Default::default();
+        let (tasks, effects, demo, routes, commands) = Default::default();
         Self {
             program: Program::new(name),
             config: Config::default(),
             port_config: PortConfig::default(),
             machine,
             tasks,
+            effects,
+            demo,
             routes,
             commands,
         }
@@ -169,7 +178,7 @@ impl<M: StateMachine> Server<M> {
         let is_free = !admin::is_built_in(path) && self.routes.iter().all(|(taken, _)| *taken != path);
         assert!(path.starts_with('/') && is_free, "the route {path} must be a new path that starts with /");
         self.routes
-            .push((path, Arc::new(move |replica, body| Box::pin(answer(handle(replica).clone(), body)))));
+            .push((path, Arc::new(move |_, replica, body| Box::pin(answer(handle(replica).clone(), body)))));
         self
     }
 
@@ -206,6 +215,24 @@ impl<M: StateMachine> Server<M> {
         run: impl Fn(&Program, A) -> ExitCode + Send + Sync + 'static,
     ) -> Self {
         self.commands.push(Command::new(name, move |app, flags| run(&app.program, flags)));
+        self
+    }
+
+    /// Makes `dev` a demo that needs no arguments: it runs if no command is given, picks free client ports, and keeps
+    /// its data in memory unless `--data` is given.
+    ///
+    /// It also gets the flags `A`, and calls `start` once the group has a primary. That can spawn a front end, and
+    /// returns lines for the banner.
+    pub fn demo<A: clap::Args, F>(
+        mut self,
+        start: impl Fn(A, Arc<Cluster<M>>) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<String, Box<dyn Error>>> + 'static,
+    {
+        self.demo = Some(Demo::new(move |flags, cluster: Arc<dyn Any + Send + Sync>| {
+            start(flags, cluster.downcast().expect("a server starts only clusters of its own state machine"))
+        }));
         self
     }
 
@@ -314,6 +341,8 @@ impl<M: StateMachine> Server<M> {
             port_config: self.port_config,
             machine: Arc::new(self.machine.clone()),
             tasks: self.tasks.clone(),
+            effects: self.effects.clone(),
+            demo: self.demo.clone(),
             routes: self.routes.clone(),
         })
     }

@@ -23,7 +23,7 @@ pub use options::Options;
 pub(crate) use peers::cluster_of;
 pub use peers::{Peer, PeerError};
 pub use secrets::{parse_password, read_password};
-pub(crate) use upgrades::{ActorSettings, Overrides, VersionSettings};
+pub(crate) use upgrades::{ActorSettings, NoSettings, Overrides, VersionSettings, WithOwn};
 
 #[cfg(test)]
 mod tests;

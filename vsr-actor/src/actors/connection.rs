@@ -10,6 +10,7 @@ use crate::{Client, RemoteClient, RequestError, TraceContext};
 use async_trait::async_trait;
 use bytes::Bytes;
 use std::{pin::Pin, sync::Arc, time::Duration};
+use tokio::runtime::Handle as Runtime;
 use vsr_core::OpNumber;
 
 #[async_trait]
@@ -26,6 +27,9 @@ pub(super) trait Connection: Send + Sync {
     fn with_deadline(&self, deadline: Duration) -> Arc<dyn Connection>;
 
     fn with_trace(&self, trace: TraceContext) -> Arc<dyn Connection>;
+
+    /// Returns the runtime on which the client's own tasks run.
+    fn runtime(&self) -> &Runtime;
 }
 
 macro_rules! connection {
@@ -52,6 +56,10 @@ macro_rules! connection {
 
             fn with_trace(&self, trace: TraceContext) -> Arc<dyn Connection> {
                 Arc::new(Self::with_trace(self, trace))
+            }
+
+            fn runtime(&self) -> &Runtime {
+                Self::runtime(self)
             }
         }
     };

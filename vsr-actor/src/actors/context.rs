@@ -1,7 +1,7 @@
 //! What a handler can see and emit.
 
 use super::{
-    Actor, ActorId, ActorLimits, Effect, Encoded, Failure, Publish, format_1,
+    Actor, ActorId, ActorLimits, Effect, Encoded, Failure, Position, Publish, format_1,
     limits::{at_most, check_key, nanoseconds},
     summary::Summary,
     types::{Find, check_active},
@@ -70,7 +70,19 @@ pub(super) struct Call<'a> {
     pub(super) seed: std::cell::Cell<u64>,
     /// The version of this binary, or `None` under the rules of format 1.
     pub(super) writer: Option<u32>,
+    /// The position of the last effect or event.
+    pub(super) position: Position,
+    /// `None` unless the message is that of a timer.
+    pub(super) timer: Option<Fired>,
     pub(super) outputs: &'a mut Outputs,
+}
+
+/// A timer that has fired.
+#[derive(Clone, Copy)]
+pub(super) struct Fired {
+    pub(super) due: u64,
+    pub(super) missed: u64,
+    pub(super) repeats: bool,
 }
 
 /// What a handler has emitted. The buffers are reused for the next message.
@@ -90,13 +102,36 @@ impl Outputs {
         self.list.clear();
         (self.deletes, self.failure, self.dropped_field) = (false, None, None);
     }
+
+    /// Moves the past timers behind `now`, in their order, if one is not later than the one that has `fired`. It
+    /// could otherwise stay the earliest forever, and starve all others.
+    pub(super) fn defer_timers(&mut self, fired: Fired, now: u64) {
+        let mut dues = Vec::new();
+        for output in &mut self.list {
+            let Output::SetTimer { due, period, .. } = output else { continue };
+            if *period == 0 && *due <= now + 1 {
+                dues.push(due);
+            } else if *period > 0 && fired.repeats && *due <= fired.due {
+                // A repeating timer that sets itself again keeps its phase.
+                *due = (fired.due - (fired.due - *due) % *period).saturating_add(*period);
+            }
+        }
+        if dues.iter().all(|due| **due > fired.due) {
+            return;
+        }
+        dues.sort_unstable();
+        for (equal, later) in dues.chunk_by_mut(|one, other| one == other).zip(now + 1..) {
+            equal.iter_mut().for_each(|due| **due = later);
+        }
+    }
 }
 
 pub(super) enum Output {
     Send(ActorId, Encoded),
-    SetTimer { name: SmolStr, due: u64, note: u64, message: Encoded },
+    SetTimer { name: SmolStr, due: u64, period: u64, note: u64, message: Encoded },
     CancelTimer(SmolStr),
     Effect(&'static str, Encoded),
+    CancelEffect(Position),
     Event(Encoded),
 }
 
@@ -153,27 +188,90 @@ impl<'a, A: Actor> ActorContext<'a, A> {
     /// A timer fires exactly once and never early. If it becomes due while the group is down, it fires when
     /// the group is back.
     pub fn set_timer(&mut self, name: impl AsRef<str>, delay: Duration, message: A::Message) {
-        let now = self.call.commit.timestamp;
-        self.emit(|call| {
-            check_key(name.as_ref())?;
-            // A timer that was due now could fire again in the tick that set it, and starve the others.
-            let due = now.saturating_add(nanoseconds(delay).max(1));
-            let encoded = call.encode_message::<A>(&message)?;
-            Ok(Output::SetTimer {
-                name: name.as_ref().into(),
-                due,
-                note: call
-                    .writer
-                    .map_or_else(|| Summary::of(&message).map(|it| it.size), |it| Ok(it.into()))?,
-                message: encoded,
-            })
-        });
+        // A timer that was due now could fire again in the tick that set it, and starve the others.
+        let due = self.call.commit.timestamp.saturating_add(nanoseconds(delay).max(1));
+        self.add_timer(name.as_ref(), due, 0, &message);
     }
 
-    /// Like [`set_timer`](Self::set_timer), at a point in [replicated time](Self::now). A timer for a past
-    /// time is due immediately.
+    /// Like [`set_timer`](Self::set_timer), at a point in [replicated time](Self::now). Timers for past times
+    /// are due immediately, and fire in the order of those times.
     pub fn set_timer_at(&mut self, name: impl AsRef<str>, time: SystemTime, message: A::Message) {
-        self.set_timer(name, time.duration_since(self.now()).unwrap_or_default(), message);
+        let earliest = if self.call.writer.is_some() { 0 } else { self.call.commit.timestamp + 1 };
+        self.add_timer(name.as_ref(), timestamp(time).max(earliest), 0, &message);
+    }
+
+    /// Sends `message` to this actor once in every `period`, for the first time after one period. Replaces the
+    /// actor's timer with the same name, and [`cancel_timer`](Self::cancel_timer) ends it.
+    ///
+    /// The rounds do not drift: a late one does not delay the next. If several have passed, as after an outage,
+    /// the timer fires once, and [`missed_rounds`](Self::missed_rounds) counts the others. A round whose handler
+    /// fails becomes a dead letter, and the timer continues.
+    ///
+    /// ```
+    /// # use std::time::{Duration, SystemTime};
+    /// # use vsr_actor::actors::prelude::*;
+    /// # #[derive(Default, Serialize, Deserialize)]
+    /// # struct Subscription { days: u64 }
+    /// # #[derive(Serialize, Deserialize)]
+    /// # enum Message { Start, StartAt(SystemTime), Bill }
+    /// # const DAY: Duration = Duration::from_secs(86_400);
+    /// # impl Actor for Subscription {
+    /// #     const NAME: &str = "subscription";
+    /// #     type Message = Message;
+    /// #     type Reply = ();
+    /// fn handle_commit(&mut self, cx: &mut ActorContext<Self>, message: Message) {
+    ///     match message {
+    ///         Message::Start => cx.set_interval("bill", DAY, Message::Bill),
+    ///         Message::StartAt(first) => cx.set_interval_at("bill", first, DAY, Message::Bill),
+    ///         Message::Bill => self.days += 1 + cx.missed_rounds(),
+    ///     }
+    /// }
+    /// # }
+    /// ```
+    ///
+    /// # Panics
+    /// If `period` is zero.
+    pub fn set_interval(&mut self, name: impl AsRef<str>, period: Duration, message: A::Message) {
+        self.set_interval_at(name, self.now() + Duration::from_nanos(nanoseconds(period)), period, message);
+    }
+
+    /// Like [`set_interval`](Self::set_interval), with the first round at the time `first`.
+    ///
+    /// # Panics
+    /// If `period` is zero.
+    pub fn set_interval_at(
+        &mut self,
+        name: impl AsRef<str>,
+        first: SystemTime,
+        period: Duration,
+        message: A::Message,
+    ) {
+        assert!(
+            !period.is_zero(),
+            "the period of the timer {:?} is zero: give a positive one",
+            name.as_ref()
+        );
+        self.add_timer(name.as_ref(), timestamp(first), nanoseconds(period), &message);
+    }
+
+    /// Returns how many rounds a [repeating timer](Self::set_interval) has skipped before this message. It is 0
+    /// for any other message.
+    #[must_use]
+    pub fn missed_rounds(&self) -> u64 {
+        self.call.timer.map_or(0, |fired| fired.missed)
+    }
+
+    fn add_timer(&mut self, name: &str, due: u64, period: u64, message: &A::Message) {
+        self.emit(|call| {
+            check_key(name)?;
+            let encoded = call.encode_message::<A>(message)?;
+            let note = match call.writer {
+                Some(writer) => writer.into(),
+                None if period > 0 => return Err(Failure::needs_format_2("a repeating timer")),
+                None => Summary::of(message)?.size,
+            };
+            Ok(Output::SetTimer { name: name.into(), due, period, note, message: encoded })
+        });
     }
 
     /// Cancels this actor's timer with that name, if there is one.
@@ -183,7 +281,36 @@ impl<'a, A: Actor> ActorContext<'a, A> {
 
     /// Requests an effect, which [`Effects`](super::Effects) runs after this message is committed.
     pub fn effect<E: Effect<Actor = A>>(&mut self, effect: E) {
+        self.start_effect(effect);
+    }
+
+    /// Like [`effect`](Self::effect), and returns the effect's id. Its text is the [key](super::Attempt::key) that
+    /// the receiver sees. Store it in the actor to [cancel](Self::cancel_effect) the effect later.
+    pub fn start_effect<E: Effect<Actor = A>>(&mut self, effect: E) -> Position {
         self.emit(|call| Ok(Output::Effect(E::NAME, call.encode_value(&effect)?)));
+        self.call.position.index = self.call.position.index.saturating_add(1);
+        self.call.position
+    }
+
+    /// Gives up an effect of this actor, unless it has ended. No further attempt starts.
+    ///
+    /// The actor still receives one outcome: the result of an attempt in flight if that succeeds, and otherwise
+    /// [`GaveUp`](super::GaveUp).
+    ///
+    /// ```
+    /// use vsr_actor::actors::{doc_example::{Account, Mail}, prelude::*};
+    ///
+    /// fn replace_mail(cx: &mut ActorContext<Account>, pending: &mut Option<Position>, mail: Mail) {
+    ///     if let Some(outdated) = pending.replace(cx.start_effect(mail)) {
+    ///         cx.cancel_effect(outdated);
+    ///     }
+    /// }
+    /// ```
+    pub fn cancel_effect(&mut self, id: Position) {
+        self.emit(|call| {
+            call.writer.ok_or_else(|| Failure::needs_format_2("cancelling an effect"))?;
+            Ok(Output::CancelEffect(id))
+        });
     }
 
     /// Publishes an event to the [watchers](super::Watch) of this actor and of its type.
@@ -192,6 +319,7 @@ impl<'a, A: Actor> ActorContext<'a, A> {
         A: Publish,
     {
         self.emit(|call| Ok(Output::Event(call.encode_value(&event)?)));
+        self.call.position.index = self.call.position.index.saturating_add(1);
     }
 
     /// Deletes this actor and all its timers when the handler returns.
@@ -213,6 +341,10 @@ impl<'a, A: Actor> ActorContext<'a, A> {
             }
         }
     }
+}
+
+fn timestamp(time: SystemTime) -> u64 {
+    nanoseconds(time.duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
 impl Call<'_> {

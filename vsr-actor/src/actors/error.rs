@@ -103,6 +103,15 @@ pub enum Failure {
         /// The timeout.
         after: Duration,
     },
+    /// The group still has format 1, in which every replica runs the handlers.
+    #[error(
+        "{feature} needs format 2, but the group has format 1: switch it as docs/upgrades.md describes under \
+         \"Upgrading from 34a88bf\""
+    )]
+    NeedsFormat2 {
+        /// What was asked for.
+        feature: String,
+    },
 }
 
 fn advice_for(limit: &str) -> &'static str {
@@ -130,6 +139,10 @@ impl Failure {
              Run a binary that has the field, or a serde alias for it. To drop it, raise the version of \
              `Actors` above {writer}, and wait until that is active"
         ))
+    }
+
+    pub(super) fn needs_format_2(feature: &str) -> Self {
+        Self::NeedsFormat2 { feature: feature.into() }
     }
 
     pub(super) fn overloaded(limit: &str) -> Self {

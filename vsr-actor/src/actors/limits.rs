@@ -7,7 +7,8 @@ use std::time::Duration;
 /// The longest actor key, idempotency key or timer name, in bytes.
 pub const KEY_BYTES_MAX: usize = 1024;
 
-/// Messages between actors were already accepted, so they may fill a queue this many times over.
+/// Messages between actors were already accepted, so they may fill the queue and the dead letters this many
+/// times over.
 pub(super) const OVERFLOW_FACTOR: u64 = 10;
 
 /// The limits of a group's actors.
@@ -23,7 +24,8 @@ pub struct ActorLimits {
     /// The largest size of an actor together with its timers, and of a reply. An actor that is already larger
     /// may not grow. The default is 1 MiB.
     pub state_bytes_max: u64,
-    /// The largest size of a message, an effect or an event. The default is 64 KiB.
+    /// The largest size of a message, an effect or an event. The result of an effect may be twice as
+    /// large. The default is 64 KiB.
     pub message_bytes_max: u64,
     /// The most messages, timer changes, effects and events that one handler may emit. The default is 4096.
     pub outputs_max: u64,
@@ -33,12 +35,12 @@ pub struct ActorLimits {
     /// per tick. At ten times as many, messages that would lengthen the queue become dead letters. The
     /// queue is also full at 256 MiB, or proportionally more if this limit is raised. The default is 100 000.
     pub queue_max: u64,
-    /// While this many effects are pending, requests that would add more are refused. At ten times as many,
-    /// other messages that would add more become dead letters. Their bytes are bounded like those of the
-    /// queue. The default is 100 000.
+    /// While this many effects of one type are pending, requests that would add one are refused. An actor whose
+    /// message or timer would add one waits, and requests that would send more to such actors are refused once
+    /// this many wait. Their bytes are bounded like those of the queue. The default is 100 000.
     pub effects_max: u64,
-    /// While there are more dead letters than this, no queued message is delivered and no timer fires. The
-    /// default is 10 000.
+    /// While there are more dead letters than this, each actor that has more than a hundredth of this number
+    /// gets no message and no timer. At ten times as many, no actor does. The default is 10 000.
     pub dead_letters_max: u64,
     /// The most queued messages that are delivered after one request. The default is 16.
     pub deliveries_per_request: u64,
@@ -112,12 +114,22 @@ pub(super) fn check_idempotency_key(key: &str) -> Result<(), Failure> {
     if key.is_empty() { Err(Failure::EmptyKey) } else { check_key(key) }
 }
 
-/// Whether the queue or the table of effects has reached `factor` times its limit, by count or by size.
+/// Whether the queue or the effects of one type have reached `factor` times their limit, by count or by size.
 #[inline]
 pub(super) fn is_full(count: u64, bytes: u64, count_max: u64, factor: u64) -> bool {
+    count >= count_max * factor || bytes >= bytes_max(count_max) * factor
+}
+
+/// Returns the share of such a limit that is in use.
+pub(super) fn usage(count: u64, bytes: u64, count_max: u64) -> f64 {
+    f64::max(count as f64 / count_max as f64, bytes as f64 / bytes_max(count_max) as f64)
+}
+
+#[inline]
+fn bytes_max(count_max: u64) -> u64 {
     const USUAL_COUNT: u64 = 100_000;
     const USUAL_BYTES: u64 = 256 << 20;
-    count >= count_max * factor || bytes >= count_max.max(USUAL_COUNT) * USUAL_BYTES / USUAL_COUNT * factor
+    count_max.max(USUAL_COUNT) * USUAL_BYTES / USUAL_COUNT
 }
 
 pub(super) fn nanoseconds(duration: Duration) -> u64 {

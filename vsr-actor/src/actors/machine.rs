@@ -2,6 +2,7 @@
 
 use super::{
     Actor, ActorId, ActorOperation, ActorReply, ActorTypes, Effect, EffectStatus, Stats,
+    effects::Listeners,
     execution::{Committed, Fork},
     format_1::{Buffers, Engine},
     operation::Command,
@@ -51,6 +52,7 @@ use std::{
 /// ```
 pub struct Actors<T, const VERSION: u32 = 0> {
     pub(super) state: State,
+    pub(super) listeners: Listeners,
     buffers: Buffers,
     /// The actors that were written while the log was replayed at the start.
     replayed: HashSet<ActorId>,
@@ -72,6 +74,7 @@ impl<T: ActorTypes, const VERSION: u32> Default for Actors<T, VERSION> {
         });
         Self {
             state: State::default(),
+            listeners: Listeners::default(),
             buffers: Buffers::default(),
             replayed: HashSet::new(),
             types: PhantomData,
@@ -106,7 +109,7 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
 
     /// Iterates over the pending effects of one type, each with its actor's key and its status.
     pub fn effects<E: Effect>(&self) -> impl Iterator<Item = (&str, E, &EffectStatus)> {
-        let effects = self.state.head.effects.pending.iter().map(|(_, effect)| effect);
+        let effects = self.state.head.effects.iter();
         effects
             .filter(|it| it.name == E::NAME && it.actor.type_name == <E::Actor>::NAME)
             .map(|it| (it.actor.key(), it.effect.decode().expect("the group has this type"), &it.status))
@@ -137,6 +140,7 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
         prefetch: |actors, results| actors.state.prefetch(results),
         apply: |actors, commit, result, is_replay| {
             let applied = actors.state.apply(commit, result, is_replay.then_some(&mut actors.replayed))?;
+            actors.listeners.wake(&actors.state.head.effects);
             Ok(applied.map(|answer| ActorReply(answer, PhantomData)))
         },
         check_replayed: |actors| {
@@ -148,7 +152,9 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
     /// Executes a request under the rules of format 1.
     fn handle_commit(&mut self, commit: &Commit, operation: ActorOperation<T>) -> Self::Reply {
         let engine = Engine::new(&mut self.state, &mut self.buffers, commit, find::<T>);
-        ActorReply(engine.request(operation.0), PhantomData)
+        let answer = engine.request(operation.0);
+        self.listeners.wake(&self.state.head.effects);
+        ActorReply(answer, PhantomData)
     }
 
     fn introduced_in(operation: &ActorOperation<T>) -> u32 {
@@ -168,6 +174,7 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
 
     fn handle_tick(&mut self, commit: &Commit) {
         Engine::new(&mut self.state, &mut self.buffers, commit, find::<T>).tick();
+        self.listeners.wake(&self.state.head.effects);
     }
 
     fn port_queries() -> Queries<Self> {

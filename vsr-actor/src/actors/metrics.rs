@@ -1,23 +1,71 @@
 //! Copies the numbers of a replica's actors into its metrics. Sampling them costs nothing per message.
 
-use super::{ActorTypes, Actors, types::for_each};
+use super::{ActorTypes, Actors, Stats, limits::usage, state::effects::EffectTable, types::for_each};
 use crate::{Handle, observe::ActorGauges};
-use std::{convert::Infallible, time::Duration};
+use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Updates the gauges until the future is dropped.
+/// The label of the effects that have no function.
+const UNREGISTERED: &str = "(no function)";
+
+/// Updates the gauges until the future is dropped. `names` are those of the effects that have a function.
 pub(super) async fn record<T: ActorTypes, const VERSION: u32>(
     replica: &Handle<Actors<T, VERSION>>,
+    names: Vec<&'static str>,
 ) -> Infallible {
     let mut types = Vec::new();
     for_each::<T>(|actor_type| types.push(actor_type.name));
     let (mut gauges, client) = (ActorGauges::new(replica.group(), replica.id()), replica.client());
+    let read = |actors: &Actors<T, VERSION>| {
+        let head = &actors.state.head;
+        (actors.stats(), head.effects.clone(), head.queue_bytes + head.waiting.bytes)
+    };
     loop {
-        if let Ok(mut stats) = client.read_stale(Actors::stats).await {
-            stats.value.deliveries_paused |= replica.holds_deliveries();
-            gauges.set(&types, &stats.value);
+        if let Ok(sample) = client.read_stale(read).await {
+            let (mut stats, table, queue_bytes) = sample.value;
+            stats.deliveries_paused |= replica.holds_deliveries();
+            gauges.set(&types, &stats);
+            gauges.set_usage(usages(&stats, queue_bytes));
+            gauges.set_effects(by_name(&table, &names, replica.replicated_time()));
         }
         tokio::time::sleep(SAMPLE_INTERVAL).await;
     }
+}
+
+fn usages(stats: &Stats, queue_bytes: u64) -> [(&'static str, f64); 4] {
+    let limits = &stats.limits;
+    let effects = stats.effect_types.iter().map(|it| usage(it.pending, it.bytes, limits.effects_max));
+    [
+        ("queue_max", usage(stats.queued_messages, queue_bytes, limits.queue_max)),
+        ("effects_max", effects.fold(0.0, f64::max)),
+        ("dead_letters_max", stats.dead_letters as f64 / limits.dead_letters_max.max(1) as f64),
+        (
+            "idempotency_bytes_max",
+            stats.idempotency_bytes as f64 / limits.idempotency_bytes_max.max(1) as f64,
+        ),
+    ]
+}
+
+/// Returns the number of effects of each name, and the age of the oldest that is not failed.
+fn by_name(table: &EffectTable, names: &[&'static str], now: u64) -> BTreeMap<&'static str, (u64, Duration)> {
+    let label = |name: &str| names.iter().copied().find(|it| *it == name).unwrap_or(UNREGISTERED);
+    let mut figures: BTreeMap<_, (u64, Duration)> =
+        names.iter().chain([&UNREGISTERED]).map(|name| (*name, Default::default())).collect();
+    let mut unseen: Vec<_> = table.loads.keys().collect();
+    for ((_, name), load) in &table.loads {
+        figures.entry(label(name)).or_default().0 += load.count;
+    }
+    for effect in table.iter().filter(|it| !it.is_failed()) {
+        let is_its_kind = |kind: &&(_, _)| (&kind.0, &kind.1) == (&effect.actor.type_name, &effect.name);
+        if let (Some(index), Some(at)) = (unseen.iter().position(is_its_kind), effect.progress.requested_at) {
+            let age = &mut figures.entry(label(&effect.name)).or_default().1;
+            *age = Duration::from_nanos(now.saturating_sub(at)).max(*age);
+            unseen.swap_remove(index);
+        }
+        if unseen.is_empty() {
+            break;
+        }
+    }
+    figures
 }

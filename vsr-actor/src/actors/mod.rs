@@ -85,6 +85,7 @@ mod limits;
 mod machine;
 mod metrics;
 mod operation;
+mod overview;
 mod position;
 mod read;
 mod results;
@@ -98,21 +99,22 @@ mod watch;
 pub use actor::{Actor, ActorId, Effect, GaveUp, Publish};
 pub use actor_ref::ActorRef;
 pub use context::ActorContext;
-pub use effects::{Attempt, EffectConfig, EffectError, Effects};
+pub use effects::{Attempt, EffectConfig, EffectError, Effects, Retry};
 pub use error::{ActorError, Failure};
 pub use limits::{ActorLimits, KEY_BYTES_MAX};
 pub use machine::Actors;
 pub use operation::{ActorOperation, ActorReply};
+pub use overview::{ActorOverview, Excerpt, QueuedMessage, RecentEvent};
 pub use position::{InvalidPosition, Position};
-pub use read::{PAGE_MAX, Stats, StoredActor, StoredTimer};
+pub use read::{EffectStats, PAGE_MAX, Stats, StoredActor, StoredTimer};
 pub use state::{
     DeadLetter,
-    effects::{EffectStatus, PendingEffect},
+    effects::{EffectProgress, EffectStatus, PendingEffect},
 };
 pub use system::ActorSystem;
-#[doc(hidden)]
-pub use types::ActorType;
 pub use types::ActorTypes;
+#[doc(hidden)]
+pub use types::{ActorType, VisitActor};
 pub use value::Encoded;
 pub use watch::{Watch, Watched};
 

@@ -43,6 +43,22 @@ pub(super) enum Command {
     RetryDeadLetters(Option<u64>),
     DiscardDeadLetters(Option<u64>),
     SetLimits(Box<ActorLimits>),
+    // Release 34a88bf cannot decode the rest, so clients send them only to a group that logs results.
+    /// Precedes an attempt that may have ended a process before.
+    AnnounceAttempt {
+        id: Position,
+        unreported: u32,
+    },
+    /// An attempt has ended without a result, and the next one follows after `delay` nanoseconds.
+    ReportAttempt {
+        id: Position,
+        attempts: u32,
+        error: String,
+        delay: u64,
+    },
+    /// Holds the effects with this name, or all.
+    HoldEffects(Option<SmolStr>),
+    ResumeEffectType(SmolStr),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -1,8 +1,8 @@
 //! The client of a group's actors.
 
 use super::{
-    Actor, ActorError, ActorId, ActorLimits, ActorRef, ActorTypes, Actors, DeadLetter, PendingEffect,
-    Position, Publish, Stats, StoredActor, Watch,
+    Actor, ActorError, ActorId, ActorLimits, ActorOverview, ActorRef, ActorTypes, Actors, DeadLetter,
+    Failure, PendingEffect, Position, Publish, Stats, StoredActor, Watch,
     connection::Connection,
     limits::check_key,
     operation::Command,
@@ -154,8 +154,24 @@ impl ActorSystem {
 ///     for effect in effects.iter().filter(|it| it.name() == "mail" && it.status == EffectStatus::Active) {
 ///         system.discard_effects(Some(effect.id)).await?;
 ///     }
+///     system.hold_effects(Some("mail")).await?;
+///     for PendingEffect { id, progress, .. } in system.failing_effects(None).await? {
+///         let EffectProgress { attempts, last_error, .. } = progress;
+///         println!("{id}: {attempts} attempts, {last_error:?}");
+///     }
 ///     system.retry_effects(None).await?;
+///     system.resume_effect_type("mail").await?;
 ///     system.resume_effects().await?;
+///     for EffectStats { name, pending, .. } in system.stats().await?.effect_types {
+///         println!("{name}: {pending}");
+///     }
+///
+///     let ada: ActorOverview = system.overview("account", "ada").await?;
+///     let (messages, events): (Excerpt<QueuedMessage>, Vec<RecentEvent>) = (ada.messages, ada.events);
+///     println!("{} messages wait, and the last event is {:?}", messages.total, events.first());
+///     for effect in ada.effects.first.iter().filter(|it| it.name() == "fax") {
+///         system.delete_effect(effect.id).await?;
+///     }
 ///
 ///     let mut limits: ActorLimits = system.stats().await?.limits;
 ///     limits.message_bytes_max = 100 * KEY_BYTES_MAX as u64;
@@ -183,6 +199,14 @@ impl ActorSystem {
         Ok(self.read_actor(ActorId { key: key.into(), type_name: type_name.into() }).await?.0)
     }
 
+    /// Returns an actor of any type with its timers, messages, dead letters, effects and latest events. It scans
+    /// the shared tables, so it is meant for operators, and not for each request of an application.
+    pub async fn overview(&self, type_name: &str, key: &str) -> Result<ActorOverview, ActorError> {
+        check_key(key)?;
+        let actor = ActorId { key: key.into(), type_name: type_name.into() };
+        read!(self, Read::Overview(actor), ReadAnswer::Overview(overview) => *overview)
+    }
+
     /// Returns the next page of dead letters behind the one with the id `after`. It is empty at the end.
     pub async fn dead_letters(&self, after: Option<u64>) -> Result<Vec<DeadLetter>, ActorError> {
         read!(self, Read::DeadLetters { after }, ReadAnswer::DeadLetters(letters) => letters)
@@ -204,25 +228,63 @@ impl ActorSystem {
         read!(self, Read::Effects { after }, ReadAnswer::Effects(effects) => effects)
     }
 
-    /// Lets effects run again after a restore or a force.
+    /// Like [`effects`](Self::effects), for those that are failed or whose last attempt has failed.
+    pub async fn failing_effects(&self, after: Option<Position>) -> Result<Vec<PendingEffect>, ActorError> {
+        read!(self, Read::FailingEffects { after }, ReadAnswer::Effects(effects) => effects)
+    }
+
+    /// Starts no more attempts at the effects with this [name](super::Effect::NAME), or at any for `None`, until
+    /// they are resumed. Attempts in flight continue. The hold outlasts failovers and restarts.
+    pub async fn hold_effects(&self, name: Option<&str>) -> Result<(), ActorError> {
+        self.execute_in_format_2(name, Command::HoldEffects(name.map(Into::into))).await
+    }
+
+    /// Ends all holds of effects, including that after a restore or a force.
     pub async fn resume_effects(&self) -> Result<(), ActorError> {
         self.execute(Command::ResumeEffects).await.map(drop)
     }
 
-    /// Runs one failed effect again, or all for `None`, and returns their number.
+    /// Ends the hold of the effects with this name. They still wait while all effects are held.
+    pub async fn resume_effect_type(&self, name: &str) -> Result<(), ActorError> {
+        self.execute_in_format_2(Some(name), Command::ResumeEffectType(name.into())).await
+    }
+
+    /// Runs one failed effect again, or all for `None`, and returns their number. With an id, it also ends the
+    /// backoff of an effect that is still being tried.
     pub async fn retry_effects(&self, id: Option<Position>) -> Result<u64, ActorError> {
         self.execute(Command::RetryEffects(id)).await
     }
 
-    /// Gives up one effect, or for `None` all that are failed or held, and returns their number. Their actors
-    /// receive the [message](super::Effect::into_message) for that.
+    /// Gives up one effect, or for `None` all that are failed or held after a restore or a force, and returns their
+    /// number. Their actors receive the [message](super::Effect::into_message) for that. An effect stays until
+    /// then, so one that has no function must be [deleted](Self::delete_effect).
     pub async fn discard_effects(&self, id: Option<Position>) -> Result<u64, ActorError> {
         self.execute(Command::DiscardEffects(id)).await
+    }
+
+    /// Removes an effect without a message to its actor. Returns whether it was still pending.
+    pub async fn delete_effect(&self, id: Position) -> Result<bool, ActorError> {
+        let before = Position { index: id.index.saturating_sub(1), ..id };
+        let Some(effect) = self.effects(Some(before)).await?.into_iter().find(|it| it.id == id) else {
+            return Ok(false);
+        };
+        Ok(self.execute(Command::FinishEffect { id, type_name: effect.actor.type_name }).await? > 0)
     }
 
     /// Changes the limits of the group. Nothing stored is dropped, except for old events and expired keys.
     pub async fn set_limits(&self, limits: ActorLimits) -> Result<(), ActorError> {
         self.execute(Command::SetLimits(Box::new(limits))).await.map(drop)
+    }
+
+    /// Keeps a command about the effects with this name from replicas that cannot decode it.
+    async fn execute_in_format_2(&self, name: Option<&str>, command: Command) -> Result<(), ActorError> {
+        check_key(name.unwrap_or_default())?;
+        // A group shows its format only once it has committed something in it.
+        self.execute(Command::Claim).await?;
+        if !self.stats().await?.has_results {
+            return Err(Failure::needs_format_2("holding effects").into());
+        }
+        self.execute(command).await.map(drop)
     }
 
     async fn execute(&self, command: Command) -> Result<u64, ActorError> {

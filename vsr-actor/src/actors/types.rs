@@ -25,6 +25,15 @@ use std::any::Any;
 pub trait ActorTypes: 'static {
     #[doc(hidden)]
     fn find_by(is_wanted: &mut impl FnMut(&ActorType) -> bool) -> Option<&'static ActorType>;
+
+    #[doc(hidden)]
+    fn visit(_visitor: &mut impl VisitActor) {}
+}
+
+/// Code that needs the Rust type of each actor, such as the server's for JSON.
+#[doc(hidden)]
+pub trait VisitActor {
+    fn visit<A: Actor>(&mut self);
 }
 
 impl<A: Actor> ActorTypes for A {
@@ -45,6 +54,10 @@ impl<A: Actor> ActorTypes for A {
         };
         is_wanted(this).then_some(this)
     }
+
+    fn visit(visitor: &mut impl VisitActor) {
+        visitor.visit::<A>();
+    }
 }
 
 macro_rules! tuples {
@@ -54,6 +67,11 @@ macro_rules! tuples {
             #[inline]
             fn find_by(is_wanted: &mut impl FnMut(&ActorType) -> bool) -> Option<&'static ActorType> {
                 $first::find_by(is_wanted)$(.or_else(|| $rest::find_by(is_wanted)))*
+            }
+
+            fn visit(visitor: &mut impl VisitActor) {
+                $first::visit(visitor);
+                $($rest::visit(visitor);)*
             }
         }
         tuples!($($rest)*);

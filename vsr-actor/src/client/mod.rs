@@ -112,6 +112,10 @@ impl<M: StateMachine> Client<M> {
         Self { owner, route: Arc::new(route), deadline: config.client.deadline, trace: None }
     }
 
+    pub(crate) fn runtime(&self) -> &Runtime {
+        &self.owner.timers.0
+    }
+
     pub(crate) fn session(&self) -> &Arc<Session<M::Reply>> {
         &self.owner.session
     }

@@ -2,6 +2,7 @@
 
 use super::meters::{By, Counter, Gauge, Handle, Labels, Metric, handle, handle_type, meters};
 use crate::actors::Stats;
+use std::{collections::BTreeMap, time::Duration};
 use vsr_core::{GroupId, ReplicaId};
 
 meters! {
@@ -12,21 +13,30 @@ meters! {
     actors: Gauge by "type": &'static str;
     /// Messages that wait for delivery.
     actor_queued_messages: Gauge;
+    /// Actors whose messages and timers wait, for room for an effect or because of their dead letters.
+    actor_waiting_actors: Gauge;
     /// Timers that have not fired yet.
     actor_timers: Gauge;
     /// Messages whose handler failed, and that wait for an operator.
     actor_dead_letters: Gauge;
-    /// 1 while no queued message is delivered and no timer fires because there are more than
-    /// `dead_letters_max` dead letters or `hold_deliveries` is set, otherwise 0.
+    /// 1 while messages and timers wait because there are more than `dead_letters_max` dead letters or
+    /// `hold_deliveries` is set, otherwise 0.
     actor_deliveries_paused: Gauge;
     /// Effects without a result, including failed and held ones.
     actor_pending_effects: Gauge;
+    /// The same by the name of the effect, or `(no function)`.
+    actor_effects: Gauge by "effect": &'static str;
+    /// The age in seconds of the oldest pending effect of each name that is not failed, or 0.
+    actor_oldest_effect_age: Gauge by "effect": &'static str;
     /// Effects that were given up, and that wait for an operator.
     actor_failed_effects: Gauge;
-    /// 1 while no effect runs because the group was restored or forced, otherwise 0.
+    /// 1 while no effect runs because an operator has held all or the group was restored or forced, otherwise 0.
     actor_effects_held: Gauge;
     /// The memory of idempotency keys. New keys are refused at `idempotency_bytes_max`.
     actor_idempotency_bytes: Gauge;
+    /// The used share of `queue_max`, `effects_max` (by the fullest type), `dead_letters_max` and
+    /// `idempotency_bytes_max`. At 1, calls are refused or messages wait.
+    actor_limit_usage: Gauge by "limit": &'static str;
 }
 
 meters! {
@@ -56,6 +66,7 @@ impl ActorGauges {
         }
         for (gauge, value) in [
             (&meters.actor_queued_messages, stats.queued_messages),
+            (&meters.actor_waiting_actors, stats.waiting_actors),
             (&meters.actor_timers, stats.timers),
             (&meters.actor_dead_letters, stats.dead_letters),
             (&meters.actor_deliveries_paused, stats.deliveries_paused.into()),
@@ -65,6 +76,18 @@ impl ActorGauges {
             (&meters.actor_idempotency_bytes, stats.idempotency_bytes),
         ] {
             gauge.take(value as f64);
+        }
+    }
+
+    pub(crate) fn set_usage(&mut self, usages: [(&'static str, f64); 4]) {
+        usages.into_iter().for_each(|(limit, usage)| self.0.actor_limit_usage.take(limit, usage));
+    }
+
+    /// Takes the number of effects of each name, and the age of the oldest.
+    pub(crate) fn set_effects(&mut self, figures: BTreeMap<&'static str, (u64, Duration)>) {
+        for (name, (count, age)) in figures {
+            self.0.actor_effects.take(name, count as f64);
+            self.0.actor_oldest_effect_age.take(name, age.as_secs_f64());
         }
     }
 }

@@ -59,7 +59,7 @@ pub use observers::Observer;
 pub(crate) use port::PortTelemetry;
 pub use port::{PORT_EVENTS, PORT_METRICS, PortEvent};
 pub use record::Record;
-pub(crate) use spans::{RequestSpan, commit_span};
+pub(crate) use spans::{RequestSpan, commit_span, effect_span};
 pub use table::{EVENTS, Event};
 pub(crate) use telemetry::Telemetry;
 pub(crate) use transport::{PeerCounters, TransportTelemetry};

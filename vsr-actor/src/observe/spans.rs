@@ -61,3 +61,16 @@ pub(crate) fn commit_span(trace: TraceContext, op: OpNumber, view: ViewNumber) -
         view = view.0,
     )
 }
+
+/// Returns the span of an attempt at an effect that a traced call has led to.
+pub(crate) fn effect_span(trace: TraceContext, name: &str, key: &str, attempt: u32) -> Span {
+    tracing::debug_span!(
+        target: "vsr::trace",
+        "vsr.effect",
+        trace_id = %TraceId(trace.trace_id()),
+        span_id = %SpanId(trace.span_id()),
+        name,
+        key,
+        attempt,
+    )
+}

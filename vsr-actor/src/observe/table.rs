@@ -236,7 +236,7 @@ table! {
             { view: ViewNumber, timeout_ms: u64 } [primary_timeouts_total(1)];
         /// The primary's clock is far ahead of replicated time. Replicated time does not jump, so it runs 1%
         /// faster until it catches up. If the clock is wrong, correct it. If it is right, stopping and
-        /// restarting all replicas corrects replicated time at once.
+        /// restarting all replicas corrects replicated time at once, if it is at most five years behind.
         ClockAhead WARN "vsr.timer.clock_ahead"
             { by: Duration } [clocks_ahead_total(1)];
         /// The primary's clock is far behind replicated time. Replicated time never goes back, so it runs 1%

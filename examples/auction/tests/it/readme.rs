@@ -30,7 +30,7 @@ fn one_command_runs_everything_and_survives_a_crash() {
     let mut all = site.spawn(CURRENT, line.strip_prefix("cargo run -p auction").expect(line));
     let port = all.port_after("Auctions: ");
     // The first replica starts as the primary.
-    let crash = send(all.port_after("crash: "), "POST /do", "", "crash 0").expect("it listens");
+    let crash = send(all.port_after("Live page:  "), "POST /do", "", "crash 0").expect("it listens");
     assert_eq!(crash, (200, "done".into()));
     sell([port, port], all.port_after("webhooks: "));
     assert!(all.output().contains("no login"));

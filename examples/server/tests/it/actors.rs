@@ -161,6 +161,37 @@ fn dead_letters_and_failed_effects_are_retried_and_discarded_through_a_backup() 
 }
 
 #[test]
+fn one_view_has_the_pending_work_of_an_actor_and_commands_select_effects_by_type() {
+    let site = Site::new(SHOP);
+    let replica = site.start_alone("").ready();
+    let operator = Operator(&site, replica.ports);
+    let order = |key| operator.json(&format!("actors send order {key}"), &[r#"{"Place": {"item": "pen"}}"#]);
+    assert_eq!(order(1), [Value::Null]);
+    operator.await_effects(["failed"]);
+    assert!(operator.ok("effects hold --type receipt").starts_with("held the effects of type receipt\n"));
+    order(2);
+    operator.await_effects(["failed", "held"]);
+    assert_eq!(operator.json("effects list --failing --type receipt --json", &[]).len(), 1);
+
+    let effect = &operator.json("actors show order 1", &[])[0]["effects"]["first"][0];
+    assert!(effect["attempts"] == 1 && effect["age_seconds"].is_u64(), "{effect}");
+    assert!(effect["reason"].as_str().expect("text").contains("No such file"), "{effect}");
+    let stock = &operator.json("actors show stock pen", &[])[0];
+    assert_eq!((&stock["exists"], &stock["dead_letters"]["total"]), (&json!(false), &json!(2)));
+    for _ in 0..2 {
+        assert_eq!(operator.ok(r#"actors send stock pen {"Add":5} --idempotency-key k"#), "5\n");
+    }
+
+    assert!(operator.ok("effects retry --type receipt").starts_with("queued 1 effect\n"));
+    let [first, _] = operator.await_effects(["held"; 2]);
+    assert_eq!(operator.ok(&format!("effects delete {first}")), format!("deleted effect {first}\n"));
+    assert!(operator.ok("effects discard --all").starts_with("discarded 0 effects\n"));
+    assert!(operator.ok("effects discard --type receipt").starts_with("discarded 1 effect\n"));
+    operator.await_effects([]);
+    assert_eq!(operator.ok("effects resume --type receipt"), "resumed the effects\n");
+}
+
+#[test]
 fn effects_are_held_after_a_restore() {
     let site = Site::new(SHOP);
     let original = site.start_alone("").ready();
@@ -225,7 +256,13 @@ fn mistakes_are_explained_and_change_nothing() {
         ("actors limits timers_max=1 queue_max=0", 1, "queue_max is 0, but must be from 1"),
         ("dead-letters discard", 2, "<ID|--all>"),
         ("dead-letters discard 1 --all", 2, "cannot be used with"),
-        ("effects discard", 2, "<ID|--all>"),
+        ("effects discard", 2, "<ID|--all|--type <NAME>>"),
+        ("effects hold --type recipe", 1, "there is no effect type \"recipe\": use one of receipt"),
+        ("effects delete 1-2-3", 1, "effect 1-2-3 has ended or does not exist"),
+        ("actors send stock pen Take", 1, "the message is invalid"),
+        ("actors send stock pen \"Steal\"", 1, "unknown variant `Steal`, expected `Add` or `Take`"),
+        ("actors send stock pen \"Take\"", 1, "The message was not handled"),
+        ("actors send stocks pen 1", 1, "there is no actor type"),
         ("effects discard 7", 2, "not the id of an effect"),
         ("effects discard 1-2-3", 1, "effect 1-2-3 has ended or does not exist"),
     ] {

@@ -1,4 +1,4 @@
-//! Recovering from handlers that end the process or never return.
+//! Recovering from handlers and effects that end the process or never return.
 
 use crate::process::{ALARM, Process, Site, TALLY, await_output, until};
 
@@ -36,6 +36,50 @@ fn held_deliveries_are_the_way_back_from_a_timer_that_aborts_the_process() {
     send(&replica, "later ring");
     until(|| Some(send(&replica, "")).filter(|reply| reply.ends_with("2 rings")).ok_or("no timer".into()));
     assert!(!replica.output().contains("deliveries are held"));
+}
+
+#[test]
+fn an_effect_that_aborts_the_process_can_be_held_at_the_start_and_is_set_aside() {
+    let site = Site::new(ALARM);
+    site.fails("serve --hold-effect-type horn", 2, "there is no effect type \"horn\": use one of siren");
+    let replica = site.start_alone_with("ALARM_HOLD_EFFECTS=true", "").ready();
+    send(&replica, "effect abort");
+    let admin = format!("--admin {}", replica.ports.admin());
+    await_output(&[&replica], "this start has held effects");
+    replica.stop();
+
+    let replica = site.start_alone("").ready();
+    assert!(site.ok(&format!("effects list {admin}")).contains("held"));
+    site.run(&format!("effects resume {admin}"));
+    assert_eq!(replica.ended().0, -1);
+    for _ in 0..3 {
+        assert_eq!(site.start_alone("").ended().0, -1);
+    }
+    let replica = site.start_alone("").ready();
+    await_output(&[&replica], "it is set aside");
+    assert!(send(&replica, "ring").ends_with("1 rings"));
+}
+
+#[test]
+fn an_effect_that_blocks_lets_its_server_answer_and_a_shutdown_waits_for_it() {
+    let site = Site::new(ALARM);
+    let replica = site.start_alone("").ready();
+    send(&replica, "effect done");
+    await_output(&[&replica], "the siren starts");
+    assert!(send(&replica, "ring").ends_with("1 rings"));
+    replica.signal("TERM");
+    until(|| {
+        replica
+            .http("GET /readyz HTTP/1.0\r\n\r\n", None)
+            .ok()
+            .filter(|it| it.contains(" 503 "))
+            .ok_or("ready".into())
+    });
+    site.write("done", "");
+    assert_eq!(replica.ended().0, 0);
+
+    let replica = site.start_alone("").ready();
+    assert!(send(&replica, "").ends_with("2 rings") && !replica.output().contains("the siren starts"));
 }
 
 #[test]

@@ -55,6 +55,19 @@ macro_rules! version {
                 PaidOut(i64),
                 Note(usize),
                 Close,
+                Subscribe(String),
+                Bill,
+                WithdrawBriefly(i64),
+                Abort(Position),
+            }
+
+            #[derive(Serialize, Deserialize)]
+            pub(crate) struct Mail;
+
+            impl Effect for Mail {
+                const NAME: &str = "mail";
+                type Actor = Account;
+                type Output = ();
             }
 
             #[derive(Serialize, Deserialize)]
@@ -90,6 +103,15 @@ macro_rules! version {
                             self.cents -= cents;
                             cx.effect(Payout(cents));
                         }
+                        Message::WithdrawBriefly(cents) => {
+                            self.cents -= cents;
+                            let id = cx.start_effect(Payout(cents));
+                            cx.send::<Account>(cx.key(), Message::Bill);
+                            cx.send::<Account>(cx.key(), Message::Abort(id));
+                        }
+                        Message::Abort(id) => cx.cancel_effect(id),
+                        Message::Subscribe(name) => cx.set_interval(name, Duration::from_secs(3), Message::Bill),
+                        Message::Bill => cx.effect(Mail),
                         Message::PaidOut(cents) => cx.send::<Vault>("payouts", cents),
                         Message::Note(length) => self.note = "x".repeat(length),
                         Message::Close => {
@@ -112,11 +134,11 @@ macro_rules! version {
                 type Actor = Account;
                 type Output = bool;
 
-                /// Large payouts that are given up wait for an operator, unless one has discarded them.
+                /// Large payouts that are given up wait for an operator, unless they are discarded.
                 fn into_message(self, result: Result<bool, GaveUp>) -> Option<Message> {
                     match result {
                         Ok(true) => Some(Message::PaidOut(self.0)),
-                        Err(gave_up) if self.0 > 50 && !gave_up.reason.contains("discarded") => None,
+                        Err(gave_up) if self.0 > 50 && gave_up.reason == "simulated" => None,
                         _ => Some(Message::Receive(self.0)),
                     }
                 }
@@ -128,20 +150,22 @@ macro_rules! version {
 version!(old);
 version!(new, visits, Visit);
 
-use new::{Account, Message, Payout};
+use new::{Account, Mail, Message, Payout};
 
 pub(super) type Types = (Account, Vault);
 pub(super) type OldBank = Actors<(old::Account, Vault), 0>;
 
 pub(super) fn request(random: &mut Prng, _client: usize) -> ActorRequest {
     let (cents, name) = (random.range(1, 100) as i64, random.pick(&["x", "y", "z"]).into());
-    let message = match random.below(20) {
+    let message = match random.below(24) {
         0..4 => Message::PayAll(cents),
         4..10 => Message::Remind { name, slots: random.pick(&[0, 1, 1, 2, 5, 400_000]) },
         10..14 => Message::Withdraw(cents),
         14..17 => Message::Note(random.index(80)),
         17 => Message::Cancel(name),
         18 => Message::Visit,
+        19 => Message::Subscribe(name),
+        20..23 => Message::WithdrawBriefly(cents),
         _ => Message::Close,
     };
     let request = ActorRequest::new::<Account>(random.pick(&KEYS), message);
@@ -172,4 +196,5 @@ pub(super) fn simulation(seed: u64) -> ActorSimulation<Types, 1> {
         .operations(50)
         .workload(request)
         .effect(|random, _: &Payout| random.chance(700))
+        .effect(|_, _: &Mail| ())
 }

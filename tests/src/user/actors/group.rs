@@ -2,9 +2,9 @@
 //!
 //! The protocol's checkers assume one history. So a restore is an operation here, which returns the actors to
 //! a backup and shifts the op numbers that they see, as a real restore or force does. Jumps in time work the
-//! same way.
+//! same way. A force is a restore that also applies the results of a primary that was cut off at the backup.
 
-use super::primary::{Outcome, Primary};
+use super::primary::{Outcome, Primary, Tail};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::{any::Any, fmt, io};
@@ -28,6 +28,8 @@ pub(super) enum Action {
     /// Advances the actors' time, as an outage does.
     SkipTo(u64),
     Backup,
+    /// Like `Backup`, and the primary is replaced while it has uncommitted results.
+    CutOff,
     Restore,
     /// Ends the disturbances.
     Settle,
@@ -115,7 +117,7 @@ impl Status {
                 (self.generation, self.panics_per_mille, self.is_settled) = (self.generation + 1, 0, true)
             }
             Some(Action::Stop) => self.is_stopped = true,
-            Some(Action::Actors(_) | Action::Backup | Action::Restore) | None => {}
+            Some(Action::Actors(_) | Action::Backup | Action::CutOff | Action::Restore) | None => {}
         }
     }
 }
@@ -145,7 +147,7 @@ pub(super) struct Group<T, const VERSION: u32> {
     pub(super) actors: Actors<T, VERSION>,
     pub(super) status: Status,
     pub(super) last: Executed,
-    /// A snapshot without a backup of its own, or empty.
+    /// A snapshot that has a [`Tail`] in place of a backup of its own, or empty.
     backup: Bytes,
 }
 
@@ -191,7 +193,7 @@ impl<T: ActorTypes, const VERSION: u32> Group<T, VERSION> {
     }
 
     fn apply(&mut self, commit: &Commit, logged: &[u8]) -> Result<Applied<Reply>, String> {
-        let Outcome { submitted, bytes, handlings } =
+        let Outcome { submitted, bytes, handlings, tail } =
             Outcome::from_logged(logged).map_err(|it| it.to_string())?;
         let commit = self.begin(commit, submitted.as_ref());
         let action = submitted.as_ref().map(|it| &it.action);
@@ -201,7 +203,10 @@ impl<T: ActorTypes, const VERSION: u32> Group<T, VERSION> {
                 self.last = Executed { is_ignored: true, ..Executed::default() };
             }
             let action = action.filter(|_| !self.last.is_ignored);
-            action.map(|action| self.disturb(action)).transpose().map_err(|error| error.to_string())?;
+            action
+                .map(|action| self.disturb(action, &commit, &tail))
+                .transpose()
+                .map_err(|error| error.to_string())?;
             let is_restored = matches!(action, Some(Action::Restore));
             return Ok(if is_restored {
                 Applied::Ignored(Reply::default())
@@ -222,19 +227,27 @@ impl<T: ActorTypes, const VERSION: u32> Group<T, VERSION> {
         }))
     }
 
-    fn disturb(&mut self, action: &Action) -> io::Result<()> {
+    fn disturb(&mut self, action: &Action, commit: &Commit, tail: &Tail) -> io::Result<()> {
         self.status.disturb(Some(action));
         let status = &mut self.status;
         match *action {
-            Action::Backup => {
+            Action::Backup | Action::CutOff => {
                 let mut bytes = Vec::new();
-                self.backup = Bytes::new();
+                tail.encode(&mut bytes);
+                self.backup = std::mem::take(&mut bytes).into();
                 self.snapshot().write(&mut bytes)?;
                 self.backup = bytes.into();
             }
             Action::Restore => {
                 let (current, backup) = (*status, self.backup.clone());
                 self.restore(&mut &backup[..])?;
+                for result in Tail::decode(self.backup.clone()).map_err(io::Error::other)?.0 {
+                    let applied =
+                        (Self::ACTORS.apply)(&mut self.actors, &result.context(commit), &result.bytes, false);
+                    if let Applied::Result(_) = applied.map_err(io::Error::other)? {
+                        self.last.handlings.extend(result.handlings);
+                    }
+                }
                 // Two restores of one backup use the same op numbers again.
                 let op_offset = self.status.op + self.status.op_offset + RESTORE_JUMP - current.op;
                 let (generation, has_discarded_letters) =
@@ -254,7 +267,13 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Group<T, VERSION> {
 
     const VERSION: u32 = VERSION;
     const RESULT_HOOKS: Option<ResultHooks<Self>> = Some(ResultHooks {
-        fork: |group| Box::new(Primary { status: group.status, fork: inject::Fork::of(&group.actors) }),
+        fork: |group| {
+            Box::new(Primary {
+                status: group.status,
+                fork: inject::Fork::of(&group.actors),
+                calls: Vec::new(),
+            })
+        },
         lend: |group| (Self::ACTORS.lend)(&group.actors),
         prefetch: |group, results| (Self::ACTORS.prefetch)(&group.actors, results),
         apply: |group, commit, logged, _| group.apply(commit, logged),
@@ -267,7 +286,9 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Group<T, VERSION> {
         match &submitted.action {
             _ if self.last.is_ignored => Reply::default(),
             Action::Actors(input) => self.execute(&commit, input),
-            action => self.disturb(action).map_or_else(|error| panic!("{error}"), |()| Reply::default()),
+            action => self
+                .disturb(action, &commit, &Tail::default())
+                .map_or_else(|error| panic!("{error}"), |()| Reply::default()),
         }
     }
 

@@ -34,6 +34,7 @@ pub(super) type Timeline = BTreeMap<Position, Option<(ActorId, Encoded)>>;
 pub(super) struct Timer {
     pub(super) due: u64,
     pub(super) set_at: u64,
+    period: u64,
     message: Encoded,
 }
 
@@ -62,7 +63,10 @@ pub(super) struct Ledger {
     pub(super) timers: BTreeMap<(ActorId, String), Timer>,
     pub(super) dead_letters: Vec<(u64, Route, Encoded)>,
     pub(super) effects: BTreeMap<Position, Effect>,
+    /// Whether a restore or a force holds the effects.
     pub(super) is_held: bool,
+    /// The names that an operator has held, or `None` for all, each with the op number of its hold.
+    pub(super) holds: BTreeMap<Option<String>, u64>,
     pub(super) timeline: Timeline,
     keys: BTreeMap<(ActorId, String), UsedKey>,
     /// The checksum of what the last handler of each actor has written in format 2.
@@ -86,6 +90,8 @@ pub(super) struct Model {
     pub(super) unfinished: Option<String>,
     /// The keys of the effects of all histories.
     effect_keys: BTreeSet<String>,
+    /// Those that the last restore of the current backup has added from its tail.
+    tail_keys: Vec<String>,
 }
 
 impl Model {
@@ -122,8 +128,7 @@ impl Model {
                 Action::Actors(input) if !last.is_ignored => self.on_input(input, submitted, last)?,
                 action => {
                     // The actor layer notices a restore only at its next operation.
-                    self.on_disturbance(Some(action).filter(|_| !last.is_ignored));
-                    return Ok(());
+                    return self.on_disturbance(Some(action).filter(|_| !last.is_ignored), last, settings);
                 }
             }
         }
@@ -141,6 +146,7 @@ impl Model {
         }
         self.ledger.timeline.entry(self.stats.position).or_default();
         self.count("deliveries paused", self.stats.deliveries_paused);
+        self.count("actor waits", self.stats.waiting_actors > 0);
         self.compare(view)
     }
 
@@ -172,17 +178,34 @@ impl Model {
         Ok(())
     }
 
-    fn on_disturbance(&mut self, action: Option<&Action>) {
+    fn on_disturbance(
+        &mut self,
+        action: Option<&Action>,
+        last: &Executed,
+        settings: &Settings,
+    ) -> Result<(), Violation> {
         match (action, &self.backup) {
-            (Some(Action::Backup), _) => self.backup = Some(self.ledger.clone()),
+            (Some(Action::Backup | Action::CutOff), _) => {
+                (self.backup, self.tail_keys) = (Some(self.ledger.clone()), Vec::new())
+            }
             (Some(Action::Restore), Some(backup)) => {
                 let restored = Ledger { is_held: true, ..backup.clone() };
                 self.lost.push(std::mem::replace(&mut self.ledger, restored).timeline);
+                self.tail_keys.iter().for_each(|key| _ = self.effect_keys.remove(key));
+                let known = self.effect_keys.clone();
+                for handling in &last.handlings {
+                    self.check_handler(handling, settings)?;
+                    self.on_handling(handling)?;
+                }
+                self.tail_keys = self.effect_keys.difference(&known).cloned().collect();
+                self.ledger.timeline.entry(self.stats.position).or_default();
                 self.count("restore", true);
+                self.count("force with uncommitted effects", !self.tail_keys.is_empty());
                 self.count("effects held", self.ledger.effects.values().any(|it| it.finished_at.is_none()));
             }
             _ => {}
         }
+        Ok(())
     }
 
     fn on_input(&mut self, input: &Input, submitted: &Submitted, last: &Executed) -> Result<(), Violation> {
@@ -202,7 +225,12 @@ impl Model {
                 }
                 self.count(if is_first { "effect finished" } else { "second result of an effect" }, true);
             }
-            Input::ResumeEffects => self.ledger.is_held = false,
+            Input::HoldEffects(name) => {
+                self.ledger.holds.entry(name.clone()).or_insert(self.status.op);
+                self.count("effects held by an operator", true);
+            }
+            Input::ResumeEffects => (self.ledger.is_held, self.ledger.holds) = Default::default(),
+            Input::ResumeEffectType(name) => _ = self.ledger.holds.remove(&Some(name.clone())),
             Input::RetryDeadLetters(id) | Input::DiscardDeadLetters(id) => {
                 let is_retry = matches!(input, Input::RetryDeadLetters(_));
                 let is_chosen = |letter: &mut (u64, _, _)| id.is_none_or(|id| id == letter.0);
@@ -300,7 +328,12 @@ impl Model {
         };
         let (key, due, now) = (key.clone(), timer.due, self.status.now);
         require!(due <= now, "timer", "the timer {:?} of {actor} fired {} ns early", key.1, due - now);
-        timers.remove(&key);
+        if let Some(timer) = timers.remove(&key).filter(|timer| timer.period > 0) {
+            let next = now - (now - due) % timer.period + timer.period;
+            timers.insert(key, Timer { due: next, set_at: self.status.op, ..timer });
+            self.count("timer repeated", true);
+            return Ok(());
+        }
         let has_twin = timers.values().any(|other| other.due == due);
         self.count("timer fired", true);
         self.count("timers with equal due times", has_twin);
@@ -311,8 +344,8 @@ impl Model {
         let (ledger, op) = (&mut self.ledger, self.status.op);
         match output {
             Emitted::Send(to, message) => self.enqueue((Some(actor.clone()), to.clone()), message.clone()),
-            Emitted::SetTimer { name, due, message } => {
-                let timer = Timer { due: *due, set_at: op, message: message.clone() };
+            Emitted::SetTimer { name, due, period, message } => {
+                let timer = Timer { due: *due, set_at: op, period: *period, message: message.clone() };
                 let replaced = ledger.timers.insert((actor.clone(), name.to_string()), timer);
                 self.count("timer replaced", replaced.is_some());
             }
@@ -334,6 +367,7 @@ impl Model {
                 };
                 ledger.effects.insert(*id, effect);
             }
+            Emitted::CancelEffect(_) => self.count("effect cancelled", true),
             Emitted::Event(position, event) => {
                 _ = ledger.timeline.insert(*position, Some((actor.clone(), event.clone())));
             }
@@ -371,7 +405,7 @@ impl Model {
             "effect",
             "the pending effects are not those that were requested and have no result"
         );
-        let (found, expected) = (stats.effects_held, ledger.is_held);
+        let (found, expected) = (stats.effects_held, ledger.is_held || ledger.holds.contains_key(&None));
         require!(found == expected, "effect", "effects_held is {found} instead of {expected}");
         Ok(())
     }

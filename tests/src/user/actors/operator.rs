@@ -55,7 +55,9 @@ impl Operator {
         let repairs = [Input::ResumeEffects, Input::RetryEffects(None), Input::RetryDeadLetters(None)];
         let mut chores = vec![Chore::Submit(Action::Settle), Chore::RaiseLimits];
         chores.extend(repairs.map(|input| Chore::Submit(Action::Actors(input))));
-        chores.extend((0..ROUNDS).flat_map(|_| [Chore::BeginRound, Chore::AwaitWork]));
+        // An effect that the last crashes have interrupted is set aside only now.
+        let retry = Chore::Submit(Action::Actors(Input::RetryEffects(None)));
+        chores.extend((0..ROUNDS).flat_map(|_| [Chore::BeginRound, Chore::AwaitWork, retry.clone()]));
         chores.extend([Chore::Finish(ROUNDS_TO_FINISH), Chore::Submit(Action::Stop), Chore::AwaitWatchers]);
         chores.reverse();
         Self {
@@ -99,8 +101,13 @@ impl Operator {
         let input = match prng.below(10) {
             0 if !cx.settings.has_no_panics => return Some(Action::SetPanics(prng.pick(&[0, 30, 150]))),
             // The actor layer cannot tell a restore of an empty state from a new group.
-            1 if self.restores && ledger.timeline.len() > 1 => return Some(Action::Backup),
-            2 if model.backup.is_some() => return Some(Action::Restore),
+            1 if self.restores && ledger.timeline.len() > 1 => {
+                return Some(if prng.chance(500) { Action::Backup } else { Action::CutOff });
+            }
+            2 if self.restores && ledger.timeline.len() > 1 && model.backup.is_none() => {
+                return Some(Action::CutOff);
+            }
+            2 | 4 if model.backup.is_some() => return Some(Action::Restore),
             3 => {
                 let due = ledger.timers.values().nth(prng.index(ledger.timers.len()))?.due;
                 return (due <= model.status.now + HORIZON).then_some(Action::SkipTo(due));
@@ -111,9 +118,16 @@ impl Operator {
                 let command = if discards { Input::DiscardDeadLetters } else { Input::RetryDeadLetters };
                 command(is_for_one.then_some(*id))
             }
-            7.. if ledger.is_held && prng.chance(600) => Input::ResumeEffects,
-            7.. if ledger.is_held || model.stats.failed_effects > 0 => {
-                let id = view.effects().nth(prng.index(view.effects().count()))?.id;
+            7.. if (ledger.is_held || !ledger.holds.is_empty()) && prng.chance(600) => {
+                let name = ledger.holds.keys().flatten().next().filter(|_| is_for_one);
+                name.cloned().map_or(Input::ResumeEffects, Input::ResumeEffectType)
+            }
+            7 if view.has_results() && prng.chance(150) => Input::HoldEffects(
+                cx.settings.outcomes.name(prng.bits()).filter(|_| is_for_one).map(Into::into),
+            ),
+            7.. if ledger.is_held || model.stats.failed_effects > 0 || prng.chance(300) => {
+                // The oldest effects are most often in flight.
+                let id = view.effects().nth(prng.index(view.effects().take(8).count()))?.id;
                 let command = if prng.chance(500) { Input::DiscardEffects } else { Input::RetryEffects };
                 command(is_for_one.then_some(id))
             }

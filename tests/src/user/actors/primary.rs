@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use vsr_actor::{
     Commit, Payload, PayloadError,
-    actors::inject::{self, Fork, Handling},
+    actors::inject::{self, Fork, Handling, Input},
     encoding::results::{Executor, Lent, Slice},
 };
 use vsr_core::Work;
@@ -20,6 +20,30 @@ pub(super) struct Outcome {
     /// The result of the actor layer, or a part of it. Empty for a disturbance.
     pub(super) bytes: Vec<u8>,
     pub(super) handlings: Vec<Handling>,
+    pub(super) tail: Tail,
+}
+
+/// How many calls a primary that is cut off has in flight.
+const TAIL_CALLS: usize = 4;
+
+/// The results of a primary that was cut off. Its successor uses their op numbers again.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Tail(pub(super) Vec<Uncommitted>);
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Uncommitted {
+    /// The op number, the time, the seed and the version.
+    context: (u64, u64, u64, u32),
+    pub(super) bytes: Vec<u8>,
+    pub(super) handlings: Vec<Handling>,
+}
+
+impl Uncommitted {
+    pub(super) fn context(&self, any: &Commit) -> Commit {
+        let mut commit = *any;
+        (commit.op.0, commit.timestamp, commit.seed, commit.version) = self.context;
+        commit
+    }
 }
 
 impl Outcome {
@@ -39,6 +63,26 @@ impl Outcome {
 pub(super) struct Primary {
     pub(super) status: Status,
     pub(super) fork: Fork,
+    /// The latest calls, without their idempotency keys.
+    pub(super) calls: Vec<Input>,
+}
+
+impl Primary {
+    /// Repeats the latest calls on a fork that nobody else sees.
+    fn cut_off(&mut self, committed: &Lent, mut commit: Commit) -> Tail {
+        let mut fork = self.fork.cut_off();
+        let results = self.calls.iter().map(|call| {
+            (commit.op.0, commit.seed) = (commit.op.0 + 1, mix(commit.seed));
+            let execute = || fork.execute(committed, &commit, Some(call), usize::MAX).concat();
+            let (bytes, handlings) = inject::observed(commit.seed, 0, execute);
+            Uncommitted {
+                context: (commit.op.0, commit.timestamp, commit.seed, commit.version),
+                bytes,
+                handlings,
+            }
+        });
+        Tail(results.collect())
+    }
 }
 
 impl Executor for Primary {
@@ -51,11 +95,19 @@ impl Executor for Primary {
         let input = match submitted.as_ref().map(|it| (&it.action, self.status.ignores(it))) {
             None => Some(None),
             Some((Action::Actors(input), false)) => Some(Some(input)),
+            Some((Action::CutOff, false)) => {
+                outcome.tail = self.cut_off(&committed, commit);
+                None
+            }
             Some((action, is_ignored)) => {
                 self.status.disturb(Some(action).filter(|_| !is_ignored));
                 None
             }
         };
+        if let Some(Some(Input::Call { to, message, .. })) = input {
+            self.calls.drain(..self.calls.len().saturating_sub(TAIL_CALLS - 1));
+            self.calls.push(Input::Call { to: to.clone(), message: message.clone(), idempotency: None });
+        }
         if let Some(input) = input {
             let part_bytes = if mix(commit.seed).is_multiple_of(8) { 100 } else { usize::MAX };
             let execute = || self.fork.execute(&committed, &commit, input, part_bytes);

@@ -3,6 +3,7 @@
 use super::{
     json,
     route::{Answer, List, PATH, Request},
+    send::Call,
 };
 use crate::{
     AdminClient, Program,
@@ -15,7 +16,7 @@ use std::{
 };
 use vsr_actor::actors::Position;
 
-/// Lists or shows the actors of a running group, or changes their limits.
+/// Lists, shows or calls the actors of a running group, or changes their limits.
 ///
 /// Any replica answers. It must be on this machine, unless its admin port has TLS and a token. If it requires
 /// an admin token, set VSR_ADMIN_TOKEN.
@@ -40,13 +41,30 @@ enum ActorsAction {
         #[command(flatten)]
         format: Format,
     },
-    /// Prints one actor and its timers as JSON.
+    /// Prints one actor as JSON: its state, timers, queued messages, dead letters, effects and latest events.
     Show {
         /// The name of the actor's type.
         #[arg(value_name = "TYPE")]
         type_name: String,
         /// The actor's key. Put -- before a key that starts with a hyphen.
         key: String,
+        /// Reads KEY as a JSON string, such as '"line\nbreak"'.
+        #[arg(long)]
+        quoted: bool,
+    },
+    /// Sends a message to an actor as a call, and prints the reply as JSON. The first message creates the actor.
+    Send {
+        /// The name of the actor's type.
+        #[arg(value_name = "TYPE")]
+        type_name: String,
+        /// The actor's key. Put -- before a key that starts with a hyphen.
+        key: String,
+        /// The message as JSON, such as '"Close"' or '{"Deposit": 5}'.
+        #[arg(allow_negative_numbers = true)]
+        message: String,
+        /// Makes it safe to repeat the command: the message is handled once for this key.
+        #[arg(long, value_name = "KEY")]
+        idempotency_key: Option<String>,
         /// Reads KEY as a JSON string, such as '"line\nbreak"'.
         #[arg(long)]
         quoted: bool,
@@ -79,15 +97,25 @@ pub(super) fn actors(program: &Program, ActorsCommand { action, client }: Actors
             Request::List { list, json }
         }
         ActorsAction::Show { type_name, key, quoted } => {
-            let Ok(key) = (if quoted { serde_json::from_str(&key) } else { Ok(key) }) else {
-                eprintln!("error: the key is not a JSON string: keep its double quotes, or omit --quoted");
-                return ExitCode::from(2);
-            };
+            let Some(key) = unquoted(key, quoted) else { return ExitCode::from(2) };
             Request::Show { type_name, key }
+        }
+        ActorsAction::Send { type_name, key, message, idempotency_key, quoted } => {
+            let Some(key) = unquoted(key, quoted) else { return ExitCode::from(2) };
+            Request::Send(Call { type_name, key, message, idempotency_key })
         }
         ActorsAction::Limits { changes } => Request::Limits(changes),
     };
     send(program, &client, vec![request])
+}
+
+/// Prints an error if a key is not the JSON string that it should be.
+fn unquoted(key: String, is_quoted: bool) -> Option<String> {
+    let key = if is_quoted { serde_json::from_str(&key) } else { Ok(key) };
+    key.inspect_err(|_| {
+        eprintln!("error: the key is not a JSON string: keep its double quotes, or omit --quoted")
+    })
+    .ok()
 }
 
 /// Lists, retries or discards the messages whose handlers failed.
@@ -134,7 +162,7 @@ pub(super) fn dead_letters(program: &Program, command: DeadLettersCommand) -> Ex
     send(program, &command.client, requests)
 }
 
-/// Lists, resumes, retries or discards the effects that have no result yet.
+/// Lists, holds, resumes, retries or discards the effects that have no result yet.
 ///
 /// An effect is failed once it is given up, and all effects are held after a restore or a force. If the
 /// replica requires an admin token, set VSR_ADMIN_TOKEN.
@@ -148,16 +176,41 @@ pub(super) struct EffectsCommand {
 
 #[derive(Subcommand)]
 enum EffectsAction {
-    /// Lists the pending effects, the oldest first.
-    List(Format),
-    /// Lets effects run again after a restore or a force.
-    Resume,
-    /// Runs failed effects again, with the same idempotency keys.
+    /// Lists the pending effects with their ages, attempts and last errors, the oldest first.
+    List {
+        /// Lists only the effects of this type.
+        #[arg(long = "type", value_name = "NAME")]
+        name: Option<String>,
+        /// Lists only the effects that are failed, or whose last attempt has failed.
+        #[arg(long)]
+        failing: bool,
+        #[command(flatten)]
+        format: Format,
+    },
+    /// Starts no more attempts until `resume`, also after a restart. Attempts in flight continue.
+    Hold {
+        /// Holds only the effects of this type.
+        #[arg(long = "type", value_name = "NAME")]
+        name: Option<String>,
+    },
+    /// Lets held effects run again, also after a restore or a force.
+    Resume {
+        /// Resumes only the effects of this type.
+        #[arg(long = "type", value_name = "NAME")]
+        name: Option<String>,
+    },
+    /// Runs failed effects again, or ends the backoff of failing ones. They keep their idempotency keys.
     Retry(EffectIds),
     /// Gives up effects permanently. An attempt in flight may still succeed.
     ///
     /// Their actors receive the message that the effect's type has for a failure, if any.
     Discard(EffectIds),
+    /// Removes effects without a message to their actors, such as those of a type that no longer exists.
+    Delete {
+        /// The ids of effects. The command stops at the first one that does not exist.
+        #[arg(value_name = "ID", value_parser = effect_id, required = true)]
+        ids: Vec<Position>,
+    },
 }
 
 #[derive(Args)]
@@ -166,9 +219,12 @@ struct EffectIds {
     /// The ids of effects. The command stops at the first one that it cannot change.
     #[arg(value_name = "ID", value_parser = effect_id)]
     ids: Vec<Position>,
-    /// Selects all failed effects, and for discard also all held ones.
+    /// Selects all failed effects, and for discard also those that a restore or a force has held.
     #[arg(long)]
     all: bool,
+    /// Selects the effects of this type: for retry the failed and failing ones, and for discard all.
+    #[arg(long = "type", value_name = "NAME")]
+    name: Option<String>,
 }
 
 fn effect_id(text: &str) -> Result<Position, &'static str> {
@@ -177,12 +233,26 @@ fn effect_id(text: &str) -> Result<Position, &'static str> {
 
 pub(super) fn effects(program: &Program, EffectsCommand { action, client }: EffectsCommand) -> ExitCode {
     let requests = match action {
-        EffectsAction::List(Format { json }) => {
+        // A replica of release 34a88bf understands only the first of these two.
+        EffectsAction::List { name: None, failing: false, format: Format { json } } => {
             vec![Request::List { list: List::Effects { after: None }, json }]
         }
-        EffectsAction::Resume => vec![Request::ResumeEffects],
-        EffectsAction::Retry(EffectIds { ids, all }) => each(ids, all, Request::RetryEffects),
-        EffectsAction::Discard(EffectIds { ids, all }) => each(ids, all, Request::DiscardEffects),
+        EffectsAction::List { name, failing, format: Format { json } } => {
+            vec![Request::List { list: List::SomeEffects { after: None, name, failing }, json }]
+        }
+        EffectsAction::Hold { name } => vec![Request::HoldEffects(name)],
+        EffectsAction::Resume { name } => {
+            vec![name.map_or(Request::ResumeEffects, Request::ResumeEffectType)]
+        }
+        EffectsAction::Retry(EffectIds { name: Some(name), .. }) => {
+            vec![Request::ChangeEffects { name, discards: false, after: None, count: 0 }]
+        }
+        EffectsAction::Discard(EffectIds { name: Some(name), .. }) => {
+            vec![Request::ChangeEffects { name, discards: true, after: None, count: 0 }]
+        }
+        EffectsAction::Retry(EffectIds { ids, all, .. }) => each(ids, all, Request::RetryEffects),
+        EffectsAction::Discard(EffectIds { ids, all, .. }) => each(ids, all, Request::DiscardEffects),
+        EffectsAction::Delete { ids } => ids.into_iter().map(Request::DeleteEffect).collect(),
     };
     send(program, &client, requests)
 }
@@ -203,8 +273,8 @@ fn send(program: &Program, client: &AdminClient, requests: Vec<Request>) -> Exit
                 let Answer { output, note, next } = serde_json::from_str(&text).map_err(|error| {
                     format!("the answer is invalid ({error}): use the binary that the replica runs")
                 })?;
-                let is_actor = matches!(request, Request::Show { .. });
-                let output = if is_actor { json::indented(&output) + "\n" } else { output };
+                let is_value = matches!(request, Request::Show { .. } | Request::Send(_));
+                let output = if is_value { json::indented(&output) + "\n" } else { output };
                 last_note = note;
                 page = match io::stdout().write_all(output.as_bytes()) {
                     Ok(()) => next,

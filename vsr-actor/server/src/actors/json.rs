@@ -26,6 +26,13 @@ pub(super) fn string(text: &str) -> String {
     quoted + "\""
 }
 
+/// Makes JSON safe to print to a terminal. Hidden characters can occur only in its strings.
+pub(super) fn harmless(json: &str) -> String {
+    let escape =
+        |letter| if is_hidden(letter) { format!("\\u{:04x}", u32::from(letter)) } else { letter.into() };
+    json.chars().map(escape).collect()
+}
+
 /// Returns a key as it is, or as a JSON string if it could be misread or has to be quoted in a shell anyway.
 pub(super) fn word(text: &str) -> String {
     let is_plain = |letter: char| !is_hidden(letter) && !letter.is_whitespace() && letter != '"';

@@ -1,6 +1,6 @@
 //! Follows the actors of a running server, for the live page and the log.
 
-use super::HELD;
+use super::{HELD_ALL, json};
 use crate::{Program, group::Group, live::PanelInfo, machine::BoxFuture, replica::AnyReplica};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -12,14 +12,14 @@ pub(crate) type ReadStats = fn(&AnyReplica) -> BoxFuture<'static, Option<Stats>>
 /// A paused or busy replica must not hold up the other figures of the page.
 const READ_TIMEOUT: Duration = Duration::from_millis(200);
 
-pub(super) const PAUSED: &str = "No queued message is delivered and no timer fires, because there are more \
-    than dead_letters_max dead letters. Check `dead-letters list`, then retry or discard them.";
+pub(super) const PAUSED: &str = "There are more than dead_letters_max dead letters, so no queued message is \
+    delivered and no timer fires for the actors that have many. Check `dead-letters list`, then retry or discard them.";
 
 #[derive(Debug, Default)]
 pub(crate) struct Monitor {
     /// `None` before the first sample, and for a server without actors.
     stats: Option<Stats>,
-    logged: Vec<&'static str>,
+    logged: Vec<String>,
 }
 
 impl Monitor {
@@ -40,22 +40,30 @@ impl Monitor {
         self.stats = Some(stats);
     }
 
+    pub(crate) fn types(&self) -> Vec<String> {
+        self.stats.iter().flat_map(|stats| stats.actors.keys().cloned()).collect()
+    }
+
     pub(crate) fn panels(&self, program: &Program) -> Vec<PanelInfo> {
         let Some(stats) = &self.stats else { return Vec::new() };
-        let panel = |title, figures: &[(&str, u64)], warning: Option<&str>| PanelInfo {
+        let panel = |title, figures: &[(&str, u64)], warning: Option<String>| PanelInfo {
             title,
             figures: figures.iter().map(|(label, count)| (label.to_string(), count.to_string())).collect(),
-            warning: warning.map(|warning| program.message(warning)),
+            warning: warning.map(|warning| program.message(&warning)),
         };
         let types: Vec<_> = stats.actors.iter().map(|(name, count)| (name.as_str(), *count)).collect();
         let messages = [
             ("queued", stats.queued_messages),
+            ("waiting actors", stats.waiting_actors),
             ("timers", stats.timers),
             ("dead letters", stats.dead_letters),
         ];
-        let effects = [("pending", stats.pending_effects), ("failed", stats.failed_effects)];
-        let dead = (stats.dead_letters > 0).then_some("`dead-letters list` shows why messages failed.");
-        let failed = (stats.failed_effects > 0).then_some("`effects list` shows why effects failed.");
+        let names: Vec<_> =
+            stats.effect_types.iter().map(|it| format!("{} of {}", it.name, it.actor_type)).collect();
+        let mut effects = vec![("pending", stats.pending_effects), ("failed", stats.failed_effects)];
+        effects.extend(names.iter().zip(&stats.effect_types).map(|(name, it)| (name.as_str(), it.pending)));
+        let dead = (stats.dead_letters > 0).then(|| "`dead-letters list` shows why messages failed.".into());
+        let failed = (stats.failed_effects > 0).then(|| "`effects list` shows why effects failed.".into());
         vec![
             panel("Actors", &types, None),
             panel("Messages", &messages, paused(stats).or(dead)),
@@ -64,10 +72,14 @@ impl Monitor {
     }
 }
 
-fn paused(stats: &Stats) -> Option<&'static str> {
-    stats.deliveries_paused.then_some(PAUSED)
+fn paused(stats: &Stats) -> Option<String> {
+    stats.deliveries_paused.then(|| PAUSED.into())
 }
 
-fn held(stats: &Stats) -> Option<&'static str> {
-    stats.effects_held.then_some(HELD)
+/// Says which effects are held, if any.
+pub(super) fn held(stats: &Stats) -> Option<String> {
+    let names: Vec<_> = stats.held_effect_types.iter().map(|name| json::word(name)).collect();
+    let some = (!names.is_empty())
+        .then(|| format!("Effects are held until `effects resume`: {}.", names.join(", ")));
+    stats.effects_held.then(|| HELD_ALL.into()).or(some)
 }

@@ -1,33 +1,70 @@
 //! The admin route behind the actor commands. Requests travel as JSON in the body, so any key is safe.
 
 use super::{
-    HELD, json,
-    monitor::PAUSED,
+    effects::check_name,
+    json,
+    monitor::{PAUSED, held},
+    send::{Call, Sending},
     table::{self, Row},
 };
 use crate::Program;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::error::Error;
+use tokio::task::JoinSet;
 use vsr_actor::{
     ErrorChain,
-    actors::{ActorLimits, ActorSystem, Position, Stats},
+    actors::{ActorLimits, ActorSystem, EffectStatus, Position, Stats},
 };
 
 pub(super) const PATH: &str = "/actors";
+
+/// What the route works on.
+pub(super) struct Group {
+    pub(super) system: ActorSystem,
+    /// The names of the effects that have a function.
+    pub(super) names: Vec<&'static str>,
+    pub(super) send: fn(&ActorSystem, &Call) -> Option<Sending>,
+}
+
+impl Group {
+    fn check_effect_type(&self, stats: &Stats, name: &str) -> Result<(), String> {
+        let pending = stats.effect_types.iter().map(|it| it.name.as_str());
+        let held = stats.held_effect_types.iter().map(String::as_str);
+        check_name(name, self.names.iter().copied().chain(pending).chain(held))
+    }
+}
 
 /// In a change, an id of `None` means all.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub(super) enum Request {
-    List { list: List, json: bool },
-    Show { type_name: String, key: String },
+    List {
+        list: List,
+        json: bool,
+    },
+    Show {
+        type_name: String,
+        key: String,
+    },
     Limits(Vec<(String, String)>),
     RetryDeadLetters(Option<u64>),
     DiscardDeadLetters(Option<u64>),
     ResumeEffects,
     RetryEffects(Option<Position>),
     DiscardEffects(Option<Position>),
+    DeleteEffect(Position),
+    HoldEffects(Option<String>),
+    ResumeEffectType(String),
+    /// Retries or discards the effects of one type, one page at a time. `after` has the end of the last page and the
+    /// position at the first, and `count` is that of the earlier pages.
+    ChangeEffects {
+        name: String,
+        discards: bool,
+        after: Option<(Position, Position)>,
+        count: u64,
+    },
+    Send(Call),
 }
 
 /// One page of a list.
@@ -38,6 +75,7 @@ pub(super) enum List {
     Keys { type_name: String, after: Option<String> },
     DeadLetters { after: Option<u64> },
     Effects { after: Option<Position> },
+    SomeEffects { after: Option<Position>, name: Option<String>, failing: bool },
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -53,29 +91,39 @@ pub(super) struct Answer {
 type Outcome<T = Answer> = Result<T, Box<dyn Error + Send + Sync>>;
 
 /// Answers a request. The command puts the binary's name before the commands that an error names.
-pub(super) async fn answer(program: Program, system: ActorSystem, body: String) -> Result<String, String> {
+pub(super) async fn answer(program: Program, group: Group, body: String) -> Result<String, String> {
     let request = serde_json::from_str(&body).map_err(|error| {
         format!("the request is invalid ({error}): use the commands of the binary that the replica runs")
     })?;
-    let mut answer = execute(&system, request).await.map_err(|error| ErrorChain(&*error).to_string())?;
+    let mut answer = execute(&group, request).await.map_err(|error| ErrorChain(&*error).to_string())?;
     answer.note = answer.note.map(|note| program.message(&note));
     serde_json::to_string(&answer).map_err(|error| error.to_string())
 }
 
-async fn execute(system: &ActorSystem, request: Request) -> Outcome {
+async fn execute(group: &Group, request: Request) -> Outcome {
     const NO_LETTER: &str = "does not exist: see `dead-letters list`. One that fails again gets a new id";
     const NOT_FAILED: &str = "does not exist or has not failed: see `effects list`";
     const NOT_PENDING: &str = "has ended or does not exist: see `effects list`";
+    let system = &group.system;
     let stats = system.stats().await?;
-    let held = stats.effects_held.then(|| HELD.to_owned());
+    let held = held(&stats);
     let (output, note) = match request {
-        Request::List { list, json } => return page(system, &stats, list, json).await,
+        Request::List { list, json } => return page(group, &stats, list, json).await,
         Request::Show { type_name, key } => {
             check_type(&stats, &type_name)?;
-            let Some(actor) = system.inspect(&type_name, &key).await? else {
+            let it = system.overview(&type_name, &key).await?;
+            if it.actor.is_none()
+                && it.events.is_empty()
+                && it.messages.total + it.dead_letters.total + it.effects.total == 0
+            {
                 return Err(format!("no actor has this key: `actors list {type_name}` lists the keys").into());
-            };
-            (table::actor(&type_name, &key, &actor), None)
+            }
+            (table::actor(&type_name, &key, &it, &stats), None)
+        }
+        Request::Send(call) => {
+            check_type(&stats, &call.type_name)?;
+            let sending = (group.send)(system, &call).ok_or("this binary does not have that actor type")?;
+            (json::harmless(&sending.await?), None)
         }
         Request::Limits(changes) => (limits(system, stats.limits, changes).await?, None),
         Request::RetryDeadLetters(id) => {
@@ -87,7 +135,44 @@ async fn execute(system: &ActorSystem, request: Request) -> Outcome {
         }
         Request::ResumeEffects => {
             system.resume_effects().await?;
-            (if stats.effects_held { "resumed the effects\n" } else { "effects are not held\n" }.into(), None)
+            (if held.is_some() { "resumed the effects\n" } else { "effects are not held\n" }.into(), None)
+        }
+        Request::HoldEffects(name) => {
+            name.iter().try_for_each(|name| group.check_effect_type(&stats, name))?;
+            system.hold_effects(name.as_deref()).await?;
+            let which = name
+                .map_or("all effects".into(), |name| format!("the effects of type {}", json::word(&name)));
+            (
+                format!("held {which}\n"),
+                Some("Attempts in flight continue. `effects resume` ends the hold.".into()),
+            )
+        }
+        Request::ResumeEffectType(name) => {
+            group.check_effect_type(&stats, &name)?;
+            if stats.effects_held {
+                return Err("all effects are held: `effects resume` without a type ends that".into());
+            }
+            system.resume_effect_type(&name).await?;
+            let was_held = stats.held_effect_types.contains(&name);
+            (if was_held { "resumed the effects\n" } else { "these effects are not held\n" }.into(), None)
+        }
+        Request::DeleteEffect(id) => (
+            changed("deleted", "effect", Some(id), system.delete_effect(id).await?.into(), NOT_PENDING)?,
+            None,
+        ),
+        Request::ChangeEffects { name, discards, after, count } => {
+            after.map_or_else(|| group.check_effect_type(&stats, &name), |_| Ok(()))?;
+            let head = after.map_or(stats.position, |(_, head)| head);
+            let (more, last) =
+                change_page(system, &name, discards, (after.map(|(last, _)| last), head)).await?;
+            let (count, after) = (count + more, last.map(|last| (last, head)));
+            if after.is_some() {
+                return Ok(Answer {
+                    next: Some(Request::ChangeEffects { name, discards, after, count }),
+                    ..Answer::default()
+                });
+            }
+            (changed(if discards { "discarded" } else { "queued" }, "effect", None::<u64>, count, "")?, held)
         }
         Request::RetryEffects(id) => {
             (changed("queued", "effect", id, system.retry_effects(id).await?, NOT_FAILED)?, held)
@@ -97,6 +182,25 @@ async fn execute(system: &ActorSystem, request: Request) -> Outcome {
         }
     };
     Ok(Answer { output, note, next: None })
+}
+
+/// Changes the effects of one type on the page behind `after`. Returns their number, and the end of the page unless
+/// it has reached `head`: a busy group always has another page.
+async fn change_page(
+    system: &ActorSystem,
+    name: &str,
+    discards: bool,
+    (after, head): (Option<Position>, Position),
+) -> Outcome<(u64, Option<Position>)> {
+    let page = if discards { system.effects(after).await? } else { system.failing_effects(after).await? };
+    let chosen =
+        page.iter().filter(|it| it.name() == name && it.status != EffectStatus::Discarded && it.id <= head);
+    let change = |id| {
+        let system = system.clone();
+        async move { if discards { system.discard_effects(id).await } else { system.retry_effects(id).await } }
+    };
+    let counts = chosen.map(|effect| change(Some(effect.id))).collect::<JoinSet<_>>().join_all().await;
+    Ok((counts.into_iter().sum::<Result<u64, _>>()?, page.last().map(|it| it.id).filter(|last| *last < head)))
 }
 
 /// Describes a change. An id that matched nothing is an error.
@@ -116,7 +220,8 @@ fn check_type(stats: &Stats, name: &str) -> Outcome<()> {
     Err(format!("there is no actor type {}: use one of {}", json::string(name), known.join(", ")).into())
 }
 
-async fn page(system: &ActorSystem, stats: &Stats, list: List, json: bool) -> Outcome {
+async fn page(group: &Group, stats: &Stats, list: List, json: bool) -> Outcome {
+    let system = &group.system;
     let (is_first, header, rows, next, warning): (_, _, Vec<Row>, _, _) = match list {
         List::Types => {
             (true, table::TYPE_HEADER, stats.actors.iter().map(table::actor_type).collect(), None, None)
@@ -137,14 +242,26 @@ async fn page(system: &ActorSystem, stats: &Stats, list: List, json: bool) -> Ou
                 table::DEAD_LETTER_HEADER,
                 rows,
                 next,
-                stats.deliveries_paused.then_some(PAUSED),
+                stats.deliveries_paused.then(|| PAUSED.into()),
             )
         }
         List::Effects { after } => {
             let effects = system.effects(after).await?;
-            let rows = effects.iter().map(|effect| table::effect(effect, stats.effects_held)).collect();
+            let rows = effects.iter().map(|effect| table::effect(effect, stats)).collect();
             let next = effects.last().map(|last| List::Effects { after: Some(last.id) });
-            (after.is_none(), table::EFFECT_HEADER, rows, next, stats.effects_held.then_some(HELD))
+            (after.is_none(), table::EFFECT_HEADER, rows, next, held(stats))
+        }
+        List::SomeEffects { after, name, failing } => {
+            if let Some(name) = name.as_ref().filter(|_| after.is_none()) {
+                group.check_effect_type(stats, name)?;
+            }
+            let effects =
+                if failing { system.failing_effects(after).await? } else { system.effects(after).await? };
+            let chosen =
+                effects.iter().filter(|effect| name.as_ref().is_none_or(|name| name == effect.name()));
+            let rows = chosen.map(|effect| table::effect(effect, stats)).collect();
+            let next = effects.last().map(|last| List::SomeEffects { after: Some(last.id), name, failing });
+            (after.is_none(), table::EFFECT_HEADER, rows, next, held(stats))
         }
     };
     let output = if json {
@@ -154,7 +271,7 @@ async fn page(system: &ActorSystem, stats: &Stats, list: List, json: bool) -> Ou
             (is_first && !header.is_empty()).then(|| header.iter().map(|it| it.to_string()).collect());
         table::columns(&header.into_iter().chain(rows.into_iter().map(|row| row.cells)).collect::<Vec<_>>())
     };
-    Ok(Answer { output, note: warning.map(Into::into), next: next.map(|list| Request::List { list, json }) })
+    Ok(Answer { output, note: warning, next: next.map(|list| Request::List { list, json }) })
 }
 
 /// Applies the changes, if there are any, and returns the table of the limits.

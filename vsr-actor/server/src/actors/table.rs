@@ -1,8 +1,8 @@
 //! Formats the rows of the actor commands, as a table or as JSON lines.
 
 use super::json;
-use std::time::{Duration, UNIX_EPOCH};
-use vsr_actor::actors::{ActorId, DeadLetter, EffectStatus, PendingEffect, StoredActor};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use vsr_actor::actors::{ActorId, ActorOverview, DeadLetter, EffectStatus, Excerpt, PendingEffect, Stats};
 
 /// A cell of a table is cut off after this many characters, unless it identifies something.
 const CELL_CHARS_MAX: usize = 100;
@@ -60,41 +60,99 @@ pub(super) fn dead_letter(DeadLetter { id, to, from, message, reason, timestamp,
     }
 }
 
-pub(super) const EFFECT_HEADER: &[&str] = &["id", "status", "name", "actor", "effect", "reason"];
+pub(super) const EFFECT_HEADER: &[&str] =
+    &["id", "status", "name", "actor", "age", "attempts", "effect", "reason"];
 
-pub(super) fn effect(effect: &PendingEffect, is_held: bool) -> Row {
+pub(super) fn effect(effect: &PendingEffect, stats: &Stats) -> Row {
+    let is_held = stats.effects_held || stats.held_effect_types.iter().any(|name| name == effect.name());
+    let (progress, actor) = (&effect.progress, &effect.actor);
     let (status, reason) = match &effect.status {
-        EffectStatus::Failed(reason) => ("failed", Some(json::string(reason))),
-        EffectStatus::Discarded => ("discarded", None),
-        _ => (if is_held { "held" } else { "active" }, None),
+        EffectStatus::Failed(reason) => ("failed", Some(reason)),
+        EffectStatus::Discarded => ("discarded", progress.last_error.as_ref()),
+        _ => (if is_held { "held" } else { "active" }, progress.last_error.as_ref()),
     };
-    let (id, value, actor) = (effect.id.to_string(), json::value(&effect.effect), &effect.actor);
-    let why = reason.as_deref().map_or("-".into(), short);
+    let (id, value, reason) =
+        (effect.id.to_string(), json::value(&effect.effect), reason.map(|it| json::string(it)));
+    let since =
+        |at| SystemTime::now().duration_since(UNIX_EPOCH + Duration::from_nanos(at)).unwrap_or_default();
+    let age = progress.requested_at.map(|at| since(at).as_secs());
     Row {
-        cells: vec![id.clone(), status.into(), json::word(effect.name()), name(actor), short(&value), why],
+        cells: vec![
+            id.clone(),
+            status.into(),
+            json::word(effect.name()),
+            name(actor),
+            age.map_or("-".into(), rounded),
+            progress.attempts.to_string(),
+            short(&value),
+            reason.as_deref().map_or("-".into(), short),
+        ],
         json: json::object(&[
             ("id", json::string(&id)),
             ("status", json::string(status)),
             ("name", json::string(effect.name())),
             ("actor", id_object(actor)),
             ("effect", value),
-            ("reason", reason.unwrap_or("null".into())),
+            ("reason", or_null(reason)),
+            ("age_seconds", or_null(age.map(|age| age.to_string()))),
+            ("attempts", progress.attempts.to_string()),
+            ("retry_at", or_null(progress.retry_at.map(|at| json::string(&time(at))))),
+            ("trace", or_null(progress.trace.map(|trace| json::string(&trace.to_string())))),
         ]),
     }
 }
 
-/// Returns an actor with its timers as JSON.
-pub(super) fn actor(type_name: &str, key: &str, actor: &StoredActor) -> String {
-    let timers = actor.timers.iter().map(|timer| {
-        let (name, due) = (json::string(&timer.name), json::string(&time(timer.due)));
-        json::object(&[("name", name), ("due", due), ("message", json::value(&timer.message))])
+/// Returns an actor with all its pending work as JSON.
+pub(super) fn actor(type_name: &str, key: &str, overview: &ActorOverview, stats: &Stats) -> String {
+    let ActorOverview { actor, waits_for, messages, dead_letters, effects, events, .. } = overview;
+    let timers = actor.iter().flat_map(|actor| &actor.timers).map(|timer| {
+        let period = timer.period.map(|period| json::string(&humantime::format_duration(period).to_string()));
+        json::object(&[
+            ("name", json::string(&timer.name)),
+            ("due", json::string(&time(timer.due))),
+            ("period", or_null(period)),
+            ("message", json::value(&timer.message)),
+        ])
+    });
+    let messages = excerpt(messages, |it| {
+        json::object(&[
+            ("from", or_null(it.from.as_ref().map(id_object))),
+            ("message", json::value(&it.message)),
+        ])
+    });
+    let events = events.iter().map(|it| {
+        json::object(&[
+            ("position", json::string(&it.position.to_string())),
+            ("event", json::value(&it.event)),
+        ])
     });
     json::object(&[
         ("type", json::string(type_name)),
         ("key", json::string(key)),
-        ("state", json::value(&actor.state)),
+        ("exists", actor.is_some().to_string()),
+        ("state", or_null(actor.as_ref().map(|actor| json::value(&actor.state)))),
         ("timers", json::array(timers)),
+        ("waits_for", or_null(waits_for.as_deref().map(json::string))),
+        ("messages", messages),
+        ("dead_letters", excerpt(dead_letters, |letter| dead_letter(letter).json)),
+        ("effects", excerpt(effects, |it| effect(it, stats).json)),
+        ("events", json::array(events)),
     ])
+}
+
+fn excerpt<T>(Excerpt { first, total, .. }: &Excerpt<T>, show: impl Fn(&T) -> String) -> String {
+    json::object(&[("total", total.to_string()), ("first", json::array(first.iter().map(show)))])
+}
+
+fn or_null(json: Option<String>) -> String {
+    json.unwrap_or_else(|| "null".into())
+}
+
+/// Shows seconds in the largest unit of which there are at least two.
+fn rounded(seconds: u64) -> String {
+    let units = [(86_400, "d"), (3600, "h"), (60, "m")];
+    let (size, unit) = units.into_iter().find(|(size, _)| seconds >= 2 * size).unwrap_or((1, "s"));
+    format!("{}{unit}", seconds / size)
 }
 
 fn name(actor: &ActorId) -> String {

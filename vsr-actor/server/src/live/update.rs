@@ -29,6 +29,9 @@ pub(crate) struct Update {
     /// The figures of the actors, and the application's own.
     #[serde(skip_deserializing)]
     pub(crate) panels: Vec<PanelInfo>,
+    /// The names of the actor types, which the page can look up.
+    #[serde(skip_deserializing, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) actor_types: Vec<String>,
     /// `None` if the page has no console.
     #[serde(skip_deserializing)]
     pub(crate) console: Option<ConsoleInfo>,

@@ -75,8 +75,8 @@ impl<M: StateMachine> Running<M> {
         self.process.failed().await
     }
 
-    /// Shuts down gracefully: stops accepting connections, answers the requests in flight, hands over the
-    /// primary role, and waits for all writes to storage.
+    /// Shuts down gracefully: lets attempts at effects finish, stops accepting connections, answers the requests
+    /// in flight, hands over the primary role, and waits for all writes to storage.
     ///
     /// # Errors
     /// If the replica had already stopped by itself, returns the reason.
@@ -105,6 +105,8 @@ pub(crate) struct Process {
     /// Tasks that a shutdown waits for.
     pub(super) ports: JoinSet<()>,
     pub(super) stop_ports: watch::Sender<bool>,
+    /// It is closed once the attempts in flight have ended.
+    pub(super) stop_effects: watch::Sender<bool>,
     pub(super) task_failure: watch::Receiver<Option<String>>,
     /// Tasks that are aborted when this is dropped.
     pub(super) background: JoinSet<()>,
@@ -141,6 +143,8 @@ impl Process {
     pub(crate) fn shutdown(mut self) -> BoxFuture<'static, Result<(), ServeError>> {
         Box::pin(async move {
             self.state.enter(Phase::Stopping(self.roster.replica.clone()));
+            self.stop_effects.send_replace(true);
+            self.stop_effects.closed().await;
             self.stop_ports.send_replace(true);
             if let Some(clients) = self.clients.take() {
                 clients.shutdown().await;

@@ -8,6 +8,12 @@ use vsr_actor::{ConfigError, SecurityError};
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OptionsError {
+    /// The settings of the effects are missing or invalid.
+    #[error("{reason}")]
+    Effects {
+        /// Which setting, and what to do.
+        reason: String,
+    },
     /// The configuration file cannot be read.
     #[error("cannot read the --config file {}: {error}", path.display())]
     Unreadable {

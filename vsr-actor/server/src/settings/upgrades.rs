@@ -14,6 +14,11 @@ pub(crate) trait Overrides: Layer {
     fn apply(self, config: &mut Config);
 
     fn client_port(&self) -> ClientPortSettings;
+
+    /// Returns the names of the effects to hold at the start. `None` holds all.
+    fn effect_holds(&self) -> Vec<Option<String>> {
+        Vec::new()
+    }
 }
 
 /// The settings of every server.
@@ -61,6 +66,12 @@ pub(crate) struct ActorSettings {
     /// Set it on all replicas to recover from a timer or message whose handler ends the process.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     hold_deliveries: Option<bool>,
+    /// Holds all effects in the whole group at this start, until `effects resume`. This replica runs none before.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    hold_effects: Option<bool>,
+    /// Like --hold-effects, for the effects of one type. It can be repeated.
+    #[arg(long, value_name = "NAME")]
+    hold_effect_type: Vec<String>,
     /// How long the handler of an actor may run before its message fails. Default: 5s.
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     #[serde(with = "humantime_serde")]
@@ -72,6 +83,12 @@ impl Layer for ActorSettings {
         Self {
             version: self.version.over(lower.version),
             hold_deliveries: self.hold_deliveries.or(lower.hold_deliveries),
+            hold_effects: self.hold_effects.or(lower.hold_effects),
+            hold_effect_type: if self.hold_effect_type.is_empty() {
+                lower.hold_effect_type
+            } else {
+                self.hold_effect_type
+            },
             handler_timeout: self.handler_timeout.or(lower.handler_timeout),
         }
     }
@@ -86,6 +103,41 @@ impl Overrides for ActorSettings {
 
     fn client_port(&self) -> ClientPortSettings {
         self.version.client_port
+    }
+
+    fn effect_holds(&self) -> Vec<Option<String>> {
+        let all = self.hold_effects.is_some_and(|holds| holds).then_some(None);
+        self.hold_effect_type.iter().cloned().map(Some).chain(all).collect()
+    }
+}
+
+/// The server's own settings, and those of the application.
+#[derive(Default, Deserialize, clap::Args)]
+#[command(about = None, long_about = None)]
+#[serde(bound = "")]
+pub(crate) struct WithOwn<T: Layer, S: Layer> {
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub(crate) overrides: T,
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub(crate) own: S,
+}
+
+impl<T: Layer, S: Layer> Layer for WithOwn<T, S> {
+    fn over(self, lower: Self) -> Self {
+        Self { overrides: self.overrides.over(lower.overrides), own: self.own.over(lower.own) }
+    }
+}
+
+/// The settings of an application that has none.
+#[derive(Default, Deserialize, clap::Args)]
+#[command(about = None, long_about = None)]
+pub(crate) struct NoSettings {}
+
+impl Layer for NoSettings {
+    fn over(self, _: Self) -> Self {
+        self
     }
 }
 

@@ -1,50 +1,27 @@
 //! Effects on the world outside the group.
 
+mod config;
+mod function;
+mod job;
+mod lane;
 mod runner;
 pub(super) mod scheduler;
+mod threads;
 
-use super::{
-    Actor, ActorId, ActorTypes, Actors, Effect, Encoded, Failure, GaveUp, PendingEffect,
-    value::{Loss, decode_whole, encode_checked},
+pub use config::{EffectConfig, Retry};
+pub(super) use runner::Listeners;
+
+use super::{Actor, ActorId, ActorTypes, Actors, Effect, state::effects::Kind};
+use crate::{Cluster, Handle, Status, TraceContext};
+use function::{Function, Typed};
+use runner::Runner;
+use std::{
+    collections::BTreeMap, error::Error, fmt, future::pending, marker::PhantomData, sync::Arc, time::Duration,
 };
-use crate::{Cluster, Handle, Status, util::panics::caught};
-use async_trait::async_trait;
-use bytes::Bytes;
-use scheduler::Kind;
-use std::{collections::BTreeMap, error::Error, fmt, marker::PhantomData, sync::Arc, time::Duration};
 
-/// The error of an attempt at an effect. Any error converts into it with `?`.
+/// The error of an attempt at an effect. Any error converts into it with `?`, and a [`Retry`] decides when the
+/// next attempt follows.
 pub type EffectError = Box<dyn Error + Send + Sync>;
-
-/// How the effects of one type are run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct EffectConfig {
-    /// An attempt that takes longer is cancelled, and counts as failed. The default is 30 s.
-    pub timeout: Duration,
-    /// The delay after the first failure. It doubles with each further one, and is shortened at random by up
-    /// to a quarter. The default is 200 ms.
-    pub backoff_min: Duration,
-    /// The longest delay between attempts. The default is 60 s.
-    pub backoff_max: Duration,
-    /// The effect is [given up](GaveUp) after this many attempts. The count starts again after a failover. By
-    /// default there is no limit.
-    pub attempts_max: Option<u32>,
-    /// The most attempts in flight. The default is 64.
-    pub concurrency: usize,
-}
-
-impl Default for EffectConfig {
-    fn default() -> Self {
-        Self {
-            timeout: Duration::from_secs(30),
-            backoff_min: Duration::from_millis(200),
-            backoff_max: Duration::from_secs(60),
-            attempts_max: None,
-            concurrency: 64,
-        }
-    }
-}
 
 /// Describes one attempt at an effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,8 +32,10 @@ pub struct Attempt {
     pub key: String,
     /// The actor that requested the effect.
     pub actor: ActorId,
-    /// Counts the attempts of this runner, from 1.
+    /// One more than the attempts that have failed. A crash repeats the number of the attempt that it cuts off.
     pub number: u32,
+    /// The trace of the call that has led to the effect. Its text is the value of the header `traceparent`.
+    pub trace: Option<TraceContext>,
 }
 
 /// The async functions that run a group's [effects](Effect).
@@ -65,6 +44,9 @@ pub struct Attempt {
 /// first attempt is still in flight, so the receiver must honour the [key](Attempt::key). Only the first
 /// result reaches the actor. After a restore or a force, no effect runs until an operator
 /// [resumes](super::ActorSystem::resume_effects) them.
+///
+/// Each type of effect has its own tokio runtime, so an attempt that blocks stalls neither the replica nor other
+/// types. Under a paused clock, attempts run on the caller's runtime.
 ///
 /// ```
 /// use vsr_actor::actors::{Attempt, EffectConfig, EffectError, doc_example::{Account, Mail, Message}, prelude::*};
@@ -75,9 +57,7 @@ pub struct Attempt {
 /// }
 ///
 /// async fn beside_each_replica(replica: vsr_actor::Handle<Actors<Account>>) {
-///     let mut config = EffectConfig::default();
-///     config.attempts_max = Some(10);
-///     Effects::new().on_with(config, send_mail).run(replica).await
+///     Effects::new().register(EffectConfig::new().attempts_max(10), send_mail).run(replica).await
 /// }
 ///
 /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
@@ -88,10 +68,24 @@ pub struct Attempt {
 /// # Ok(cluster.shutdown().await?)
 /// # }
 /// ```
-#[derive(Clone, Default)]
+#[derive(Clone)]
 #[must_use = "no effect runs before `run` or `run_in`"]
 pub struct Effects {
-    handlers: BTreeMap<Kind, (EffectConfig, Arc<dyn Handler>)>,
+    functions: BTreeMap<Kind, Registered>,
+    shutdown_timeout: Duration,
+}
+
+#[derive(Clone)]
+struct Registered {
+    name: &'static str,
+    config: EffectConfig,
+    function: Arc<dyn Function>,
+}
+
+impl Default for Effects {
+    fn default() -> Self {
+        Self { functions: BTreeMap::new(), shutdown_timeout: Duration::from_secs(10) }
+    }
 }
 
 impl Effects {
@@ -101,7 +95,8 @@ impl Effects {
     }
 
     /// Registers the function for one type of effect. An attempt is repeated if it returns an error, panics
-    /// or times out. To report a final rejection, such as a declined card, return it in the output.
+    /// or times out, unless the error is [final](Retry::never). A rejection that the actor expects, such as a
+    /// declined card, belongs into the output.
     ///
     /// # Panics
     /// If the actor type already has a function for an effect with this name.
@@ -118,7 +113,7 @@ impl Effects {
     /// # Panics
     /// If the actor type already has a function for an effect with this name.
     pub fn on_with<E, F>(
-        mut self,
+        self,
         config: EffectConfig,
         run: impl Fn(E, Attempt) -> F + Send + Sync + 'static,
     ) -> Self
@@ -126,9 +121,27 @@ impl Effects {
         E: Effect,
         F: Future<Output = Result<E::Output, EffectError>> + Send + 'static,
     {
-        let (actor, name) = (<E::Actor>::NAME, E::NAME);
+        self.register(config, run)
+    }
+
+    /// Like [`on_with`](Self::on_with), for a function with any error type, such as `io::Error` or `anyhow::Error`.
+    /// A closure must name that type.
+    ///
+    /// # Panics
+    /// If the actor type already has a function for an effect with this name.
+    pub fn register<E, F, X>(
+        mut self,
+        config: EffectConfig,
+        run: impl Fn(E, Attempt) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        E: Effect,
+        F: Future<Output = Result<E::Output, X>> + Send + 'static,
+        X: Into<EffectError>,
+    {
+        let (actor, name, function) = (<E::Actor>::NAME, E::NAME, Arc::new(Typed(run, PhantomData)));
         let replaced =
-            self.handlers.insert((actor.into(), name.into()), (config, Arc::new(Typed(run, PhantomData))));
+            self.functions.insert((actor.into(), name.into()), Registered { name, config, function });
         assert!(
             replaced.is_none(),
             "the actor type {actor:?} has two effects named {name:?}: change one `NAME`"
@@ -136,46 +149,51 @@ impl Effects {
         self
     }
 
+    /// Sets how long [`run_until`](Self::run_until) waits for the attempts in flight. The default is 10 s.
+    pub fn shutdown_timeout(self, shutdown_timeout: Duration) -> Self {
+        Self { shutdown_timeout, ..self }
+    }
+
+    /// Returns the [names](Effect::NAME) of the effects that have a function.
+    pub fn names(&self) -> impl Iterator<Item = &'static str> {
+        self.functions.values().map(|it| it.name)
+    }
+
     /// Runs effects whenever `replica` is the primary, until the replica stops. Spawn this beside every
     /// replica. It also keeps the replica's [actor metrics](crate::observe::ACTOR_METRICS) up to date.
     pub async fn run<T: ActorTypes, const VERSION: u32>(self, replica: Handle<Actors<T, VERSION>>) {
-        tokio::select! {
-            biased;
-            () = self.run_while_primary(&replica) => {}
-            never = super::metrics::record(&replica) => match never {},
-        }
+        self.run_until(replica, pending()).await;
     }
 
-    async fn run_while_primary<T: ActorTypes, const VERSION: u32>(
+    /// Like [`run`](Self::run), with a graceful stop. Once `stop` completes, it starts no attempt, and returns when
+    /// those in flight have ended, or after the [timeout](Self::shutdown_timeout). Shut the replica down after that,
+    /// so that the next primary need not repeat them.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use vsr_actor::{Handle, actors::{EffectConfig, doc_example::*, prelude::*}};
+    ///
+    /// async fn serve(replica: Handle<Actors<Account>>, stop: impl Future<Output = ()>) {
+    ///     let effects = Effects::new().on_with(EffectConfig::new(), async |_: Mail, _| Ok(()));
+    ///     assert!(effects.names().eq(["mail"]));
+    ///     effects.shutdown_timeout(Duration::from_secs(20)).run_until(replica.clone(), stop).await;
+    ///     let _ = replica.shutdown().await;
+    /// }
+    /// ```
+    pub async fn run_until<T: ActorTypes, const VERSION: u32>(
         self,
-        replica: &Handle<Actors<T, VERSION>>,
+        replica: Handle<Actors<T, VERSION>>,
+        stop: impl Future<Output = ()>,
     ) {
-        // The log of a primary that was replaced in between may be far behind, so each view needs a claim.
-        // The first operation of a new group ends its view, which would cancel the first attempts.
-        let view = |Status { health, protocol, .. }: Status| {
-            (health.is_running() && protocol.is_primary && protocol.commit.0 > 0).then_some(protocol.view)
-        };
-        let mut statuses = replica.watch_status();
-        let mut current = view(statuses.latest());
-        loop {
-            let changed = async {
-                loop {
-                    match statuses.next().await.map(view) {
-                        Some(next) if next == current => tokio::time::sleep(STATUS_INTERVAL).await,
-                        next => return next,
-                    }
-                }
-            };
-            let running = async {
-                if current.is_some() {
-                    runner::run(&self, replica.client()).await;
-                }
-                std::future::pending().await
-            };
-            let next = tokio::select! { next = changed => next, never = running => never };
-            let Some(next) = next else { return };
-            current = next;
+        let names = self.names().collect();
+        let mut runner = Runner::new(self, replica.client());
+        tokio::select! {
+            biased;
+            () = stop => {}
+            () = lead_while_primary(&mut runner, &replica) => return,
+            never = super::metrics::record(&replica, names) => match never {},
         }
+        runner.jobs.stop().await;
     }
 
     /// Returns a future that runs the effects of an in-process cluster until the cluster is shut down. Spawn
@@ -185,7 +203,41 @@ impl Effects {
         cluster: &Cluster<Actors<T, VERSION>>,
     ) -> impl Future<Output = ()> + Send + use<T, VERSION> {
         let client = cluster.client();
-        async move { runner::run(&self, client).await }
+        async move { Runner::new(self, client).lead().await }
+    }
+}
+
+/// Returns when the replica has stopped. Attempts in flight outlast its time as the primary.
+async fn lead_while_primary<T: ActorTypes, const VERSION: u32>(
+    runner: &mut Runner<T, VERSION>,
+    replica: &Handle<Actors<T, VERSION>>,
+) {
+    // The log of a primary that was replaced in between may be far behind, so each view needs a claim.
+    // The first operation of a new group ends its view.
+    let view = |Status { health, protocol, .. }: Status| {
+        (health.is_running() && protocol.is_primary && protocol.commit.0 > 0).then_some(protocol.view)
+    };
+    let mut statuses = replica.watch_status();
+    let mut current = view(statuses.latest());
+    loop {
+        let changed = async {
+            loop {
+                match statuses.next().await.map(view) {
+                    Some(next) if next == current => tokio::time::sleep(STATUS_INTERVAL).await,
+                    next => return next,
+                }
+            }
+        };
+        let running = async {
+            if current.is_some() {
+                runner.lead().await;
+            }
+            runner.jobs.finish().await;
+            pending().await
+        };
+        let next = tokio::select! { biased; next = changed => next, never = running => never };
+        let Some(next) = next else { return };
+        current = next;
     }
 }
 
@@ -194,67 +246,6 @@ const STATUS_INTERVAL: Duration = Duration::from_millis(10);
 
 impl fmt::Debug for Effects {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_set().entries(self.handlers.keys()).finish()
+        f.debug_set().entries(self.functions.keys()).finish()
     }
-}
-
-/// The function for one type of effect. Both methods return the encoded message for the actor, if any.
-#[async_trait]
-trait Handler: Send + Sync {
-    /// `version` is that of this binary.
-    async fn run(
-        &self,
-        effect: &PendingEffect,
-        version: u32,
-        attempt: Attempt,
-    ) -> Result<Option<Bytes>, EffectError>;
-
-    fn give_up(&self, effect: &Encoded, gave_up: GaveUp) -> Option<Bytes>;
-}
-
-/// An effect waits for a binary that knows all of it, as after a rollback. It is not given up meanwhile.
-#[derive(Debug, thiserror::Error)]
-#[error(transparent)]
-struct ForAnotherBinary(Failure);
-
-struct Typed<E, R>(R, PhantomData<fn(E)>);
-
-#[async_trait]
-impl<E, R, F> Handler for Typed<E, R>
-where
-    E: Effect,
-    R: Fn(E, Attempt) -> F + Send + Sync,
-    F: Future<Output = Result<E::Output, EffectError>> + Send,
-{
-    async fn run(
-        &self,
-        effect: &PendingEffect,
-        version: u32,
-        attempt: Attempt,
-    ) -> Result<Option<Bytes>, EffectError> {
-        let (writer, effect) = (effect.writer, &effect.effect);
-        let running = match decode_whole(effect) {
-            Ok((_, Some(Loss { field, .. }))) if writer >= version => {
-                return Err(ForAnotherBinary(Failure::unknown_field::<E>(&field, writer)).into());
-            }
-            Err(failure) if writer > version => return Err(ForAnotherBinary(failure).into()),
-            decoded => (self.0)(decoded?.0, attempt),
-        };
-        let output = running.await?;
-        Ok(message_for::<E>(effect.decode()?, Ok(output))?)
-    }
-
-    fn give_up(&self, effect: &Encoded, gave_up: GaveUp) -> Option<Bytes> {
-        caught(|| message_for::<E>(effect.decode().ok()?, Err(gave_up)).ok()?).ok()?
-    }
-}
-
-pub(super) fn message_for<E: Effect>(
-    effect: E,
-    result: Result<E::Output, GaveUp>,
-) -> Result<Option<Bytes>, Failure> {
-    let Some(message) = effect.into_message(result) else { return Ok(None) };
-    let mut bytes = Vec::new();
-    encode_checked(&message, &mut bytes)?;
-    Ok(Some(bytes.into()))
 }

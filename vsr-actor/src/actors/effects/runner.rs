@@ -1,150 +1,194 @@
-//! Runs effects and commits their results.
+//! Follows the table of effects, and starts the jobs that the scheduler plans.
 
 use super::{
-    Attempt, Effects, ForAnotherBinary, Handler,
-    scheduler::{Job, Scheduler, kind_of},
+    Effects,
+    job::{Shared, Worker, commit},
+    scheduler::{Job, Pending, Scheduler, Setback},
 };
 use crate::{
-    Client, ErrorChain, RequestError,
+    Client, RequestError,
     actors::{
-        ActorError, ActorTypes, Actors, EffectStatus, GaveUp,
-        connection::{Commits, Connection, READ_INTERVAL, RETRY_DELAY, is_temporary},
+        ActorTypes, Actors, Position,
+        connection::{Commits, RETRY_DELAY},
         operation::Command,
+        state::effects::{EffectTable, Kind},
     },
     observe::AttemptCounters,
-    util::{panics::caught_future, timers::after},
+    util::timers::after,
 };
 use bytes::Bytes;
-use std::{sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
 use tokio::{
     select,
-    task::JoinSet,
+    sync::oneshot,
+    task::{JoinError, JoinSet},
     time::{Instant, sleep, sleep_until, timeout},
 };
 
-/// Runs effects until the client has stopped. Dropping the future cancels the attempts in flight.
-pub(super) async fn run<T: ActorTypes, const VERSION: u32>(
-    effects: &Effects,
-    client: Client<Actors<T, VERSION>>,
-) {
-    let connection: Arc<dyn Connection> = Arc::new(client.clone());
-    // A replica that is replaying its log still has effects whose results follow later. The reads below are
-    // at or after the claim, which is also the operation that detects a restore.
-    if commit(&*connection, Command::Claim, Bytes::new()).await.is_err() {
-        return;
+/// A replica wakes the runners that have read from it. If it is cut off, a commit at another one does, but not
+/// more often than this.
+const FALLBACK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The failures of one kind are logged at most this often.
+const LOG_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a stop waits to report the attempts that it has cut off.
+const REPORT_TIME: Duration = Duration::from_secs(1);
+
+/// The runners that wait for news in one replica's table.
+#[derive(Default)]
+pub(in crate::actors) struct Listeners(Mutex<Vec<Listener>>);
+
+type Listener = ((u64, Option<Position>), oneshot::Sender<()>);
+
+impl Listeners {
+    fn listen(&self, table: &EffectTable) -> oneshot::Receiver<()> {
+        let (sender, news) = oneshot::channel();
+        let mut listeners = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        listeners.retain(|(_, sender)| !sender.is_closed());
+        listeners.push((table.news(), sender));
+        news
     }
-    let mut scheduler =
-        Scheduler::new(effects.handlers.iter().map(|(kind, (config, _))| (kind.clone(), *config)));
-    let (mut commits, mut jobs, origin) = (Commits::new(connection.clone()), JoinSet::new(), Instant::now());
-    let counters = Arc::new(AttemptCounters::new());
-    loop {
-        let started = Instant::now();
-        let read =
-            |actors: &Actors<T, VERSION>| (actors.state.head.effects.clone(), actors.state.has_results);
-        let version = match client.read_after(client.token(), read).await {
-            Ok((table, has_results)) => {
-                scheduler.update(table, origin.elapsed());
-                // Format 1 does not say who wrote an effect, so all count as older than this binary.
-                if has_results { VERSION } else { u32::MAX }
-            }
-            Err(RequestError::Stopped { .. }) => return,
-            Err(_) => {
-                sleep(RETRY_DELAY).await;
-                continue;
-            }
+
+    /// Wakes the runners by dropping their senders, if the table has news.
+    #[inline]
+    pub(in crate::actors) fn wake(&mut self, table: &EffectTable) {
+        self.0.get_mut().unwrap_or_else(PoisonError::into_inner).retain(|(seen, _)| *seen == table.news());
+    }
+}
+
+type Ended = (Job, Option<(Setback, String)>);
+
+/// Dropping it cancels the attempts in flight.
+pub(super) struct Runner<T: ActorTypes, const VERSION: u32> {
+    client: Client<Actors<T, VERSION>>,
+    pub(super) jobs: Jobs,
+}
+
+/// The part of a runner that does not depend on the actor types.
+pub(super) struct Jobs {
+    effects: Effects,
+    shared: Arc<Shared>,
+    scheduler: Scheduler,
+    origin: Instant,
+    tasks: JoinSet<Ended>,
+    /// Dropping a sender aborts that effect's attempt.
+    aborts: BTreeMap<Position, oneshot::Sender<()>>,
+    /// When a failure of each kind was last logged, and how many have followed.
+    logged: BTreeMap<Kind, (Instant, u64)>,
+}
+
+impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
+    pub(super) fn new(effects: Effects, client: Client<Actors<T, VERSION>>) -> Self {
+        let shared =
+            Arc::new(Shared { connection: Arc::new(client.clone()), counters: AttemptCounters::new() });
+        let scheduler = Scheduler::new(effects.functions.iter().map(|(kind, it)| (kind.clone(), it.config)));
+        let (tasks, aborts, logged) = Default::default();
+        Self {
+            client,
+            jobs: Jobs { effects, shared, scheduler, origin: Instant::now(), tasks, aborts, logged },
+        }
+    }
+
+    /// Starts jobs until the client has stopped. Those in flight continue if this future is dropped.
+    pub(super) async fn lead(&mut self) {
+        let Self { client, jobs } = self;
+        // A replica that is replaying its log still has effects whose results follow later. The reads below are
+        // at or after the claim, which is also the operation that detects a restore.
+        if commit(&*jobs.shared.connection, Command::Claim, Bytes::new()).await.is_err() {
+            return;
+        }
+        jobs.scheduler.begin_term();
+        let mut commits = Commits::new(jobs.shared.connection.clone());
+        let read = |actors: &Actors<T, VERSION>| {
+            (Pending::of(&actors.state), actors.listeners.listen(&actors.state.head.effects))
         };
-        while let Some(job) = scheduler.next_job(origin.elapsed()) {
-            let handler = effects.handlers.get(&kind_of(&job.effect)).map(|(_, handler)| handler.clone());
-            let (connection, counters) = (connection.clone(), counters.clone());
-            jobs.spawn(async move {
-                let has_failed = run_job(&job, version, handler, &*connection, &counters).await.inspect_err(|reason| {
-                    let (effect, attempt) = (&job.effect, job.attempt);
-                    let (name, key, actor) = (effect.name(), effect.id, &effect.actor);
-                    tracing::warn!(target: "vsr::actors", name, %key, %actor, attempt, reason, "an effect failed");
-                });
-                (has_failed.is_err(), job)
+        loop {
+            match client.read_after(client.token(), read).await {
+                Ok((pending, news)) => {
+                    jobs.start(pending, VERSION);
+                    jobs.wait(news, &mut commits).await;
+                }
+                Err(RequestError::Stopped { .. }) => return,
+                Err(_) => sleep(RETRY_DELAY).await,
+            }
+        }
+    }
+}
+
+impl Jobs {
+    /// Consumes the reading, so that the replica need not copy the parts of the table that it changes next.
+    fn start(&mut self, pending: Pending, version: u32) {
+        let plan = self.scheduler.plan(&pending, self.origin.elapsed());
+        plan.aborts.iter().for_each(|id| _ = self.aborts.remove(id));
+        for job in plan.jobs {
+            let (sender, abort) = oneshot::channel();
+            self.aborts.insert(job.effect.id, sender);
+            let function = self.effects.functions.get(&job.effect.kind()).map(|it| it.function.clone());
+            let version = pending.has_results.then_some(version);
+            let worker = Worker { job, function, version, shared: self.shared.clone() };
+            self.tasks.spawn(async move {
+                let setback = worker.run(abort).await;
+                (worker.job, setback)
             });
         }
-        let due = after(origin, scheduler.next_due().unwrap_or(Duration::MAX));
-        let mut ended = select! {
-            () = commits.next() => None,
-            () = sleep_until(due) => None,
-            Some(ended) = jobs.join_next() => Some(ended),
+    }
+
+    /// Waits until there may be something to start.
+    async fn wait(&mut self, news: oneshot::Receiver<()>, commits: &mut Commits) {
+        let now = Instant::now();
+        let due = after(self.origin, self.scheduler.next_due().unwrap_or(Duration::MAX));
+        let fallback = async {
+            sleep(FALLBACK_INTERVAL).await;
+            commits.next().await;
         };
-        sleep_until(started + READ_INTERVAL).await;
-        while let Some(result) = ended.take().or_else(|| jobs.try_join_next()) {
-            // A job catches the application's panics, so its task fails only when the runtime shuts down.
-            let Ok((has_failed, job)) = result else { return };
-            scheduler.end_job(&job, has_failed, origin.elapsed());
+        let mut ended = select! {
+            biased;
+            Some(ended) = self.tasks.join_next() => Some(ended),
+            _ = news => None,
+            () = async {}, if due <= now => None,
+            () = sleep_until(due) => None,
+            () = fallback => None,
+        };
+        while let Some(result) = ended.take().or_else(|| self.tasks.try_join_next()) {
+            self.end(result);
         }
     }
-}
 
-/// Makes one attempt. Returns an error if the effect must be tried again.
-async fn run_job(
-    job: &Job,
-    version: u32,
-    handler: Option<Arc<dyn Handler>>,
-    connection: &dyn Connection,
-    counters: &AttemptCounters,
-) -> Result<(), String> {
-    let Job { effect, config, .. } = job;
-    let (id, is_discarded) = (effect.id, effect.status == EffectStatus::Discarded);
-    let attempted = match &handler {
-        _ if is_discarded => Err("an operator has discarded it".into()),
-        None => Err("no function is registered for it: add one with `Effects::on`".into()),
-        Some(handler) => {
-            let attempt = Attempt { key: id.to_string(), actor: effect.actor.clone(), number: job.attempt };
-            let (outcome, result) =
-                match timeout(config.timeout, caught_future(handler.run(effect, version, attempt))).await {
-                    Ok(Ok(Ok(message))) => (&counters.succeeded, Ok(message)),
-                    Ok(Ok(Err(error))) if error.is::<ForAnotherBinary>() => {
-                        counters.failed.take(1);
-                        return Err(error.to_string());
-                    }
-                    Ok(Ok(Err(error))) => (&counters.failed, Err(ErrorChain(&*error).to_string())),
-                    Ok(Err(panic)) => (&counters.panicked, Err(format!("panic: {panic}"))),
-                    Err(_) => (&counters.timed_out, Err(format!("no result within {:?}", config.timeout))),
-                };
-            outcome.take(1);
-            result
-        }
-    };
-    let result = match attempted {
-        Ok(message) => Ok(message),
-        Err(reason) if is_discarded || job.is_last() => {
-            let gave_up = GaveUp { reason: reason.chars().take(1000).collect() };
-            match handler.and_then(|handler| handler.give_up(&effect.effect, gave_up)) {
-                None if !is_discarded => Err(reason),
-                message => Ok(message),
+    fn end(&mut self, ended: Result<Ended, JoinError>) {
+        // A job contains the application's panics, so its task fails only when the runtime shuts down.
+        let Ok((job, setback)) = ended else { return };
+        let was_aborted = self.aborts.remove(&job.effect.id).is_none();
+        self.scheduler.end_job(&job, setback.as_ref().map(|(setback, _)| *setback), self.origin.elapsed());
+        let Some((_, reason)) = setback.filter(|_| !was_aborted) else { return };
+        let (effect, now) = (&job.effect, Instant::now());
+        match self.logged.get_mut(&effect.kind()).filter(|(at, _)| now < *at + LOG_INTERVAL) {
+            Some((_, unlogged)) => *unlogged += 1,
+            None => {
+                let unlogged = self.logged.insert(effect.kind(), (now, 0)).map_or(0, |(_, count)| count);
+                let (name, key, actor, attempt) = (effect.name(), effect.id, &effect.actor, job.attempt);
+                tracing::warn!(target: "vsr::actors", name, %key, %actor, attempt, reason, unlogged, "an effect failed");
             }
         }
-        Err(reason) => return Err(reason),
-    };
-    let reason = match result {
-        Ok(message) => {
-            let finish = Command::FinishEffect { id, type_name: effect.actor.type_name.clone() };
-            match commit(connection, finish.clone(), message.unwrap_or_default()).await {
-                Ok(()) => return Ok(()),
-                // A discarded effect cannot become failed, so it would be tried forever.
-                Err(_) if is_discarded => return commit(connection, finish, Bytes::new()).await,
-                Err(error) => format!("its result cannot be committed: {error}"),
-            }
-        }
-        Err(reason) => reason.chars().take(1000).collect(),
-    };
-    tracing::warn!(target: "vsr::actors", name = effect.name(), key = %id, reason, "an effect waits for an operator");
-    commit(connection, Command::FailEffect { id, reason }, Bytes::new()).await
-}
+    }
 
-/// Repeats a command until it is committed. Executing one of these commands twice is harmless.
-async fn commit(connection: &dyn Connection, command: Command, message: Bytes) -> Result<(), String> {
-    loop {
-        let result: Result<_, ActorError> =
-            caught_future(connection.execute(command.clone(), message.clone())).await?;
-        match result {
-            Err(error) if is_temporary(&error) => sleep(RETRY_DELAY).await,
-            result => return result.map(drop).map_err(|error| error.to_string()),
+    /// Waits for the jobs in flight, and starts none. Cancel safe.
+    pub(super) async fn finish(&mut self) {
+        while let Some(ended) = self.tasks.join_next().await {
+            self.end(ended);
+        }
+    }
+
+    /// Gives the attempts in flight their time, and then cuts them off.
+    pub(super) async fn stop(&mut self) {
+        if timeout(self.effects.shutdown_timeout, self.finish()).await.is_err() {
+            let count = std::mem::take(&mut self.aborts).len();
+            tracing::warn!(target: "vsr::actors", count, "the shutdown cuts off attempts, which the next primary repeats");
+            let _ = timeout(REPORT_TIME, self.finish()).await;
         }
     }
 }

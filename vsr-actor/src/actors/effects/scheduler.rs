@@ -1,128 +1,321 @@
-//! Decides which effect runs when, without I/O. None of this is replicated.
+//! Decides which effect runs when, without I/O.
+//!
+//! An attempt can end its process, and every new primary would repeat it. So a runner announces its first
+//! attempt at each effect that it has inherited. An effect whose announced attempts keep ending without a
+//! report is run apart from others like it, and is then set aside.
 
-use super::EffectConfig;
+use super::{
+    EffectConfig,
+    lane::{Lane, Ticket},
+};
+#[cfg(feature = "inject")]
+use crate::actors::inject::{self, Bug};
 use crate::{
-    actors::{EffectStatus, PendingEffect, Position, state::effects::EffectTable},
+    actors::{
+        EffectStatus, PendingEffect, Position,
+        state::{
+            State,
+            effects::{EffectTable, Kind},
+        },
+    },
     util::random::mix,
 };
-use smol_str::SmolStr;
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, HashMap},
+    mem,
+    sync::Arc,
     time::Duration,
 };
 
-/// The names of an actor type and of one of its effects.
-pub(in crate::actors) type Kind = (SmolStr, SmolStr);
+/// An effect with this many unreported attempts is a suspect.
+const UNREPORTED_SUSPECT: u32 = 2;
 
-pub(in crate::actors) fn kind_of(effect: &PendingEffect) -> Kind {
-    (effect.actor.type_name.clone(), effect.name.clone())
+/// With this many, it is set aside.
+const UNREPORTED_MAX: u32 = 4;
+
+/// The most new effects that one plan takes, so that a backlog does not block the runner's thread.
+const NEW_MAX: usize = 2048;
+
+/// How many actors are told at once that their effects are discarded.
+const NOTICES: EffectConfig = EffectConfig::new().concurrency(256);
+
+/// What a runner reads from the state.
+pub(in crate::actors) struct Pending {
+    table: EffectTable,
+    head: Position,
+    /// The replicated time of the last operation.
+    time: u64,
+    /// Whether the group has format 2, in which it records attempts.
+    pub(in crate::actors) has_results: bool,
 }
 
-/// One attempt at an effect. A discarded effect is not run, but its actor is notified.
+impl Pending {
+    pub(in crate::actors) fn of(State { head, has_results, .. }: &State) -> Self {
+        Self {
+            table: head.effects.clone(),
+            head: head.history.head(),
+            time: head.time,
+            has_results: *has_results,
+        }
+    }
+}
+
+/// What a job does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(unreachable_pub, reason = "the feature `inject` exports it")]
+pub enum Work {
+    /// Runs the effect's function.
+    Attempt,
+    /// An attempt that must be announced first.
+    AnnouncedAttempt,
+    /// Tells the actor that the effect is discarded.
+    Notify,
+    /// Leaves an effect that may have ended several processes to an operator.
+    SetAside,
+}
+
 #[derive(Clone, Debug)]
 pub(in crate::actors) struct Job {
-    pub(in crate::actors) effect: PendingEffect,
+    pub(in crate::actors) effect: Arc<PendingEffect>,
+    pub(in crate::actors) work: Work,
     /// Counts from 1.
     pub(in crate::actors) attempt: u32,
     pub(in crate::actors) config: EffectConfig,
+    /// The delay before the next job if this one fails.
+    pub(in crate::actors) backoff: Duration,
 }
 
 impl Job {
+    pub(in crate::actors) fn why_discarded(&self) -> &'static str {
+        if self.effect.progress.is_cancelled {
+            "its actor has cancelled it"
+        } else {
+            "an operator has discarded it"
+        }
+    }
+
     pub(in crate::actors) fn is_last(&self) -> bool {
         self.config.attempts_max.is_some_and(|max| self.attempt >= max)
     }
 }
 
-/// The effects of one kind. Each kind has its own concurrency, so one that hangs does not hold up the others.
-#[derive(Default)]
-struct Lane {
-    config: EffectConfig,
-    waiting: BTreeSet<(Duration, Position)>,
-    running: BTreeSet<Position>,
+/// A job has ended without an outcome, and the next one follows after `delay`.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::actors) struct Setback {
+    /// The number of failed attempts so far.
+    pub(in crate::actors) attempts: u32,
+    pub(in crate::actors) delay: Duration,
 }
 
-impl Lane {
-    fn next_due(&self) -> Option<Duration> {
-        let has_room = self.running.len() < self.config.concurrency.max(1);
-        self.waiting.first().filter(|_| has_room).map(|(due, _)| *due)
-    }
+/// What a runner must do now.
+#[derive(Default)]
+pub(in crate::actors) struct Plan {
+    pub(in crate::actors) jobs: Vec<Job>,
+    /// The effects that an operator has discarded while their attempts were in flight.
+    pub(in crate::actors) aborts: Vec<Position>,
+}
+
+/// What only this runner knows about an effect.
+struct Known {
+    /// The number of its entry in a lane.
+    entry: Option<u64>,
+    is_running: bool,
+    is_inherited: bool,
+    due: Duration,
+    attempts: u32,
+    /// Also counts the jobs that were no attempts.
+    setbacks: u32,
+    /// Its retries, and whether it is discarded. A change in either ends the backoff.
+    commands: (u32, bool),
 }
 
 /// Times are durations since any fixed instant.
 #[derive(Default)]
 pub(in crate::actors) struct Scheduler {
-    table: EffectTable,
-    /// The last effect that was put into a lane.
-    cursor: Option<Position>,
-    lanes: BTreeMap<Kind, Lane>,
-    failures: BTreeMap<Position, u32>,
+    /// Each kind has its own limits, so one that hangs holds up no other. `None` has the discarded effects.
+    lanes: BTreeMap<Option<Kind>, Lane>,
+    known: HashMap<Position, Known>,
+    entries: u64,
+    /// `None` before the first plan of a term, which is a time as the primary.
+    term: Option<Term>,
+    /// The last effect that was taken from the table, and whether more follow.
+    cursor: (Option<Position>, bool),
+    /// The effects whose jobs have ended since the last plan.
+    ended: Vec<Position>,
+    /// The suspect that is running, and when the next one may start anyway, because it blocks past its timeout.
+    suspect: Option<(Position, Duration)>,
+    waiting_suspects: Vec<Position>,
+}
+
+#[derive(Clone, Copy)]
+struct Term {
+    /// Effects through this position are inherited.
+    start: Position,
+    /// A replicated time, and the runner's time at that moment.
+    times: (u64, Duration),
+    /// The revision of the last plan.
+    revision: u64,
 }
 
 impl Scheduler {
     pub(in crate::actors) fn new(configs: impl Iterator<Item = (Kind, EffectConfig)>) -> Self {
-        let lanes = configs.map(|(kind, config)| (kind, Lane { config, ..Lane::default() })).collect();
-        Self { lanes, ..Self::default() }
+        let lanes = configs.map(|(kind, config)| (Some(kind), config)).chain([(None, NOTICES)]);
+        Self { lanes: lanes.map(|(kind, config)| (kind, Lane::new(config))).collect(), ..Self::default() }
     }
 
-    /// Takes a newer copy of the table. It must contain the results of all jobs that have ended.
-    pub(in crate::actors) fn update(&mut self, table: EffectTable, now: Duration) {
-        if table.revision != self.table.revision {
-            self.cursor = None;
-            self.lanes.values_mut().for_each(|lane| lane.waiting.clear());
-        }
-        for (id, effect) in table.pending.iter_after(self.cursor) {
-            let lane = self.lanes.entry(kind_of(effect)).or_default();
-            if !lane.running.contains(id) {
-                lane.waiting.insert((now, *id));
-            }
-            self.cursor = Some(*id);
-        }
-        self.table = table;
+    /// Forgets all but the jobs in flight, because another runner may have taken over meanwhile.
+    pub(in crate::actors) fn begin_term(&mut self) {
+        self.known.retain(|_, known| known.is_running);
+        (self.term, self.cursor) = (None, (None, false));
     }
 
-    /// Returns a job that may start now.
-    pub(in crate::actors) fn next_job(&mut self, now: Duration) -> Option<Job> {
-        for lane in self.lanes.values_mut() {
-            while lane.next_due().is_some_and(|due| due <= now) {
-                let (_, id) = lane.waiting.pop_first()?;
-                let can_run = |effect: &&PendingEffect| match effect.status {
-                    EffectStatus::Active => !self.table.is_held,
-                    EffectStatus::Failed(_) => false,
-                    EffectStatus::Discarded => true,
-                };
-                if let Some(effect) = self.table.pending.get(&id).filter(can_run) {
-                    lane.running.insert(id);
-                    let attempt = self.failures.get(&id).map_or(1, |failures| failures.saturating_add(1));
-                    return Some(Job { effect: effect.clone(), attempt, config: lane.config });
-                }
-                self.failures.remove(&id);
+    /// Takes a new reading, which must contain all that the ended jobs have committed.
+    pub(in crate::actors) fn plan(&mut self, pending: &Pending, now: Duration) -> Plan {
+        let (table, mut plan) = (&pending.table, Plan::default());
+        let first = Term { start: pending.head, times: (pending.time, now), revision: table.revision };
+        let term = self.term.unwrap_or(first);
+        self.term = Some(Term { revision: table.revision, ..term });
+        let mut ids = mem::take(&mut self.ended);
+        #[cfg(feature = "inject")]
+        if table.revision != term.revision && inject::has(Bug::ForgetBackoff) {
+            self.known.values_mut().for_each(|known| known.commands.0 = u32::MAX);
+            self.cursor.0 = None;
+        }
+        match table.changed_after(term.revision) {
+            Some(changed) => ids.extend(changed),
+            None => self.cursor.0 = None,
+        }
+        self.suspect.take_if(|(_, until)| *until <= now);
+        if self.suspect.is_none() {
+            ids.append(&mut self.waiting_suspects);
+        }
+        let mut new = table.pending.iter_after(self.cursor.0).map(|(id, _)| *id);
+        ids.extend(new.by_ref().take(NEW_MAX).inspect(|id| self.cursor.0 = Some(*id)));
+        self.cursor.1 = new.next().is_some();
+        for id in ids {
+            plan.aborts.extend(self.review(id, table, term, now));
+        }
+        let mut lanes = mem::take(&mut self.lanes);
+        for (kind, lane) in &mut lanes {
+            // A notice runs code of the application too, so an operator can hold it.
+            lane.is_held = kind.as_ref().map_or(table.holds.all, |(_, name)| table.is_held(name));
+            while let Some(ticket) = lane.pop(now) {
+                plan.jobs.extend(self.start(ticket, lane, pending, now));
             }
         }
+        self.lanes = lanes;
+        plan
+    }
+
+    /// Puts an effect into its lane, unless it is there or runs. Returns its id if its attempt must be aborted.
+    fn review(&mut self, id: Position, table: &EffectTable, term: Term, now: Duration) -> Option<Position> {
+        let effect = table.pending.get(&id).filter(|it| !it.is_failed());
+        let is_discarded = effect.is_some_and(|it| it.status == EffectStatus::Discarded);
+        if self.known.get(&id).is_some_and(|known| known.is_running) {
+            return effect.filter(|it| is_discarded && !it.progress.is_cancelled).map(|_| id);
+        }
+        let Some(effect) = effect else {
+            self.known.remove(&id);
+            return None;
+        };
+        let (progress, (time, then)) = (&effect.progress, term.times);
+        let commands = (progress.retries, is_discarded);
+        let fresh = Known {
+            entry: None,
+            is_running: false,
+            is_inherited: id <= term.start || progress.retries > 0,
+            due: progress
+                .retry_at
+                .filter(|_| !is_discarded)
+                .map_or(now, |at| then + Duration::from_nanos(at.saturating_sub(time))),
+            attempts: progress.attempts,
+            setbacks: progress.attempts,
+            commands,
+        };
+        let known = self.known.remove(&id);
+        let mut known = match known {
+            Some(known) if known.commands == commands => known,
+            Some(_) => Known { due: now, ..fresh },
+            None => fresh,
+        };
+        if known.entry.is_none() {
+            self.entries += 1;
+            known.entry = Some(self.entries);
+            let lane = self.lanes.entry(Some(effect.kind()).filter(|_| !is_discarded)).or_default();
+            lane.push((id, self.entries), &effect.actor, known.due, now);
+        }
+        self.known.insert(id, known);
         None
     }
 
-    /// Ends a job. If it has failed without committing anything, the next attempt follows after a backoff.
-    pub(in crate::actors) fn end_job(&mut self, job: &Job, has_failed: bool, now: Duration) {
-        let (id, lane) = (job.effect.id, self.lanes.entry(kind_of(&job.effect)).or_default());
-        lane.running.remove(&id);
-        if has_failed {
-            self.failures.insert(id, job.attempt);
-            lane.waiting.insert((now.saturating_add(backoff(job)), id));
-        } else {
-            // The next table decides whether it is done. An operator may have retried it meanwhile.
-            self.failures.remove(&id);
-            lane.waiting.insert((Duration::ZERO, id));
+    /// Returns the job for a ticket that `lane` has given out, unless that is outdated.
+    fn start(
+        &mut self,
+        (id, entry): Ticket,
+        lane: &mut Lane,
+        pending: &Pending,
+        now: Duration,
+    ) -> Option<Job> {
+        let known = self.known.get_mut(&id).filter(|known| known.entry == Some(entry))?;
+        let is_current = |it: &&Arc<PendingEffect>| {
+            !it.is_failed() && (it.status == EffectStatus::Discarded) == known.commands.1
+        };
+        let Some(effect) = pending.table.pending.get(&id).filter(is_current) else {
+            // If it still exists, the cursor is about to reach it.
+            self.known.remove(&id);
+            return None;
+        };
+        known.entry = None;
+        let unreported = effect.progress.unreported;
+        let work = match () {
+            () if effect.status == EffectStatus::Discarded => Work::Notify,
+            () if unreported >= UNREPORTED_MAX => Work::SetAside,
+            () if known.is_inherited && pending.has_results => Work::AnnouncedAttempt,
+            () => Work::Attempt,
+        };
+        if work == Work::AnnouncedAttempt && unreported >= UNREPORTED_SUSPECT {
+            if self.suspect.is_some() {
+                self.waiting_suspects.push(id);
+                return None;
+            }
+            self.suspect = Some((id, now.saturating_add(lane.config.timeout.saturating_mul(2))));
+        }
+        (known.is_running, known.is_inherited) = (true, false);
+        lane.start(&effect.actor, now);
+        let (attempt, config) = (known.attempts.saturating_add(1), lane.config);
+        Some(Job {
+            effect: effect.clone(),
+            work,
+            attempt,
+            config,
+            backoff: backoff(id, known.setbacks, &config),
+        })
+    }
+
+    /// Ends a job. Without a setback, the next reading decides whether its effect is done.
+    pub(in crate::actors) fn end_job(&mut self, job: &Job, setback: Option<Setback>, now: Duration) {
+        let (effect, id) = (&job.effect, job.effect.id);
+        let lane = self.lanes.entry(Some(effect.kind()).filter(|_| job.work != Work::Notify)).or_default();
+        lane.end(&effect.actor, setback.is_some(), now);
+        self.suspect.take_if(|(suspect, _)| *suspect == id);
+        self.ended.push(id);
+        if let (Some(known), Some(Setback { attempts, delay })) = (self.known.remove(&id), setback) {
+            let (due, setbacks) = (now.saturating_add(delay), known.setbacks.saturating_add(1));
+            self.known.insert(id, Known { is_running: false, due, attempts, setbacks, ..known });
         }
     }
 
+    /// Returns when the next plan is due, unless a job ends or the table changes earlier.
     pub(in crate::actors) fn next_due(&self) -> Option<Duration> {
-        self.lanes.values().filter_map(Lane::next_due).min()
+        let backlog = self.cursor.1.then_some(Duration::ZERO);
+        let suspects = self.suspect.filter(|_| !self.waiting_suspects.is_empty()).map(|(_, until)| until);
+        self.lanes.values().filter_map(Lane::next_due).chain(backlog).chain(suspects).min()
     }
 }
 
-/// Doubles with each failure. The jitter spreads out the effects that failed together.
-fn backoff(Job { effect, attempt, config }: &Job) -> Duration {
-    let full = config.backoff_min.saturating_mul(1 << (attempt - 1).min(31)).min(config.backoff_max);
-    let jitter = mix(effect.id.op ^ mix(u64::from(effect.id.index) << 32 | u64::from(*attempt))) % 256;
+/// Doubles with each setback. The jitter spreads out the effects that failed together.
+fn backoff(id: Position, setbacks: u32, config: &EffectConfig) -> Duration {
+    let full = config.backoff_min.saturating_mul(1 << setbacks.min(31)).min(config.backoff_max);
+    let jitter = mix(id.op ^ mix(u64::from(id.index) << 32 | u64::from(setbacks))) % 256;
     full - full / 1024 * jitter as u32
 }

@@ -1,30 +1,32 @@
 //! Executes one request or tick, and records its steps.
 
 use super::{
-    Buffers, Committed, Fork, RESULT_BYTES,
+    Buffers, Committed, Fork,
+    capacity::{check_call, check_delivery},
     handler::{Delivery, Source},
 };
 #[cfg(feature = "inject")]
 use crate::actors::inject::{self, Bug};
 use crate::{
-    Commit,
+    Commit, TraceContext,
     actors::{
-        ActorId, Encoded, Failure,
-        context::{Call, Output},
-        limits::{OVERFLOW_FACTOR, at_most, check_idempotency_key, check_key, is_full, nanoseconds},
+        ActorId, Failure,
+        context::{Call, Fired, Output},
+        limits::{at_most, check_idempotency_key, check_key, nanoseconds},
         operation::{Command, Idempotency, append, split_request},
         results::{Change, Cursor, Header, Step, patch},
         state::{
-            Envelope, Head,
-            head::shortened,
+            Head,
             idempotency::{Stored, scoped},
             record::Record,
             store::Timers,
+            waiting::Cause,
         },
         types::Failed,
         value::encode,
     },
     encoding::results::Slice,
+    observe::commit_span,
     util::{panics::caught, random::mix},
 };
 use smol_str::SmolStr;
@@ -34,11 +36,29 @@ use std::time::Duration;
 const DELIVERY_TIME: Duration = Duration::from_millis(50);
 
 pub(super) struct Engine<'a> {
-    fork: &'a mut Fork,
-    committed: &'a Committed,
-    commit: &'a Commit,
-    slice: &'a Slice,
+    pub(super) fork: &'a mut Fork,
+    pub(super) committed: &'a Committed,
+    pub(super) commit: &'a Commit,
+    pub(super) slice: &'a Slice,
     cursor: Cursor,
+}
+
+/// A message for a handler.
+pub(super) struct Message<'a> {
+    pub(super) to: &'a ActorId,
+    pub(super) from: Option<&'a ActorId>,
+    pub(super) bytes: &'a [u8],
+    pub(super) trace: Option<TraceContext>,
+    pub(super) timer: Option<Fired>,
+    /// The step that removes it from where it is stored.
+    pub(super) take: Option<&'a Step<'a>>,
+}
+
+/// Why a handler's changes were dropped.
+pub(super) enum Stopped {
+    Failed(Failed),
+    /// Nothing was recorded, and the handler runs again later.
+    Waits(Cause),
 }
 
 impl<'a> Engine<'a> {
@@ -54,20 +74,30 @@ impl<'a> Engine<'a> {
         result.push(0);
         append(&Header { distance, writer }, result);
         let cursor = Cursor::begin(&mut fork.head, commit, writer);
-        Self { fork, committed, commit, slice, cursor }
+        let begins_era = !std::mem::replace(&mut fork.has_era, true);
+        #[cfg(feature = "inject")]
+        let begins_era = begins_era && !inject::has(Bug::KeepEra);
+        let mut engine = Self { fork, committed, commit, slice, cursor };
+        if begins_era {
+            engine.emit(&Step::BeginEra(mix(commit.seed ^ mix(commit.view.0))));
+        }
+        engine
     }
 
-    fn emit(&mut self, step: &Step<'_>) -> u64 {
+    pub(super) fn emit(&mut self, step: &Step<'_>) -> u64 {
         emit(step, &mut self.cursor, &mut self.fork.head, &mut self.fork.buffers.result)
     }
 
-    pub(super) fn request(mut self, operation: &[u8]) {
+    pub(super) fn request(mut self, operation: &[u8], trace: Option<TraceContext>) {
         // A caller waits for its own messages, but hardly for those of others.
-        let has_backlog = self.fork.head.queue.len() > 0;
+        let has_backlog = self.fork.head.has_deliveries();
         let mut reply = Vec::new();
-        let executed = self.execute(operation, &mut reply);
-        if self.fork.head.queue.len() > 0 {
+        let span = trace.map(|trace| commit_span(trace, self.commit.op, self.commit.view).entered());
+        let executed = self.execute(operation, trace, &mut reply);
+        drop(span);
+        if self.fork.head.has_deliveries() {
             let is_over = self.slice.timer(if has_backlog { Slice::LENGTH } else { DELIVERY_TIME });
+            self.resume_waiting(self.fork.head.limits.deliveries_per_request, &is_over);
             self.deliver_queued(self.fork.head.limits.deliveries_per_request, &is_over);
         }
         match executed {
@@ -83,17 +113,27 @@ impl<'a> Engine<'a> {
         let (count, is_over) = (self.fork.head.limits.deliveries_per_tick, self.slice.timer(DELIVERY_TIME));
         self.emit(&Step::Tick);
         self.expire_keys(count);
+        self.resume_waiting(count, &is_over);
         self.fire_timers(count, &is_over);
         self.deliver_queued(count, &is_over);
         self.emit(&Step::Reply(&[]));
     }
 
-    fn execute(&mut self, operation: &[u8], reply: &mut Vec<u8>) -> Result<(), Failure> {
+    fn execute(
+        &mut self,
+        operation: &[u8],
+        trace: Option<TraceContext>,
+        reply: &mut Vec<u8>,
+    ) -> Result<(), Failure> {
         let (command, message) =
             split_request(operation).map_err(|why| Failure::unencodable::<Command>(why.to_string()))?;
-        at_most("message_bytes_max", message.len() as u64, self.fork.head.limits.message_bytes_max)?;
+        // The message for an effect often contains the effect, so it may be twice as large.
+        let bytes_max = self.fork.head.limits.message_bytes_max;
+        if !matches!(command, Command::FinishEffect { .. }) || message.len() as u64 > 2 * bytes_max {
+            at_most("message_bytes_max", message.len() as u64, bytes_max)?;
+        }
         match command {
-            Command::Call { to, idempotency } => return self.call(&to, idempotency, message, reply),
+            Command::Call { to, idempotency } => return self.call(&to, idempotency, (message, trace), reply),
             Command::SetLimits(ref limits) => limits.check()?,
             // The message is stored as this binary's, although a newer one may have sent it.
             Command::FinishEffect { ref type_name, .. } if !message.is_empty() => {
@@ -109,7 +149,7 @@ impl<'a> Engine<'a> {
         &mut self,
         to: &ActorId,
         idempotency: Option<Idempotency>,
-        message: &[u8],
+        (message, trace): (&[u8], Option<TraceContext>),
         reply: &mut Vec<u8>,
     ) -> Result<(), Failure> {
         check_key(to.key())?;
@@ -120,12 +160,20 @@ impl<'a> Engine<'a> {
         }
         let old = self.fork.overlay.record(self.committed, to);
         let record = old.as_deref().map_or_else(Record::default, Record::of);
-        self.handle((to, None), old.as_deref(), record, message, Source::Caller(reply)).map_err(|failed| {
-            if let Some(panic) = failed.panic {
+        let message = Message { to, from: None, bytes: message, trace, timer: None, take: None };
+        if let Err(stopped) = self.handle(message, (old.as_deref(), record), Source::Caller(reply)) {
+            let Stopped::Failed(Failed { failure, panic }) = stopped else {
+                unreachable!("a call never waits")
+            };
+            if let Some(panic) = panic {
                 tracing::warn!(target: "vsr::actors", actor = %to, panic, "an actor panicked in a request");
             }
-            failed.failure
-        })?;
+            return Err(failure);
+        }
+        if self.fork.head.waiting.get(to).is_some_and(|it| matches!(it.cause, Cause::Effects(_))) {
+            // The call may have removed the need for the effect, as by cancelling a timer.
+            self.emit(&Step::Wait(to.into(), Cause::Turn));
+        }
         if let Some((key, fingerprint)) = new_key {
             self.emit(&Step::Key(&key, fingerprint));
             let stored = Stored::new(&key, fingerprint, reply, reply.len() as u64);
@@ -176,98 +224,14 @@ impl<'a> Engine<'a> {
         is_due
     }
 
-    /// Whether another message may be delivered after `done` others. The first always is, unless all wait.
-    fn may_deliver(&self, done: u64, is_over: &impl Fn() -> bool) -> bool {
-        !self.slice.holds_deliveries
-            && !self.fork.head.is_paused()
-            && (done == 0 || self.fork.buffers.result.len() < RESULT_BYTES && !is_over())
-    }
-
-    fn fire_timers(&mut self, count: u64, is_over: &impl Fn() -> bool) {
-        let now = self.commit.timestamp;
-        #[cfg(feature = "inject")]
-        let now = if inject::has(Bug::FireEarly) { now + 1_000_000_000 } else { now };
-        let mut due = self.fork.overlay.due(self.committed, now, count);
-        for fired in 0..count {
-            // Timers wait for a full queue, but not forever, because it may never drain.
-            let Head { queue, queue_bytes, limits, .. } = &self.fork.head;
-            if !self.may_deliver(fired, is_over)
-                || fired > 0 && is_full(queue.len(), *queue_bytes, limits.queue_max, 1)
-            {
-                return;
-            }
-            let Some((_, to)) = due.pop_first() else { return };
-            let old = self.fork.overlay.record(self.committed, &to).expect("an actor with a timer exists");
-            let mut record = Record::of(&old);
-            let timer = record.timers.remove(0);
-            let (writer, message) = (record.writer_of(&timer), Encoded(timer.message.into()));
-            #[cfg(feature = "inject")]
-            if fired == 1 && inject::has(Bug::LoseTimer) {
-                self.emit(&Step::Handled((&to).into()));
-                self.write(&to, Some(&old), Some(&record));
-                continue;
-            }
-            #[cfg(feature = "inject")]
-            inject::fires();
-            let envelope = Envelope { to, from: None, message, writer };
-            if !self.deliver(&envelope, Some(&old), record.clone()) {
-                record.set_writer(record.writer());
-                self.write(&envelope.to, Some(&old), Some(&record));
-            }
-            let next = self.fork.overlay.record(self.committed, &envelope.to);
-            let next = next.and_then(|bytes| Record::of(&bytes).first_due()).filter(|due| *due <= now);
-            due.extend(next.map(|due| (due, envelope.to)));
-        }
-    }
-
-    fn deliver_queued(&mut self, count: u64, is_over: &impl Fn() -> bool) {
-        for done in 0..count {
-            let next = self.fork.head.queue.first().filter(|_| self.may_deliver(done, is_over));
-            let Some((_, envelope)) = next.cloned() else { return };
-            self.emit(&Step::Dequeue);
-            #[cfg(feature = "inject")]
-            if self.fork.head.queue.len() == 0 && inject::has(Bug::DoubleDelivery) {
-                self.deliver_message(&envelope);
-            }
-            self.deliver_message(&envelope);
-        }
-    }
-
-    fn deliver_message(&mut self, envelope: &Envelope) {
-        let old = self.fork.overlay.record(self.committed, &envelope.to);
-        self.deliver(envelope, old.as_deref(), old.as_deref().map_or_else(Record::default, Record::of));
-    }
-
-    /// Handles a message for which no caller waits. Returns false if it has become a dead letter.
-    fn deliver(&mut self, envelope: &Envelope, old: Option<&[u8]>, record: Record<'_>) -> bool {
-        let Envelope { to, from, message, writer } = envelope;
-        #[cfg(feature = "inject")]
-        inject::delivers(message);
-        let handled = self.handle((to, from.as_ref()), old, record, message, Source::Stored(*writer));
-        let Err(failed) = handled else { return true };
-        let (id, reason) = (self.fork.head.failed, failed.reason());
-        let reason = shortened(&reason);
-        tracing::warn!(target: "vsr::actors", actor = %to, id, reason, "a message became a dead letter");
-        self.emit(&Step::DeadLetter {
-            from: from.as_ref().map(Into::into),
-            message,
-            writer: *writer,
-            reason,
-        });
-        false
-    }
-
     /// Runs a handler on `record`, which replaces the bytes `old`. Records all that it did, or nothing.
-    fn handle(
+    pub(super) fn handle(
         &mut self,
-        (to, from): (&ActorId, Option<&ActorId>),
-        old: Option<&[u8]>,
-        mut record: Record<'_>,
-        message: &[u8],
+        Message { to, from, bytes: message, trace, timer, take }: Message<'_>,
+        (old, mut record): (Option<&[u8]>, Record<'_>),
         source: Source<'_>,
-    ) -> Result<(), Failed> {
+    ) -> Result<(), Stopped> {
         let mut outputs = std::mem::take(&mut self.fork.buffers.outputs);
-        outputs.clear();
         let (Fork { head, binary, warned, .. }, commit) = (&mut *self.fork, self.commit);
         let is_request = matches!(source, Source::Caller(_));
         let handled = (|| {
@@ -276,13 +240,19 @@ impl<'a> Engine<'a> {
                 tracing::error!(target: "vsr::actors", actor = %to, "a handler has timed out");
                 Failure::from(timed_out)
             })?;
-            let (seed, limits, find) =
-                ((commit.seed ^ mix(head.handled + 1)).into(), &head.limits, binary.find);
-            let writer = Some(binary.version);
-            let call =
-                Call { commit, actor: to, sender: from, limits, find, seed, writer, outputs: &mut outputs };
+            let call = Call {
+                commit,
+                actor: to,
+                sender: from,
+                limits: &head.limits,
+                find: binary.find,
+                seed: (commit.seed ^ mix(head.handled + 1)).into(),
+                writer: Some(binary.version),
+                position: head.history.head(),
+                timer,
+                outputs: &mut outputs,
+            };
             (actor_type.handle)(call, &mut record, Delivery { message, version: binary.version, source })?;
-            check_capacity(head, &outputs.list, is_request)?;
             if let Some(field) = outputs.dropped_field.as_ref().filter(|_| warned.insert(actor_type.name)) {
                 tracing::warn!(
                     target: "vsr::actors", actor = %to, field,
@@ -292,28 +262,52 @@ impl<'a> Engine<'a> {
             }
             Ok(())
         })();
-        #[cfg(feature = "inject")]
-        inject::handled(to, from, &outputs, handled.as_ref().err(), head.history.head(), Some(record.state));
-        self.emit(&if handled.is_ok() { Step::Handled(to.into()) } else { Step::Failed(to.into()) });
+        let handled = handled.map_err(Stopped::Failed).and_then(|()| {
+            if is_request {
+                check_call(head, to, &outputs.list, !self.slice.holds_deliveries && !head.is_paused())
+                    .map_err(|failure| Stopped::Failed(failure.into()))
+            } else {
+                check_delivery(head, to, &outputs.list, timer.is_none().into())
+            }
+        });
+        let ended = match &handled {
+            Ok(()) => Some(None),
+            Err(Stopped::Failed(failed)) => Some(Some(failed)),
+            Err(Stopped::Waits(_)) => None,
+        };
+        if let Some(failed) = ended {
+            #[cfg(feature = "inject")]
+            inject::handled(to, from, &outputs, failed, head.history.head(), Some(record.state));
+            take.into_iter().for_each(|step| _ = self.emit(step));
+            self.emit(&if failed.is_none() { Step::Handled(to.into()) } else { Step::Failed(to.into()) });
+        }
         if handled.is_ok() {
             let record = Record { version: commit.version, state: &outputs.bytes, ..record };
             self.write(to, old, Some(&record).filter(|_| !outputs.deletes));
-            for output in &outputs.list {
-                match output {
-                    Output::Send(to, message) => self.emit(&Step::Send(to.into(), message)),
-                    Output::Effect(name, effect) => self.emit(&Step::Effect(name, effect)),
-                    Output::Event(event) => self.emit(&Step::Event(event)),
-                    Output::SetTimer { .. } | Output::CancelTimer(_) => 0,
-                };
-            }
+            self.emit_outputs(&outputs.list, trace);
         }
         outputs.clear();
         self.fork.buffers.outputs = outputs;
         handled
     }
 
+    fn emit_outputs(&mut self, outputs: &[Output], trace: Option<TraceContext>) {
+        for output in outputs {
+            if self.cursor.trace != trace && matches!(output, Output::Send(..) | Output::Effect(..)) {
+                self.emit(&Step::Trace(trace));
+            }
+            match output {
+                Output::Send(to, message) => self.emit(&Step::Send(to.into(), message)),
+                Output::Effect(name, effect) => self.emit(&Step::Effect(name, effect)),
+                Output::CancelEffect(id) => self.emit(&Step::CancelEffect(*id)),
+                Output::Event(event) => self.emit(&Step::Event(event)),
+                Output::SetTimer { .. } | Output::CancelTimer(_) => 0,
+            };
+        }
+    }
+
     /// Records that an actor's bytes change from `old` to `record`, unless they stay the same.
-    fn write(&mut self, actor: &ActorId, old: Option<&[u8]>, record: Option<&Record<'_>>) {
+    pub(super) fn write(&mut self, actor: &ActorId, old: Option<&[u8]>, record: Option<&Record<'_>>) {
         let Fork { overlay, head, buffers: Buffers { record: bytes, patch, result, .. }, .. } =
             &mut *self.fork;
         let new = record.map(|record| {
@@ -347,22 +341,4 @@ fn emit(step: &Step<'_>, cursor: &mut Cursor, head: &mut Head, result: &mut Vec<
 /// Identifies a message to an actor, so that it is recognised after its handler has timed out.
 fn identity(to: &ActorId, message: &[u8]) -> u64 {
     mix(to.stable_hash()) ^ vsr_core::checksum(message)
-}
-
-/// Checks that the shared queues have room for a handler's outputs.
-fn check_capacity(head: &Head, outputs: &[Output], is_request: bool) -> Result<(), Failure> {
-    let (factor, limits) = (if is_request { 1 } else { OVERFLOW_FACTOR }, &head.limits);
-    if is_full(head.queue.len(), head.queue_bytes, limits.queue_max, factor) {
-        // A delivered message has made room for one more.
-        let sends = outputs.iter().filter(|output| matches!(output, Output::Send(..))).count();
-        if sends > usize::from(!is_request) {
-            return Err(Failure::overloaded("queue_max"));
-        }
-    }
-    if is_full(head.effects.pending.len(), head.effects.bytes, limits.effects_max, factor)
-        && outputs.iter().any(|output| matches!(output, Output::Effect(..)))
-    {
-        return Err(Failure::overloaded("effects_max"));
-    }
-    Ok(())
 }

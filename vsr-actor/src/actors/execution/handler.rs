@@ -71,7 +71,7 @@ pub(in crate::actors) fn handle<A: Actor>(
         let replied = actor.handle_commit(&mut cx, message);
         #[cfg(feature = "inject")]
         crate::actors::inject::may_panic();
-        let outputs = cx.call.outputs;
+        let Call { outputs, timer, commit, .. } = cx.call;
         outputs.failure.take().map_or(Ok(()), Err)?;
         if let Source::Caller(reply) = source {
             encode_checked(&replied, reply)?;
@@ -82,6 +82,7 @@ pub(in crate::actors) fn handle<A: Actor>(
         }
         record.carried_from = known.as_ref().map(|_| record.carried_from.unwrap_or(writer));
         record.set_writer(version);
+        timer.into_iter().for_each(|fired| outputs.defer_timers(fired, commit.timestamp));
         record.change_timers(&outputs.list);
         at_most("timers_max", record.timers.len() as u64, limits.timers_max)?;
         encode_stored(&actor, &mut outputs.bytes)?;

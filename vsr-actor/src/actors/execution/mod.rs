@@ -3,6 +3,8 @@
 //! Nothing else leaves this module: replies, reads, effects and events come from the committed state. So a
 //! handler may run again after a failover, and only one of its runs counts.
 
+mod capacity;
+mod deliveries;
 mod engine;
 pub(super) mod handler;
 mod overlay;
@@ -16,9 +18,8 @@ use super::{
     state::{Head, State, readable::Binary},
 };
 use crate::{
-    Commit,
+    Commit, TraceContext,
     encoding::results::{Executor, Lent, Slice},
-    observe::commit_span,
 };
 use engine::Engine;
 use overlay::Overlay;
@@ -36,6 +37,8 @@ pub(super) struct Fork {
     buffers: Buffers,
     /// The types for which a dropped field was logged.
     warned: BTreeSet<&'static str>,
+    /// Whether its first result has begun an era.
+    pub(super) has_era: bool,
 }
 
 /// Memory that is reused from one message to the next.
@@ -50,7 +53,22 @@ struct Buffers {
 impl Fork {
     pub(super) fn new(state: &State, binary: Binary) -> Self {
         let (buffers, warned) = Default::default();
-        Self { binary, head: state.head.clone(), overlay: Overlay::on(state), buffers, warned }
+        Self {
+            binary,
+            head: state.head.clone(),
+            overlay: Overlay::on(state),
+            buffers,
+            warned,
+            has_era: false,
+        }
+    }
+
+    /// Returns a copy that continues from the same results.
+    #[cfg(feature = "inject")]
+    pub(super) fn branch(&self) -> Self {
+        let (head, overlay, (buffers, warned)) =
+            (self.head.clone(), self.overlay.clone(), Default::default());
+        Self { head, overlay, buffers, warned, ..*self }
     }
 
     /// Executes a request or a tick, and returns its result behind one spare byte.
@@ -58,7 +76,7 @@ impl Fork {
         &mut self,
         committed: &Committed,
         commit: &Commit,
-        operation: &[u8],
+        (operation, trace): (&[u8], Option<TraceContext>),
         slice: &Slice,
     ) -> &mut [u8] {
         if self.buffers.result.capacity() > 4 * RESULT_BYTES {
@@ -66,7 +84,7 @@ impl Fork {
         }
         let engine = Engine::begin(self, committed, commit, slice);
         if commit.request.is_some() {
-            engine.request(operation)
+            engine.request(operation, trace)
         } else {
             engine.tick()
         }
@@ -84,8 +102,7 @@ impl Executor for Fork {
         self.rebase(&committed);
         while let Some(item) = work.next_request() {
             let commit = Commit::of_work(work, &item);
-            let _span = item.trace.map(|trace| commit_span(trace, commit.op, commit.view).entered());
-            let result = self.execute_one(&committed, &commit, &item.operation, slice);
+            let result = self.execute_one(&committed, &commit, (&item.operation, item.trace), slice);
             results::split(result, work.result_bytes_max(), |bytes, is_last| {
                 if is_last { work.push_result(bytes) } else { work.push_part(bytes) }
             });

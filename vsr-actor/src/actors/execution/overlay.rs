@@ -7,6 +7,7 @@ use crate::actors::{
         idempotency::{IdempotencyKeys, Stored},
         record::Record,
         store::Store,
+        waiting::Waiting,
     },
 };
 use smol_str::SmolStr;
@@ -35,7 +36,7 @@ impl Committed {
 }
 
 /// Each entry has the op-number of the last result that changed it.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Overlay {
     /// `None` for a deleted actor.
     records: HashMap<ActorId, (u64, Option<Encoded>)>,
@@ -85,13 +86,20 @@ impl Overlay {
         self.keys.insert(key, (op, stored));
     }
 
-    /// Returns the first `count` actors that have a timer due at `now`, each with the time of its first.
-    pub(super) fn due(&self, committed: &Committed, now: u64, count: u64) -> BTreeSet<(u64, ActorId)> {
+    /// Returns the first `count` actors that have a timer due at `now` and do not wait, each with the time of its first.
+    pub(super) fn due(
+        &self,
+        committed: &Committed,
+        waiting: &Waiting,
+        now: u64,
+        count: u64,
+    ) -> BTreeSet<(u64, ActorId)> {
         let stored = committed.store.by_due().take_while(|(due, _)| *due <= now);
+        let stored = stored.filter(|(_, actor)| waiting.get(actor).is_none());
         let stored = stored.filter(|(_, actor)| !self.records.contains_key(actor)).take(count as usize);
         let changed = self.records.iter().filter_map(|(actor, (_, record))| {
             let due = Record::of(record.as_ref()?).first_due().filter(|due| *due <= now)?;
-            Some((due, actor.clone()))
+            waiting.get(actor).is_none().then(|| (due, actor.clone()))
         });
         stored.cloned().chain(changed).collect()
     }

@@ -57,7 +57,9 @@ impl<'a> Engine<'a> {
         self.expire_keys(limits.deliveries_per_tick);
         for fired in 0..limits.deliveries_per_tick {
             // Timers wait for a full queue, but not forever, because it may never drain.
-            if self.state.head.is_paused() || fired > 0 && self.state.head.queue.len() >= limits.queue_max {
+            if self.state.head.has_too_many_dead_letters()
+                || fired > 0 && self.state.head.queue.len() >= limits.queue_max
+            {
                 break;
             }
             #[cfg(feature = "inject")]
@@ -68,8 +70,8 @@ impl<'a> Engine<'a> {
                 continue;
             }
             #[cfg(feature = "inject")]
-            inject::fires();
-            self.deliver(Envelope { to, from: None, message, writer: 0 });
+            inject::delivers(&message, true);
+            self.deliver(Envelope { to, from: None, message, writer: 0, trace: None });
         }
         self.deliver_queued(limits.deliveries_per_tick);
     }
@@ -87,7 +89,7 @@ impl<'a> Engine<'a> {
             Command::SetLimits(ref limits) => limits.check()?,
             _ => {}
         }
-        let (count, mut reply) = (self.state.head.command(&command, &bytes, 0), Vec::new());
+        let (count, mut reply) = (self.state.head.command(&command, &bytes, None), Vec::new());
         super::encode(&count, &mut reply)?;
         Ok(Answer::replied(reply, mix(count) as u32))
     }
@@ -150,12 +152,16 @@ impl<'a> Engine<'a> {
 
     fn deliver_queued(&mut self, count: u64) {
         for _ in 0..count {
-            let next = if self.state.head.is_paused() { None } else { self.state.head.dequeue() };
+            let next =
+                if self.state.head.has_too_many_dead_letters() { None } else { self.state.head.dequeue() };
             let Some(envelope) = next else { return };
             #[cfg(feature = "inject")]
             if self.state.head.queue.len() == 0 && inject::has(Bug::DoubleDelivery) {
+                inject::delivers(&envelope.message, false);
                 self.deliver(envelope.clone());
             }
+            #[cfg(feature = "inject")]
+            inject::delivers(&envelope.message, false);
             self.deliver(envelope);
         }
     }
@@ -163,8 +169,6 @@ impl<'a> Engine<'a> {
     /// Handles a message for which no caller waits.
     fn deliver(&mut self, envelope: Envelope) {
         let Envelope { to, from, message, .. } = &envelope;
-        #[cfg(feature = "inject")]
-        inject::delivers(message);
         let decoded = (self.find)(&to.type_name).and_then(|receiver| (receiver.decode_message)(message));
         // It was checked when it was stored or restored. A dead letter on this replica alone would be worse.
         let decoded = decoded.unwrap_or_else(|failure| panic!("a stored message for {to}: {failure}"));
@@ -172,7 +176,7 @@ impl<'a> Engine<'a> {
             let (id, reason) = (self.state.head.failed, failed.reason());
             let reason = shortened(&reason);
             tracing::warn!(target: "vsr::actors", actor = %to, id, reason, "a message became a dead letter");
-            self.state.head.add_dead_letter(envelope, reason, self.commit.timestamp);
+            self.state.head.add_dead_letter(envelope, reason);
         }
     }
 
@@ -223,6 +227,8 @@ impl<'a> Engine<'a> {
             find: *find,
             seed,
             writer: None,
+            position: state.head.history.head(),
+            timer: None,
             outputs,
         };
         (find(&actor.type_name)?.handle_format_1)(call, &mut record, message, reply)?;
@@ -246,11 +252,17 @@ impl<'a> Engine<'a> {
             let digest = match output {
                 Output::Send(to, message) => {
                     let digest = to.stable_hash();
-                    state.head.enqueue(Envelope { to, from: Some(actor.clone()), message, writer: 0 });
+                    state.head.enqueue(Envelope {
+                        to,
+                        from: Some(actor.clone()),
+                        message,
+                        writer: 0,
+                        trace: None,
+                    });
                     digest
                 }
                 Output::Effect(name, effect) => {
-                    state.head.add_effect(actor.clone(), SmolStr::new_static(name), effect, 0);
+                    state.head.add_effect(actor.clone(), (SmolStr::new_static(name), effect), 0, None);
                     1
                 }
                 Output::Event(event) => {
@@ -259,6 +271,7 @@ impl<'a> Engine<'a> {
                     2
                 }
                 Output::CancelTimer(_) => 3,
+                Output::CancelEffect(_) => unreachable!("format 1 refuses it"),
                 Output::SetTimer { due, .. } => due,
             };
             state.digest = mix(state.digest) ^ digest;

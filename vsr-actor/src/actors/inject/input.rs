@@ -34,7 +34,17 @@ pub enum Input {
         message: Option<Encoded>,
     },
     FailEffect(Position),
+    AnnounceAttempt {
+        id: Position,
+        unreported: u32,
+    },
+    ReportAttempt {
+        id: Position,
+        attempts: u32,
+    },
+    HoldEffects(Option<String>),
     ResumeEffects,
+    ResumeEffectType(String),
     RetryEffects(Option<Position>),
     DiscardEffects(Option<Position>),
     RetryDeadLetters(Option<u64>),
@@ -69,7 +79,14 @@ impl Input {
             }
             Self::Claim => Command::Claim,
             Self::FailEffect(id) => Command::FailEffect { id, reason: "simulated".into() },
+            Self::AnnounceAttempt { id, unreported } => Command::AnnounceAttempt { id, unreported },
+            // The simulated runners count steps, so the delay cannot be given in replicated time.
+            Self::ReportAttempt { id, attempts } => {
+                Command::ReportAttempt { id, attempts, error: "simulated".into(), delay: 0 }
+            }
+            Self::HoldEffects(name) => Command::HoldEffects(name.map(Into::into)),
             Self::ResumeEffects => Command::ResumeEffects,
+            Self::ResumeEffectType(name) => Command::ResumeEffectType(name.into()),
             Self::RetryEffects(id) => Command::RetryEffects(id),
             Self::DiscardEffects(id) => Command::DiscardEffects(id),
             Self::RetryDeadLetters(id) => Command::RetryDeadLetters(id),
@@ -88,6 +105,13 @@ impl Fork {
         Self(execution::Fork::new(&actors.state, Actors::<T, VERSION>::BINARY))
     }
 
+    /// Returns the fork of a primary that is cut off, and makes this one that of its successor.
+    pub fn cut_off(&mut self) -> Self {
+        let old = self.0.branch();
+        self.0.has_era = false;
+        Self(old)
+    }
+
     /// Returns the result of an input, or of a tick for `None`. `lent` comes from the hooks of the actors.
     pub fn execute(
         &mut self,
@@ -99,7 +123,7 @@ impl Fork {
         let committed: &Committed = lent.downcast_ref().expect("the actors have lent it");
         self.0.rebase(committed);
         let (operation, mut parts) = (input.map(Input::encode).unwrap_or_default(), Vec::new());
-        let result = self.0.execute_one(committed, commit, &operation, &Slice::default());
+        let result = self.0.execute_one(committed, commit, (&operation, None), &Slice::default());
         crate::actors::results::split(result, part_bytes.max(result.len() / 4), |part, _| {
             parts.push(part.to_vec())
         });
@@ -154,7 +178,12 @@ impl<'a> View<'a> {
     }
 
     pub fn effects(self) -> impl Iterator<Item = &'a PendingEffect> {
-        self.0.head.effects.pending.iter().map(|(_, effect)| effect)
+        self.0.head.effects.iter()
+    }
+
+    /// Returns whether the group has committed something in format 2.
+    pub fn has_results(self) -> bool {
+        self.0.has_results
     }
 
     /// Returns the checksum of an actor's state, if it exists.

@@ -44,9 +44,10 @@ pub enum Source {
 #[derive(Clone, Serialize, Deserialize)]
 pub enum Emitted {
     Send(ActorId, Encoded),
-    SetTimer { name: SmolStr, due: u64, message: Encoded },
+    SetTimer { name: SmolStr, due: u64, period: u64, message: Encoded },
     CancelTimer(SmolStr),
     Effect(Position, SmolStr),
+    CancelEffect(Position),
     Event(Position, Encoded),
     Delete,
 }
@@ -55,7 +56,6 @@ pub enum Emitted {
 struct Journal {
     seed: u64,
     panics_per_mille: u64,
-    is_timer: bool,
     source: Source,
     handlings: Vec<Handling>,
 }
@@ -74,16 +74,10 @@ fn with_journal<R>(change: impl FnOnce(&mut Journal) -> R) -> Option<R> {
     JOURNAL.with_borrow_mut(|journal| journal.as_mut().map(change))
 }
 
-/// Notes that the next delivery is that of a timer.
-pub(in crate::actors) fn fires() {
-    with_journal(|journal| journal.is_timer = true);
-}
-
 /// Notes the message of the next handling.
-pub(in crate::actors) fn delivers(message: &Encoded) {
+pub(in crate::actors) fn delivers(message: &Encoded, is_timer: bool) {
     with_journal(|journal| {
-        let source = if mem::take(&mut journal.is_timer) { Source::Timer } else { Source::Queue };
-        journal.source = source(message.clone());
+        journal.source = if is_timer { Source::Timer } else { Source::Queue }(message.clone())
     });
 }
 
@@ -111,11 +105,12 @@ pub(in crate::actors) fn handled(
     };
     let mut copy = |output: &Output| match output {
         Output::Send(to, message) => Emitted::Send(to.clone(), message.clone()),
-        Output::SetTimer { name, due, message, .. } => {
-            Emitted::SetTimer { name: name.clone(), due: *due, message: message.clone() }
+        Output::SetTimer { name, due, period, message, .. } => {
+            Emitted::SetTimer { name: name.clone(), due: *due, period: *period, message: message.clone() }
         }
         Output::CancelTimer(name) => Emitted::CancelTimer(name.clone()),
         Output::Effect(name, _) => Emitted::Effect(next_position(), SmolStr::new_static(name)),
+        Output::CancelEffect(id) => Emitted::CancelEffect(*id),
         Output::Event(event) => Emitted::Event(next_position(), event.clone()),
     };
     with_journal(|journal| {

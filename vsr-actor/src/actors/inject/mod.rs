@@ -8,9 +8,10 @@ mod input;
 mod journal;
 mod tasks;
 
+pub use super::effects::scheduler::Work;
 pub use input::{Fork, Input, View, actor_id, describe, encoded, gave_up, hash_of, result_of};
 pub use journal::{Emitted, Handling, Source, observed};
-pub(super) use journal::{delivers, fires, handled, may_panic};
+pub(super) use journal::{delivers, handled, may_panic};
 pub use tasks::{Answer, Feed, Job, Query, Runner, Watcher};
 
 use std::cell::Cell;
@@ -37,6 +38,12 @@ pub enum Bug {
     LimitEncodedBytes,
     /// The primary forgets what its results wrote until they are committed.
     ForgetOverlay,
+    /// A new primary continues the era of its predecessor.
+    KeepEra,
+    /// A queued message is delivered although earlier ones wait for its receiver.
+    OvertakeWaiting,
+    /// A command for one effect ends the backoff of all.
+    ForgetBackoff,
 }
 
 thread_local! {

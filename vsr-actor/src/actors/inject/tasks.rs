@@ -3,7 +3,7 @@
 use super::View;
 use crate::actors::{
     ActorId, EffectConfig, Encoded, PendingEffect, Position, Watched,
-    effects::scheduler::{self, Scheduler},
+    effects::scheduler::{self, Pending, Scheduler, Setback, Work},
     read::Read,
     state::events::{Batch, Filter},
     watch::{
@@ -26,22 +26,46 @@ impl Runner {
         Self(Scheduler::new(kinds.map(|(actor, effect)| ((actor.into(), effect.into()), config))))
     }
 
-    pub fn update(&mut self, view: View<'_>, now: Duration) {
-        self.0.update(view.0.head.effects.clone(), now);
+    /// Returns the jobs to start, and the effects whose attempts are aborted.
+    pub fn plan(&mut self, view: View<'_>, now: Duration) -> (Vec<Job>, Vec<Position>) {
+        let plan = self.0.plan(&Pending::of(view.0), now);
+        (plan.jobs.into_iter().map(Job).collect(), plan.aborts)
     }
 
-    pub fn next_job(&mut self, now: Duration) -> Option<Job> {
-        self.0.next_job(now).map(Job)
-    }
-
-    pub fn end_job(&mut self, job: &Job, has_failed: bool, now: Duration) {
-        self.0.end_job(&job.0, has_failed, now);
+    /// `setback` holds the number of failed attempts, and the delay before the next job.
+    pub fn end_job(&mut self, job: &Job, setback: Option<(u32, Duration)>, now: Duration) {
+        self.0.end_job(&job.0, setback.map(|(attempts, delay)| Setback { attempts, delay }), now);
     }
 }
 
 impl Job {
     pub fn effect(&self) -> &PendingEffect {
         &self.0.effect
+    }
+
+    pub fn work(&self) -> Work {
+        self.0.work
+    }
+
+    pub fn attempt(&self) -> u32 {
+        self.0.attempt
+    }
+
+    pub fn backoff(&self) -> Duration {
+        self.0.backoff
+    }
+
+    pub fn unreported(&self) -> u32 {
+        self.0.effect.progress.unreported
+    }
+
+    /// Returns how often an operator has retried the effect.
+    pub fn retries(&self) -> u32 {
+        self.0.effect.progress.retries
+    }
+
+    pub fn why_discarded(&self) -> &'static str {
+        self.0.why_discarded()
     }
 
     pub fn is_last(&self) -> bool {

@@ -2,9 +2,9 @@
 
 use super::{Change, Frame, Header, Id, Parts, Step, patch};
 use crate::{
-    Commit, OpNumber,
+    Commit, OpNumber, TraceContext,
     actors::{
-        ActorId, Encoded, Failure,
+        ActorId, Encoded, Failure, Position,
         limits::nanoseconds,
         operation::Answer,
         state::{Envelope, Head, State, record::Record, store::Timers},
@@ -21,19 +21,22 @@ pub(in crate::actors) struct Cursor {
     /// The actor that the steps belong to.
     actor: ActorId,
     writer: u32,
-    timestamp: u64,
+    pub(in crate::actors) trace: Option<TraceContext>,
+    /// The position before this result.
+    previous: Position,
 }
 
 impl Cursor {
     pub(in crate::actors) fn begin(head: &mut Head, commit: &Commit, writer: u32) -> Self {
+        let previous = head.history.head();
         head.begin(commit);
         let actor = ActorId { key: "".into(), type_name: "".into() };
-        Self { actor, writer, timestamp: commit.timestamp }
+        Self { actor, writer, trace: None, previous }
     }
 
     /// Applies what a step changes in the head. Returns the count of a command.
     pub(in crate::actors) fn step(&mut self, head: &mut Head, step: &Step<'_>) -> u64 {
-        let writer = self.writer;
+        let (writer, trace) = (self.writer, self.trace);
         match *step {
             Step::Handled(actor) | Step::Failed(actor) => {
                 self.actor = actor.into();
@@ -42,19 +45,27 @@ impl Cursor {
             }
             Step::Send(to, message) => {
                 let (from, message) = (Some(self.actor.clone()), Encoded(message.into()));
-                head.enqueue(Envelope { to: to.into(), from, message, writer });
+                head.enqueue(Envelope { to: to.into(), from, message, writer, trace });
             }
             Step::Effect(name, effect) => {
-                head.add_effect(self.actor.clone(), name.into(), Encoded(effect.into()), writer);
+                head.add_effect(self.actor.clone(), (name.into(), Encoded(effect.into())), writer, trace);
             }
             Step::Event(_) => _ = head.history.next_position(),
             Step::DeadLetter { from, message, writer, reason } => {
                 let (to, from, message) = (self.actor.clone(), from.map(Into::into), Encoded(message.into()));
-                head.add_dead_letter(Envelope { to, from, message, writer }, reason, self.timestamp);
+                head.add_dead_letter(Envelope { to, from, message, writer, trace: None }, reason);
             }
             Step::Dequeue => _ = head.dequeue(),
-            Step::Tick => head.last_tick = self.timestamp,
-            Step::Command(ref command, message) => return head.command(command, message, writer),
+            Step::Tick => head.last_tick = head.time,
+            Step::Command(ref command, message) => return head.command(command, message, Some(writer)),
+            Step::BeginEra(era) => head.history.begin_era(self.previous, era),
+            Step::Trace(trace) => self.trace = trace,
+            Step::CancelEffect(id) => head.effects.cancel(id, &self.actor),
+            Step::Wait(actor, ref cause) => head.waiting.wait(actor.into(), cause.clone()),
+            Step::Park => {
+                head.dequeue().into_iter().for_each(|envelope| head.waiting.park(envelope, head.time))
+            }
+            Step::Proceed(actor, takes_message) => head.waiting.proceed(actor.into(), takes_message),
             Step::Write { .. } | Step::Key(..) | Step::ExpireKeys(_) | Step::Reply(_) | Step::Refusal(_) => {}
         }
         0
@@ -127,6 +138,14 @@ impl State {
                 Step::Write { before, change } => {
                     self.write_record(&cursor.actor, before, &change)?;
                     written.iter_mut().for_each(|all| _ = all.insert(cursor.actor.clone()));
+                    if self.head.waiting.get(&cursor.actor).is_some() {
+                        Arc::make_mut(&mut self.store).set_waiting(&cursor.actor, true);
+                    }
+                }
+                Step::Wait(actor, _) | Step::Proceed(actor, _) => {
+                    let actor = actor.into();
+                    Arc::make_mut(&mut self.store)
+                        .set_waiting(&actor, self.head.waiting.get(&actor).is_some());
                 }
                 Step::Event(event) => {
                     let (position, bytes_max) = (self.head.history.head(), self.head.limits.event_bytes_max);

@@ -9,10 +9,11 @@ pub(super) mod patch;
 pub(super) use apply::Cursor;
 
 use super::{
-    ActorId, Encoded,
+    ActorId, Encoded, Position,
     operation::Command,
-    state::{record::as_bytes, store::Timers},
+    state::{record::as_bytes, store::Timers, waiting::Cause},
 };
+use crate::TraceContext;
 use serde::{Deserialize, Serialize};
 
 /// The first byte of a logged operation. That of a request is 1.
@@ -107,6 +108,17 @@ pub(super) enum Step<'a> {
     Reply(#[serde(serialize_with = "as_bytes")] &'a [u8]),
     /// The encoded [`Failure`](super::Failure).
     Refusal(#[serde(serialize_with = "as_bytes")] &'a [u8]),
+    /// The first step of a primary's first result.
+    BeginEra(u64),
+    /// The trace of the following messages and effects.
+    Trace(Option<TraceContext>),
+    CancelEffect(Position),
+    /// Makes the messages and timers of an actor wait.
+    Wait(Id<'a>, Cause),
+    /// Moves the first queued message to those of its receiver, which waits.
+    Park,
+    /// Ends the turn of a waiting actor, and removes its first message if the flag is set.
+    Proceed(Id<'a>, bool),
 }
 
 #[derive(Serialize, Deserialize)]

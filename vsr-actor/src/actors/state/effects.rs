@@ -1,9 +1,22 @@
 //! The effects whose results are not committed yet.
 
 use super::sorted::SortedMap;
-use crate::actors::{ActorId, Encoded, Position};
+use crate::{
+    TraceContext,
+    actors::{ActorId, Encoded, Position, limits::is_full},
+};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::Arc,
+};
+
+/// A runner that has missed more changes than this looks at all effects again.
+const CHANGES_MAX: usize = 256;
+
+/// The names of an actor type and of one of its effects.
+pub(in crate::actors) type Kind = (SmolStr, SmolStr);
 
 /// An effect whose result is not committed yet.
 #[derive(Clone, Debug, Eq, Serialize, Deserialize)]
@@ -18,6 +31,9 @@ pub struct PendingEffect {
     /// Whether it is being tried.
     pub status: EffectStatus,
     pub(in crate::actors) name: SmolStr,
+    /// Its age, its attempts and its last error.
+    #[serde(default)]
+    pub progress: EffectProgress,
     /// The version of the binary that wrote the effect, or 0 in format 1.
     #[serde(skip)]
     pub(in crate::actors) writer: u32,
@@ -26,9 +42,9 @@ pub struct PendingEffect {
 /// Compares what a remote client sees too.
 impl PartialEq for PendingEffect {
     fn eq(&self, other: &Self) -> bool {
-        let Self { id, actor, effect, status, name, writer: _ } = self;
-        (id, actor, effect, status, name)
-            == (&other.id, &other.actor, &other.effect, &other.status, &other.name)
+        let Self { id, actor, effect, status, name, progress, writer: _ } = self;
+        (id, actor, effect, status, name, progress)
+            == (&other.id, &other.actor, &other.effect, &other.status, &other.name, &other.progress)
     }
 }
 
@@ -38,85 +54,232 @@ impl PendingEffect {
     pub fn name(&self) -> &str {
         &self.name
     }
+
+    pub(in crate::actors) fn kind(&self) -> Kind {
+        (self.actor.type_name.clone(), self.name.clone())
+    }
+
+    pub(in crate::actors) fn is_failed(&self) -> bool {
+        matches!(self.status, EffectStatus::Failed(_))
+    }
+}
+
+/// What has happened to a [`PendingEffect`] so far. A group of format 1 records no attempts.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct EffectProgress {
+    /// When the actor requested it, in nanoseconds since the Unix epoch. `None` if format 1 has stored it.
+    pub requested_at: Option<u64>,
+    /// The number of attempts that have failed.
+    pub attempts: u32,
+    /// The error of the last attempt.
+    pub last_error: Option<String>,
+    /// When the backoff after that attempt ends, in nanoseconds since the Unix epoch.
+    pub retry_at: Option<u64>,
+    /// The trace of the call that has led to it.
+    pub trace: Option<TraceContext>,
+    /// The announced attempts in a row whose end was never reported.
+    pub(in crate::actors) unreported: u32,
+    /// How often an operator has retried it.
+    pub(in crate::actors) retries: u32,
+    /// Whether its own actor has discarded it.
+    pub(in crate::actors) is_cancelled: bool,
 }
 
 /// The status of a [`PendingEffect`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum EffectStatus {
-    /// It runs or waits for its next attempt, unless all effects are [held](crate::actors::Stats::effects_held).
+    /// It runs or waits for its next attempt, unless it is [held](crate::actors::ActorSystem::hold_effects).
     Active,
     /// It was given up for this reason, and waits until an operator retries or discards it.
     Failed(String),
-    /// An operator has discarded it, and its actor is about to be told.
+    /// An operator has discarded it or its actor has cancelled it, and the actor is about to be told.
     Discarded,
 }
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(in crate::actors) struct EffectTable {
-    pub(in crate::actors) pending: SortedMap<Position, PendingEffect>,
-    /// Set by a restore or a force.
-    pub(in crate::actors) is_held: bool,
-    pub(in crate::actors) failed: u64,
-    /// Counts the changes after which a runner must look at all effects again.
-    pub(in crate::actors) revision: u64,
-    /// The size of the pending effects.
-    #[serde(skip)]
+/// The number and the size of the pending effects of one kind.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::actors) struct Load {
+    pub(in crate::actors) count: u64,
     pub(in crate::actors) bytes: u64,
 }
 
+/// The effects that an operator has held.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(in crate::actors) struct Holds {
+    pub(in crate::actors) all: bool,
+    pub(in crate::actors) names: BTreeSet<SmolStr>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(in crate::actors) struct EffectTable {
+    pub(in crate::actors) pending: SortedMap<Position, Arc<PendingEffect>>,
+    /// Set by a restore or a force.
+    pub(in crate::actors) is_restored: bool,
+    pub(in crate::actors) holds: Holds,
+    pub(in crate::actors) failed: u64,
+    pub(in crate::actors) loads: BTreeMap<Kind, Load>,
+    /// Counts the changes that a runner has not made itself, apart from new effects.
+    pub(in crate::actors) revision: u64,
+    /// The effects of the latest revisions. `None` is a change of the holds.
+    changes: VecDeque<Option<Position>>,
+}
+
 impl EffectTable {
-    pub(super) fn set_held(&mut self, is_held: bool) {
-        self.is_held = is_held;
+    pub(super) fn of(effects: impl Iterator<Item = PendingEffect>, is_restored: bool, revision: u64) -> Self {
+        let mut table = Self { is_restored, revision, ..Self::default() };
+        effects.for_each(|effect| table.insert(effect));
+        table
+    }
+
+    pub(in crate::actors) fn iter(&self) -> impl Iterator<Item = &PendingEffect> {
+        self.pending.iter().map(|(_, effect)| &**effect)
+    }
+
+    pub(in crate::actors) fn holds_all(&self) -> bool {
+        self.is_restored || self.holds.all
+    }
+
+    pub(in crate::actors) fn is_held(&self, name: &str) -> bool {
+        self.holds_all() || self.holds.names.contains(name)
+    }
+
+    pub(in crate::actors) fn is_full(&self, kind: &Kind, effects_max: u64) -> bool {
+        self.loads.get(kind).is_some_and(|load| is_full(load.count, load.bytes, effects_max, 1))
+    }
+
+    /// Returns a value that changes whenever a runner has something new to look at.
+    pub(in crate::actors) fn news(&self) -> (u64, Option<Position>) {
+        (self.revision, self.pending.last().map(|(id, _)| *id))
+    }
+
+    /// Returns the effects that have changed after `revision`, or `None` if that is not known any more.
+    pub(in crate::actors) fn changed_after(&self, revision: u64) -> Option<impl Iterator<Item = Position>> {
+        let count = usize::try_from(self.revision.checked_sub(revision)?).ok()?;
+        Some(self.changes.range(self.changes.len().checked_sub(count)?..).flatten().copied())
+    }
+
+    fn note_change(&mut self, id: Option<Position>) {
         self.revision += 1;
+        self.changes.drain(..self.changes.len().saturating_sub(CHANGES_MAX - 1));
+        self.changes.push_back(id);
+    }
+
+    pub(super) fn set_restored(&mut self, is_restored: bool) {
+        self.is_restored = is_restored;
+        self.note_change(None);
+    }
+
+    /// Holds the effects with this name, or all.
+    pub(super) fn hold(&mut self, name: Option<&SmolStr>) {
+        self.holds.all |= name.is_none();
+        self.holds.names.extend(name.cloned());
+        self.note_change(None);
+    }
+
+    /// Ends the hold of one name, or all holds.
+    pub(super) fn resume(&mut self, name: Option<&SmolStr>) {
+        match name {
+            Some(name) => _ = self.holds.names.remove(name),
+            None => (self.holds, self.is_restored) = (Holds::default(), false),
+        }
+        self.note_change(None);
     }
 
     pub(super) fn insert(&mut self, effect: PendingEffect) {
-        self.bytes += effect.effect.len() as u64;
-        self.pending.insert(effect.id, effect);
+        let load = self.loads.entry(effect.kind()).or_default();
+        load.count += 1;
+        load.bytes += effect.effect.len() as u64;
+        self.failed += u64::from(effect.is_failed());
+        self.pending.insert(effect.id, Arc::new(effect));
     }
 
-    pub(super) fn remove(&mut self, id: Position) -> Option<PendingEffect> {
+    pub(super) fn remove(&mut self, id: Position) -> Option<Arc<PendingEffect>> {
         let removed = self.pending.remove(&id)?;
-        self.bytes -= removed.effect.len() as u64;
-        self.failed -= u64::from(matches!(removed.status, EffectStatus::Failed(_)));
+        let load = self.loads.entry(removed.kind()).or_default();
+        load.count -= 1;
+        load.bytes -= removed.effect.len() as u64;
+        if load.count == 0 {
+            self.loads.remove(&removed.kind());
+        }
+        self.failed -= u64::from(removed.is_failed());
         Some(removed)
     }
 
-    pub(super) fn fail(&mut self, id: Position, reason: String) {
-        if let Some(effect) = self.pending.get_mut(&id).filter(|it| it.status == EffectStatus::Active) {
-            effect.status = EffectStatus::Failed(reason);
-            self.failed += 1;
-        }
+    /// Changes an effect if it exists and is `wanted`. Returns whether it was.
+    fn change(
+        &mut self,
+        id: Position,
+        wanted: impl Fn(&PendingEffect) -> bool,
+        change: impl Fn(&mut PendingEffect),
+    ) -> bool {
+        let Some(effect) = self.pending.get_mut(&id).filter(|it| wanted(it)) else { return false };
+        self.failed -= u64::from(effect.is_failed());
+        change(Arc::make_mut(effect));
+        self.failed += u64::from(effect.is_failed());
+        true
     }
 
-    /// Makes one failed effect active again, or all. Returns their number.
-    pub(super) fn retry(&mut self, id: Option<Position>) -> u64 {
-        self.change(id, EffectStatus::Active, false)
+    /// Records what a runner reports about an effect that it has not given up.
+    pub(super) fn report(&mut self, id: Position, report: impl Fn(&mut EffectProgress)) {
+        self.change(id, |it| !it.is_failed(), |it| report(&mut it.progress));
     }
 
-    /// Discards one effect, or all that are failed or held. Returns their number.
+    pub(super) fn fail(&mut self, id: Position, reason: &str) {
+        let fail = |effect: &mut PendingEffect| {
+            (effect.status, effect.progress.retry_at) = (EffectStatus::Failed(reason.into()), None);
+        };
+        self.change(id, |it| it.status == EffectStatus::Active, fail);
+    }
+
+    /// Makes one failed effect active again, or all, and returns their number. With `ends_backoff`, an active
+    /// effect that has an error counts too.
+    pub(super) fn retry(&mut self, id: Option<Position>, ends_backoff: bool) -> u64 {
+        let is_failing =
+            |it: &PendingEffect| it.status == EffectStatus::Active && it.progress.last_error.is_some();
+        let retry = |effect: &mut PendingEffect| {
+            if effect.is_failed() {
+                (effect.progress.attempts, effect.progress.unreported) = (0, 0);
+            }
+            (effect.status, effect.progress.retry_at) = (EffectStatus::Active, None);
+            effect.progress.retries = effect.progress.retries.wrapping_add(1);
+        };
+        self.command(id, |it| it.is_failed() || ends_backoff && is_failing(it), retry)
+    }
+
+    /// Discards one effect, or all that are failed or held after a restore. Returns their number.
     pub(super) fn discard(&mut self, id: Option<Position>) -> u64 {
-        self.change(id, EffectStatus::Discarded, id.is_some() || self.is_held)
+        let includes_active = id.is_some() || self.is_restored;
+        let is_wanted =
+            |it: &PendingEffect| it.is_failed() || includes_active && it.status == EffectStatus::Active;
+        self.command(id, is_wanted, |it| (it.status, it.progress.retry_at) = (EffectStatus::Discarded, None))
     }
 
-    fn change(&mut self, id: Option<Position>, status: EffectStatus, includes_active: bool) -> u64 {
-        let is_affected = |effect: &PendingEffect| match effect.status {
-            EffectStatus::Active => includes_active,
-            EffectStatus::Failed(_) => true,
-            EffectStatus::Discarded => false,
+    /// Discards an effect for the actor that has requested it.
+    pub(in crate::actors) fn cancel(&mut self, id: Position, actor: &ActorId) {
+        let cancel = |it: &mut PendingEffect| {
+            (it.status, it.progress.retry_at, it.progress.is_cancelled) =
+                (EffectStatus::Discarded, None, true);
         };
-        let ids: Vec<_> = match id {
-            Some(id) => self.pending.get(&id).filter(|it| is_affected(it)).map(|_| id).into_iter().collect(),
-            None => self.pending.iter().filter(|(_, it)| is_affected(it)).map(|(id, _)| *id).collect(),
-        };
-        for id in &ids {
-            if let Some(effect) = self.pending.get_mut(id) {
-                self.failed -= u64::from(matches!(effect.status, EffectStatus::Failed(_)));
-                effect.status = status.clone();
+        self.command(Some(id), |it| it.actor == *actor && it.status != EffectStatus::Discarded, cancel);
+    }
+
+    /// Changes one effect or all that are `wanted`, so that the runner notices. Returns their number.
+    fn command(
+        &mut self,
+        id: Option<Position>,
+        wanted: impl Fn(&PendingEffect) -> bool,
+        change: impl Fn(&mut PendingEffect),
+    ) -> u64 {
+        let all = || self.iter().filter(|it| wanted(it)).map(|it| it.id).collect();
+        let before = self.revision;
+        for id in id.map_or_else(all, |id| vec![id]) {
+            if self.change(id, &wanted, &change) {
+                self.note_change(Some(id));
             }
         }
-        self.revision += u64::from(!ids.is_empty());
-        ids.len() as u64
+        self.revision - before
     }
 }

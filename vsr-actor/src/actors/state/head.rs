@@ -1,23 +1,27 @@
-//! The small part of the state: limits, counters, the queue, dead letters and effects.
+//! The small part of the state: limits, counters, the queue, waiting actors, dead letters and effects.
 
 use super::{
     DeadLetter, Envelope,
-    effects::{EffectStatus, EffectTable, PendingEffect},
+    effects::{EffectProgress, EffectStatus, EffectTable, PendingEffect},
     history::History,
     sorted::SortedMap,
+    waiting::{Cause, Waiting},
 };
 #[cfg(feature = "inject")]
 use crate::actors::inject::{self, Bug};
 use crate::{
-    Commit,
-    actors::{ActorId, ActorLimits, Encoded, Position, operation::Command},
+    Commit, TraceContext,
+    actors::{ActorId, ActorLimits, Encoded, Position, limits::OVERFLOW_FACTOR, operation::Command},
 };
 use smol_str::SmolStr;
 
 /// The most characters of a failure that are stored.
 const REASON_CHARS_MAX: usize = 1000;
 
-/// All of it is bounded, so the primary's handlers work on a copy.
+/// While there are too many dead letters, an actor is paused if it has more than this share of the limit.
+const DEAD_LETTER_SHARE: u64 = 100;
+
+/// A clone shares almost all of its memory, so the primary's handlers work on one.
 #[derive(Clone, Debug, Default)]
 pub(in crate::actors) struct Head {
     pub(in crate::actors) limits: ActorLimits,
@@ -25,33 +29,64 @@ pub(in crate::actors) struct Head {
     pub(in crate::actors) version: u32,
     pub(in crate::actors) history: History,
     pub(in crate::actors) last_tick: u64,
+    /// The time of the last operation. It is not stored.
+    pub(in crate::actors) time: u64,
     /// Counts the messages that were handled, including those that failed.
     pub(in crate::actors) handled: u64,
     pub(in crate::actors) failed: u64,
     pub(in crate::actors) queue: SortedMap<u64, Envelope>,
     /// The size of the queued messages.
     pub(in crate::actors) queue_bytes: u64,
+    pub(in crate::actors) waiting: Waiting,
     pub(in crate::actors) dead_letters: SortedMap<u64, DeadLetter>,
+    /// Their number for each receiver.
+    pub(super) letters_of: SortedMap<ActorId, u64>,
     pub(in crate::actors) effects: EffectTable,
 }
 
 impl Head {
     /// Starts an operation or a tick.
     pub(in crate::actors) fn begin(&mut self, commit: &Commit) {
-        self.version = commit.version;
+        (self.version, self.time) = (commit.version, commit.timestamp);
         if self.history.advance(commit) {
             // The original group may have run these effects, or may still be running beside this copy.
-            self.effects.set_held(true);
+            self.effects.set_restored(true);
             #[cfg(feature = "inject")]
             if inject::has(Bug::RunAfterRestore) {
-                self.effects.set_held(false);
+                self.effects.set_restored(false);
             }
         }
     }
 
-    /// Whether deliveries wait for an operator, because another dead letter would not fit.
-    pub(in crate::actors) fn is_paused(&self) -> bool {
+    /// In format 1, all deliveries then wait for an operator.
+    pub(in crate::actors) fn has_too_many_dead_letters(&self) -> bool {
         self.dead_letters.len() > self.limits.dead_letters_max
+    }
+
+    /// Whether all deliveries wait for an operator, because another dead letter would not fit.
+    pub(in crate::actors) fn is_paused(&self) -> bool {
+        self.dead_letters.len() > self.limits.dead_letters_max.saturating_mul(OVERFLOW_FACTOR)
+    }
+
+    /// Whether the deliveries to one actor wait for an operator.
+    pub(in crate::actors) fn pauses(&self, actor: &ActorId) -> bool {
+        let share = self.limits.dead_letters_max / DEAD_LETTER_SHARE;
+        self.has_too_many_dead_letters() && self.letters_of.get(actor).is_some_and(|count| *count > share)
+    }
+
+    /// Returns the waiting actor whose turn it is.
+    #[inline]
+    pub(in crate::actors) fn next_waiter(&self) -> Option<&ActorId> {
+        self.waiting.next(|cause| match cause {
+            Cause::Turn => true,
+            Cause::Effects(kind) => !self.effects.is_full(kind, self.limits.effects_max),
+            Cause::DeadLetters => false,
+        })
+    }
+
+    #[inline]
+    pub(in crate::actors) fn has_deliveries(&self) -> bool {
+        self.queue.len() > 0 || self.next_waiter().is_some()
     }
 
     pub(in crate::actors) fn enqueue(&mut self, envelope: Envelope) {
@@ -66,38 +101,63 @@ impl Head {
     }
 
     /// Keeps a message that has just failed. Its id is the number of failures so far.
-    pub(in crate::actors) fn add_dead_letter(&mut self, envelope: Envelope, reason: &str, timestamp: u64) {
-        let (Envelope { to, from, message, writer }, id) = (envelope, self.failed);
-        let reason = shortened(reason).into();
-        self.dead_letters.insert(id, DeadLetter { id, to, from, message, reason, timestamp, writer });
+    pub(in crate::actors) fn add_dead_letter(&mut self, envelope: Envelope, reason: &str) {
+        let (Envelope { to, from, message, writer, .. }, id) = (envelope, self.failed);
+        let (reason, timestamp) = (shortened(reason).into(), self.time);
+        self.insert_dead_letter(DeadLetter { id, to, from, message, reason, timestamp, writer });
+    }
+
+    pub(super) fn insert_dead_letter(&mut self, letter: DeadLetter) {
+        self.letters_of
+            .insert(letter.to.clone(), self.letters_of.get(&letter.to).map_or(1, |count| count + 1));
+        self.dead_letters.insert(letter.id, letter);
     }
 
     pub(in crate::actors) fn add_effect(
         &mut self,
         actor: ActorId,
-        name: SmolStr,
-        effect: Encoded,
+        (name, effect): (SmolStr, Encoded),
         writer: u32,
+        trace: Option<TraceContext>,
     ) {
-        let id = self.history.next_position();
-        self.effects.insert(PendingEffect { id, actor, effect, status: EffectStatus::Active, name, writer });
+        let (id, status) = (self.history.next_position(), EffectStatus::Active);
+        let progress = EffectProgress { requested_at: Some(self.time), trace, ..EffectProgress::default() };
+        self.effects.insert(PendingEffect { id, actor, effect, status, name, progress, writer });
     }
 
     /// Executes a command of an effect runner or an operator, and returns how many items it has affected.
-    /// `message` is the result of an effect, or empty.
-    pub(in crate::actors) fn command(&mut self, command: &Command, message: &[u8], writer: u32) -> u64 {
+    /// `message` is the result of an effect, or empty. `writer` is `None` in format 1.
+    pub(in crate::actors) fn command(
+        &mut self,
+        command: &Command,
+        message: &[u8],
+        writer: Option<u32>,
+    ) -> u64 {
         match command {
             Command::Call { .. } | Command::Claim => {}
             Command::FinishEffect { id, type_name } => {
-                return self.finish_effect(*id, type_name, message, writer);
+                return self.finish_effect(*id, type_name, message, writer.unwrap_or(0));
             }
-            Command::FailEffect { id, reason } => self.effects.fail(*id, shortened(reason).into()),
-            Command::ResumeEffects => self.effects.set_held(false),
-            Command::RetryEffects(id) => return self.effects.retry(*id),
+            Command::FailEffect { id, reason } => self.effects.fail(*id, shortened(reason)),
+            Command::AnnounceAttempt { id, unreported } => {
+                self.effects.report(*id, |it| it.unreported = *unreported)
+            }
+            Command::ReportAttempt { id, attempts, error, delay } => self.effects.report(*id, |progress| {
+                (progress.attempts, progress.unreported) = (progress.attempts.max(*attempts), 0);
+                (progress.last_error, progress.retry_at) =
+                    (Some(shortened(error).into()), Some(self.time.saturating_add(*delay)));
+            }),
+            Command::HoldEffects(name) => self.effects.hold(name.as_ref()),
+            Command::ResumeEffects => self.effects.resume(None),
+            Command::ResumeEffectType(name) => self.effects.resume(Some(name)),
+            Command::RetryEffects(id) => return self.effects.retry(*id, id.is_some() && writer.is_some()),
             Command::DiscardEffects(id) => return self.effects.discard(*id),
             Command::RetryDeadLetters(id) => return self.take_dead_letters(*id, Self::enqueue),
             Command::DiscardDeadLetters(id) => return self.take_dead_letters(*id, |_, _| ()),
-            Command::SetLimits(limits) => self.limits = **limits,
+            Command::SetLimits(limits) => {
+                self.limits = **limits;
+                self.waiting.release_paused();
+            }
         }
         0
     }
@@ -112,12 +172,13 @@ impl Head {
             && let Some(message) = message
         {
             let to = ActorId { key: "late".into(), type_name: type_name.into() };
-            self.enqueue(Envelope { to, from: None, message, writer });
+            self.enqueue(Envelope { to, from: None, message, writer, trace: None });
             return 0;
         }
         let Some(effect) = is_pending.then(|| self.effects.remove(id)).flatten() else { return 0 };
         if let Some(message) = message {
-            self.enqueue(Envelope { to: effect.actor, from: None, message, writer });
+            let (to, trace) = (effect.actor.clone(), effect.progress.trace);
+            self.enqueue(Envelope { to, from: None, message, writer, trace });
         }
         1
     }
@@ -129,8 +190,12 @@ impl Head {
             Some(id) => self.dead_letters.remove(&id),
             None => self.dead_letters.pop_first().map(|(_, letter)| letter),
         } {
-            then(self, Envelope { to, from, message, writer });
+            if let Some(count @ 2..) = self.letters_of.remove(&to) {
+                self.letters_of.insert(to.clone(), count - 1);
+            }
+            then(self, Envelope { to, from, message, writer, trace: None });
         }
+        self.waiting.release_paused();
         before - self.dead_letters.len()
     }
 }

@@ -1,4 +1,4 @@
-//! Remembers where the group's history has jumped, to tell which positions it contains.
+//! Remembers the eras of the group's history, to tell which positions it contains.
 
 use crate::{Commit, actors::Position};
 use serde::{Deserialize, Serialize};
@@ -8,9 +8,10 @@ use serde::{Deserialize, Serialize};
 const JUMP_MIN: u64 = 1 << 39;
 
 /// Positions of older eras are reported as unknown.
-const ERAS_MAX: usize = 64;
+const ERAS_MAX: usize = 1024;
 
-/// An *era* is a run of operations without a restore or a force in between.
+/// An *era* is a run of operations without a restore or a force in between, and in format 2 without a failover.
+/// A force may keep the uncommitted results of an old primary, whose op numbers its successor has used again.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(in crate::actors) struct History {
     /// The last position of each earlier era.
@@ -19,18 +20,35 @@ pub(in crate::actors) struct History {
 }
 
 impl History {
+    #[cfg(test)]
+    pub(super) fn ending_at(op: u64) -> Self {
+        Self { earlier: Vec::new(), head: Position { op, index: 0, era: 0 } }
+    }
+
     /// Moves to the next operation. Returns whether it is the first after a restore or a force.
     pub(super) fn advance(&mut self, commit: &Commit) -> bool {
         let is_first = self.head == Position::START;
         let has_jumped = !is_first && commit.op.0.wrapping_sub(self.head.op) >= JUMP_MIN;
         if has_jumped {
-            self.earlier.drain(..self.earlier.len().saturating_sub(ERAS_MAX - 1));
-            self.earlier.push(self.head);
+            self.end_era(self.head);
         }
         // The seed depends on the operation's timestamp, so two restores of one backup get different eras.
         let era = if is_first || has_jumped { commit.seed } else { self.head.era };
         self.head = Position { op: commit.op.0, index: 0, era };
         has_jumped
+    }
+
+    /// Begins an era with the current operation, which follows `previous`, unless it has begun one already.
+    pub(in crate::actors) fn begin_era(&mut self, previous: Position, era: u64) {
+        if previous != Position::START && previous.era == self.head.era {
+            self.end_era(previous);
+            self.head.era = era;
+        }
+    }
+
+    fn end_era(&mut self, last: Position) {
+        self.earlier.drain(..self.earlier.len().saturating_sub(ERAS_MAX - 1));
+        self.earlier.push(last);
     }
 
     pub(in crate::actors) fn next_position(&mut self) -> Position {
@@ -43,7 +61,7 @@ impl History {
     }
 
     pub(super) fn contains(&self, position: Position) -> bool {
-        let mut ends = self.earlier.iter().chain([&self.head]);
+        let mut ends = self.earlier.iter().chain([&self.head]).rev();
         position == Position::START || ends.any(|end| end.era == position.era && position <= *end)
     }
 }

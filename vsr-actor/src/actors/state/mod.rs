@@ -10,10 +10,12 @@ pub(super) mod record;
 mod snapshot;
 mod sorted;
 pub(super) mod store;
+pub(super) mod waiting;
 
 pub(super) use head::Head;
 
 use super::{ActorId, Encoded, limits::nanoseconds, results::Parts};
+use crate::TraceContext;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -24,13 +26,14 @@ pub(super) struct Envelope {
     pub(super) from: Option<ActorId>,
     pub(super) message: Encoded,
     /// The version of the binary that wrote the message, or 0 in format 1.
-    #[serde(skip)]
     pub(super) writer: u32,
+    pub(super) trace: Option<TraceContext>,
 }
 
 /// A message from an actor, a timer or an effect whose handler failed.
 ///
-/// It is kept until an operator retries or discards it. Later messages to the same actor are still delivered.
+/// It is kept until an operator retries or discards it. Later messages to the same actor are still delivered,
+/// within [`dead_letters_max`](super::ActorLimits::dead_letters_max).
 #[derive(Clone, Debug, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct DeadLetter {
@@ -76,7 +79,7 @@ pub(super) struct State {
 impl State {
     pub(super) fn next_tick(&self) -> Option<u64> {
         let head = &self.head;
-        let delivery = if head.queue.len() > 0 { Some(0) } else { self.store.first_due() };
+        let delivery = if head.has_deliveries() { Some(0) } else { self.store.first_due() };
         #[cfg(feature = "inject")]
         let delivery = if super::inject::has(super::inject::Bug::ForgetQueue) {
             self.store.first_due()
@@ -84,14 +87,17 @@ impl State {
             delivery
         };
         let expiry = self.idempotency_keys.next_expiry(nanoseconds(head.limits.idempotency_retention));
-        let due = delivery.filter(|_| !head.is_paused()).into_iter().chain(expiry).min()?;
+        let is_paused = if self.has_results { head.is_paused() } else { head.has_too_many_dead_letters() };
+        let due = delivery.filter(|_| !is_paused).into_iter().chain(expiry).min()?;
         // A replica asks for another tick only if this value has changed.
         Some(due.max(head.last_tick + 1))
     }
 
-    /// Iterates over the receivers, messages and writers of the queue and of the dead letters.
+    /// Iterates over the receivers, messages and writers of all undelivered messages and dead letters.
     pub(super) fn undelivered(&self) -> impl Iterator<Item = (&ActorId, &Encoded, u32)> {
-        let queued = self.head.queue.iter().map(|(_, it)| (&it.to, &it.message, it.writer));
+        let parked = self.head.waiting.messages.iter().map(|(_, it)| &it.envelope);
+        let queued =
+            parked.chain(self.head.queue.iter().map(|(_, it)| it)).map(|it| (&it.to, &it.message, it.writer));
         queued.chain(self.head.dead_letters.iter().map(|(_, it)| (&it.to, &it.message, it.writer)))
     }
 }

@@ -45,7 +45,11 @@ impl State {
             }
             binary.check_record(actor, record)
         };
-        let checked = Arc::make_mut(&mut self.store).index_all(check);
+        let store = Arc::make_mut(&mut self.store);
+        let checked = store.index_all(check);
+        if checked.is_ok() {
+            self.head.waiting.actors.iter().for_each(|(actor, _)| store.set_waiting(actor, true));
+        }
         if let Some((actor, bytes)) = too_large {
             tracing::warn!(
                 target: "vsr::actors", %actor, bytes, limit,

@@ -19,7 +19,8 @@ pub(in crate::actors) struct Record<'a> {
     /// The version of the binary that wrote the state. It follows the other fields, except in format 1.
     #[serde(skip)]
     pub(in crate::actors) written_by: Option<u32>,
-    /// The version that wrote the fields which the last writer did not know, and has kept. It comes last.
+    /// The version that wrote the fields which the last writer did not know, and has kept. It comes last, with the
+    /// periods of the timers, if there is either.
     #[serde(skip)]
     pub(in crate::actors) carried_from: Option<u32>,
 }
@@ -32,6 +33,9 @@ pub(in crate::actors) struct Timer<'a> {
     pub(in crate::actors) note: u64,
     #[serde(borrow, serialize_with = "as_bytes")]
     pub(in crate::actors) message: Cow<'a, [u8]>,
+    /// In nanoseconds, or 0 if it fires once.
+    #[serde(skip)]
+    pub(in crate::actors) period: u64,
 }
 
 pub(in crate::actors) fn as_bytes<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
@@ -42,11 +46,15 @@ impl<'a> Record<'a> {
     pub(in crate::actors) fn parse(bytes: &'a [u8]) -> Result<Self, bincode::error::DecodeError> {
         let config = bincode::config::standard();
         let (mut record, mut length): (Self, _) = bincode::serde::borrow_decode_from_slice(bytes, config)?;
-        for version in [&mut record.written_by, &mut record.carried_from] {
-            if length < bytes.len() {
-                let (number, size) = bincode::decode_from_slice(&bytes[length..], config)?;
-                (*version, length) = (Some(number), length + size);
-            }
+        if length < bytes.len() {
+            let (writer, size) = bincode::decode_from_slice(&bytes[length..], config)?;
+            (record.written_by, length) = (Some(writer), length + size);
+        }
+        if length < bytes.len() {
+            let periods: Vec<u64>;
+            ((record.carried_from, periods), _) =
+                bincode::serde::decode_from_slice(&bytes[length..], config)?;
+            record.timers.iter_mut().zip(periods).for_each(|(timer, period)| timer.period = period);
         }
         Ok(record)
     }
@@ -60,7 +68,13 @@ impl<'a> Record<'a> {
     pub(in crate::actors) fn write(&self, into: &mut Vec<u8>) {
         into.clear();
         append(self, into);
-        self.written_by.iter().chain(&self.carried_from).for_each(|version| append(version, into));
+        self.written_by.iter().for_each(|version| append(version, into));
+        if self.carried_from.is_some() || self.timers.iter().any(|timer| timer.period > 0) {
+            append(
+                &(self.carried_from, self.timers.iter().map(|timer| timer.period).collect::<Vec<_>>()),
+                into,
+            );
+        }
     }
 
     /// Returns the version of the binary that wrote the state. In format 1, all binaries wrote it as the
@@ -95,16 +109,34 @@ impl<'a> Record<'a> {
             as u64
     }
 
+    /// Removes the first timer, which is due at `now`, and returns it with the number of rounds that it has
+    /// missed. A repeating timer stays for its next round after `now`.
+    pub(in crate::actors) fn take_timer(&mut self, now: u64) -> (Timer<'a>, u64) {
+        let timer = self.timers.remove(0);
+        let Some(missed) = now.saturating_sub(timer.due).checked_div(timer.period) else { return (timer, 0) };
+        let due = timer.due.saturating_add((missed + 1).saturating_mul(timer.period));
+        self.insert_timer(Timer { due, ..timer.clone() });
+        (timer, missed)
+    }
+
+    fn insert_timer(&mut self, timer: Timer<'a>) {
+        let at = self.timers.partition_point(|other| (other.due, &other.name) < (timer.due, &timer.name));
+        self.timers.insert(at, timer);
+    }
+
     pub(in crate::actors) fn change_timers(&mut self, outputs: &[Output]) {
         for output in outputs {
             if let Output::SetTimer { name, .. } | Output::CancelTimer(name) = output {
                 self.timers.retain(|timer| timer.name != *name);
             }
-            if let Output::SetTimer { name, due, note, message } = output {
-                let at = self.timers.partition_point(|timer| (timer.due, &timer.name) < (*due, name));
-                let timer =
-                    Timer { due: *due, name: name.clone(), note: *note, message: message.to_vec().into() };
-                self.timers.insert(at, timer);
+            if let &Output::SetTimer { ref name, due, period, note, ref message } = output {
+                self.insert_timer(Timer {
+                    due,
+                    name: name.clone(),
+                    note,
+                    message: message.to_vec().into(),
+                    period,
+                });
             }
         }
     }

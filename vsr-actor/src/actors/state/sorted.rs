@@ -104,10 +104,6 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
         self.chunks.iter().flat_map(|chunk| chunk.iter())
     }
 
-    pub(in crate::actors) fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
-        self.chunks.iter_mut().flat_map(|chunk| Arc::make_mut(chunk).iter_mut()).map(|(_, value)| value)
-    }
-
     /// Iterates over the entries behind `key`, or over all.
     pub(in crate::actors) fn iter_after(&self, key: Option<K>) -> impl Iterator<Item = &(K, V)> {
         let (first, at) = key.map_or((0, Err(0)), |key| self.search(&key));

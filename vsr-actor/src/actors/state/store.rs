@@ -20,7 +20,7 @@ impl MapKey for SmolStr {
 pub(in crate::actors) struct Store {
     /// The [records](Record) by type and key. A type without actors has no entry.
     pub(in crate::actors) types: BTreeMap<SmolStr, CowMap<SmolStr, Encoded>>,
-    /// The first due time of each actor that has timers.
+    /// The first due time of each actor that has timers, and does not [wait](super::waiting).
     #[serde(skip)]
     due: SortedMap<(u64, ActorId), ()>,
     #[serde(skip)]
@@ -92,6 +92,15 @@ impl Store {
         if before.first_due != after.first_due {
             before.first_due.and_then(|due| self.due.remove(&(due, actor.clone())));
             after.first_due.into_iter().for_each(|due| self.due.insert((due, actor.clone()), ()));
+        }
+    }
+
+    /// Takes the timers of an actor out of the index while it waits, and puts them back afterwards.
+    pub(in crate::actors) fn set_waiting(&mut self, actor: &ActorId, is_waiting: bool) {
+        match self.get(actor).first_due().map(|due| (due, actor.clone())) {
+            Some(entry) if is_waiting => _ = self.due.remove(&entry),
+            Some(entry) => self.due.insert(entry, ()),
+            None => {}
         }
     }
 

@@ -8,18 +8,30 @@ use crate::actors::{
     state::events::{BUCKETS, Batch, Event, Filter, bucket_of},
 };
 use smol_str::SmolStr;
-use std::{collections::HashMap, iter, mem};
+use std::{
+    collections::{HashMap, VecDeque},
+    mem,
+    sync::{Arc, Weak},
+};
 use tokio::sync::mpsc;
 
 /// A watcher with this many unread notices is dropped, and continues from its cursor.
 pub(in crate::actors) const NOTICES_MAX: usize = 16;
 
+/// The feed keeps the events of its latest notices up to this size. A watcher that has not taken older ones yet
+/// continues from its cursor.
+const KEPT_BYTES: u64 = 8 << 20;
+
+type Events = Vec<(Position, Event)>;
+
 /// Events and progress travel through one queue, so progress never overtakes an event.
 pub(in crate::actors) enum Notice {
     /// The subscription will deliver all events after this position.
     Attached(Position),
-    /// All further events through this position, which may be none.
-    Events(Vec<(Position, Event)>, Position),
+    /// All further events through this position. A watcher that is not polled does not keep them in memory.
+    Events(Weak<Events>, Position),
+    /// There are no further events through this position.
+    Progress(Position),
 }
 
 struct Subscriber {
@@ -32,19 +44,42 @@ struct Subscriber {
 struct Topic {
     subscribers: Vec<Subscriber>,
     /// The events of the batch that is being distributed.
-    events: Vec<(Position, Event)>,
+    events: Events,
+}
+
+/// The events of the latest notices, with their sizes.
+#[derive(Default)]
+struct Kept {
+    lists: VecDeque<(Arc<Events>, u64)>,
+    bytes: u64,
+}
+
+impl Kept {
+    fn keep(&mut self, events: Events) -> Weak<Events> {
+        let (bytes, events) = (events.iter().map(|(_, event)| event.size()).sum(), Arc::new(events));
+        let shared = Arc::downgrade(&events);
+        // A list without a weak reference was taken by all its watchers.
+        while let Some((first, size)) = self.lists.front()
+            && (self.bytes + bytes > KEPT_BYTES || Arc::weak_count(first) == 0)
+        {
+            self.bytes -= size;
+            self.lists.pop_front();
+        }
+        self.bytes += bytes;
+        self.lists.push_back((events, bytes));
+        shared
+    }
 }
 
 impl Topic {
-    fn notify(&mut self, through: Position) {
-        // The last subscriber, which is usually the only one, gets the events without a copy.
-        let mut copies = iter::repeat_n(mem::take(&mut self.events), self.subscribers.len());
+    fn notify(&mut self, through: Position, kept: &mut Kept) {
+        let events = (!self.events.is_empty()).then(|| kept.keep(mem::take(&mut self.events)));
         self.subscribers.retain_mut(|subscriber| {
-            let events = copies.next().expect("there is one copy for each subscriber");
             if mem::replace(&mut subscriber.told, through) == through {
                 return !subscriber.notices.is_closed();
             }
-            subscriber.notices.try_send(Notice::Events(events, through)).is_ok()
+            let notice = events.clone().map_or(Notice::Progress(through), |it| Notice::Events(it, through));
+            subscriber.notices.try_send(notice).is_ok()
         });
     }
 }
@@ -57,12 +92,13 @@ pub(in crate::actors) struct Fanout {
     /// Subscriptions that start with the next batch, because the last read did not include their events.
     new: Vec<(Filter, mpsc::Sender<Notice>)>,
     buckets: Vec<u8>,
+    kept: Kept,
 }
 
 impl Default for Fanout {
     fn default() -> Self {
-        let (actors, types, new) = Default::default();
-        Self { cursor: None, actors, types, new, buckets: vec![0; BUCKETS / 8] }
+        let (actors, types, new, kept) = Default::default();
+        Self { cursor: None, actors, types, new, kept, buckets: vec![0; BUCKETS / 8] }
     }
 }
 
@@ -103,7 +139,11 @@ impl Fanout {
         }
         for (_, event) in &events {
             let topics = [self.actors.get_mut(&event.actor), self.types.get_mut(&event.actor.type_name)];
-            topics.into_iter().flatten().filter(|it| !it.events.is_empty()).for_each(|it| it.notify(through));
+            topics
+                .into_iter()
+                .flatten()
+                .filter(|it| !it.events.is_empty())
+                .for_each(|it| it.notify(through, &mut self.kept));
         }
         self.cursor = Some((through, head.era));
         self.attach(through);
@@ -130,13 +170,47 @@ impl Fanout {
     pub(in crate::actors) fn report_progress(&mut self) {
         self.new.retain(|(_, notices)| !notices.is_closed());
         let Some((through, _)) = self.cursor else { return };
-        let keep = |topic: &mut Topic| {
-            topic.notify(through);
+        let mut keep = |topic: &mut Topic| {
+            topic.notify(through, &mut self.kept);
             !topic.subscribers.is_empty()
         };
         self.actors.retain(|_, topic| keep(topic));
         self.types.retain(|_, topic| keep(topic));
         self.buckets.fill(0);
         self.actors.keys().for_each(|actor| select(&mut self.buckets, actor));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::actors::{doc_example::Account, state::events::Events as Ring};
+
+    #[test]
+    fn a_watcher_that_is_not_polled_keeps_no_events_in_memory() {
+        let (mut fanout, mut ring, mut watchers) = (Fanout::default(), Ring::default(), Vec::new());
+        let batch = |events, op| {
+            let at = Position { op, index: 1, era: 0 };
+            Some(Batch { events, through: at, head: at })
+        };
+        for op in 1..=100 {
+            let (actor, (sender, notices)) =
+                (ActorId::of::<Account>(&op.to_string()), mpsc::channel(NOTICES_MAX));
+            fanout.subscribe(Filter::Actor(actor.clone()), sender);
+            fanout.on_batch(batch(Vec::new(), 2 * op));
+            ring.push(
+                Position { op: 2 * op + 1, index: 1, era: 0 },
+                actor,
+                Encoded(vec![0; 250_000].into()),
+                u64::MAX,
+            );
+            fanout.on_batch(batch(ring.ring.last().cloned().into_iter().collect(), 2 * op + 1));
+            watchers.push(notices);
+        }
+        let is_kept = |notices: &mut mpsc::Receiver<Notice>| {
+            let last = std::iter::from_fn(|| notices.try_recv().ok()).last();
+            matches!(last, Some(Notice::Events(events, _)) if events.strong_count() > 0)
+        };
+        assert!(watchers.iter_mut().map(is_kept).eq((1..=100).map(|op| op > 67)));
     }
 }

@@ -36,14 +36,13 @@ impl Feed {
     pub(super) fn subscribe(&self, filter: Filter) -> mpsc::Receiver<Notice> {
         let (sender, notices) = mpsc::channel(NOTICES_MAX);
         let mut task = self.task.lock().unwrap_or_else(PoisonError::into_inner);
-        // The runtime of an earlier watcher may have shut down.
-        task.take_if(|task| task.is_closed());
         let task = task.get_or_insert_with(|| {
             let (task, subscriptions) = mpsc::unbounded_channel();
-            tokio::spawn(run(self.connection.clone(), subscriptions));
+            // Every watch depends on the client's runtime anyway, but that of another watcher may be idle.
+            self.connection.runtime().spawn(run(self.connection.clone(), subscriptions));
             task
         });
-        // If the task has just ended, the watcher sees a closed queue and subscribes again.
+        // If that runtime has shut down, the watcher sees a closed queue, and its own read has the error.
         let _ = task.send((filter, sender));
         notices
     }

@@ -66,7 +66,11 @@ impl Follower {
             Some(Notice::Attached(start)) if start == self.cursor => self.phase = Phase::Live,
             // Even a cursor beyond the start is read again, because the two may be of different histories.
             Some(Notice::Attached(start)) => self.phase = Phase::Join(start),
-            Some(Notice::Events(events, through)) => self.advance(events, through),
+            Some(Notice::Events(events, through)) => match events.upgrade() {
+                Some(events) => self.advance(events.to_vec(), through),
+                None => self.phase = Phase::CatchUp,
+            },
+            Some(Notice::Progress(through)) => self.advance(Vec::new(), through),
         }
     }
 

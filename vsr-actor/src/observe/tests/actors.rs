@@ -49,6 +49,16 @@ async fn every_replica_reports_its_actors_and_attempts_and_resets_are_counted() 
         assert_eq!(capture.gauge("vsr_actor_effects_held", &labels[..2]), Some(0.0));
         assert_eq!(capture.gauge("vsr_actors", &labels), Some(2.0));
     }
+    system.hold_effects(None).await.unwrap();
+    system.actor::<Account>("cy").request(Message::Remind).await.unwrap();
+    let mail = [("group", "0"), ("replica", "1"), ("effect", "mail")];
+    until(|| {
+        capture.gauge("vsr_actor_oldest_effect_age", &mail).is_some_and(|age| (4.0..5.1).contains(&age))
+    })
+    .await;
+    assert_eq!(capture.gauge("vsr_actor_effects", &mail), Some(2.0));
+    let usage = capture.gauge("vsr_actor_limit_usage", &[mail[0], mail[1], ("limit", "effects_max")]);
+    assert_eq!(usage, Some(2.0 / 100_000.0));
     let series = capture.series();
     for outcome in ["succeeded", "failed", "panicked", "timed_out"] {
         let labels = [("outcome".into(), outcome.into())].into();

@@ -56,7 +56,12 @@ fn dashboard_and_alarms_ask_for_what_there_is() {
 /// A label in a query or a text must be one that the metrics have, or one that Prometheus gives every target.
 #[test]
 fn labels_are_those_of_the_tables() {
-    let known: Vec<_> = METRICS.iter().chain(TRANSPORT_METRICS).filter_map(|metric| metric.label).collect();
+    let known: Vec<_> = METRICS
+        .iter()
+        .chain(TRANSPORT_METRICS)
+        .chain(ACTOR_METRICS)
+        .filter_map(|metric| metric.label)
+        .collect();
     let is_known = |label: &str| {
         ["job", "instance", "group", "replica", "cluster", "le"].contains(&label) || known.contains(&label)
     };

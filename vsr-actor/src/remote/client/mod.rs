@@ -55,6 +55,10 @@ pub struct RemoteClient<M: StateMachine> {
 }
 
 impl<M: StateMachine> RemoteClient<M> {
+    pub(crate) fn runtime(&self) -> &tokio::runtime::Handle {
+        self.client.runtime()
+    }
+
     /// Connects to client ports over TCP, and returns as soon as one of them has accepted the client.
     ///
     /// Each address is `host:port`. One working address is enough, because the client learns the others from

@@ -40,13 +40,13 @@ impl Gateway {
     }
 }
 
-fn run_beside_each_replica(effects: &Effects, cluster: &Cluster<Machine>) {
+pub(super) fn run_beside_each_replica(effects: &Effects, cluster: &Cluster<Machine>) {
     for id in cluster.ids() {
         tokio::spawn(effects.clone().run(cluster.handle(*id).unwrap()));
     }
 }
 
-async fn until_done(system: &ActorSystem) {
+pub(super) async fn until_done(system: &ActorSystem) {
     system.until(|stats| stats.pending_effects + stats.queued_messages == 0).await;
 }
 
@@ -132,7 +132,7 @@ async fn a_runner_beside_a_lagging_replica_does_not_repeat_finished_effects() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failing_effect_backs_off_outside_the_log_until_it_is_given_up() {
+async fn a_failing_effect_backs_off_until_it_is_given_up() {
     let (cluster, system) = start().await;
     let (mut gateway, effects) = Gateway::new(|config| {
         (config.backoff_min, config.backoff_max, config.attempts_max) = (SECOND, 4 * SECOND, Some(5));
@@ -140,13 +140,13 @@ async fn a_failing_effect_backs_off_outside_the_log_until_it_is_given_up() {
     tokio::spawn(effects.run_in(&cluster));
     system.run("ada", [Charge(1)]).await;
     let key = gateway.call().await.attempt.key;
-    let (position, mut failed) = (system.position().await.unwrap(), Instant::now());
+    let mut failed = Instant::now();
     for (number, seconds) in [(2, 1), (3, 2), (4, 4), (5, 4)] {
         let call = gateway.call().await;
         let share = failed.elapsed().div_duration_f64(seconds * SECOND);
         assert!((0.74..1.01).contains(&share), "attempt {number} came after {share} of its delay");
         assert_eq!((&call.attempt.key, call.attempt.number), (&key, number));
-        assert_eq!(system.position().await, Ok(position));
+        assert_eq!(system.effects(None).await.unwrap()[0].progress.attempts, number - 1);
         failed = Instant::now();
     }
     gateway.assert_quiet().await;
@@ -223,7 +223,7 @@ async fn an_effect_whose_result_is_too_large_waits_for_an_operator() {
     let (mut gateway, effects) = Gateway::new(|_| ());
     tokio::spawn(effects.run_in(&cluster));
     system.run("ada", [Charge(1)]).await;
-    system.limit(|it| it.message_bytes_max = 4).await;
+    system.limit(|it| it.message_bytes_max = 2).await;
     gateway.call().await.answer.send(7).unwrap();
     system.until(|stats| stats.failed_effects == 1).await;
     let status = system.effects(None).await.unwrap().remove(0).status;

@@ -206,3 +206,23 @@ async fn dropping_the_system_and_its_watches_ends_the_feed() {
     sleep(5 * SECOND).await;
     crate::common::until_tasks_are(tasks).await;
 }
+
+#[test]
+fn a_watch_does_not_depend_on_the_runtime_of_an_earlier_watcher() {
+    let runtime = |builder: &mut tokio::runtime::Builder| builder.enable_all().build().unwrap();
+    let main = runtime(tokio::runtime::Builder::new_multi_thread().worker_threads(1));
+    let (idle, (_cluster, system)) =
+        (runtime(&mut tokio::runtime::Builder::new_current_thread()), main.block_on(start()));
+    // A watcher reads its first events by itself, and then subscribes.
+    let follow = async |key| {
+        let mut watch = system.probe(key).watch(system.position().await.unwrap());
+        for event in 0..5 {
+            assert_eq!(
+                tokio::join!(take(&mut watch, 1), publish(&system, key, event..event + 1)).0.0,
+                [event]
+            );
+        }
+    };
+    idle.block_on(follow("ada"));
+    main.block_on(follow("bob"));
+}

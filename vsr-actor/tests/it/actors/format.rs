@@ -6,6 +6,7 @@ use std::{fs, path::Path};
 use vsr_actor::{FileLog, Handle, ReplicaBuilder, ReplicaId, Snapshot, actors::EffectStatus};
 
 const FORMAT_1: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/actors_v1");
+const WAITING: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/actors_v2_waiting");
 const FORMAT_2: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/actors_v2");
 
 async fn open(directory: &Path) -> (Handle<Machine>, ActorSystem) {
@@ -66,6 +67,52 @@ async fn write_the_fixture() {
     copy(&directory.0, FORMAT_2.as_ref());
 }
 
+/// Leaves a hold, cancelled effects, repeating timers, and waiting actors with traced messages.
+#[tokio::test(start_paused = true)]
+#[ignore = "writes the fixture for a new format"]
+async fn write_the_fixture_of_waiting_actors() {
+    assert!(!Path::new(WAITING).exists(), "a released fixture must not change");
+    let directory = Directory::new();
+    let (_replica, system) = open(&directory.0).await;
+    system.hold_effects(Some("payment")).await.unwrap();
+    for (key, calls_before) in [("in the snapshot", 0), ("in the log", 64)] {
+        for _ in 0..calls_before {
+            system.actor::<Counter>("ada").request(1).await.unwrap();
+        }
+        let (effect, name) = if calls_before == 0 { (Charge(1), "payment") } else { (Mail(1), "letter") };
+        system.limit(|it| it.effects_max = 2).await;
+        system.run(key, [effect.clone(), effect.clone(), SetInterval("t".into(), u64::MAX, vec![])]).await;
+        let id = system.effects(None).await.unwrap().iter().find(|it| it.name() == name).unwrap().id;
+        system.with_trace(trace()).run(key, [CancelEffect(id), send(key, [effect])]).await;
+    }
+    sleep(SECOND).await;
+    copy(&directory.0, WAITING.as_ref());
+}
+
+fn trace() -> vsr_actor::TraceContext {
+    vsr_actor::TraceContext::new(1, 2, 1).unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_directory_with_waiting_actors_opens_whole() {
+    let directory = Directory::new();
+    copy(WAITING.as_ref(), &directory.0);
+    let (_replica, system) = open(&directory.0).await;
+    let stats = system.stats().await.unwrap();
+    assert_eq!((stats.waiting_actors, stats.held_effect_types), (2, vec!["payment".into()]));
+    system.limit(|it| it.effects_max = 3).await;
+    for key in ["in the snapshot", "in the log"] {
+        let overview = system.overview("probe", key).await.unwrap();
+        assert_eq!(overview.actor.unwrap().timers[0].period, Some(Duration::from_nanos(u64::MAX)));
+        let effects = overview
+            .effects
+            .first
+            .iter()
+            .map(|it| (it.status == EffectStatus::Discarded, it.progress.trace == Some(trace())));
+        assert!(effects.eq([(true, false), (false, false), (false, true)]), "{key}");
+    }
+}
+
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for file in fs::read_dir(from).unwrap().map(Result::unwrap).filter(|file| file.file_name() != "lock") {
@@ -81,9 +128,9 @@ async fn a_directory_of_format_1_opens_whole() {
 
 #[tokio::test(start_paused = true)]
 async fn a_directory_of_format_2_opens_whole() {
-    let randoms = [2_347_947_131_357_423_001, 15_604_286_855_197_034_412];
+    let randoms = [11_420_577_098_311_953_798, 8_818_266_387_653_208_065];
     let large =
-        assert_opens_whole(FORMAT_2, "dfcc82c4072c4803-107-0", 6_208_479_623_710_937_242, randoms).await;
+        assert_opens_whole(FORMAT_2, "c5c9fe014a840553-123-0", 1_972_862_561_445_620_681, randoms).await;
     assert_eq!((large.text.len(), large.notes), (3000, vec![2, 3]));
 }
 

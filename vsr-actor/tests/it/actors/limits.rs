@@ -71,17 +71,6 @@ async fn outputs_and_timers_are_limited() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn pending_effects_are_limited_and_an_accepted_message_is_not_lost() {
-    let (_cluster, system) = start().await;
-    system.limit(|it| it.effects_max = 1).await;
-    system.run("ada", [Mail(1)]).await;
-    assert_eq!(system.failure("ada", [Mail(2)]).await, Failure::Overloaded { limit: "effects_max".into() });
-    system.run("ada", vec![send("bob", [Mail(3)]); 12]).await;
-    let stats = system.stats().await.unwrap();
-    assert_eq!((stats.pending_effects, stats.dead_letters), (10, 3));
-}
-
-#[tokio::test(start_paused = true)]
 async fn limits_are_replicated_state_and_must_allow_progress() {
     let (cluster, system) = start().await;
     let mut limits = ActorLimits::default();

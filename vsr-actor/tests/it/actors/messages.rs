@@ -129,7 +129,7 @@ async fn too_many_dead_letters_pause_deliveries_and_drop_nothing() {
     let stats = system.stats().await.unwrap();
     assert!(stats.deliveries_paused);
     assert_eq!((stats.dead_letters, stats.queued_messages, stats.timers), (3, 7, 1));
-    let full = Failure::Overloaded { limit: "queue_max".into() };
+    let full = Failure::Overloaded { limit: "dead_letters_max".into() };
     assert_eq!(system.failure("ada", [send("bob", [])]).await, full);
 
     system.run("bob", [SetBroken(false)]).await;

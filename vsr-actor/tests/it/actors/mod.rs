@@ -1,8 +1,11 @@
 //! Durable actors. Most tests use one actor type whose message is a script.
 
+mod backpressure;
 mod calls;
 mod deploys;
+mod effect_commands;
 mod effect_fields;
+mod effect_scheduling;
 mod effects;
 mod events;
 mod fields;
@@ -70,6 +73,17 @@ enum Step {
     SendPad(usize),
     /// Sets a timer with a `Pad` of this many bytes.
     TimerPad(usize),
+    /// Sets a repeating timer with a period in milliseconds.
+    SetInterval(String, u64, Vec<Step>),
+    NoteMissedRounds,
+    /// Publishes 0, requests a `Payment`, and makes its id the text.
+    ChargeAndRemember(u64),
+    /// Cancels the effect with this id.
+    CancelEffect(Position),
+    /// Sets the timer "again" for the Unix epoch, with this step.
+    RepeatInThePast,
+    /// Sets a timer that repeats each day, starting this many days ago.
+    RepeatSince(u32, Vec<Step>),
 }
 
 use Step::*;
@@ -104,6 +118,19 @@ impl Actor for Probe {
                 Publish(event) => cx.publish(event),
                 SendPad(bytes) => cx.send::<Probe>("bob", vec![Pad("x".repeat(bytes))]),
                 TimerPad(bytes) => cx.set_timer("pad", SECOND, vec![Pad("x".repeat(bytes))]),
+                SetInterval(name, period, steps) => {
+                    cx.set_interval(name, Duration::from_millis(period), steps)
+                }
+                NoteMissedRounds => self.notes.push(cx.missed_rounds()),
+                ChargeAndRemember(number) => {
+                    cx.publish(0);
+                    self.text = cx.start_effect(Payment(number)).to_string();
+                }
+                CancelEffect(id) => cx.cancel_effect(id),
+                RepeatInThePast => cx.set_timer_at("again", UNIX_EPOCH, vec![RepeatInThePast]),
+                RepeatSince(days, steps) => {
+                    cx.set_interval_at("daily", cx.now() - days * 86_400 * SECOND, 86_400 * SECOND, steps)
+                }
                 Delete => cx.delete(),
                 Panic => panic!("{SECRET}"),
                 SetBroken(is_broken) => self.is_broken = is_broken,

@@ -132,3 +132,38 @@ async fn a_group_seeded_from_a_backup_loses_no_write() {
     let replies = tokio::join!(ada.request(vec![Note(1), Grow(300_000)]), ada.request(vec![Note(2)]));
     assert_eq!((replies, system.notes("ada").await), ((Ok(1), Ok(2)), vec![1, 2]));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_force_with_uncommitted_calls_reuses_no_key_or_position_of_the_lost_majority() {
+    let directory = Directory::new();
+    let cluster = Cluster::builder(3, Machine::default).data_dir(&directory.0).start().await.unwrap();
+    let old = cluster.primary().await.unwrap();
+    let other = *cluster.ids().iter().find(|id| **id != old).unwrap();
+    let [here, there] = [old, other].map(|id| ActorSystem::new(cluster.handle(id).unwrap().client()));
+    for system in [&here, &there] {
+        system.run("ada", []).await;
+    }
+    let shared = here.position().await.unwrap();
+    cluster.isolate(old).unwrap();
+    let call = |number| {
+        let ada = here.probe("ada");
+        async move { ada.request(vec![Publish(number), Charge(number)]).await }
+    };
+    assert!(
+        (0..8).map(call).collect::<tokio::task::JoinSet<_>>().join_all().await.iter().all(Result::is_err)
+    );
+    for number in 10..13 {
+        there.run("ada", [Publish(number), Charge(number)]).await;
+    }
+    let (used, lost) = (there.effects(None).await.unwrap(), there.position().await.unwrap());
+    cluster.shutdown().await.unwrap();
+
+    let data = directory.0.join(format!("replica-{}", old.0));
+    FileLog::new(&data).force(Machine::default()).await.unwrap();
+    let replica = ReplicaBuilder::new(old, [old], Machine::default()).data_dir(data).start().await.unwrap();
+    let system = ActorSystem::new(replica.client());
+    let kept = system.effects(None).await.unwrap();
+    assert!(kept.len() == 8 && kept.iter().all(|it| used.iter().all(|other| other.id != it.id)), "{kept:?}");
+    assert_eq!(next(&mut system.probe("ada").watch(lost)).await, Watched::Reset);
+    assert_eq!(take(&mut system.probe("ada").watch(shared), 8).await.0.len(), 8);
+}

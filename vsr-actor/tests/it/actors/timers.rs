@@ -116,3 +116,72 @@ async fn a_replica_that_caught_up_by_snapshot_fires_the_timers() {
         );
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn timers_for_past_times_fire_in_the_order_of_those_times() {
+    let (_cluster, system) = start().await;
+    let past =
+        || [("open", 1000), ("close", 2000)].map(|(name, at)| SetTimerAt(name.into(), at, vec![Note(at)]));
+    system.run("call", past()).await;
+    system.run("timer", [timer("first", 10, past())]).await;
+    system.until(|stats| stats.timers == 0).await;
+    assert_eq!([system.notes("call").await, system.notes("timer").await], [[1000, 2000]; 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_timer_that_keeps_setting_itself_into_the_past_starves_no_other() {
+    let (_cluster, system) = start().await;
+    system.limit(|it| it.deliveries_per_tick = 1).await;
+    system.run("bob", [timer("t", 1, [Note(1)])]).await;
+    system.run("ada", [RepeatInThePast]).await;
+    tokio::time::advance(Duration::from_millis(5)).await;
+    for _ in 0..100 {
+        system.run("cy", []).await;
+    }
+    assert_eq!(system.notes("bob").await, [1]);
+    system.run("ada", [Delete]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repeating_timer_does_not_drift_and_fires_once_for_the_rounds_of_an_outage() {
+    let (cluster, system) = start().await;
+    system.run("ada", [NoteTime, SetInterval("t".into(), 10_000, vec![NoteTime, NoteMissedRounds])]).await;
+    sleep(25 * SECOND).await;
+    for id in cluster.ids() {
+        cluster.crash(*id).await.unwrap();
+    }
+    sleep(38 * SECOND).await;
+    for id in cluster.ids() {
+        cluster.restart(*id).await.unwrap();
+    }
+    sleep(20 * SECOND).await;
+    system.run("ada", [CancelTimer("t".into())]).await;
+    sleep(20 * SECOND).await;
+    let notes = system.notes("ada").await;
+    let rounds: Vec<_> = notes[1..].chunks(2).map(|round| ((round[0] - notes[0]) / 100, round[1])).collect();
+    assert!(matches!(rounds[..], [(100, 0), (200, 0), (630..660, 3), (700, 0), (800, 0)]), "{rounds:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repeating_timer_continues_after_a_failed_round_and_needs_a_period() {
+    let (_cluster, system) = start().await;
+    system.run("ada", [SetBroken(true), SetInterval("t".into(), 1000, vec![PanicIfBroken, Note(1)])]).await;
+    system.until(|stats| stats.dead_letters == 2).await;
+    system.run("ada", [SetBroken(false)]).await;
+    sleep(SECOND).await;
+    assert_eq!(system.notes("ada").await, [1]);
+    assert_eq!(system.failure("ada", [SetInterval("t".into(), 0, vec![])]).await, Failure::Panicked);
+}
+
+#[tokio::test(start_paused = true)]
+async fn past_timers_that_a_late_timer_sets_keep_their_order_and_their_rounds() {
+    let (_cluster, system) = start().await;
+    system.run("now", [NoteTime]).await;
+    let now = system.notes("now").await[0];
+    let past = [("open", now - 3000), ("close", now - 1000)]
+        .map(|(name, at)| SetTimerAt(name.into(), at, vec![Note(now - at)]));
+    system.run("ada", [SetTimerAt("late".into(), now - 2000, past.into())]).await;
+    system.run("bob", [timer("t", 1, [RepeatSince(3, vec![NoteMissedRounds])])]).await;
+    sleep(SECOND).await;
+    assert_eq!([system.notes("ada").await, system.notes("bob").await], [vec![3000, 1000], vec![3]]);
+}

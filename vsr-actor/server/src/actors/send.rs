@@ -1,0 +1,65 @@
+//! Sends a message that is written as JSON to an actor of any type.
+
+use crate::machine::BoxFuture;
+use serde::{Deserialize, Serialize};
+use vsr_actor::{
+    ErrorChain, Outcome,
+    actors::{Actor, ActorSystem, ActorTypes, VisitActor},
+};
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Call {
+    pub(super) type_name: String,
+    pub(super) key: String,
+    pub(super) message: String,
+    pub(super) idempotency_key: Option<String>,
+}
+
+/// Returns the reply as JSON.
+pub(super) type Sending = BoxFuture<'static, Result<String, String>>;
+
+/// Returns `None` if `T` has no type of that name.
+pub(super) fn send<T: ActorTypes>(system: &ActorSystem, call: &Call) -> Option<Sending> {
+    let mut sender = Sender { system, call, sending: None };
+    T::visit(&mut sender);
+    sender.sending
+}
+
+struct Sender<'a> {
+    system: &'a ActorSystem,
+    call: &'a Call,
+    sending: Option<Sending>,
+}
+
+impl VisitActor for Sender<'_> {
+    fn visit<A: Actor>(&mut self) {
+        let Call { type_name, key, message, idempotency_key } = self.call;
+        if type_name != A::NAME {
+            return;
+        }
+        let actor = self.system.actor::<A>(key);
+        let actor = idempotency_key.iter().fold(actor, |actor, key| actor.with_idempotency_key(key));
+        let message = serde_json::from_str::<A::Message>(message).map_err(invalid);
+        self.sending = Some(Box::pin(async move {
+            let reply = actor.request(message?).await.map_err(|error| failed(&error, error.outcome()))?;
+            serde_json::to_string(&reply)
+                .map_err(|error| format!("the message was handled, but its reply is no JSON: {error}"))
+        }));
+    }
+}
+
+fn invalid(error: serde_json::Error) -> String {
+    format!(
+        "the message is invalid: {error}. Write a variant as '\"Close\"', '{{\"Add\": 5}}' or \
+         '{{\"Pay\": {{\"to\": \"bob\"}}}}', with the single quotes for the shell"
+    )
+}
+
+fn failed(error: &dyn std::error::Error, outcome: Outcome) -> String {
+    let advice = match outcome {
+        Outcome::NotExecuted => "The message was not handled",
+        _ => "The message may have been handled, so repeat it only with the same --idempotency-key",
+    };
+    format!("{}. {advice}", ErrorChain(error))
+}

@@ -1,0 +1,174 @@
+//! The commands that run replicas: `dev` and `serve`.
+
+use super::{Command, Outcome};
+use crate::{
+    Options, Program, Settings,
+    actors::effects::check_name,
+    dev::{DevFlags, DevGroup, listen_for_all},
+    machine::App,
+    process::{self, Level, StopSignal},
+    program::print,
+    serve,
+    settings::{ActorSettings, Layer, OptionsError, Overrides, WithOwn},
+};
+use clap::{ArgMatches, Args, FromArgMatches, parser::ValueSource};
+use std::{any::Any, error::Error, pin::Pin, process::ExitCode, sync::Arc};
+use vsr_actor::{
+    ErrorChain,
+    actors::{EffectError, Effects},
+    observe::prometheus,
+};
+
+/// Makes the effects from the application's settings.
+type MakeEffects<S> = Arc<dyn Fn(&Program, S) -> Result<Effects, EffectError> + Send + Sync>;
+
+type Starting = Pin<Box<dyn Future<Output = Result<String, Box<dyn Error>>>>>;
+type StartDemo = dyn Fn(&ArgMatches, Arc<dyn Any + Send + Sync>) -> Starting + Send + Sync;
+
+/// What [`Server::demo`](crate::Server::demo) adds to `dev`.
+#[derive(Clone)]
+pub(crate) struct Demo {
+    flags: fn(clap::Command) -> clap::Command,
+    start: Arc<StartDemo>,
+}
+
+impl Demo {
+    pub(crate) fn new<A: Args, F>(
+        start: impl Fn(A, Arc<dyn Any + Send + Sync>) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<String, Box<dyn Error>>> + 'static,
+    {
+        let start =
+            move |matches: &ArgMatches, cluster| Box::pin(start(parsed(matches), cluster)) as Starting;
+        Self { flags: A::augment_args, start: Arc::new(start) }
+    }
+
+    /// Adds the demo's flags and defaults to those of `dev`.
+    pub(super) fn flags(&self, dev: clap::Command) -> clap::Command {
+        (self.flags)(dev).mut_args(|flag| match flag.get_id().as_str() {
+            "port" => flag.default_value("0"),
+            "data" => {
+                flag.hide_default_value(true).help("The data directory. Without it, the data is in memory")
+            }
+            "memory" => flag.hide(true),
+            _ => flag,
+        })
+    }
+}
+
+fn parsed<A: FromArgMatches>(matches: &ArgMatches) -> A {
+    A::from_arg_matches(matches).unwrap_or_else(|error| error.exit())
+}
+
+/// Runs a group of three replicas in this process, for development.
+#[derive(Args)]
+struct DevCommand<S: Args> {
+    /// The client port of the first replica; the other two use the next two ports. 0 picks free ports.
+    #[arg(long, default_value_t = 7500, value_parser = clap::value_parser!(u16).range(0..=65533))]
+    port: u16,
+    #[command(flatten)]
+    flags: DevFlags,
+    #[command(flatten)]
+    own: S,
+}
+
+/// Runs one replica of a group, for production.
+///
+/// Each flag is also a key of the --config file, and an environment variable: the program's name and the
+/// flag's, in upper case and joined by underscores. In a variable, commas separate the items of a list.
+#[derive(Args)]
+struct ServeCommand<T: Args> {
+    #[command(flatten)]
+    settings: Settings,
+    #[command(flatten)]
+    more: T,
+}
+
+impl Command {
+    /// Returns `dev` and `serve` for effects that are made from the settings `S`.
+    pub(crate) fn with_effects_from<S: Layer + 'static>(make: MakeEffects<S>) -> [Self; 2] {
+        [Self::dev(Some(make.clone())), Self::serve::<ActorSettings, S>(Some(make))]
+    }
+
+    pub(super) fn dev<S: Layer + 'static>(make: Option<MakeEffects<S>>) -> Self {
+        let run = move |app: &Arc<App>, matches: &ArgMatches| {
+            let DevCommand::<S> { port, flags, own } = parsed(matches);
+            process::run(&app.program, Level::WARN, async {
+                let app = App { program: Program { is_dev: true, ..app.program.clone() }, ..App::clone(app) };
+                dev(with_effects(app, make.as_ref(), own)?, port, flags, matches).await
+            })
+        };
+        Self { name: "dev", flags: DevCommand::<S>::augment_args, run: Arc::new(run) }
+    }
+
+    pub(super) fn serve<T: Overrides + 'static, S: Layer + 'static>(make: Option<MakeEffects<S>>) -> Self {
+        Self::new("serve", move |app, ServeCommand::<WithOwn<T, S>> { settings, more }| {
+            let prepare = || {
+                let (settings, WithOwn { overrides, own }) = settings.load_with(more, &app.program)?;
+                let app =
+                    with_holds(with_effects(App::clone(app), make.as_ref(), own)?, overrides.effect_holds())?;
+                let (mut config, port) = (app.config.clone(), overrides.client_port());
+                overrides.apply(&mut config);
+                let options =
+                    Options { client_connections: port.client_connections, ..settings.options(config)? };
+                Ok::<_, OptionsError>((app, options))
+            };
+            prepare().map_or_else(
+                |error| process::fail(&app.program, &error),
+                |(app, options)| serve(app, options),
+            )
+        })
+    }
+}
+
+fn with_effects<S>(mut app: App, make: Option<&MakeEffects<S>>, own: S) -> Result<App, OptionsError> {
+    if let (Some(task), Some(make)) = (&mut app.effects, make) {
+        let made = make(&app.program, own);
+        task.effects =
+            made.map_err(|error| OptionsError::Effects { reason: ErrorChain(&*error).to_string() })?;
+    }
+    Ok(app)
+}
+
+fn with_holds(mut app: App, holds: Vec<Option<String>>) -> Result<App, OptionsError> {
+    if let Some(task) = &mut app.effects {
+        let checked = holds.iter().flatten().try_for_each(|name| check_name(name, task.effects.names()));
+        checked
+            .map_err(|reason| OptionsError::Effects { reason: format!("--hold-effect-type: {reason}") })?;
+        task.holds = holds;
+    }
+    Ok(app)
+}
+
+async fn dev(app: App, port: u16, flags: DevFlags, matches: &ArgMatches) -> Outcome {
+    let mut stop = StopSignal::new()?;
+    let (metrics, demo) = (prometheus::record()?, app.demo.clone());
+    // Bound first, so that the group never runs with a port missing.
+    let listeners = listen_for_all(port).await?;
+    let addresses: Vec<_> = listeners.iter().map(|(_, address)| format!("clients {address}")).collect();
+    let is_in_memory =
+        flags.memory || demo.is_some() && matches.value_source("data") == Some(ValueSource::DefaultValue);
+    let mut dev = DevGroup::start(Arc::new(app), (!is_in_memory).then_some(flags.data)).await?;
+    dev.serve_clients(listeners)?;
+    dev.open_page(flags.admin_port, Some(metrics)).await?;
+    tokio::select! {
+        primary = dev.cluster.primary() => {
+            let hints = match demo {
+                Some(demo) => (demo.start)(matches, dev.cluster.clone()).await? + "\n\n",
+                None => String::new(),
+            };
+            print(&format!("{}\n", dev.banner(primary?, &|index| addresses[index].clone(), &hints)));
+            stop.received().await?;
+        }
+        result = stop.received() => result?,
+    }
+    print("\nShutting down.\n");
+    Ok(dev.shutdown().await?)
+}
+
+fn serve(app: App, options: Options) -> ExitCode {
+    let (app, threads) = (Arc::new(app), options.threads);
+    let start = async { serve::start(app.clone(), options, Some(prometheus::record()?)).await };
+    process::serve_boxed(&app.program, threads, Box::pin(start))
+}

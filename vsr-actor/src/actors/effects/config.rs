@@ -1,0 +1,176 @@
+//! How the effects of one type are run, and how an error changes that.
+
+use super::EffectError;
+use std::{error::Error, fmt, iter, time::Duration};
+
+/// The longest delay that an error can ask for. It often comes from a header of another server.
+const DELAY_MAX: Duration = Duration::from_secs(24 * 3600);
+
+/// How the effects of one type are run.
+///
+/// ```
+/// use std::time::Duration;
+/// use vsr_actor::actors::EffectConfig;
+///
+/// let config = EffectConfig::new()
+///     .timeout(Duration::from_secs(5))
+///     .backoff(Duration::from_secs(1), Duration::from_secs(600))
+///     .attempts_max(20)
+///     .concurrency(8)
+///     .rate_limit(100, Duration::from_secs(60));
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct EffectConfig {
+    /// An attempt that takes longer is cancelled, and counts as failed. The default is 30 s.
+    pub timeout: Duration,
+    /// The delay after the first failure. It doubles with each further one, and is shortened at random by up
+    /// to a quarter. The default is 200 ms.
+    pub backoff_min: Duration,
+    /// The longest delay between attempts. The default is 60 s.
+    pub backoff_max: Duration,
+    /// The effect is [given up](crate::actors::GaveUp) after this many failed attempts. By default there is no
+    /// limit.
+    pub attempts_max: Option<u32>,
+    /// The most attempts in flight. An eighth of them is reserved for actors that have none in flight, and a
+    /// failed one keeps its place for 100 ms, or for `backoff_min` if that is less. The default is 64.
+    pub concurrency: usize,
+    /// The time between the starts of two attempts, which [`rate_limit`](Self::rate_limit) sets. The default is
+    /// zero.
+    pub start_interval: Duration,
+}
+
+impl Default for EffectConfig {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl EffectConfig {
+    /// Returns the default settings.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self {
+            timeout: Duration::from_secs(30),
+            backoff_min: Duration::from_millis(200),
+            backoff_max: Duration::from_secs(60),
+            attempts_max: None,
+            concurrency: 64,
+            start_interval: Duration::ZERO,
+        }
+    }
+
+    /// Sets the [timeout](field@Self::timeout) of an attempt.
+    #[must_use]
+    pub const fn timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
+    }
+
+    /// Sets the [first](Self::backoff_min) and the [longest](Self::backoff_max) delay between attempts.
+    #[must_use]
+    pub const fn backoff(self, min: Duration, max: Duration) -> Self {
+        Self { backoff_min: min, backoff_max: max, ..self }
+    }
+
+    /// Gives an effect up after this many failed attempts.
+    #[must_use]
+    pub const fn attempts_max(self, attempts: u32) -> Self {
+        Self { attempts_max: Some(attempts), ..self }
+    }
+
+    /// Sets the [most attempts in flight](field@Self::concurrency).
+    #[must_use]
+    pub const fn concurrency(self, concurrency: usize) -> Self {
+        Self { concurrency, ..self }
+    }
+
+    /// Starts `attempts` attempts per `period` at most, evenly spaced. Retries count too.
+    ///
+    /// # Panics
+    /// If `attempts` is zero. [Hold](crate::actors::ActorSystem::hold_effects) the effects instead.
+    #[must_use]
+    pub const fn rate_limit(self, attempts: u32, period: Duration) -> Self {
+        let start_interval =
+            period.checked_div(attempts).expect("a rate limit must allow at least one attempt");
+        Self { start_interval, ..self }
+    }
+}
+
+/// An error of an attempt that also says when to try again. It may be the source of another error.
+///
+/// ```
+/// use std::time::Duration;
+/// use vsr_actor::actors::{EffectError, Retry};
+///
+/// fn judge(status: u16, retry_after: Duration) -> Result<(), EffectError> {
+///     match status {
+///         200 => Ok(()),
+///         429 => Err(Retry::after(retry_after, "too many requests").into()),
+///         410 => Err(Retry::never("the mailbox is gone").into()),
+///         _ => Err(format!("status {status}").into()),
+///     }
+/// }
+/// ```
+#[derive(Debug)]
+pub struct Retry(Advised);
+
+/// The source of a [`Retry`]. Wrappers such as `anyhow::Error` hide an error's type, but not that of its source.
+#[derive(Debug)]
+struct Advised {
+    advice: Advice,
+    error: EffectError,
+}
+
+/// When an effect is tried again.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Advice {
+    After(Duration),
+    Never,
+}
+
+impl Retry {
+    /// Starts the next attempt after `delay` instead of the backoff, as for the header `Retry-After`. The delay is
+    /// at most a day, and outlasts a failover. The attempt counts as failed.
+    pub fn after(delay: Duration, error: impl Into<EffectError>) -> Self {
+        Self(Advised { advice: Advice::After(delay.min(DELAY_MAX)), error: error.into() })
+    }
+
+    /// [Gives the effect up](crate::actors::GaveUp) at once.
+    pub fn never(error: impl Into<EffectError>) -> Self {
+        Self(Advised { advice: Advice::Never, error: error.into() })
+    }
+}
+
+impl Advice {
+    pub(super) fn of(error: &(dyn Error + 'static)) -> Option<Self> {
+        let mut chain = iter::successors(Some(error), |&error| error.source());
+        chain.find_map(|error| error.downcast_ref::<Advised>()).map(|it| it.advice)
+    }
+}
+
+impl fmt::Display for Retry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0.advice {
+            Advice::After(delay) => write!(f, "retry after {delay:?}"),
+            Advice::Never => f.write_str("final error"),
+        }
+    }
+}
+
+impl Error for Retry {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        Some(&self.0)
+    }
+}
+
+impl fmt::Display for Advised {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.error.fmt(f)
+    }
+}
+
+impl Error for Advised {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        self.error.source()
+    }
+}

@@ -1,0 +1,81 @@
+//! The application's function for one type of effect, without its types.
+
+use super::{Attempt, EffectError};
+use crate::{
+    actors::{
+        Effect, Encoded, Failure, GaveUp, PendingEffect,
+        value::{Loss, decode_whole, encode_checked},
+    },
+    util::panics::caught,
+};
+use async_trait::async_trait;
+use bytes::Bytes;
+use std::marker::PhantomData;
+
+/// The encoded message for the actor, if there is one, or why it cannot be made.
+pub(super) type Outcome = Result<Option<Bytes>, String>;
+
+/// Why an attempt has no outcome.
+pub(super) enum Unfinished {
+    Failed(EffectError),
+    /// The effect waits for a binary that knows all of it, as after a rollback. It is not given up meanwhile.
+    ForAnotherBinary(Failure),
+}
+
+#[async_trait]
+pub(super) trait Function: Send + Sync {
+    /// `version` is that of this binary.
+    async fn run(
+        &self,
+        effect: &PendingEffect,
+        version: u32,
+        attempt: Attempt,
+    ) -> Result<Outcome, Unfinished>;
+
+    fn give_up(&self, effect: &Encoded, gave_up: GaveUp) -> Outcome;
+}
+
+pub(super) struct Typed<E, R>(pub(super) R, pub(super) PhantomData<fn(E)>);
+
+#[async_trait]
+impl<E, R, F, X> Function for Typed<E, R>
+where
+    E: Effect,
+    R: Fn(E, Attempt) -> F + Send + Sync,
+    F: Future<Output = Result<E::Output, X>> + Send,
+    X: Into<EffectError>,
+{
+    async fn run(
+        &self,
+        effect: &PendingEffect,
+        version: u32,
+        attempt: Attempt,
+    ) -> Result<Outcome, Unfinished> {
+        let (writer, effect) = (effect.writer, &effect.effect);
+        let running = match decode_whole(effect) {
+            Ok((_, Some(Loss { field, .. }))) if writer >= version => {
+                return Err(Unfinished::ForAnotherBinary(Failure::unknown_field::<E>(&field, writer)));
+            }
+            Ok((effect, _)) => (self.0)(effect, attempt),
+            Err(failure) if writer > version => return Err(Unfinished::ForAnotherBinary(failure)),
+            Err(failure) => return Err(Unfinished::Failed(failure.into())),
+        };
+        let output = running.await.map_err(|error| Unfinished::Failed(error.into()))?;
+        Ok(outcome::<E>(effect, Ok(output)))
+    }
+
+    fn give_up(&self, effect: &Encoded, gave_up: GaveUp) -> Outcome {
+        outcome::<E>(effect, Err(gave_up))
+    }
+}
+
+fn outcome<E: Effect>(effect: &Encoded, result: Result<E::Output, GaveUp>) -> Outcome {
+    let encode = || -> Result<_, EffectError> {
+        let Some(message) = effect.decode::<E>()?.into_message(result) else { return Ok(None) };
+        let mut bytes = Vec::new();
+        encode_checked(&message, &mut bytes)?;
+        Ok(Some(bytes.into()))
+    };
+    let encoded = caught(encode).map_err(|panic| format!("`into_message` has panicked: {panic}"))?;
+    encoded.map_err(|error| error.to_string())
+}

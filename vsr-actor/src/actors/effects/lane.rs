@@ -1,0 +1,117 @@
+//! The effects of one kind that wait for an attempt. Actors share the attempts fairly.
+
+use super::EffectConfig;
+use crate::actors::{ActorId, Position};
+use std::{
+    collections::{BTreeMap, HashMap, VecDeque},
+    time::Duration,
+};
+
+/// How long a failed attempt keeps its place. This bounds the work for a receiver that fails at once.
+const REST: Duration = Duration::from_millis(100);
+
+/// One place in this many is for actors without an attempt in flight.
+const RESERVED_SHARE: usize = 8;
+
+/// A rate limit makes up for a start that is this late, because timers have a resolution of a millisecond.
+const LATENESS: Duration = Duration::from_millis(2);
+
+/// An effect, and the number of its entry. A later entry of the same effect outdates it.
+pub(super) type Ticket = (Position, u64);
+
+#[derive(Default)]
+struct Share {
+    ready: VecDeque<Ticket>,
+    running: usize,
+    turn: u64,
+}
+
+#[derive(Default)]
+pub(super) struct Lane {
+    pub(super) config: EffectConfig,
+    pub(super) is_held: bool,
+    delayed: BTreeMap<(Duration, Ticket), ActorId>,
+    shares: HashMap<ActorId, Share>,
+    /// The actors with an effect that is due, by their attempts in flight and their turn.
+    order: BTreeMap<(usize, u64), ActorId>,
+    turns: u64,
+    running: usize,
+    /// When the places of failed attempts become free.
+    resting: VecDeque<Duration>,
+    next_start: Duration,
+}
+
+impl Lane {
+    pub(super) fn new(config: EffectConfig) -> Self {
+        Self { config, ..Self::default() }
+    }
+
+    fn change<R>(&mut self, actor: &ActorId, change: impl FnOnce(&mut Share) -> R) -> R {
+        let share = self.shares.entry(actor.clone()).or_default();
+        let (had_turn, waiting) =
+            (self.order.remove(&(share.running, share.turn)).is_some(), share.ready.len());
+        let result = change(share);
+        if !had_turn || share.ready.len() < waiting {
+            self.turns += 1;
+            share.turn = self.turns;
+        }
+        if !share.ready.is_empty() {
+            self.order.insert((share.running, share.turn), actor.clone());
+        } else if share.running == 0 {
+            self.shares.remove(actor);
+        }
+        result
+    }
+
+    pub(super) fn push(&mut self, ticket: Ticket, actor: &ActorId, due: Duration, now: Duration) {
+        if due <= now {
+            self.change(actor, |share| share.ready.push_back(ticket));
+        } else {
+            self.delayed.insert((due, ticket), actor.clone());
+        }
+    }
+
+    fn free_places(&self) -> usize {
+        self.config.concurrency.max(1).saturating_sub(self.running + self.resting.len())
+    }
+
+    /// Returns the actor whose turn it is, if there is a place for it.
+    fn next_actor(&self) -> Option<&ActorId> {
+        let ((running, _), actor) = self.order.first_key_value()?;
+        let reserved = if *running == 0 { 0 } else { self.config.concurrency / RESERVED_SHARE };
+        (self.free_places() > reserved).then_some(actor)
+    }
+
+    /// Returns an effect that may start now. If it does, [`start`](Self::start) must follow.
+    pub(super) fn pop(&mut self, now: Duration) -> Option<Ticket> {
+        self.resting.drain(..self.resting.partition_point(|until| *until <= now));
+        while let Some(entry) = self.delayed.first_entry().filter(|entry| entry.key().0 <= now) {
+            let ((_, ticket), actor) = entry.remove_entry();
+            self.push(ticket, &actor, now, now);
+        }
+        let actor = self.next_actor().filter(|_| !self.is_held && self.next_start <= now)?.clone();
+        self.change(&actor, |share| share.ready.pop_front())
+    }
+
+    pub(super) fn start(&mut self, actor: &ActorId, now: Duration) {
+        self.change(actor, |share| share.running += 1);
+        self.running += 1;
+        let is_on_time = now <= self.next_start.saturating_add(LATENESS);
+        self.next_start =
+            if is_on_time { self.next_start } else { now }.saturating_add(self.config.start_interval);
+    }
+
+    pub(super) fn end(&mut self, actor: &ActorId, has_failed: bool, now: Duration) {
+        self.change(actor, |share| share.running -= 1);
+        self.running -= 1;
+        self.resting.extend(has_failed.then(|| now + REST.min(self.config.backoff_min)));
+    }
+
+    /// Returns when [`pop`](Self::pop) should be called again, unless an attempt ends earlier.
+    pub(super) fn next_due(&self) -> Option<Duration> {
+        let ready = self.next_actor().map(|_| self.next_start);
+        let delayed =
+            self.delayed.first_key_value().filter(|_| self.free_places() > 0).map(|((due, _), _)| *due);
+        [ready, delayed, self.resting.front().copied()].into_iter().flatten().min().filter(|_| !self.is_held)
+    }
+}

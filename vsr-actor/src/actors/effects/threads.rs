@@ -1,0 +1,36 @@
+//! The threads on which attempts run. One that blocks then stalls neither a replica nor effects of other types.
+
+use crate::{actors::state::effects::Kind, util::clock::is_paused};
+use std::{
+    collections::{BTreeMap, btree_map::Entry},
+    io,
+    sync::{Mutex, PoisonError},
+    thread::available_parallelism,
+};
+use tokio::runtime::{Builder, Handle, Runtime};
+
+/// That of a main thread, on which effects used to run in a server.
+const STACK_BYTES: usize = 8 << 20;
+
+/// They last as long as the process, because a connection pool may keep tasks on them.
+static RUNTIMES: Mutex<BTreeMap<Kind, Runtime>> = Mutex::new(BTreeMap::new());
+
+/// Returns the runtime for the attempts at one kind of effect.
+pub(super) fn runtime_for(kind: Kind) -> io::Result<Handle> {
+    // A paused clock would advance past every timeout while another thread works.
+    if is_paused() {
+        return Ok(Handle::current());
+    }
+    let mut runtimes = RUNTIMES.lock().unwrap_or_else(PoisonError::into_inner);
+    let runtime = match runtimes.entry(kind) {
+        Entry::Occupied(entry) => entry.into_mut(),
+        Entry::Vacant(entry) => {
+            let mut builder = Builder::new_multi_thread();
+            builder.worker_threads(available_parallelism().map_or(2, |cores| cores.get().clamp(2, 8)));
+            entry.insert(
+                builder.thread_name("vsr-effects").thread_stack_size(STACK_BYTES).enable_all().build()?,
+            )
+        }
+    };
+    Ok(runtime.handle().clone())
+}
