@@ -31,6 +31,9 @@ pub struct Options {
     /// Also measure hiqlite: the path of a release build of the package in `benches/hiqlite`.
     #[arg(long, conflicts_with = "against")]
     hiqlite: Option<PathBuf>,
+    /// Compare remote callers with those of the other build, instead of embedded ones.
+    #[arg(long, requires = "against")]
+    remote: bool,
 }
 
 #[derive(Debug, clap::Args)]
@@ -90,7 +93,9 @@ pub fn run(options: &Options) -> Result<(), String> {
     println!("CPU time is that of the callers' process, which includes the primary unless they are remote");
     let arguments = vec!["deployed-primary".into(), "--directory".into(), options.directory.clone().into()];
     let mut subjects = vec![Subject::new(OURS, arguments)?];
-    if options.rounds.against.is_none() {
+    if options.remote {
+        subjects[0].arguments.push("--remote".into());
+    } else if options.rounds.against.is_none() {
         let mut remote = Subject { name: REMOTE, ..subjects[0].clone() };
         remote.arguments.push("--remote".into());
         subjects.push(remote);

@@ -5,6 +5,7 @@
 mod accounts;
 mod bank;
 mod documents;
+mod effects;
 pub(crate) mod once;
 mod replicas;
 mod report;
@@ -28,6 +29,9 @@ enum Mode {
     Timers,
     /// Calls that publish an event, with and without watchers: to all accounts, and only to watched ones.
     Watchers,
+    /// Effects from their call to the start of their attempt: for many callers, for one, and while 100 000 effects of
+    /// another type keep failing.
+    Effects,
     /// Calls and transfers against Restate, if it is installed. It runs in a network namespace with only
     /// loopback, which needs `unshare` and `ip`.
     Restate,
@@ -36,9 +40,14 @@ enum Mode {
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
     /// The modes to run.
-    #[arg(long, value_enum, value_delimiter = ',', default_value = "calls,scale,timers,watchers,restate")]
+    #[arg(
+        long,
+        value_enum,
+        value_delimiter = ',',
+        default_value = "calls,scale,timers,watchers,effects,restate"
+    )]
     modes: Vec<Mode>,
-    /// Number of rounds of `calls` and `watchers`.
+    /// Number of rounds of `calls`, `watchers` and `effects`.
     #[arg(long, default_value_t = 5)]
     rounds: usize,
     /// Duration of each measurement, after a warm-up of 0.4 s. `timers` ends with the last timer instead.
@@ -106,6 +115,7 @@ impl Mode {
             Self::Scale => "scale",
             Self::Timers => "timers",
             Self::Watchers => "watchers",
+            Self::Effects => "effects",
             Self::Restate => "restate",
         }
     }
@@ -148,6 +158,17 @@ impl Options {
                 let pair = |accounts| [sized(accounts, 0), sized(accounts, self.watchers)];
                 (self.rounds, sizes.into_iter().flat_map(pair).collect())
             }
+            Mode::Effects => {
+                let alone = case("effects of one caller", Subject::OneEffect);
+                (
+                    self.rounds,
+                    vec![
+                        case("effects", Subject::Effects),
+                        alone,
+                        case("effects beside an outage", Subject::Outage),
+                    ],
+                )
+            }
             Mode::Restate => {
                 let their_calls = case("Restate calls", Subject::RestateCalls);
                 let their_transfers = case("Restate transfers", Subject::RestateTransfers);
@@ -156,9 +177,11 @@ impl Options {
         }
     }
 
-    /// Returns the same case for the other build, if there is one.
+    /// Returns the same case for the other build, if there is one. Release 34a88bf refuses all effects in
+    /// an outage.
     fn counterpart(&self, case: &Case) -> Option<Case> {
-        let program = Some(self.against.clone()?);
+        let program = self.against.clone().filter(|_| case.subject != Subject::Outage)?;
+        let program = Some(program);
         Some(Case { name: format!("{}, other build", case.name), program, ..case.clone() })
     }
 

@@ -4,6 +4,7 @@ use super::{
     accounts::{Plain, PlainCustomer, Totals, WithTotals},
     bank::{Action, Bank, Customer, Watchers},
     documents::{Documents, Reader},
+    effects::{Mailer, Payer, Shops},
     replicas::Replicas,
     restate::{self, Restate},
 };
@@ -39,6 +40,9 @@ pub(super) enum Subject {
     Scale,
     Timers,
     Events,
+    Effects,
+    OneEffect,
+    Outage,
     RestateCalls,
     RestateTransfers,
 }
@@ -80,6 +84,9 @@ pub(crate) fn run(options: &Options) -> Fallible<()> {
             Subject::Scale => scale(options).await,
             Subject::Timers => timers(options).await,
             Subject::Events => events(options).await,
+            Subject::Effects => effects(options, options.clients, 0).await,
+            Subject::OneEffect => effects(options, 1, 0).await,
+            Subject::Outage => effects(options, options.clients, 100_000).await,
             Subject::RestateCalls | Subject::RestateTransfers => restate::measure(options).await,
         }
     })?;
@@ -232,6 +239,22 @@ async fn events(options: &Options) -> Fallible<Figures> {
     finish(replicas, figures, Totals::after_deposits(accounts, accounts + 2 * options.watchers + calls)).await
 }
 
+async fn effects(options: &Options, callers: usize, failing: u64) -> Fallible<Figures> {
+    let (time, mut replicas) =
+        (seconds(options.seconds)?, Replicas::<Shops>::start(&options.directory).await?);
+    let system = ActorSystem::new(replicas.client());
+    let (payer, effects) = Payer::new(system.clone(), options.accounts);
+    tokio::spawn(effects.run(replicas.primary()));
+    call_each(&Mailer(system.clone()), failing).await?;
+    let (figures, calls) =
+        load(&mut replicas, vec![payer; callers], WARM_UP, async |_| wait(time).await).await?;
+    wait_for(&system, "payouts have no result", |stats| {
+        stats.pending_effects + stats.queued_messages == failing
+    })
+    .await?;
+    finish(replicas, figures, Totals::after_deposits(0, calls)).await
+}
+
 /// Runs the callers until `measurement` completes. Returns their figures and the number of all their calls.
 async fn load<M: WithTotals>(
     replicas: &mut Replicas<M>,
@@ -260,7 +283,11 @@ async fn require_timers(Customer { system, accounts, .. }: &Customer) -> Fallibl
     if timers == *accounts { Ok(()) } else { Err(format!("{accounts} accounts have {timers} timers").into()) }
 }
 
-async fn wait_for(system: &ActorSystem, failure: &str, is_done: fn(&Stats) -> bool) -> Result<(), String> {
+async fn wait_for(
+    system: &ActorSystem,
+    failure: &str,
+    is_done: impl Fn(&Stats) -> bool,
+) -> Result<(), String> {
     let begun = Instant::now();
     while !is_done(&system.stats().await.map_err(said)?) {
         if begun.elapsed() > PATIENCE {

@@ -4,6 +4,7 @@ use super::{
     accounts::{Plain, Totals, WithTotals},
     bank::Bank,
     documents::Documents,
+    effects::Shops,
 };
 use crate::group::{peak_resident_mib, resident_mib};
 use serde::{Deserialize, Serialize};
@@ -19,7 +20,7 @@ use vsr_benches::{
 #[derive(Debug, clap::Args)]
 pub(crate) struct Backup {
     /// The name of the state machine.
-    #[arg(value_parser = [Plain::NAME, Bank::NAME, Documents::NAME])]
+    #[arg(value_parser = [Plain::NAME, Bank::NAME, Documents::NAME, Shops::NAME])]
     machine: String,
     #[command(flatten)]
     replica: deployment::Backup,
@@ -53,6 +54,10 @@ impl<M: WithTotals> Replicas<M> {
 
     pub(super) fn client(&self) -> vsr_actor::Client<M> {
         self.0.primary.handle.client()
+    }
+
+    pub(super) fn primary(&self) -> vsr_actor::Handle<M> {
+        self.0.primary.handle.clone()
     }
 
     /// Returns a sample of each replica, starting with the one in this process.
@@ -91,6 +96,7 @@ pub(crate) fn backup(options: &Backup) -> Fallible<()> {
     match options.machine.as_str() {
         Plain::NAME => serve_backup(&options.replica, answer::<Plain>),
         Documents::NAME => serve_backup(&options.replica, answer::<Documents>),
+        Shops::NAME => serve_backup(&options.replica, answer::<Shops>),
         _ => serve_backup(&options.replica, answer::<Bank>),
     }
 }

@@ -105,6 +105,7 @@ pub(super) fn print(mode: Mode, cases: &[Case], others: &[Case], measured: &[Mea
                 );
             }
         }
+        (Mode::Effects, [effects, _, outage]) => ratio(outage, effects, ", target at least 0.8"),
         (Mode::Restate, [their_calls, calls, their_transfers, transfers]) => {
             ratio(calls, their_calls, "");
             ratio(transfers, their_transfers, "");
