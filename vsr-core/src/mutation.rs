@@ -500,7 +500,7 @@ switches! {
     TakeAnySnapshot = "take-any-snapshot",
     /// B12: install all the entries that another replica has kept, however many there are.
     InstallAllThatWasKept = "install-all-that-was-kept",
-    /// B8: after a restart, jump to the own wall clock, whatever the other replicas report.
+    /// B8: after a restart, jump to the local wall clock, whatever the other replicas report.
     TrustOwnClock = "trust-own-clock",
     /// P6: let the requests behind a gap fill the queue, so that the missing one is refused.
     HeldFillsQueue = "held-fills-queue",

@@ -467,7 +467,7 @@ impl Replica {
         if ops / 2 <= limits.log_ops_max && bytes / 2 <= limits.log_bytes_max {
             return true;
         }
-        // Whoever has committed more than a whole log has a newer snapshot, or is about to write one.
+        // A replica that has committed more than a whole log has a newer snapshot, or is about to write one.
         let has_newer_snapshot = staged_ops.saturating_sub(limits.pipeline_ops_max) > limits.log_ops_max
             || transfer.bytes.saturating_sub(limits.pipeline_bytes_max as u64) > limits.log_bytes_max;
         let fetches = has_newer_snapshot && !self.switched_off(RuleSwitch::InstallAllThatWasKept);

@@ -68,7 +68,7 @@ pub(super) struct Primary {
 }
 
 impl Primary {
-    /// Repeats the latest calls on a fork that nobody else sees.
+    /// Repeats the latest calls on a fork whose results are not logged.
     fn cut_off(&mut self, committed: &Lent, mut commit: Commit) -> Tail {
         let mut fork = self.fork.cut_off();
         let results = self.calls.iter().map(|call| {

@@ -10,7 +10,10 @@ fn overloaded(limit: &str) -> Failure {
 }
 
 fn slow_post() -> Effects {
-    Effects::new().on(async |_: Letter, _| Ok(sleep(SECOND / 10).await))
+    Effects::new().on(async |_: Letter, _| {
+        sleep(SECOND / 10).await;
+        Ok(())
+    })
 }
 
 #[tokio::test(start_paused = true)]
