@@ -199,7 +199,7 @@ async fn no_control_moves_when_updates_arrive() {
                     "events": vec![event; events] });
                 page.value(&format!(
                     "applyUpdate({update}); setText($('written'), {});
-                    [...document.querySelectorAll('button, input, select')].map(it => it.getBoundingClientRect())
+                    [...document.querySelectorAll(':is(button, input, select):not(#inspector *)')].map(it => it.getBoundingClientRect())
                         .map(it => [it.x + scrollX, it.y + scrollY, it.width, it.height].join(' '))",
                     json!(written)
                 ))
