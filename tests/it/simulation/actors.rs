@@ -45,7 +45,7 @@ fn correct_actors_pass_and_every_situation_occurs() {
     let watchers = ["event seen", "progress seen", "watcher moved", "watcher dropped by its feed"];
     let resets = ["watcher too slow", "watcher reset by a restore"];
     let outages = ["receiver down", "actor waits", "attempt announced", "force with uncommitted effects"];
-    let commands = ["effects held by an operator", "effect discarded", "effect cancelled", "timer repeated"];
+    let commands = ["effects held by an operator", "attempt aborted", "effect cancelled", "timer repeated"];
     assert_occurred(&report, &[outages, commands].concat());
     assert_occurred(
         &report,

@@ -106,7 +106,8 @@ macro_rules! version {
                         Message::WithdrawBriefly(cents) => {
                             self.cents -= cents;
                             let id = cx.start_effect(Payout(cents));
-                            cx.send::<Account>(cx.key(), Message::Bill);
+                            // Several, so that one often has to wait ahead of the next message.
+                            (0..3).for_each(|_| cx.send::<Account>(cx.key(), Message::Bill));
                             cx.send::<Account>(cx.key(), Message::Abort(id));
                         }
                         Message::Abort(id) => cx.cancel_effect(id),

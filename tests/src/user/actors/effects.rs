@@ -190,6 +190,10 @@ impl Runners {
         cx.model.count("attempt failed", fails);
         cx.model.count("attempt hung", hangs);
         cx.model.count("effect run twice", !fails && !self.received.insert(effect.id));
+        if hangs && cx.goes_wrong(100) {
+            // An operator discards it while it hangs.
+            cx.submit(Action::Actors(Input::DiscardEffects(Some(effect.id))));
+        }
         let steps = if hangs { self.config.timeout.as_millis() as u64 } else { cx.prng.below(4) };
         Stage::Running { until: cx.now + steps, succeeds: !fails && !hangs }
     }
