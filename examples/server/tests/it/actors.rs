@@ -186,7 +186,8 @@ fn one_view_has_the_pending_work_of_an_actor_and_commands_select_effects_by_type
     let [first, _] = operator.await_effects(["held"; 2]);
     assert_eq!(operator.ok(&format!("effects delete {first}")), format!("deleted effect {first}\n"));
     assert!(operator.ok("effects discard --all").starts_with("discarded 0 effects\n"));
-    assert!(operator.ok("effects discard --type receipt").starts_with("discarded 1 effect\n"));
+    assert!(operator.ok("effects discard --type receipt").starts_with("discarded 1 effect\nThis includes"));
+    await_output(&[&replica], &format!("deleted effect {first}"));
     operator.await_effects([]);
     assert_eq!(operator.ok("effects resume --type receipt"), "resumed the effects\n");
 }

@@ -67,6 +67,15 @@ pub(super) enum Request {
     Send(Call),
 }
 
+impl Request {
+    /// Describes a request for the log, unless it only reads or carries the application's data.
+    fn audit(&self) -> Option<String> {
+        let is_logged =
+            !matches!(self, Self::List { .. } | Self::Show { .. } | Self::Limits(_) | Self::Send(_));
+        serde_json::to_string(self).ok().filter(|_| is_logged)
+    }
+}
+
 /// One page of a list.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
@@ -92,10 +101,18 @@ type Outcome<T = Answer> = Result<T, Box<dyn Error + Send + Sync>>;
 
 /// Answers a request. The command puts the binary's name before the commands that an error names.
 pub(super) async fn answer(program: Program, group: Group, body: String) -> Result<String, String> {
-    let request = serde_json::from_str(&body).map_err(|error| {
+    let request: Request = serde_json::from_str(&body).map_err(|error| {
         format!("the request is invalid ({error}): use the commands of the binary that the replica runs")
     })?;
+    let audit = request.audit();
     let mut answer = execute(&group, request).await.map_err(|error| ErrorChain(&*error).to_string())?;
+    if let Some(command) = audit.filter(|_| answer.next.is_none()) {
+        tracing::info!(
+            command,
+            outcome = answer.output.trim(),
+            "an operator has changed effects or dead letters"
+        );
+    }
     answer.note = answer.note.map(|note| program.message(&note));
     serde_json::to_string(&answer).map_err(|error| error.to_string())
 }
@@ -140,11 +157,12 @@ async fn execute(group: &Group, request: Request) -> Outcome {
         Request::HoldEffects(name) => {
             name.iter().try_for_each(|name| group.check_effect_type(&stats, name))?;
             system.hold_effects(name.as_deref()).await?;
+            let flag = name.as_ref().map(|name| format!(" --type {}", json::word(name))).unwrap_or_default();
             let which = name
                 .map_or("all effects".into(), |name| format!("the effects of type {}", json::word(&name)));
             (
                 format!("held {which}\n"),
-                Some("Attempts in flight continue. `effects resume` ends the hold.".into()),
+                Some(format!("Attempts in flight continue. `effects resume{flag}` ends the hold.")),
             )
         }
         Request::ResumeEffectType(name) => {
@@ -172,7 +190,10 @@ async fn execute(group: &Group, request: Request) -> Outcome {
                     ..Answer::default()
                 });
             }
-            (changed(if discards { "discarded" } else { "queued" }, "effect", None::<u64>, count, "")?, held)
+            let warning =
+                "This includes effects that had not failed. An attempt in flight may still succeed.";
+            let note = (discards && count > 0).then(|| warning.into()).or(held);
+            (changed(if discards { "discarded" } else { "queued" }, "effect", None::<u64>, count, "")?, note)
         }
         Request::RetryEffects(id) => {
             (changed("queued", "effect", id, system.retry_effects(id).await?, NOT_FAILED)?, held)
