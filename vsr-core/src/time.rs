@@ -63,7 +63,8 @@ impl ReplicatedTime {
         (self.followed, self.witness) = (false, Witness::Ignored);
     }
 
-    /// Returns the time to report to the other replicas, or `None` if this one has no idea.
+    /// Returns the time to report to the other replicas, or `None` if this one has restarted with a clock that is
+    /// behind its log.
     pub(crate) fn testimony(&self, now: Now) -> Option<u64> {
         let steady = self.steady(now.monotonic);
         if self.followed { Some(self.at(now)) } else { (now.unix >= steady).then_some(now.unix) }

@@ -66,7 +66,7 @@ impl Worker {
             Work::SetAside => self.fail(SET_ASIDE).await,
         };
         let uncounted = |delay| Setback { attempts: attempt - 1, delay };
-        // The backoff of a binary that is unable must not delay one that is able.
+        // The log gets no delay for a job that this binary cannot do, so that the next binary starts it at once.
         let (setback, reported, error) = match done.err()? {
             Problem::Failed(error, advice) => {
                 let delay = if let Some(Advice::After(delay)) = advice { delay } else { backoff };
@@ -113,7 +113,7 @@ impl Worker {
         }
     }
 
-    /// Runs the function in a task of its own, which also contains a panic while the attempt is dropped.
+    /// Runs the function in a task of its own, which also catches a panic in a destructor after a timeout.
     async fn attempt(&self, function: Arc<dyn Function>) -> Result<Outcome, Problem> {
         let (effect, limit, counters) =
             (self.job.effect.clone(), self.job.config.timeout, &self.shared.counters);
@@ -150,7 +150,7 @@ impl Worker {
         attempted
     }
 
-    /// The effect stays until its actor is told, because the message may be a refund.
+    /// The effect stays until its actor has the message for a failure, because that may be a refund.
     async fn notify(&self) -> Result<(), Problem> {
         let outcome = self.give_up(self.job.why_discarded()).await;
         let told = self.finish(outcome).await;

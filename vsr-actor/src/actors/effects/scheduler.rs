@@ -36,7 +36,7 @@ const UNREPORTED_MAX: u32 = 4;
 /// The most new effects that one plan takes, so that a backlog does not block the runner's thread.
 const NEW_MAX: usize = 2048;
 
-/// How many actors are told at once that their effects are discarded.
+/// The limits for the messages that report discarded effects to their actors.
 const NOTICES: EffectConfig = EffectConfig::new().concurrency(256);
 
 /// What a runner reads from the state.
@@ -123,7 +123,7 @@ struct Known {
     is_inherited: bool,
     due: Duration,
     attempts: u32,
-    /// Also counts the jobs that were no attempts.
+    /// The jobs that have ended without an outcome, including those that did not run the function.
     setbacks: u32,
     /// Its retries, and whether it is discarded. A change in either ends the backoff.
     commands: (u32, bool),
@@ -136,7 +136,7 @@ pub(in crate::actors) struct Scheduler {
     lanes: BTreeMap<Option<Kind>, Lane>,
     known: HashMap<Position, Known>,
     entries: u64,
-    /// `None` before the first plan of a term, which is a time as the primary.
+    /// `None` before the first plan of a term. A term lasts as long as the replica is the primary of one view.
     term: Option<Term>,
     /// The last effect that was taken from the table, and whether more follow.
     cursor: (Option<Position>, bool),

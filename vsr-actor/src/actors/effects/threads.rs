@@ -9,7 +9,7 @@ use std::{
 };
 use tokio::runtime::{Builder, Handle, Runtime};
 
-/// That of a main thread, on which effects used to run in a server.
+/// As large as a main thread's stack, because an overflow ends the process.
 const STACK_BYTES: usize = 8 << 20;
 
 /// They last as long as the process, because a connection pool may keep tasks on them.
