@@ -62,36 +62,18 @@ vsr_test::transport_conformance!(Channels::new, start_paused = true);
 /// Tests the storage of `log_on_disk.rs`.
 mod storage {
     use super::log_on_disk::LogOnDisk;
-    use std::{
-        path::PathBuf,
-        sync::atomic::{AtomicU32, Ordering},
-    };
     use vsr_test::storage_conformance::Place;
 
-    /// A file that is deleted when the test ends.
-    struct OneFile(PathBuf);
-
-    impl OneFile {
-        fn new() -> Self {
-            static COUNT: AtomicU32 = AtomicU32::new(0);
-            let (process, count) = (std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
-            Self(std::env::temp_dir().join(format!("vsr-log-on-disk-{process}-{count}")))
-        }
-    }
-
-    impl Drop for OneFile {
-        fn drop(&mut self) {
-            let _ = std::fs::remove_file(&self.0);
-        }
-    }
+    #[derive(Default)]
+    struct OneFile(vsr_test_support::Directory);
 
     impl Place for OneFile {
         type Storage = LogOnDisk;
 
         fn storage(&mut self) -> LogOnDisk {
-            LogOnDisk::new(&self.0)
+            LogOnDisk::new(self.0.join("log"))
         }
     }
 
-    vsr_test::storage_conformance!(OneFile::new);
+    vsr_test::storage_conformance!(OneFile::default);
 }

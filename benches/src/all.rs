@@ -17,7 +17,7 @@ pub(crate) struct Options {
 }
 
 /// Each subcommand, with its arguments for `--quick`.
-const BENCHES: [(&str, &str); 13] = [
+const BENCHES: [(&str, &str); 10] = [
     ("deployed", "--rounds 1 --seconds 0.2"),
     ("sizes", "--rounds 1 --seconds 0.2 --clients 256"),
     ("actors", "--modes calls,timers,watchers --rounds 1 --timer-rounds 1 --seconds 0.2"),
@@ -26,11 +26,8 @@ const BENCHES: [(&str, &str); 13] = [
     ("resp", "--rounds 1 --requests 5000"),
     ("reads", "--rounds 1 --seconds 1"),
     ("failover", "--times 2"),
-    ("growth", "--rounds 1 --seconds 0.1 --workers 2"),
-    ("endurance", "--operations 300000"),
-    ("idle-groups", "--rounds 3 --seconds 0.3 --groups 100"),
-    ("view-change", "--rounds 2 --operations 2000"),
-    ("catch-up", "--rounds 1 --mib 64 --behind 300000"),
+    ("many-groups", "--groups 20 --busy 1,4 --rounds 1 --seconds 0.2"),
+    ("catch-up", "--rounds 1 --mib 64"),
 ];
 
 /// Continues after a failure, and reports all failures at the end.

@@ -2,9 +2,8 @@
 
 use crate::group::Figures;
 use std::{
-    io::{BufRead, BufReader, Lines, Write},
     path::Path,
-    process::{Child, ChildStdin, ChildStdout, Command, Stdio},
+    process::{Command, Stdio},
 };
 
 fn this(wrapper: &[&str], arguments: &[String]) -> Result<Command, String> {
@@ -50,40 +49,4 @@ fn figures_from(mut command: Command, arguments: &[String]) -> Result<Figures, S
 pub(crate) fn tell(figures: &Figures) -> Result<(), String> {
     println!("{}", serde_json::to_string(figures).map_err(|error| error.to_string())?);
     Ok(())
-}
-
-/// A child process that measures on request and is idle in between. Dropping this kills it.
-pub(crate) struct Asked {
-    process: Child,
-    questions: ChildStdin,
-    answers: Lines<BufReader<ChildStdout>>,
-}
-
-impl Asked {
-    /// Starts a hidden subcommand that answers each line it reads with its figures.
-    pub(crate) fn start(arguments: &[String]) -> Result<Self, String> {
-        let failed = |error| format!("cannot start a child process: {error}");
-        let mut process =
-            this(&[], arguments)?.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map_err(failed)?;
-        let (Some(questions), Some(answers)) = (process.stdin.take(), process.stdout.take()) else {
-            return Err("the child process has no pipes".to_owned());
-        };
-        Ok(Self { process, questions, answers: BufReader::new(answers).lines() })
-    }
-
-    /// Requests a measurement and waits for its figures.
-    pub(crate) fn figures(&mut self) -> Result<Figures, String> {
-        self.questions.write_all(b"\n").map_err(|error| format!("the child process has exited: {error}"))?;
-        let line =
-            self.answers.next().ok_or("the child process has exited")?.map_err(|error| error.to_string())?;
-        serde_json::from_str(&line).map_err(|error| format!("cannot parse the figures {line:?}: {error}"))
-    }
-}
-
-impl Drop for Asked {
-    fn drop(&mut self) {
-        // The process may have exited already.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
 }

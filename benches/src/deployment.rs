@@ -11,17 +11,23 @@ use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
-    time::Duration,
+    time::{Duration, Instant},
 };
 use tokio::{net::TcpListener, runtime::Runtime, time::timeout};
 use vsr_actor::{
-    ClientListener, ClientPort, ClientSecurity, FileLog, Handle, ReplicaBuilder, ReplicaId, StateMachine,
-    StaticAddresses, Tcp, TcpConfig, ViewNumber,
+    Appended, ClientListener, ClientPort, ClientSecurity, FileLog, Handle, LogStorage, Persisted,
+    ReplicaBuilder, ReplicaId, Stage, StateMachine, StaticAddresses, StorageError, Tcp, TcpConfig,
+    ViewNumber,
+    vsr_core::{self, Restored},
 };
 
 /// The first replica is the primary of a new group.
 const IDS: [ReplicaId; 3] = [ReplicaId(0), ReplicaId(1), ReplicaId(2)];
-/// The limit for forming the group, and for a backup to catch up at the end.
+/// The limit for forming the group, or for fetching a large state.
+const READY_TIMEOUT: Duration = Duration::from_secs(900);
+/// A group in a directory with this name keeps its actors in memory.
+pub const IN_MEMORY: &str = "in-memory";
+/// The limit for a backup to catch up at the end.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub type Fallible<T> = Result<T, Box<dyn Error>>;
@@ -33,6 +39,9 @@ pub struct Backup {
     directory: PathBuf,
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=2))]
     index: u8,
+    /// The addresses of all replicas, after a restart.
+    #[arg(long)]
+    addresses: Option<String>,
 }
 
 /// The primary, which runs in this process, and its two backups. Dropping this kills the backups.
@@ -41,6 +50,8 @@ pub struct Deployment<M: StateMachine> {
     /// The primary's client port.
     pub address: SocketAddr,
     backups: [BackupProcess; 2],
+    /// Starts the last backup again.
+    restart: Command,
 }
 
 impl<M: StateMachine + Default> Deployment<M> {
@@ -50,8 +61,8 @@ impl<M: StateMachine + Default> Deployment<M> {
     /// # Errors
     /// A replica did not start, or the view changed.
     pub async fn start(subcommand: &[&str], directory: &Path) -> Fallible<Self> {
-        let listeners = Listeners::bind().await?;
-        let start = |index| BackupProcess::start(subcommand, index, directory);
+        let listeners = Listeners::bind(None).await?;
+        let start = |index| BackupProcess::start(&mut BackupProcess::command(subcommand, index, directory)?);
         let mut backups = [start(1)?, start(2)?];
         let [second, third] = [backups[0].receive()?, backups[1].receive()?];
         let addresses =
@@ -66,7 +77,23 @@ impl<M: StateMachine + Default> Deployment<M> {
         if !primary.handle.status().protocol.is_primary {
             return Err("the view changed while the group was starting".into());
         }
-        Ok(Self { primary, address: addresses[0].clients, backups })
+        let mut restart = BackupProcess::command(subcommand, 2, directory)?;
+        restart.args(["--addresses", &serde_json::to_string(&addresses)?]);
+        Ok(Self { primary, address: addresses[0].clients, backups, restart })
+    }
+
+    /// Kills the last backup, calls `meanwhile`, and starts it again. Blocks the thread until it is ready, and
+    /// returns how long that took.
+    ///
+    /// # Errors
+    /// It did not start, or `meanwhile` failed.
+    pub fn restart_backup(&mut self, meanwhile: impl FnOnce() -> Fallible<()>) -> Fallible<Duration> {
+        self.backups[1].kill();
+        meanwhile()?;
+        let begun = Instant::now();
+        self.backups[1] = BackupProcess::start(&mut self.restart)?;
+        self.backups[1].receive()?;
+        Ok(begun.elapsed())
     }
 
     /// Sends a line to both backups, and blocks the thread until they have answered.
@@ -91,10 +118,16 @@ pub fn serve_backup<M: StateMachine + Default>(
 ) -> Fallible<()> {
     let mut lines = io::stdin().lines();
     let runtime = Runtime::new()?;
-    let listeners = runtime.block_on(Listeners::bind())?;
-    println!("{}", serde_json::to_string(&listeners.addresses()?)?);
-    let addresses = serde_json::from_str(&lines.next().ok_or("the primary has exited")??)?;
     let id = IDS[usize::from(options.index)];
+    let known: Option<[Addresses; 3]> = options.addresses.as_deref().map(serde_json::from_str).transpose()?;
+    let listeners = runtime.block_on(Listeners::bind(known.map(|all| all[usize::from(options.index)])))?;
+    let addresses = match known {
+        Some(addresses) => addresses,
+        None => {
+            println!("{}", serde_json::to_string(&listeners.addresses()?)?);
+            serde_json::from_str(&lines.next().ok_or("the primary has exited")??)?
+        }
+    };
     let replica = runtime.block_on(Replica::start(id, listeners, addresses, &options.directory))?;
     println!("ready");
     for question in lines {
@@ -115,9 +148,10 @@ struct Addresses {
 }
 
 impl Listeners {
-    async fn bind() -> io::Result<Self> {
-        let any = "127.0.0.1:0";
-        Ok(Self { peers: TcpListener::bind(any).await?, clients: TcpListener::bind(any).await? })
+    async fn bind(at: Option<Addresses>) -> io::Result<Self> {
+        let any = SocketAddr::from(([127, 0, 0, 1], 0));
+        let Addresses { peers, clients } = at.unwrap_or(Addresses { peers: any, clients: any });
+        Ok(Self { peers: TcpListener::bind(peers).await?, clients: TcpListener::bind(clients).await? })
     }
 
     fn addresses(&self) -> io::Result<Addresses> {
@@ -143,8 +177,10 @@ impl<M: StateMachine + Default> Replica<M> {
     ) -> Fallible<Self> {
         let peers = StaticAddresses::new(IDS.into_iter().zip(addresses.map(|it| it.peers)));
         let tcp = Tcp::listen(listeners.peers, TcpConfig::new(id, IDS), peers)?;
-        let log = FileLog::new(directory.join(format!("replica-{}", id.0)));
-        let handle = tcp.start(ReplicaBuilder::new(id, IDS, M::default()).storage(log)).await?;
+        let (log, replica) = (log_of(directory, id), ReplicaBuilder::new(id, IDS, M::default()));
+        let replica =
+            if directory.ends_with(IN_MEMORY) { replica.storage(OnlyLog(log)) } else { replica.storage(log) };
+        let handle = tcp.start(replica).await?;
         let port = ClientPort::new(&handle)
             .addresses(move |id| addresses.get(id.0 as usize).map(|it| it.clients.to_string()))
             .listen_on(listeners.clients, ClientSecurity::none())?;
@@ -156,7 +192,9 @@ impl<M: StateMachine + Default> Replica<M> {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        timeout(TIMEOUT, ready).await.map_err(|_| format!("{id} is not ready after {TIMEOUT:?}"))?;
+        timeout(READY_TIMEOUT, ready)
+            .await
+            .map_err(|_| format!("{id} is not ready after {READY_TIMEOUT:?}"))?;
         Ok(Self { first_view: handle.status().protocol.view, handle, _tcp: tcp, _port: port })
     }
 
@@ -167,13 +205,47 @@ impl<M: StateMachine + Default> Replica<M> {
     }
 }
 
+/// Returns the storage of a replica.
+#[must_use]
+pub fn log_of(directory: &Path, id: ReplicaId) -> FileLog {
+    FileLog::new(directory.join(format!("replica-{}", id.0)))
+}
+
+/// Like any custom storage, it makes actors stay in memory and take whole snapshots.
+struct OnlyLog(FileLog);
+
+#[async_trait::async_trait]
+impl LogStorage for OnlyLog {
+    async fn open(&mut self, persisted: Persisted) -> Result<Restored, StorageError> {
+        self.0.open(persisted).await
+    }
+
+    fn append(&mut self, write: vsr_core::Write) -> Result<Appended, StorageError> {
+        self.0.append(write)
+    }
+
+    fn stage(&mut self) -> Box<dyn Stage> {
+        self.0.stage()
+    }
+}
+
 struct BackupProcess(Child);
 
 impl BackupProcess {
-    fn start(subcommand: &[&str], index: u8, directory: &Path) -> Fallible<Self> {
+    fn command(subcommand: &[&str], index: u8, directory: &Path) -> Fallible<Command> {
         let mut command = Command::new(current_binary()?);
         command.args(subcommand).args(["--index", &index.to_string(), "--directory"]).arg(directory);
+        Ok(command)
+    }
+
+    fn start(command: &mut Command) -> Fallible<Self> {
         Ok(Self(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?))
+    }
+
+    fn kill(&mut self) {
+        // It may have exited already.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
     }
 
     fn send(&mut self, line: &str) -> Fallible<()> {
@@ -189,8 +261,7 @@ impl BackupProcess {
 
 impl Drop for BackupProcess {
     fn drop(&mut self) {
-        // The backup must be gone before its directory is removed. It may have exited already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        // The backup must be gone before its directory is removed.
+        self.kill();
     }
 }

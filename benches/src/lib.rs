@@ -4,7 +4,6 @@ pub mod callers;
 pub mod deployed;
 pub mod deployment;
 pub mod memory;
-pub mod openraft;
 pub mod report;
 pub mod results;
 mod rounds;

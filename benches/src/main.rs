@@ -8,12 +8,9 @@ mod child;
 mod client_path;
 mod disk;
 mod durable;
-mod endurance;
 mod failover;
 mod floor;
 mod group;
-mod growth;
-mod idle;
 mod load;
 mod machine;
 mod many_groups;
@@ -25,11 +22,10 @@ mod reads;
 #[path = "../../tests/src/resp_client.rs"]
 mod resp_client;
 mod servers;
-mod view_change;
 
 use clap::{Parser, Subcommand};
 use std::process::ExitCode;
-use vsr_benches::{deployed, deployment, memory, openraft::node, sizes};
+use vsr_benches::{deployed, deployment, memory, sizes};
 
 #[derive(Debug, Parser)]
 #[command(name = "vsr-benches")]
@@ -73,10 +69,15 @@ enum Command {
     Actors(actors::Options),
     /// The primary and the callers of one `actors` measurement.
     #[command(hide = true)]
-    ActorsOnce(actors::once::Options),
+    ActorsOnce(actors::measurement::Options),
     /// A backup of one `actors` measurement.
     #[command(hide = true)]
     ActorsBackup(actors::Backup),
+    /// Actors on disk, deployed in the same way: tens of millions of them, restarts, a backup, a lost disk, and
+    /// idempotency keys. With the defaults it takes about an hour, and needs 60 GB.
+    ActorsOnDisk(actors::disk::Options),
+    /// Workflows, deployed in the same way: against Restate if it is installed, with long journals, and asleep.
+    Workflows(actors::workflows::Options),
     /// Durable writes with three processes on loopback: vsr-kv against etcd, a single Redis, and a baseline
     /// without a protocol (the floor).
     Durable(durable::Options),
@@ -87,38 +88,20 @@ enum Command {
     MemoryOnce(memory::once::Options),
     /// redis-benchmark on vsr-kv and on Redis, in memory and durable.
     Resp(client_path::Options),
-    /// Time from kill -9 of the leader to the next acknowledged write: vsr-kv against openraft and etcd.
+    /// Time from kill -9 of the leader to the next acknowledged write: vsr-kv against etcd.
     Failover(failover::Options),
-    /// One member of an openraft group. `failover` starts three.
-    #[command(hide = true)]
-    OpenraftNode(node::Options),
     /// Linearizable, leased and stale reads with three processes: vsr-kv against etcd.
     Reads(reads::Options),
     /// One process of the durable floor: `durable` starts three.
     #[command(hide = true)]
     Floor(floor::Options),
-    /// Throughput and memory use over ten million operations.
-    Endurance(endurance::Options),
-    /// Cost per operation as the keys, value size, replicas, groups or log length grow, with one and two
-    /// worker threads.
-    Growth(growth::Options),
-    /// One measurement of `growth`.
-    #[command(hide = true)]
-    GrowthOnce(growth::once::Options),
-    /// A busy group next to a thousand idle groups.
-    IdleGroups(idle::Options),
-    /// One of the two processes of `idle-groups`.
-    #[command(hide = true)]
-    IdleOnce(idle::Once),
     /// Many groups on three nodes with logs on disk: the time to create and restart them, the cost of an idle
     /// group, and the throughput of groups that share their callers.
     ManyGroups(many_groups::Options),
     /// One node of `many-groups`.
     #[command(hide = true)]
     ManyGroupsNode(many_groups::NodeOptions),
-    /// The duration of a view change with ten thousand uncommitted operations.
-    ViewChange(view_change::Options),
-    /// A replica catches up, from a 1 GiB snapshot on disk and from ten million operations in memory.
+    /// A replica catches up, from a 1 GiB snapshot on disk.
     CatchUp(catch_up::Options),
     /// The machine itself: CPU and disk latencies, and stalls under load.
     Machine(machine::Options),
@@ -143,22 +126,17 @@ fn main() -> ExitCode {
         Command::Actors(options) => actors::run(&options),
         Command::ActorsOnce(options) => actors::once::run(&options).map_err(|error| error.to_string()),
         Command::ActorsBackup(options) => actors::backup(&options).map_err(|error| error.to_string()),
+        Command::ActorsOnDisk(options) => actors::disk::run(&options).map_err(|error| error.to_string()),
+        Command::Workflows(options) => actors::workflows::run(&options).map_err(|error| error.to_string()),
         Command::Durable(options) => on_runtime(durable::run(options)),
         Command::Memory(options) => memory::run(&options),
         Command::MemoryOnce(options) => return memory::once::run(&options, None),
         Command::Resp(options) => on_runtime(client_path::run(options)),
         Command::Failover(options) => on_runtime(failover::run(options)),
-        Command::OpenraftNode(options) => on_runtime(node::run(options)),
         Command::Reads(options) => on_runtime(reads::run(options)),
         Command::Floor(options) => floor::run(&options),
-        Command::Endurance(options) => on_runtime(endurance::run(options)),
-        Command::Growth(options) => growth::run(&options),
-        Command::GrowthOnce(options) => growth::once::run(&options),
-        Command::IdleGroups(options) => idle::run(&options),
-        Command::IdleOnce(options) => idle::once(&options),
         Command::ManyGroups(options) => many_groups::run(&options).map_err(|error| error.to_string()),
         Command::ManyGroupsNode(options) => many_groups::node(&options).map_err(|error| error.to_string()),
-        Command::ViewChange(options) => on_runtime(view_change::run(options)),
         Command::CatchUp(options) => on_runtime(catch_up::run(options)),
         Command::Machine(options) => machine::run(&options),
         Command::All(options) => all::run(&options),

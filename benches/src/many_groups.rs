@@ -26,7 +26,7 @@ use vsr_actor::{
 use vsr_benches::{
     callers::{self, Caller, Figures},
     deployment::Fallible,
-    results::{Machine, median},
+    results::{Machine, Measured, Results, median},
 };
 
 const IDS: [ReplicaId; 3] = [ReplicaId(0), ReplicaId(1), ReplicaId(2)];
@@ -57,6 +57,9 @@ pub(crate) struct Options {
     /// The directory for the logs. Default: the temporary directory.
     #[arg(long)]
     directory: Option<PathBuf>,
+    /// Write the throughput of each round to this file.
+    #[arg(long)]
+    json: Option<PathBuf>,
 }
 
 #[derive(Debug, clap::Args)]
@@ -97,7 +100,17 @@ pub(crate) fn run(options: &Options) -> Fallible<()> {
             of(|it| it.p99_us / 1e3),
         );
     }
-    Ok(())
+    let Some(file) = &options.json else { return Ok(()) };
+    let rounds = options.busy.iter().zip(&measured).flat_map(|(groups, rounds)| {
+        (1..).zip(rounds).map(move |(round, figures)| Measured {
+            bench: "many-groups".into(),
+            system: "vsr".into(),
+            parameters: [("groups".into(), groups.to_string())].into(),
+            figures: [("operations_per_second".into(), figures.operations as f64 / figures.seconds)].into(),
+            round,
+        })
+    });
+    Ok(Results { machine: Machine::this(), measured: rounds.collect() }.write(file)?)
 }
 
 /// Creates the groups, kills the nodes, and restarts them.

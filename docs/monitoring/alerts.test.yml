@@ -331,3 +331,41 @@ tests:
       - expr: *firing
         eval_time: 25m
         exp_samples: []
+
+  - name: events fill their space, and a backup replica finds damage
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="shop", instance="a", group="0", replica="0"}', values: 1x30 }
+      - { series: 'vsr_transport_info{job="shop", instance="a", cluster="1", replica="0"}', values: 1x30 }
+      - { series: 'vsr_is_primary{job="shop", instance="a", group="0", replica="0"}', values: 1x30 }
+      - { series: 'vsr_actor_event_disk_usage{job="shop", instance="a", group="0", replica="0"}', values: 0.5x9 0.9x20 }
+      - { series: 'vsr_actor_records_damaged{job="shop", instance="b", group="0", replica="1"}', values: 0x19 1x10 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 12m
+        exp_samples: []
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 21m
+        exp_samples:
+          - { labels: '{alertname="VsrEventSpaceNear"}', value: 1 }
+          - { labels: '{alertname="VsrActorRecordsDamaged"}', value: 1 }
+
+  - name: a deploy leaves workflows stuck until its rollback, and later an undo action fails
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="shop", instance="a", group="0", replica="0"}', values: 1x40 }
+      - { series: 'vsr_transport_info{job="shop", instance="a", cluster="1", replica="0"}', values: 1x40 }
+      - { series: 'vsr_is_primary{job="shop", instance="a", group="0", replica="0"}', values: 1x40 }
+      - { series: 'vsr_workflows_stuck{job="shop", instance="a", group="0", replica="0", workflow="order"}', values: 0x9 7x9 0x20 }
+      - { series: 'vsr_workflows_undo_failed{job="shop", instance="a", group="0", replica="0", workflow="order"}', values: 0x29 1x10 }
+    promql_expr_test:
+      - expr: group by (alertname, workflow) (ALERTS{alertstate="firing"})
+        eval_time: 17m
+        exp_samples: &stuck
+          - { labels: '{alertname="VsrWorkflowsStuck", workflow="order"}', value: 1 }
+      - expr: *firing
+        eval_time: 25m
+        exp_samples: []
+      - expr: group by (alertname, workflow) (ALERTS{alertstate="firing"})
+        eval_time: 38m
+        exp_samples: *stuck

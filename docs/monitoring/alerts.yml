@@ -212,6 +212,29 @@ groups:
           summary: Group {{ $labels.group }} uses {{ $value | humanizePercentage }} of {{ $labels.limit }}
           description: At the limit, calls are refused or messages wait. Remove the cause, or raise the limit with the command `actors limits`.
 
+      - alert: VsrEventSpaceNear
+        expr: max by (job, cluster, group) ((vsr_actor_event_disk_usage and vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The events of group {{ $labels.group }} use {{ $value | humanizePercentage }} of event_disk_bytes_max
+          description: At the limit, events are dropped before their retention ends. Raise it, or lower event_retention, with the command `actors limits`.
+
+      - alert: VsrActorRecordsDamaged
+        expr: vsr_actor_records_damaged == 1
+        labels: { severity: critical }
+        annotations:
+          summary: Replica {{ $labels.replica }} of group {{ $labels.group }} has damaged actors on its disk
+          description: No call has needed them yet, but this replica can give no backup and repair no other. Check the disk, and replace the replica's storage.
+
+      - alert: VsrWorkflowsStuck
+        expr: max by (job, cluster, group, workflow) ((vsr_workflows_stuck + vsr_workflows_undo_failed and ignoring (workflow) vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} workflows of type {{ $labels.workflow }} in group {{ $labels.group }} need an operator"
+          description: Their code no longer matches their journals, or an undo action has failed. The command `workflows list` has the reasons.
+
       - alert: VsrEffectsHeld
         expr: max by (job, cluster, group) ((vsr_actor_effects_held and vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) == 1
         for: 5m

@@ -1,4 +1,4 @@
-//! Chapter 10: the bank with a second currency.
+//! Chapter 11: the bank with a second currency.
 use std::collections::BTreeMap;
 use vsr_actor::prelude::*;
 
@@ -78,4 +78,14 @@ impl Bank {
         *balance += u64::from(cents);
         Receipt::Balance(*balance)
     }
+}
+
+#[test]
+fn both_banks_agree_during_an_upgrade() -> Result<(), vsr_test::Failure> {
+    let deposit = |random: &mut vsr_test::Prng, _client| {
+        let currency = random.pick(&[Currency::Euro, Currency::Dollar]);
+        Operation::Deposit { to: "Ada".into(), cents: 5, currency }
+    };
+    let simulation = vsr_test::Simulation::new(1, Bank::default).upgraded_from(crate::bank::Bank::default);
+    simulation.workload(deposit).seeds(10).run().map(drop)
 }

@@ -1,5 +1,5 @@
-//! Chapter 9: three branches of the bank, each a process with its own directory and port.
-//! `cargo run -p vsr-examples --example guide_9` starts, kills and restarts them.
+//! Chapter 17: three branches of the bank, each a process with its own directory and port.
+//! `cargo run -p vsr-examples --example guide_17` starts, kills and restarts them.
 #![expect(dead_code, unreachable_pub, reason = "the bank of the other chapters, as it is there")]
 mod bank;
 mod process;
@@ -57,7 +57,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     }
     let mut branches = all(&data)?;
     assert_eq!(branches[1].say("Ada 20").await?, "Ada has 520");
-    println!("chapter 9: Ada has 520");
+    println!("chapter 17: Ada has 520");
 
     for mut branch in branches {
         drop(branch.0.stdin.take()); // ends its input, so it shuts down

@@ -1,7 +1,10 @@
-//! Chapters 2 to 8 of `docs/guide`. Run it with `cargo run -p vsr-examples --example guide`.
+//! Chapters 8 to 16 of `docs/guide`. Run it with `cargo run -p vsr-examples --example guide`.
 #![expect(unreachable_pub, reason = "the reader types `pub`, and gets no such warning")]
 mod bank;
+#[cfg(test)]
+mod bank_in_two_currencies;
 mod clerk;
+mod orders;
 mod promises;
 #[cfg(test)]
 mod simulation;
@@ -13,6 +16,7 @@ mod wire;
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     promises::run().await?;
+    orders::run().await?;
     teller::run().await?;
     clerk::run().await?;
     supervision::run().await?;

@@ -1,4 +1,4 @@
-//! Chapters 9 and 10: runs a branch as a child process.
+//! Chapter 17: runs a branch as a child process.
 use std::{error::Error, path::Path, process::Stdio};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};

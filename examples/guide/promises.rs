@@ -1,4 +1,4 @@
-//! Chapter 2: replies, errors and reads.
+//! Chapter 8: replies, errors and reads.
 use crate::bank::{Bank, Receipt, deposit, transfer};
 use std::{error::Error, time::Duration};
 use vsr_actor::{Outcome, Verdict, prelude::*};
@@ -19,7 +19,7 @@ pub async fn run() -> Result<(), Box<dyn Error>> {
     let hasty = bank.with_deadline(Duration::from_millis(50));
     let asked = hasty.request(deposit("Ada", 1)).await;
     let Err(error) = asked else { panic!("no replica could confirm it: {asked:?}") };
-    println!("chapter 2: {error} ({:?})", error.outcome());
+    println!("chapter 8: {error} ({:?})", error.outcome());
 
     drop(network_is_down);
     let receipt = match (error.outcome(), error.request()) {
@@ -35,7 +35,7 @@ pub async fn run() -> Result<(), Box<dyn Error>> {
     let as_of = reader.read_stale(|bank| bank.balance("Ada")).await?;
     assert_eq!((now, at_least_mine), (301, 301));
     assert_eq!(bank.read_linearizable(Bank::books_balance).await?, Ok(()));
-    println!("chapter 2: {} cents as of {}", as_of.value, as_of.op);
+    println!("chapter 8: {} cents as of {}", as_of.value, as_of.op);
 
     Ok(cluster.shutdown().await?)
 }

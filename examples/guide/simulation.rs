@@ -1,4 +1,4 @@
-//! Chapter 8: the bank in a simulation, as a test.
+//! Chapter 10: the bank in a simulation, as a test.
 use crate::bank::{Bank, Operation, Receipt, deposit, transfer};
 use vsr_actor::linearizability::Model;
 use vsr_test::{Failure, Faults, Prng, Simulation};

@@ -1,4 +1,4 @@
-//! Chapter 5: automatic restarts and graceful shutdown.
+//! Chapter 14: automatic restarts and graceful shutdown.
 use crate::bank::{Bank, Receipt, deposit};
 use std::{error::Error, sync::Arc};
 use tokio::task::JoinSet;
@@ -29,7 +29,7 @@ pub async fn run() -> Result<(), Box<dyn Error>> {
     handles.next().await.expect("it is running");
     cluster.crash(primary).await?;
     let again = handles.next().await.expect("it is restarted");
-    println!("chapter 5: {} is back", again.id());
+    println!("chapter 14: {} is back", again.id());
     assert_eq!(bank.request(deposit("Ada", 20)).await?, Receipt::Balance(520));
 
     let mut tasks = JoinSet::new();
@@ -38,6 +38,6 @@ pub async fn run() -> Result<(), Box<dyn Error>> {
     while let Some(ended) = tasks.join_next().await {
         ended??;
     }
-    println!("chapter 5: {}", cluster.statuses()[0]);
+    println!("chapter 14: {}", cluster.statuses()[0]);
     Ok(())
 }

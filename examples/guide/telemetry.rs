@@ -1,4 +1,4 @@
-//! Chapter 6: events and observers.
+//! Chapter 15: events and observers.
 use crate::bank::{Bank, deposit};
 use std::error::Error;
 use tokio::sync::mpsc;
@@ -41,11 +41,11 @@ pub async fn run() -> Result<(), Box<dyn Error>> {
     let (sender, mut news) = mpsc::unbounded_channel();
     let cluster = Cluster::builder(3, Bank::default).observer(Leaders(sender)).observer(slow).start().await?;
     cluster.client().request(deposit("Ada", 500)).await?;
-    println!("chapter 6: {}", news.recv().await.expect("there is a primary"));
+    println!("chapter 15: {}", news.recv().await.expect("there is a primary"));
 
     cluster.handle(cluster.primary().await?)?.shutdown().await?; // hands over
     for _ in 0..2 {
-        println!("chapter 6: {}", news.recv().await.expect("there is a new primary"));
+        println!("chapter 15: {}", news.recv().await.expect("there is a new primary"));
     }
     Ok(cluster.shutdown().await?)
 }

@@ -1,4 +1,4 @@
-//! Chapter 3: an actor around the bank, with callbacks.
+//! Chapter 12: a `VsrServer` around the bank, with callbacks.
 use crate::bank::{Bank, Operation, Receipt, deposit};
 use std::error::Error;
 use vsr_actor::{CallError, prelude::*};
@@ -91,7 +91,7 @@ impl HandleCast<Visit> for Teller {
     }
 }
 
-/// An info: an event that the actor reacts to.
+/// An info: an event that the server reacts to.
 pub struct ClosingTime;
 
 impl HandleInfo<ClosingTime> for Teller {
@@ -113,7 +113,7 @@ pub async fn run() -> Result<(), Box<dyn Error>> {
         teller.call(deposit("Ada", 300))
     );
     assert_eq!((first?, second?), (Receipt::Balance(500), Receipt::Balance(800)));
-    println!("chapter 3: Ada has saved {} cents", saved?);
+    println!("chapter 12: Ada has saved {} cents", saved?);
 
     teller.cast(Visit).await?;
     assert_eq!(teller.call(Visitors).await?, 1);

@@ -1,4 +1,4 @@
-//! Chapter 1 of the guide: `cargo run -p vsr-examples --example guide_1`.
+//! Chapter 7 of the guide: `cargo run -p vsr-examples --example guide_7`.
 use vsr_actor::prelude::*;
 
 #[derive(Default, Serialize, Deserialize)]

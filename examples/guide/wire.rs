@@ -1,4 +1,4 @@
-//! Chapter 7: a custom transport, and custom replies.
+//! Chapter 16: a custom transport, and custom replies.
 use crate::bank::{Bank, Operation, Receipt, deposit, transfer};
 use std::error::Error;
 use tokio::sync::mpsc;
@@ -72,7 +72,7 @@ pub async fn run() -> Result<(), Box<dyn Error>> {
     customer.request(deposit("Ada", 500)).await?;
 
     replicas[2].try_submit_to(transfer("Ada", "Bob", 200), ReplyTo::Custom("receipt 17".into()))?;
-    println!("chapter 7: {}", printed.recv().await.expect("the printer is on"));
+    println!("chapter 16: {}", printed.recv().await.expect("the printer is on"));
 
     for replica in replicas {
         replica.shutdown().await?;

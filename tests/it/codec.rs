@@ -177,7 +177,7 @@ fn fixtures(version: u8) -> String {
 }
 
 #[test]
-fn messages_of_a_simulation_survive_the_way() {
+fn messages_of_a_simulation_round_trip_through_the_codec() {
     let mut names = std::collections::BTreeSet::new();
     for seed in 1..6 {
         let options = Options { view_durable: seed == 3, changes: Some(false), ..Options::default() };
@@ -227,14 +227,14 @@ fn every_truncation_is_an_error() {
 }
 
 #[test]
-fn another_version_is_told() {
+fn decoding_reports_an_unknown_version() {
     let mut bytes = message(Body::StartViewChange).encode().to_vec();
     bytes[0] = 9;
     assert_eq!(Message::decode(bytes.into()), Err(DecodeError::Version { found: 9 }));
 }
 
 #[test]
-fn what_follows_a_message_is_an_error() {
+fn trailing_bytes_after_a_message_are_an_error() {
     let mut bytes = message(Body::StartViewChange).encode().to_vec();
     bytes.push(0);
     seal(&mut bytes);
@@ -244,7 +244,7 @@ fn what_follows_a_message_is_an_error() {
 /// What a storage keeps survives the way, and no bytes do harm: an entry in the middle of others, a record
 /// with nothing behind it.
 #[test]
-fn what_is_kept_survives_the_way_and_any_bytes_are_taken() {
+fn stored_entries_and_records_round_trip_and_damaged_bytes_never_panic() {
     let mut prng = Prng::new(3);
     let sent = messages(1, Options::default(), 2000).into_iter();
     let prepared = sent.filter_map(|message| match message.body {

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use std::{env, fs, process};
-use vsr_actor::prelude::*;
+use vsr_actor::doc_example::Counter;
 use vsr_test::{Simulation, disk::Switches, scenario};
 
 fn data(text: &str) -> Value {
@@ -28,7 +28,7 @@ fn flights(data: &Value, name: &str) -> Vec<(u64, Vec<usize>)> {
 }
 
 #[test]
-fn lost_late_and_doubled_messages_are_told_from_others() {
+fn the_diagram_distinguishes_lost_and_duplicated_messages() {
     let data = data(
         "cluster 3\nclients c1\nrequest R0 c1 put x 1\nduplicate R0->R1 Prepare op2\ndeliver R0->R1 Prepare op2\n\
          drop R0->R2 Prepare op2\nsettle\nexpect R0 commit 2\n",
@@ -51,7 +51,7 @@ fn a_repeated_message_is_not_taken_for_the_lost_one() {
 }
 
 #[test]
-fn the_log_of_each_replica_can_be_told_for_each_step() {
+fn the_diagram_records_the_log_changes_of_each_replica_step_by_step() {
     let data = data("cluster 3\nclients c1\nrequest R0 c1 put x 1\nsettle\ncrash R1\nexpect R1 op 7\n");
     let texts = &data["texts"];
     let mut held = vec![Vec::new(); 3];
@@ -70,7 +70,7 @@ fn the_log_of_each_replica_can_be_told_for_each_step() {
 }
 
 #[test]
-fn what_is_not_flushed_yet_is_not_in_the_log() {
+fn the_diagram_shows_an_entry_in_the_log_only_after_its_flush() {
     let data = data(
         "cluster 3\nclients c1\nstorage R1 manual\nrequest R0 c1 put x 1\ndeliver R0->R1 Prepare op2\npersist R1\n",
     );
@@ -80,24 +80,17 @@ fn what_is_not_flushed_yet_is_not_in_the_log() {
     assert_eq!(last[2], Value::Array(Vec::new()), "the log grew with the message, not with the flush");
 }
 
-#[derive(Default, Serialize, Deserialize)]
-struct Sum(u64);
-
-impl StateMachine for Sum {
-    type Operation = u64;
-    type Reply = u64;
-    fn handle_commit(&mut self, _commit: &Commit, add: u64) -> u64 {
-        self.0 += add;
-        self.0
-    }
-}
-
 #[test]
-fn a_failure_of_a_users_machine_is_drawn_when_somebody_asks() {
+fn a_failure_of_a_users_machine_is_drawn_on_request() {
     let file = env::temp_dir().join(format!("vsr-picture-{}.html", process::id()));
-    let small = |sum: &Sum| if sum.0 < 50 { Ok(()) } else { Err(format!("{} <is> too much", sum.0)) };
-    let simulation =
-        || Simulation::new(1, Sum::default).workload(|random, _| random.below(9)).invariant(small).readable();
+    let small =
+        |sum: &Counter| if sum.total < 50 { Ok(()) } else { Err(format!("{} <is> too much", sum.total)) };
+    let simulation = || {
+        Simulation::new(1, Counter::default)
+            .workload(|random, _| random.below(9) as i64)
+            .invariant(small)
+            .readable()
+    };
     let failure = simulation().picture(&file).run().expect_err("it grows");
     assert!(failure.to_string().contains(&format!("picture: {}", file.display())), "{failure}");
     let data = read(&fs::read_to_string(&file).expect("a picture"));

@@ -41,7 +41,7 @@ fn half_of_a_group_of_two_starts_views_that_lose_nothing() {
 }
 
 #[test]
-fn the_same_search_finds_the_same() {
+fn a_search_is_deterministic() {
     let numbers = || {
         let report = search(small(0, 2, 1));
         (report.states, report.transitions, report.depth, report.replica_states, report.messages)
@@ -50,7 +50,7 @@ fn the_same_search_finds_the_same() {
 }
 
 #[test]
-fn a_search_stops_where_it_is_told_to() {
+fn a_search_stops_at_its_depth_state_or_memory_limit() {
     let report = search(Bounds { depth: Some(5), ..small(2, 3, 1) });
     assert_eq!((report.end, report.depth), (End::Depth, 5));
     let report = explore(Bounds { states: 500, ..small(2, 3, 1) });

@@ -4,7 +4,6 @@ mod codec;
 mod diagram;
 mod errors;
 mod exploration;
-mod parity;
 mod rules;
 mod scenarios;
 mod seeds;

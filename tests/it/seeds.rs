@@ -99,7 +99,7 @@ fn replicas_that_forget_hold_all_properties() {
 }
 
 #[test]
-fn what_is_given_up_never_comes_back() {
+fn a_replica_is_declared_lost_only_if_it_cannot_recover() {
     let options = Options { view_durable: true, too_many_losses: true, ..Options::default() };
     for seed in 400..415 {
         assert_eq!(run(seed, options).violation, None, "seed {seed}, with too many losses");

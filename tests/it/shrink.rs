@@ -65,6 +65,6 @@ fn the_last_log_of_all_shrinks() {
 }
 
 #[test]
-fn a_seed_that_passes_is_no_scenario() {
+fn shrinking_a_passing_seed_returns_an_error() {
     assert!(matches!(shrink(1, Options::default(), None), Err(Unshrunk::Passes)));
 }

@@ -1,12 +1,13 @@
 //! Tests the `redis` crate against three `vsr-kv` replicas, with both RESP2 and RESP3.
 
 use redis::{Commands, Connection, RedisResult, cmd, pipe};
-use std::{collections::BTreeSet, fs};
+use std::collections::BTreeSet;
 use vsr_kv::{
     dev::{Dev, config},
     serve::{Flags, Serve},
     server::{Password, Settings},
 };
+use vsr_test_support::{Directory, certificates::self_signed};
 
 async fn dev() -> Dev {
     Dev::start(0, None, config(), Settings::default()).await.expect("free ports and a valid configuration")
@@ -155,12 +156,8 @@ async fn a_password_is_part_of_the_address() {
 
 #[tokio::test]
 async fn tls_is_part_of_the_address() {
-    let directory = std::env::temp_dir().join(format!("vsr-redis-tls-{}", std::process::id()));
-    fs::create_dir_all(&directory).expect("there is room");
-    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a name");
-    let (certificate, key) = (directory.join("cert.pem"), directory.join("key.pem"));
-    fs::write(&certificate, made.cert.pem()).expect("there is room");
-    fs::write(&key, made.signing_key.serialize_pem()).expect("there is room");
+    let (directory, (trusted, key)) = (Directory::default(), self_signed());
+    let (certificate, key) = (directory.write("cert.pem", &trusted), directory.write("key.pem", key));
     let anywhere = Some("127.0.0.1:0".to_owned());
     let flags = Flags {
         id: Some(0),
@@ -176,7 +173,7 @@ async fn tls_is_part_of_the_address() {
     let replica = Serve::start(flags.complete().expect("complete"), None).await.expect("free ports");
     let at = replica.redis();
     let used = tokio::task::spawn_blocking(move || {
-        let root_cert = Some(made.cert.pem().into_bytes());
+        let root_cert = Some(trusted.into_bytes());
         let certificates = redis::TlsCertificates { client_tls: None, root_cert };
         let client =
             redis::Client::build_with_tls(format!("rediss://{at}/"), certificates).expect("an address");
@@ -190,5 +187,4 @@ async fn tls_is_part_of_the_address() {
     });
     used.await.expect("no panic");
     replica.shutdown().await.expect("a healthy replica");
-    fs::remove_dir_all(directory).expect("it is there");
 }

@@ -74,6 +74,9 @@ pub struct Config {
     /// wait meanwhile. Default: 5 s.
     #[serde(with = "humantime_serde")]
     pub handler_timeout: Duration,
+    /// The memory for the caches and the latest changes of [actors](crate::actors) on disk, in bytes. The log and the
+    /// pending messages and effects have limits of their own. Default: 512 MiB.
+    pub actor_memory_bytes: u64,
     /// The seed for timer jitter, or `None` for a random seed at each start. A fixed seed makes the timers
     /// reproducible. Identities and nonces are never derived from it, because a replica that repeated them
     /// would be mistaken for its previous incarnation. Default: `None`.
@@ -152,6 +155,7 @@ impl Default for Config {
             hold_version: false,
             hold_deliveries: false,
             handler_timeout: Duration::from_secs(5),
+            actor_memory_bytes: 512 << 20,
             seed: None,
             mailboxes: Mailboxes::default(),
             init_timeout: Duration::from_secs(10),
@@ -209,6 +213,9 @@ impl Config {
         }
         if let Some((name, value)) = queues.into_iter().find(|(_, capacity)| *capacity > MAILBOX_MAX) {
             return Err(ConfigError::TooLarge { name, value, max: MAILBOX_MAX });
+        }
+        if self.actor_memory_bytes == 0 {
+            return Err(ConfigError::Zero { name: "actor_memory_bytes" });
         }
         let ClientConfig { deadline, retry_min, retry_max, .. } = self.client;
         let times = [

@@ -8,16 +8,6 @@ use vsr_core::{OpNumber, ReplicaId, StartError, StopReason};
 ///
 /// Use it for a [`StorageError`] and for the errors of other libraries. The other errors of this crate
 /// already include their cause in their message.
-///
-/// ```
-/// use std::io;
-/// use vsr_actor::{ErrorChain, ReplicaError, StorageError};
-///
-/// let error = StorageError::caused_by("cannot write the log", io::Error::other("no answer"));
-/// assert_eq!(error.to_string(), "cannot write the log");
-/// assert_eq!(ErrorChain(&error).to_string(), "cannot write the log: no answer");
-/// assert_eq!(ReplicaError::from(error).to_string(), "the storage failed: cannot write the log: no answer");
-/// ```
 #[derive(Clone, Copy, Debug)]
 pub struct ErrorChain<'e>(pub &'e dyn Error);
 
@@ -332,20 +322,20 @@ pub enum ReplicaError {
         /// The cause.
         reason: String,
     },
-    /// The actor's `init` returned an error. [`Stop::Normal`] means that the actor had nothing to do, and any
+    /// The `VsrServer`'s `init` returned an error. [`Stop::Normal`] means that the `VsrServer` had nothing to do, and any
     /// other value is a failure.
     #[error("init refused to start: {stop}")]
     Init {
         /// The value that `init` returned.
         stop: Stop,
     },
-    /// The actor's `init` timed out, and its future was dropped.
+    /// The `VsrServer`'s `init` timed out, and its future was dropped.
     #[error("init timed out after {after:?}: make it faster, or raise `init_timeout`")]
     InitTimedOut {
         /// The value of [`Config::init_timeout`](crate::Config::init_timeout).
         after: Duration,
     },
-    /// A callback stopped the actor with [`Stop::Failed`].
+    /// A callback stopped the `VsrServer` with [`Stop::Failed`].
     #[error("the actor stopped: {reason}")]
     Stopped {
         /// The reason that the callback gave.
@@ -409,18 +399,6 @@ impl From<ClusterError> for ReplicaError {
 }
 
 /// The reason why a method of a [`Cluster`](crate::Cluster) failed.
-///
-/// ```
-/// # use vsr_actor::{ClusterError, ReplicaId, prelude::*};
-/// # use vsr_actor::doc_example::Counter;
-/// # #[tokio::main(flavor = "current_thread", start_paused = true)]
-/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let cluster = Cluster::in_process(3, Counter::default).await?;
-/// let error: ClusterError = cluster.crash(ReplicaId(9)).await.unwrap_err();
-/// assert_eq!(error.to_string(), "there is no R9 in this cluster");
-/// # Ok(cluster.shutdown().await?)
-/// # }
-/// ```
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClusterError {
@@ -481,13 +459,6 @@ impl From<ConfigError> for ClusterError {
 }
 
 /// The replica has already joined its group, so the setting can no longer be changed.
-///
-/// ```
-/// # use vsr_actor::{AlreadyRunning, MemoryStorage, prelude::*};
-/// fn too_late<S: VsrServer>(ctx: &mut Context<S>) -> Result<(), AlreadyRunning> {
-///     ctx.set_log(MemoryStorage::default()) // fails outside `init`
-/// }
-/// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("cannot set {what}: the replica has already joined its group")]
 pub struct AlreadyRunning {

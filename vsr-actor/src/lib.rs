@@ -12,7 +12,7 @@
 //! - [`Cluster`] runs a whole group in one process, for embedding and for tests.
 //! - [`ReplicaBuilder`] starts a single replica, with a [`Transport`] such as [`Tcp`] and a [`LogStorage`]
 //!   such as [`FileLog`]. [`Config`] holds its settings.
-//! - [`VsrServer`] adds actor callbacks to a state machine: calls, casts, infos and timers.
+//! - [`VsrServer`] adds callbacks to a state machine: calls, casts, infos and timers.
 //! - [`Node`] hosts replicas of many groups over one transport, and [`Supervisor`] restarts replicas that
 //!   fail.
 //! - [`observe`] covers tracing events and metrics, and [`linearizability`] checks the histories that a test
@@ -22,6 +22,7 @@
 #![deny(missing_docs)]
 
 pub mod actors;
+mod callbacks;
 mod client;
 mod codec;
 mod config;
@@ -32,12 +33,15 @@ pub mod linearizability;
 pub mod observe;
 mod remote;
 mod replica;
-mod server;
 mod state_machine;
 mod storage;
 mod transport;
 mod util;
 
+pub use callbacks::{
+    CallError, Context, HandleCall, HandleCast, HandleInfo, Next, PeerState, ReplyToken, ServerRef, Stop,
+    Timer, VsrServer,
+};
 pub use client::read_job::{Stale, Token};
 pub use client::{Client, PrimaryChanges, PrimaryHint, Query, RequestId, Ticket};
 pub use codec::PayloadError;
@@ -64,13 +68,10 @@ pub use replica::dump::{Callbacks, Depths, Dump};
 pub use replica::handle::Handle;
 pub use replica::members::{Members, WatchMembers};
 pub use replica::status::{Health, NotReady, Status, StatusStream, WatchStatus};
-pub use server::{
-    CallError, Context, HandleCall, HandleCast, HandleInfo, Next, PeerState, ReplyToken, ServerRef, Stop,
-    Timer, VsrServer,
-};
-pub use state_machine::callbacks::{Commit, Payload, Raw, StateMachine};
 #[doc(hidden)]
 pub use state_machine::encoding;
+pub use state_machine::machine::{Commit, StateMachine};
+pub use state_machine::payload::{Payload, Raw};
 pub use state_machine::replies::{InProcessReplies, Replies, ReplyTo, Waiting};
 pub use state_machine::snapshot::{Frozen, Snapshot};
 pub use storage::{

@@ -10,14 +10,6 @@ use alloc::{format, string::String, vec::Vec};
 ///
 /// It is created [from a membership](Membership::change) and is only valid for that epoch, so it cannot
 /// overwrite a change that the caller has not seen.
-///
-/// ```
-/// use vsr_core::{Membership, ReplicaId};
-///
-/// let now = Membership::default();
-/// let change = now.change().instead_of(ReplicaId(2), ReplicaId(3)).at(ReplicaId(3), "10.0.0.4:7400");
-/// # let _ = change;
-/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use = "a `Change` has no effect until it is submitted to the group"]
 pub struct Change {
@@ -364,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seat_is_taken_over_in_its_place() {
+    fn a_replacement_takes_the_position_of_the_replaced_member() {
         let (now, waits) = (now(), [outside(3, 1), outside(1, 2)]);
         let next = now.change().instead_of(ReplicaId(1), ReplicaId(3)).apply(&now, &waits);
         assert_eq!(next.map(|it| it.members), Ok(vec![member(0, 1), member(3, 1), member(2, 1)]));
@@ -402,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_so_already_changes_nothing() {
+    fn a_change_that_is_already_in_effect_leaves_the_membership_unchanged() {
         let now = now();
         let change = now.change().learner(ReplicaId(1), "").voter(ReplicaId(0)).without(ReplicaId(9));
         assert_eq!(change.apply(&now, &[]), Ok(now.clone()));

@@ -95,7 +95,7 @@ mod tests {
     use alloc::{vec, vec::Vec};
 
     #[test]
-    fn it_is_copied_only_when_it_changes_while_somebody_has_it() {
+    fn the_value_is_copied_only_when_it_changes_while_shared() {
         let mut own: CopyOnWrite<Vec<u8>> = vec![1, 2, 3].into();
         let place = own.as_ptr();
         let given = own.share();

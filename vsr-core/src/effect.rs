@@ -121,7 +121,7 @@ mod tests {
     /// They are moved from buffer to buffer in every turn. Up to 128 bytes that is a few instructions, above
     /// it a call; so what is large and rare is boxed.
     #[test]
-    fn what_every_turn_moves_is_small() {
+    fn messages_inputs_and_effects_are_at_most_128_bytes() {
         assert!(size_of::<Message>() <= 112 && size_of::<Input>() <= 128 && size_of::<Effect>() <= 128);
     }
 }

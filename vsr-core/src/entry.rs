@@ -307,7 +307,7 @@ mod tests {
 
     /// The hash is part of the format: the same bytes in the same order, however they are fed.
     #[test]
-    fn the_hash_does_not_depend_on_the_pieces_it_is_fed_in() {
+    fn the_hash_does_not_depend_on_how_its_input_is_chunked() {
         for (ops, bytes) in [(1, 0), (1, 80), (1, 939), (1, 940), (1, 941), (22, 1), (23, 0), (100, 80)] {
             let entry = entry(ops, bytes);
             let mut text = alloc::vec::Vec::new();
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_made_elsewhere_is_hashed_before_it_is_believed() {
+    fn is_intact_checks_the_hash_of_a_decoded_entry_or_an_attached_body() {
         let mut own = entry(2, 8);
         assert!(own.is_intact());
         own.attach(Bytes::from_static(b"sixteen bytes!!!"));

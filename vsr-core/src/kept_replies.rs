@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn it_keeps_what_a_plain_list_would_in_no_more_memory_than_it_may() {
+    fn kept_replies_behave_like_a_plain_list_and_stay_within_the_memory_limit() {
         let (hasher, mut at_once) = (Xxh3Builder::new(), 0);
         for (mut seed, bytes_max) in (0u64..60).zip([0, 40, 300, 20_000].into_iter().cycle()) {
             let mut below = |bound: usize| {

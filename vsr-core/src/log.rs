@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn an_op_inside_of_an_entry_is_no_point() {
+    fn point_at_returns_none_for_an_op_inside_an_entry() {
         let log = log(0, &[2, 3]);
         assert!(log.point_at(OpNumber(2)).is_some() && log.point_at(OpNumber(5)).is_some());
         assert!(log.point_at(OpNumber(1)).is_none() && log.point_at(OpNumber(6)).is_none());
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_trimmed_is_freed_turn_by_turn() {
+    fn trimmed_entries_are_freed_a_bounded_number_per_turn() {
         let mut log = log(0, &[1; 3 * FREED_PER_TURN]);
         let held: Vec<Entry> = log.newest().cloned().collect();
         log.trim_through(log.op());

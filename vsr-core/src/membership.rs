@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn later_epochs_have_all() {
+    fn a_membership_of_a_later_epoch_round_trips_with_all_fields() {
         let learners = vec![Member { id: ReplicaId(9), incarnation: Incarnation(8) }];
         let places = vec![(ReplicaId(9), Place::from("10.0.0.4:7400"))];
         let (since, since_hash) = (OpNumber(5), Hash(6));

@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn traces_are_found_by_place_and_survive_the_way() {
+    fn traces_are_found_by_index_and_round_trip_through_the_codec() {
         let run = run(&[0, 5, 0, 6]);
         let found: Vec<_> = (0..5).map(|index| run.trace(index).map(TraceContext::trace_id)).collect();
         assert_eq!(found, [None, Some(5), None, Some(6), None]);

@@ -22,6 +22,8 @@ pub struct Snapshot {
     header: SnapshotHeader,
     protocol: Bytes,
     state: State,
+    /// What other replicas get, if `state` holds only changes.
+    whole: Option<Arc<Snapshot>>,
 }
 
 /// Identifies a snapshot. Two snapshots with the same digest are identical, whichever replica wrote them.
@@ -137,7 +139,7 @@ impl Snapshot {
             digest: 0,
         };
         header.digest = header.compute_digest(&protocol, &state);
-        Self { header, protocol, state }
+        Self { header, protocol, state, whole: None }
     }
 
     /// Assembles a snapshot from stored or received parts. Returns `None` if they do not match the header.
@@ -147,13 +149,27 @@ impl Snapshot {
         let sizes = (protocol.len() as u64, state.len());
         let whole = sizes == (header.protocol_bytes, header.state_bytes)
             && header.digest == header.compute_digest(&protocol, &state);
-        whole.then_some(Self { header, protocol, state })
+        whole.then_some(Self { header, protocol, state, whole: None })
     }
 
     /// Assembles a snapshot without the checks of rule D6.
     #[cfg(feature = "inject")]
     pub(crate) fn unchecked(header: SnapshotHeader, protocol: Bytes, state: State) -> Self {
-        Self { header, protocol, state }
+        Self { header, protocol, state, whole: None }
+    }
+
+    /// Makes this snapshot a checkpoint, whose state holds only what has changed in the host's own database. The
+    /// storage keeps that state, and other replicas get `whole`. This hashes the protocol part again.
+    #[must_use]
+    pub fn with_whole_state(self, whole: State) -> Self {
+        Self { whole: Some(Arc::new(Self::new(self.point(), self.protocol.clone(), whole))), ..self }
+    }
+
+    /// Returns the snapshot that other replicas get: this one, unless it is a
+    /// [checkpoint](Self::with_whole_state).
+    #[must_use]
+    pub fn whole(self: &Arc<Self>) -> &Arc<Self> {
+        self.whole.as_ref().unwrap_or(self)
     }
 
     /// Returns the header.
@@ -214,7 +230,10 @@ impl Snapshot {
     /// Returns the chunk at `offset`, at most `bytes_max` bytes long. A chunk never spans both parts.
     pub(crate) fn piece(&self, offset: u64, bytes_max: usize) -> Piece {
         let bytes = match offset.checked_sub(self.header.protocol_bytes) {
-            None => slice(&self.protocol, offset, bytes_max).into(),
+            None => {
+                self.state.blob().will_be_read();
+                slice(&self.protocol, offset, bytes_max).into()
+            }
             Some(start) => Trailing::of(&self.state, start, bytes_max),
         };
         Piece { header: self.header, offset, bytes }
@@ -276,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn pieces_of_any_size_make_it_whole_again() {
+    fn a_snapshot_is_reassembled_from_chunks_of_any_size() {
         let snapshot = snapshot();
         let whole = snapshot.header.bytes();
         for bytes_max in [1, 7, 1000] {

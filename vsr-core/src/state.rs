@@ -14,7 +14,7 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 ///
 /// Reading may block on a disk, so it never happens on a replica's task. The host reads a blob when it
 /// encodes a message, or writes or restores a snapshot. An implementation may free the underlying storage
-/// when it is dropped.
+/// when it is dropped, and may be slow unless it is read in order.
 pub trait Blob: Any + fmt::Debug + Send + Sync {
     /// Returns the length in bytes.
     fn len(&self) -> u64;
@@ -29,6 +29,10 @@ pub trait Blob: Any + fmt::Debug + Send + Sync {
     /// # Errors
     /// Returns an error if the bytes cannot be read.
     fn read(&self, offset: u64, bytes_max: usize) -> Result<Bytes, BlobError>;
+
+    /// Announces that another replica has begun to fetch the snapshot, and will soon read this blob from its
+    /// start. It must not block.
+    fn will_be_read(&self) {}
 }
 
 /// An error from reading or storing a [`Blob`].
@@ -77,6 +81,9 @@ pub struct State {
 
 /// Computes the digest of a [`State`] incrementally.
 ///
+/// It is the xxh3 hash of the bytes, except for a stream of records, which is how actors on disk travel. That
+/// has the sum of its records' hashes, which its writer knows without reading them all.
+///
 /// ```
 /// use std::sync::Arc;
 /// use vsr_core::{State, StateDigest};
@@ -88,9 +95,36 @@ pub struct State {
 /// assert_eq!(state, State::from(bytes));
 /// ```
 #[derive(Clone, Default)]
-pub struct StateDigest(Xxh3);
+pub struct StateDigest {
+    /// Hashes all bytes, or in a stream of records the unfinished frame.
+    hasher: Xxh3,
+    phase: Phase,
+}
+
+#[derive(Clone, Copy)]
+enum Phase {
+    /// The bytes so far are this many of the magic of a stream of records.
+    Start(usize),
+    Plain,
+    /// Each frame is its length in four bytes, and its contents.
+    Frames {
+        sum: u128,
+        length: u64,
+        length_bytes: u32,
+    },
+}
+
+impl Default for Phase {
+    fn default() -> Self {
+        Self::Start(0)
+    }
+}
 
 impl StateDigest {
+    /// The start of a stream of records, including the number of its format.
+    #[doc(hidden)]
+    pub const RECORDS_MAGIC: [u8; 12] = *b"vsr-records\x01";
+
     /// Creates a digest of no bytes.
     #[must_use]
     pub fn new() -> Self {
@@ -98,14 +132,50 @@ impl StateDigest {
     }
 
     /// Adds `bytes` to the digest.
-    pub fn update(&mut self, bytes: &[u8]) {
-        self.0.update(bytes);
+    pub fn update(&mut self, mut bytes: &[u8]) {
+        if let Phase::Start(seen) = self.phase {
+            let rest = &Self::RECORDS_MAGIC[seen..];
+            if let Some(frames) = bytes.strip_prefix(rest) {
+                (self.phase, bytes) = (Phase::Frames { sum: 0, length: 0, length_bytes: 0 }, frames);
+                self.hasher.reset();
+            } else {
+                self.phase =
+                    if rest.starts_with(bytes) { Phase::Start(seen + bytes.len()) } else { Phase::Plain };
+            }
+        }
+        let Phase::Frames { sum, length, length_bytes } = &mut self.phase else {
+            return self.hasher.update(bytes);
+        };
+        loop {
+            while *length_bytes < 4 {
+                let Some((byte, rest)) = bytes.split_first() else { return };
+                *length |= u64::from(*byte) << (8 * *length_bytes);
+                (*length_bytes, bytes) = (*length_bytes + 1, rest);
+            }
+            let Some((end, rest)) = usize::try_from(*length).ok().and_then(|it| bytes.split_at_checked(it))
+            else {
+                // The fifth byte marks a frame that the hasher has begun.
+                (*length, *length_bytes) = (*length - bytes.len() as u64, 5);
+                return self.hasher.update(bytes);
+            };
+            let hash = if *length_bytes == 4 {
+                xxh3_128(end)
+            } else {
+                self.hasher.update(end);
+                core::mem::take(&mut self.hasher).digest128()
+            };
+            (*sum, *length, *length_bytes, bytes) = (sum.wrapping_add(hash), 0, 0, rest);
+        }
     }
 
     /// Returns the digest of all bytes added so far.
     #[must_use]
     pub fn finish(&self) -> u128 {
-        self.0.digest128()
+        match self.phase {
+            Phase::Frames { sum, length_bytes: 0, .. } => sum,
+            Phase::Frames { sum, .. } => sum.wrapping_add(!self.hasher.digest128()),
+            Phase::Start(_) | Phase::Plain => self.hasher.digest128(),
+        }
     }
 }
 
@@ -188,7 +258,9 @@ impl Hash for State {
 /// state.
 impl From<Bytes> for State {
     fn from(bytes: Bytes) -> Self {
-        Self { digest: xxh3_128(&bytes), blob: Arc::new(bytes) }
+        let mut digest = StateDigest::new();
+        digest.update(&bytes);
+        Self { digest: digest.finish(), blob: Arc::new(bytes) }
     }
 }
 
@@ -217,12 +289,39 @@ mod tests {
     }
 
     #[test]
-    fn what_is_in_memory_is_read_without_a_copy() {
+    fn a_state_in_memory_is_read_without_a_copy() {
         let bytes = Bytes::from_static(b"the state");
         let state = State::from(bytes.clone());
         assert_eq!(state.read(4, 100).as_deref(), Ok(&b"state"[..]));
         assert_eq!(state.read(4, 2).map(|read| read.as_ptr()), Ok(bytes[4..].as_ptr()));
         assert_eq!(state.read(u64::MAX, 2).as_deref(), Ok(&b""[..]));
+    }
+
+    fn digest(bytes: &[u8], chunk: usize) -> u128 {
+        let mut digest = StateDigest::new();
+        bytes.chunks(chunk).for_each(|chunk| digest.update(chunk));
+        digest.finish()
+    }
+
+    #[test]
+    fn a_stream_of_records_has_the_sum_of_its_frames_and_any_other_state_its_hash() {
+        let frames: [&[u8]; 4] = [b"one", &[7; 300], b"three", b""];
+        let mut stream = StateDigest::RECORDS_MAGIC.to_vec();
+        for frame in frames {
+            stream.extend((frame.len() as u32).to_le_bytes().iter().chain(frame));
+        }
+        let sum = frames.into_iter().map(xxh3_128).fold(0, u128::wrapping_add);
+        for chunk in 1..=stream.len() {
+            assert_eq!(digest(&stream, chunk), sum, "chunks of {chunk}");
+            for plain in [&b"vsr-rec"[..], b"vsr-records\x02 and more", &stream[1..]] {
+                assert_eq!(digest(plain, chunk), xxh3_128(plain));
+            }
+        }
+        for at in 0..stream.len() {
+            let mut flipped = stream.clone();
+            flipped[at] ^= 1;
+            assert!(digest(&flipped, 9) != sum && digest(&stream[..at], 9) != sum, "byte {at}");
+        }
     }
 
     #[test]

@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_the_time_of_day_while_that_moves_steadily() {
+    fn replicated_time_follows_a_steady_wall_clock() {
         let time = running();
         for elapsed in [0, 1, SECOND, HOUR, 40 * DAY] {
             assert_eq!(time.at(now(elapsed, START + elapsed)), START + elapsed);
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn it_neither_jumps_nor_stands_still_when_a_clock_is_set() {
+    fn replicated_time_neither_jumps_nor_stops_when_the_wall_clock_is_set() {
         let time = running();
         for (unix, gained) in [(START - DAY, 99), (0, 99), (START + DAY, 101), (START + 3650 * DAY, 101)] {
             assert_eq!(time.at(now(100 * SECOND, unix)), START + gained * SECOND, "{unix}");
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn it_finds_back_to_the_time_of_day() {
+    fn replicated_time_converges_to_the_wall_clock() {
         for (mut unix, hours) in [(START - HOUR, 101), (START + HOUR, 101)] {
             let (mut time, mut monotonic) = (running(), 0);
             for _ in 0..hours {
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn behind_a_standstill_it_jumps_to_the_time_of_day_within_reason() {
+    fn after_an_outage_replicated_time_jumps_to_the_wall_clock_if_plausible() {
         let started = ReplicatedTime::restored(START, Time(7));
         assert_eq!(started.at(now(7, START + 30 * DAY)), START + 30 * DAY);
         assert_eq!(started.at(now(7, START + 3650 * DAY)), START, "no group stands still for ten years");
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn old_entries_say_how_late_it_is_at_least() {
+    fn timestamps_of_old_entries_are_a_lower_bound_for_replicated_time() {
         let mut time = running();
         time.learn(START + SECOND, Time(2 * SECOND));
         assert_eq!(time, running());

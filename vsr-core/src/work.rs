@@ -117,6 +117,11 @@ impl Work {
         self.push(part, None);
     }
 
+    /// Iterates over the operations that have no result yet, so that the host can load what they need.
+    pub fn waiting_operations(&self) -> impl Iterator<Item = &[u8]> {
+        self.left.clone().map(|index| &self.run.body()[self.run.part(index)])
+    }
+
     fn push(&mut self, bytes: &[u8], request: Option<usize>) {
         assert!(bytes.len() <= self.result_bytes_max, "a larger result is split into parts");
         self.bytes.extend_from_slice(bytes);

@@ -1,5 +1,5 @@
-//! The accounts of `vsr-benches actors` as a Restate virtual object. The only argument is the address to
-//! listen on.
+//! The accounts of `vsr-benches actors` as a Restate virtual object, and the workflow of `vsr-benches workflows`.
+//! The only argument is the address to listen on.
 
 use restate_sdk::prelude::*;
 use serde::{Deserialize, Serialize};
@@ -38,9 +38,23 @@ async fn add(cx: &ObjectContext<'_>, cents: i64) -> Result<i64, TerminalError> {
     Ok(balance)
 }
 
+struct Chain;
+
+#[workflow]
+impl Chain {
+    #[handler]
+    async fn run(&self, cx: WorkflowContext<'_>, steps: u64) -> Result<u64, TerminalError> {
+        let mut sum = 0;
+        for _ in 0..steps {
+            sum += cx.run(|| async { Ok(1_u64) }).await?;
+        }
+        Ok(sum)
+    }
+}
+
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let address = std::env::args().nth(1).ok_or("usage: vsr-benches-restate ADDRESS")?.parse()?;
-    HttpServer::new(Endpoint::builder().bind(Account).build()).listen_and_serve(address).await;
+    HttpServer::new(Endpoint::builder().bind(Account).bind(Chain).build()).listen_and_serve(address).await;
     Ok(())
 }

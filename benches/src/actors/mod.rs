@@ -4,16 +4,18 @@
 
 mod accounts;
 mod bank;
+pub(crate) mod disk;
 mod documents;
 mod effects;
+pub(crate) mod measurement;
 pub(crate) mod once;
 mod replicas;
 mod report;
 mod restate;
+pub(crate) mod workflows;
 
 use crate::{child, options::Places};
-use once::Subject;
-use restate::Restate;
+use measurement::{Restate, Subject};
 use std::path::PathBuf;
 use vsr_benches::results::{Machine, Measured, Results};
 

@@ -5,18 +5,15 @@ use super::{
     bank::{Action, Bank, Customer, Watchers},
     documents::{Documents, Reader},
     effects::{Mailer, Payer, Shops},
+    measurement::{Options, Subject, named, wait},
     replicas::Replicas,
-    restate::{self, Restate},
+    restate,
 };
 use crate::{
     child,
     group::{Figures, said, seconds},
 };
-use clap::ValueEnum;
-use std::{
-    path::PathBuf,
-    time::{Duration, Instant, SystemTime},
-};
+use std::time::{Duration, Instant, SystemTime};
 use tokio::{runtime::Runtime, task::JoinSet};
 use vsr_actor::actors::{ActorSystem, Stats};
 use vsr_benches::{
@@ -30,47 +27,6 @@ const CREATORS: u64 = 1024;
 /// The limit for a snapshot, for all timers to fire, and for the queue to drain. It is far above the targets,
 /// so that a missed target still has a figure.
 const PATIENCE: Duration = Duration::from_secs(180);
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum Subject {
-    Plain,
-    Calls,
-    Transfers,
-    Large,
-    Scale,
-    Timers,
-    Events,
-    Effects,
-    OneEffect,
-    Outage,
-    RestateCalls,
-    RestateTransfers,
-}
-
-impl Subject {
-    pub(super) fn name(self) -> String {
-        self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
-    }
-}
-
-#[derive(Debug, clap::Args)]
-pub(crate) struct Options {
-    #[arg(long, value_enum)]
-    pub(super) subject: Subject,
-    /// An empty directory.
-    #[arg(long)]
-    pub(super) directory: PathBuf,
-    #[arg(long, value_parser = clap::value_parser!(u64).range(2..))]
-    pub(super) accounts: u64,
-    #[arg(long)]
-    pub(super) watchers: u64,
-    #[arg(long)]
-    pub(super) clients: usize,
-    #[arg(long)]
-    pub(super) seconds: f64,
-    #[command(flatten)]
-    pub(super) restate: Restate,
-}
 
 /// Measures once, checks the result on every replica, and prints the figures.
 pub(crate) fn run(options: &Options) -> Fallible<()> {
@@ -87,7 +43,9 @@ pub(crate) fn run(options: &Options) -> Fallible<()> {
             Subject::Effects => effects(options, options.clients, 0).await,
             Subject::OneEffect => effects(options, 1, 0).await,
             Subject::Outage => effects(options, options.clients, 100_000).await,
-            Subject::RestateCalls | Subject::RestateTransfers => restate::measure(options).await,
+            Subject::RestateCalls | Subject::RestateTransfers | Subject::RestateWorkflows => {
+                restate::measure(options).await
+            }
         }
     })?;
     Ok(child::tell(&figures)?)
@@ -327,23 +285,4 @@ async fn finish<M: WithTotals>(
     figures.insert("view_changes".to_owned(), view_changes as f64);
     replicas.check(expected).await?;
     Ok(figures)
-}
-
-/// A measurement of a fixed duration.
-pub(super) async fn wait(time: Duration) -> Result<(), String> {
-    tokio::time::sleep(time).await;
-    Ok(())
-}
-
-/// Returns the callers' figures by their names in the results.
-pub(super) fn named(figures: &callers::Figures) -> Figures {
-    let named = [
-        ("operations", figures.operations as f64),
-        ("measured_seconds", figures.seconds),
-        ("operations_per_second", figures.operations as f64 / figures.seconds),
-        ("p50_us", figures.p50_us),
-        ("p99_us", figures.p99_us),
-        ("max_us", figures.max_us),
-    ];
-    named.map(|(name, value)| (name.to_owned(), value)).into()
 }

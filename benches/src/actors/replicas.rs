@@ -3,8 +3,10 @@
 use super::{
     accounts::{Plain, Totals, WithTotals},
     bank::Bank,
+    disk::Orders,
     documents::Documents,
     effects::Shops,
+    workflows::Chains,
 };
 use crate::group::{peak_resident_mib, resident_mib};
 use serde::{Deserialize, Serialize};
@@ -20,7 +22,7 @@ use vsr_benches::{
 #[derive(Debug, clap::Args)]
 pub(crate) struct Backup {
     /// The name of the state machine.
-    #[arg(value_parser = [Plain::NAME, Bank::NAME, Documents::NAME, Shops::NAME])]
+    #[arg(value_parser = [Plain::NAME, Bank::NAME, Documents::NAME, Shops::NAME, Orders::NAME, Chains::NAME])]
     machine: String,
     #[command(flatten)]
     replica: deployment::Backup,
@@ -45,7 +47,7 @@ pub(super) struct Sample {
     pub(super) peak_mib: f64,
 }
 
-pub(super) struct Replicas<M: WithTotals>(Deployment<M>);
+pub(super) struct Replicas<M: WithTotals>(pub(super) Deployment<M>);
 
 impl<M: WithTotals> Replicas<M> {
     pub(super) async fn start(directory: &Path) -> Fallible<Self> {
@@ -96,6 +98,8 @@ pub(crate) fn backup(options: &Backup) -> Fallible<()> {
     match options.machine.as_str() {
         Plain::NAME => serve_backup(&options.replica, answer::<Plain>),
         Documents::NAME => serve_backup(&options.replica, answer::<Documents>),
+        Orders::NAME => serve_backup(&options.replica, answer::<Orders>),
+        Chains::NAME => serve_backup(&options.replica, answer::<Chains>),
         Shops::NAME => serve_backup(&options.replica, answer::<Shops>),
         _ => serve_backup(&options.replica, answer::<Bank>),
     }

@@ -5,7 +5,8 @@
 
 use super::{
     accounts::{key, two_keys},
-    once::{self, Subject},
+    measurement::{self, Restate, Subject},
+    workflows::STEPS,
 };
 use crate::{
     child,
@@ -47,17 +48,6 @@ const WARM_UP: Duration = Duration::from_secs(2);
 const PARTITIONS: usize = 4;
 /// This many calls to different keys almost certainly reach every partition.
 const PROBES: u64 = 32;
-
-/// The programs that the comparison needs.
-#[derive(Debug, clap::Args)]
-pub(super) struct Restate {
-    /// Restate's server, from the npm package `@restatedev/restate-server`: a path, or a name in PATH.
-    #[arg(long, default_value = "restate-server")]
-    restate_server: String,
-    /// A release build of the package in `benches/restate`. By default it is next to this binary.
-    #[arg(long)]
-    restate_service: Option<PathBuf>,
-}
 
 impl Restate {
     fn service(&self) -> Result<PathBuf, String> {
@@ -169,18 +159,19 @@ struct Cluster {
     _processes: Vec<Process>,
 }
 
-/// Measures calls or transfers on a new cluster, and checks the sum of all balances.
-pub(super) async fn measure(options: &once::Options) -> Fallible<Figures> {
+/// Measures calls, transfers or workflows on a new cluster, and checks the sum of all balances.
+pub(super) async fn measure(options: &measurement::Options) -> Fallible<Figures> {
     let cluster = options.restate.start(&options.directory).await?;
-    let transfers = options.subject == Subject::RestateTransfers;
+    let subject = options.subject;
     let mut customers = Vec::new();
     for &port in cluster.ingress.iter().cycle().take(options.clients) {
-        customers.push(Customer { http: Http::connect(port).await?, accounts: options.accounts, transfers });
+        customers.push(Customer { http: Http::connect(port).await?, accounts: options.accounts, subject });
     }
     let time = seconds(options.seconds)?;
-    let (figures, acknowledged) = callers::run_during(customers, WARM_UP, once::wait(time), None).await?;
+    let (figures, acknowledged) =
+        callers::run_during(customers, WARM_UP, measurement::wait(time), None).await?;
 
-    let expected = if transfers { 0 } else { acknowledged };
+    let expected = if subject == Subject::RestateCalls { acknowledged } else { 0 };
     let query = json!({ "query": "SELECT sum(CAST(value_utf8 AS BIGINT)) AS cents FROM state" });
     let settled = async || {
         let answer = Http::connect(cluster.admin).await?.post("/query", &query).await?;
@@ -188,18 +179,22 @@ pub(super) async fn measure(options: &once::Options) -> Fallible<Figures> {
         if *cents == expected { Ok(()) } else { Err(format!("they hold {cents} cents, not {expected}")) }
     };
     eventually("Restate's accounts do not add up", settled).await?;
-    Ok(once::named(&figures))
+    Ok(measurement::named(&figures))
 }
 
 struct Customer {
     http: Http,
     accounts: u64,
-    transfers: bool,
+    subject: Subject,
 }
 
 impl Caller for Customer {
     async fn call(&mut self, random: u64) -> Result<(), String> {
-        let (path, body) = if self.transfers {
+        if self.subject == Subject::RestateWorkflows {
+            let sum = self.http.post(&format!("/Chain/{random}/run"), &json!(STEPS)).await?;
+            return if sum == STEPS { Ok(()) } else { Err(format!("{STEPS} steps add up to {sum}")) };
+        }
+        let (path, body) = if self.subject == Subject::RestateTransfers {
             let (from, to) = two_keys(random, self.accounts);
             (format!("/Account/{from}/pay"), json!({ "to": to, "cents": 1 }))
         } else {

@@ -1,7 +1,5 @@
-//! Measures how a replica catches up while the group keeps serving: from a large snapshot on disk, and from a
-//! long log in memory.
+//! Measures how a replica catches up while the group keeps serving, from a large snapshot on disk.
 
-mod far_behind;
 mod snapshot;
 mod watch;
 
@@ -11,12 +9,9 @@ use vsr_benches::results::{Machine, Measured, Results, median, spread};
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Options {
-    /// Size of the state that is snapshotted, sent and installed, in MiB. 0 skips this measurement.
-    #[arg(long, default_value_t = 1024)]
+    /// Size of the state that is snapshotted, sent and installed, in MiB.
+    #[arg(long, default_value_t = 1024, value_parser = clap::value_parser!(u64).range(1..))]
     mib: u64,
-    /// Number of operations that the replica has missed. 0 skips this measurement.
-    #[arg(long, default_value_t = 10_000_000)]
-    behind: u64,
     /// Number of rounds.
     #[arg(long, default_value_t = 5)]
     rounds: usize,
@@ -31,25 +26,14 @@ pub(crate) struct Options {
 pub(crate) async fn run(options: Options) -> Result<(), String> {
     let machine = Machine::this();
     println!("{machine}");
-    let mut measured = Vec::new();
-    if options.mib > 0 {
-        println!("\n{}", snapshot::what(options.mib));
-        let rounds = snapshot::measure(options.mib, options.rounds, &options.directory).await?;
-        measured.extend(results("snapshot", ("state_mib", options.mib), rounds));
-    }
-    if options.behind > 0 {
-        println!("\n{}", far_behind::what(options.behind));
-        let mut rounds = Vec::new();
-        for _ in 0..options.rounds {
-            rounds.push(far_behind::measure(options.behind).await?);
-        }
-        measured.extend(results("far-behind", ("behind", options.behind), rounds));
-    }
+    println!("\n{}", snapshot::what(options.mib));
+    let measured =
+        results(options.mib, snapshot::measure(options.mib, options.rounds, &options.directory).await?);
     options.json.as_ref().map_or(Ok(()), |path| Results { machine, measured }.write(path))
 }
 
 /// Prints the median of each figure, sorted by name, and returns the results.
-fn results(what: &str, (parameter, value): (&str, u64), rounds: Vec<Figures>) -> Vec<Measured> {
+fn results(mib: u64, rounds: Vec<Figures>) -> Vec<Measured> {
     let names = rounds.first().map(|figures| figures.keys().cloned().collect()).unwrap_or_default();
     let names: Vec<String> = names;
     for name in &names {
@@ -61,7 +45,8 @@ fn results(what: &str, (parameter, value): (&str, u64), rounds: Vec<Figures>) ->
     let one = |(index, figures)| Measured {
         bench: "catch-up".to_owned(),
         system: "vsr".to_owned(),
-        parameters: [("what".to_owned(), what.to_owned()), (parameter.to_owned(), value.to_string())].into(),
+        parameters: [("what".to_owned(), "snapshot".to_owned()), ("state_mib".to_owned(), mib.to_string())]
+            .into(),
         figures,
         round: index + 1,
     };

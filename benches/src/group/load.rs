@@ -104,15 +104,6 @@ impl Load {
         Ok((result, figures.map(|(name, value)| (name.to_owned(), value)).into()))
     }
 
-    /// Measures the load for a fixed time.
-    pub(crate) async fn measure_for(&mut self, time: Duration) -> Result<Figures, String> {
-        let slept = async {
-            tokio::time::sleep(time).await;
-            Ok(())
-        };
-        self.measure(slept).await.map(|((), figures)| figures)
-    }
-
     /// Waits until the total number of operations reaches `operations`.
     ///
     /// # Errors

@@ -17,7 +17,7 @@ pub(crate) struct Put {
 }
 
 /// The length of an encoded key, padded to match the other benchmarks.
-pub(super) const KEY_BYTES: usize = 16;
+const KEY_BYTES: usize = 16;
 
 impl Payload for Put {
     fn encode(&self, into: &mut Vec<u8>) {

@@ -66,45 +66,12 @@ pub(super) fn pictures<'a>(bench: &str, all: &'a [Measured]) -> Vec<Picture<'a>>
             let charts = vec![set("No pipelining (-P 1)", "1"), set("Pipelines of 16 (-P 16)", "16")];
             vec![("resp", "SET with redis-benchmark", charts)]
         }
-        "growth" => {
-            let by = |axis, title, x, scale| {
-                filtered(title, Some(Axis("value", x, scale)), RATE, &[("axis", axis)])
-            };
-            let charts = vec![
-                by("keys", "Number of keys", "keys", Log),
-                by("size", "Size of a value", "bytes", Log),
-                by("replicas", "Size of the group", "replicas", Linear),
-                by("groups", "Groups in one process", "groups of three", Log),
-                by("log", "Length of the log", "operations kept behind a snapshot", Log),
-            ];
-            vec![("growth", "Throughput as work grows: one process, in memory", charts)]
-        }
-        "endurance" => {
-            let x = Some(Axis("millions", "millions of operations", Linear));
-            let memory = chart("Resident memory", x, Axis("resident_mib", "MiB", Linear));
-            vec![(
-                "endurance",
-                "A long run in one process, in memory",
-                vec![chart("Throughput", x, RATE), memory],
-            )]
-        }
-        "view-change" => {
-            let charts = vec![dots("From the quorum of votes to the first commit", "view_change_ms", "ms")];
-            vec![(
-                "view-change",
-                "View change with uncommitted operations, without failure detection",
-                charts,
-            )]
-        }
         "catch-up" => {
             let charts = vec![
                 dots("Taking a snapshot", "taking_mb_per_second", "MB/s"),
                 dots("Sending it", "sending_mb_per_second", "MB/s"),
                 dots("Installing it", "installing_mb_per_second", "MB/s"),
                 dots("p99 of writes meanwhile", "p99_ratio", "ratio to the p99 before"),
-                dots("In memory: throughput before", "ops_per_second_before", RATE.1),
-                dots("In memory: throughput meanwhile", "ops_per_second_meanwhile", RATE.1),
-                dots("In memory: throughput afterwards", "ops_per_second_afterwards", RATE.1),
             ];
             vec![("catch-up", "A replica catches up", charts)]
         }
@@ -127,7 +94,6 @@ fn series(it: &Measured) -> String {
     match it.bench.as_str() {
         "reads" => format!("{system}, {}", variant("reads")),
         "failover" => format!("{system}, {}", variant("preset")),
-        "growth" => format!("{system}, workers: {}", variant("workers")),
         _ => system.to_owned(),
     }
 }

@@ -3,7 +3,6 @@
 use super::{
     etcd,
     members::{Members, Timers, eventually},
-    openraft,
     system::System,
     vsr_kv,
 };
@@ -21,7 +20,6 @@ pub(crate) struct Group {
 enum Kind {
     VsrKv,
     Etcd,
-    Openraft,
 }
 
 /// Where clients go, member by member.
@@ -50,7 +48,6 @@ impl Group {
         let kind = match system {
             System::VsrKv { .. } => Kind::VsrKv,
             System::Etcd => Kind::Etcd,
-            System::Openraft(_) => Kind::Openraft,
             other => return Err(format!("{other} has no failover")),
         };
         Ok(Self { kind, members: system.start(directory, Some(timers)).await? })
@@ -59,7 +56,7 @@ impl Group {
     pub(crate) fn endpoints(&self) -> Endpoints {
         match self.kind {
             Kind::Etcd => Endpoints::Etcd(self.members.ports.clone()),
-            Kind::VsrKv | Kind::Openraft => Endpoints::Resp(self.members.ports.clone()),
+            Kind::VsrKv => Endpoints::Resp(self.members.ports.clone()),
         }
     }
 
@@ -68,7 +65,6 @@ impl Group {
         eventually("no leader was elected", async || match self.kind {
             Kind::VsrKv => vsr_kv::primary(&self.members.admin).await,
             Kind::Etcd => etcd::leader(&self.members.ports).await,
-            Kind::Openraft => openraft::leader(&self.members.ports).await,
         })
         .await
     }
@@ -78,21 +74,13 @@ impl Group {
         self.members.processes[member].kill().await
     }
 
-    /// Restarts a killed member, and waits until all have caught up. For openraft it restarts all members,
-    /// because a member that forgot its votes must not rejoin.
+    /// Restarts a killed member, and waits until all have caught up.
     pub(crate) async fn restart(&mut self, member: usize) -> Result<(), String> {
-        let forgetful = self.kind == Kind::Openraft;
-        for other in (0..self.members.programs.len()).filter(|other| forgetful && *other != member) {
-            self.kill(other).await?;
-        }
-        for started in (0..self.members.programs.len()).filter(|started| forgetful || *started == member) {
-            self.members.processes[started] = self.members.programs[started].start()?;
-        }
+        self.members.processes[member] = self.members.programs[member].start()?;
         for member in 0..self.members.programs.len() {
             eventually("a restarted member did not become ready", async || match self.kind {
                 Kind::VsrKv => vsr_kv::ready(self.members.admin[member]).await,
                 Kind::Etcd => etcd::ready(self.members.ports[member], &self.members.ports).await,
-                Kind::Openraft => openraft::leader(&self.members.ports).await.map(|_| ()),
             })
             .await?;
         }

@@ -4,7 +4,6 @@ mod etcd;
 mod floor;
 mod group;
 mod members;
-mod openraft;
 mod redis;
 mod running;
 mod system;
@@ -12,6 +11,5 @@ mod vsr_kv;
 
 pub(crate) use group::{Endpoints, Failed, Group};
 pub(crate) use members::{Timers, eventually};
-pub(crate) use openraft::TimeoutIs;
 pub(crate) use running::Running;
 pub(crate) use system::{Absent, System, installed};

@@ -3,7 +3,6 @@
 use super::{
     etcd, floor,
     members::{Members, Timers},
-    openraft::{self, TimeoutIs},
     redis, vsr_kv,
 };
 use crate::load::Load;
@@ -21,8 +20,6 @@ pub(crate) enum System {
     VsrKvInMemory { program: PathBuf },
     /// Three processes of etcd.
     Etcd,
-    /// Three processes of openraft 0.9, in memory: only `failover` has them.
-    Openraft(TimeoutIs),
     /// A primary and two backups without a protocol; over files of zeros or not.
     Floor { zero_filled: bool },
     /// One Redis that flushes every write, or keeps all in memory: no replication at all.
@@ -66,9 +63,6 @@ impl System {
             Self::VsrKv { program } => vsr_kv::start(program, directory, timers).await,
             Self::VsrKvInMemory { program } => vsr_kv::start_in_memory(program, directory).await,
             Self::Etcd => etcd::start(directory, timers).await,
-            Self::Openraft(timeout) => {
-                openraft::start(directory, timers.ok_or("openraft needs timers")?, *timeout).await
-            }
             Self::Floor { zero_filled } => floor::start(*zero_filled, directory).await,
             Self::Redis { durable } => redis::start(*durable, directory).await,
         }
@@ -80,8 +74,6 @@ impl System {
             Self::VsrKv { .. } => "vsr-kv",
             Self::VsrKvInMemory { .. } => "vsr-kv-memory",
             Self::Etcd => "etcd",
-            Self::Openraft(TimeoutIs::Least) => "openraft",
-            Self::Openraft(TimeoutIs::Most) => "openraft-low",
             Self::Floor { zero_filled: false } => "floor",
             Self::Floor { zero_filled: true } => "floor-zeros",
             Self::Redis { durable: true } => "redis",
@@ -99,7 +91,7 @@ impl System {
 
     fn is_installed(&self) -> bool {
         match self {
-            Self::VsrKv { .. } | Self::VsrKvInMemory { .. } | Self::Openraft(_) | Self::Floor { .. } => true,
+            Self::VsrKv { .. } | Self::VsrKvInMemory { .. } | Self::Floor { .. } => true,
             Self::Etcd => crate::processes::is_installed("etcd"),
             Self::Redis { .. } => crate::processes::is_installed("redis-server"),
         }
@@ -116,8 +108,6 @@ impl fmt::Display for System {
             }
             Self::VsrKvInMemory { .. } => "vsr-kv dev, memory",
             Self::Etcd => "etcd ×3",
-            Self::Openraft(TimeoutIs::Least) => "openraft 0.9 ×3",
-            Self::Openraft(TimeoutIs::Most) => "openraft 0.9 ×3, low",
             Self::Floor { zero_filled: false } => "floor ×3",
             Self::Floor { zero_filled: true } => "floor over zeros ×3",
             Self::Redis { durable: true } => "Redis ×1, always",

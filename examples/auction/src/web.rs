@@ -15,7 +15,10 @@ use axum::{
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::{
+    sync::{Mutex, PoisonError},
+    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+};
 use tokio::task::JoinSet;
 use vsr_actor::actors::{Actor, ActorError, ActorSystem, Failure};
 
@@ -198,10 +201,21 @@ impl From<ActorError> for Error {
                 Self(StatusCode::UNPROCESSABLE_ENTITY, error.to_string())
             }
             ActorError::Request(_) | ActorError::Failed(Failure::Overloaded { .. }) => {
+                log_outage(&error);
                 Self(StatusCode::SERVICE_UNAVAILABLE, format!("retry with the same Idempotency-Key: {error}"))
             }
             _ => Self(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()),
         }
+    }
+}
+
+/// Logs once a second at most, because every request fails during an outage.
+fn log_outage(error: &ActorError) {
+    static LOGGED: Mutex<Option<Instant>> = Mutex::new(None);
+    let mut logged = LOGGED.lock().unwrap_or_else(PoisonError::into_inner);
+    if logged.is_none_or(|at| at.elapsed() >= Duration::from_secs(1)) {
+        *logged = Some(Instant::now());
+        tracing::warn!(%error, "requests fail with status 503");
     }
 }
 

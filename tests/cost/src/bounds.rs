@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bound_is_neither_passed_nor_loose() {
+    fn a_cost_above_or_far_below_its_bound_is_reported() {
         assert_eq!(verdict(10.0, 10.0, 0.0), None);
         assert_eq!(verdict(10.1, 10.0, 0.0), Some("ABOVE the bound of"));
         assert_eq!(verdict(8.4, 10.0, 0.0), Some("far BELOW the bound of"));
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_as_the_same() {
+    fn the_bounds_round_trip_through_toml() {
         let bounds = Bounds::committed().expect("the committed file is read");
         let again: Bounds = toml::from_str(&bounds.to_string()).expect("it is TOML");
         assert_eq!(again.to_string(), bounds.to_string());

@@ -1,21 +1,18 @@
 //! Three servers and their clients.
 
-use crate::{
-    check::History,
-    process::{Process, reserve_ports, status, until},
-};
+use crate::check::History;
 use serde_json::Value;
 use std::{
     fs,
     io::{BufRead, BufReader},
-    net::TcpListener,
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::Stdio,
     sync::{Arc, Mutex},
     thread::{self, JoinHandle},
 };
 use vsr_actor::Backup;
 use vsr_deploy_tests::{Bank, LEDGER, Receipt, Release, Reply};
+use vsr_test_support::{Directory, Process, command, free_ports, get, until};
 
 pub(crate) const IDS: [usize; 3] = [0, 1, 2];
 
@@ -39,19 +36,6 @@ struct Client {
     reader: JoinHandle<()>,
 }
 
-/// The directory is kept if the test fails, because it has the logs.
-struct Directory(PathBuf);
-
-impl Drop for Directory {
-    fn drop(&mut self) {
-        if thread::panicking() {
-            eprintln!("the logs are in {}", self.0.display());
-        } else {
-            let _ = fs::remove_dir_all(&self.0);
-        }
-    }
-}
-
 pub(crate) struct Group {
     servers: [Option<Process>; 3],
     clients: Vec<Client>,
@@ -60,7 +44,6 @@ pub(crate) struct Group {
     flags: &'static str,
     processes: usize,
     first_port: u16,
-    _reservation: TcpListener,
     // Last, so that the processes have ended before it is removed.
     directory: Directory,
 }
@@ -68,19 +51,14 @@ pub(crate) struct Group {
 impl Group {
     /// Starts a new group whose servers get `flags`, and a client with each binary of `clients`.
     pub(crate) fn start(build: Build, flags: &'static str, clients: &[&'static Path]) -> Self {
-        let (first_port, _reservation) = reserve_ports();
-        let directory = std::env::temp_dir().join(format!("vsr-deploys-{}-{first_port}", std::process::id()));
-        let _ = fs::remove_dir_all(&directory);
-        fs::create_dir_all(&directory).expect("writable");
         let mut group = Self {
             servers: Default::default(),
             clients: Vec::new(),
             build,
             flags,
             processes: 0,
-            first_port,
-            _reservation,
-            directory: Directory(directory),
+            first_port: free_ports(9),
+            directory: Directory::default(),
         };
         group.start_servers(&IDS, build);
         clients.iter().for_each(|binary| group.start_client(binary));
@@ -97,15 +75,16 @@ impl Group {
     }
 
     pub(crate) fn data(&self, id: usize) -> PathBuf {
-        self.directory.0.join(format!("data-{id}"))
+        self.directory.join(format!("data-{id}"))
     }
 
     fn spawn(&mut self, build: Build, line: &str, stdout: Stdio) -> Process {
-        let mut command = Command::new(build.binary);
-        command.args(line.split_whitespace()).current_dir(&self.directory.0).stdout(stdout);
+        let mut command = command(build.binary, line, &self.directory);
+        // The bank panics often, and a backtrace takes long in a debug build.
+        command.env("RUST_BACKTRACE", "0").stdin(Stdio::piped()).stdout(stdout);
         command.env(Release::VARIABLE, serde_json::to_string(&build.release).expect("it has no maps"));
         self.processes += 1;
-        Process::spawn(&mut command, self.directory.0.join(format!("output-{:03}", self.processes)))
+        Process::logging_to(&mut command, &self.directory.join(format!("output-{:03}", self.processes)))
     }
 
     /// Starts a server that the group does not keep track of.
@@ -201,7 +180,7 @@ impl Group {
     }
 
     pub(crate) fn terminate(&mut self, id: usize) {
-        self.servers[id].take().expect("it runs").terminate();
+        self.servers[id].take().expect("it runs").stop();
     }
 
     /// Kills some servers at once, and starts them with `build`.
@@ -230,7 +209,7 @@ impl Group {
 
     /// Returns the state that one replica holds, and the number of its last operation.
     fn state_of(&mut self, id: usize) -> Result<(u64, Bank<1>), String> {
-        let file = self.directory.0.join(format!("backup-{id}"));
+        let file = self.directory.join(format!("backup-{id}"));
         let _ = fs::remove_file(&file);
         let line = format!("backup --admin {} --to backup-{id}", self.address(Port::Admin, id));
         let mut command = self.spawn(self.build, &line, Stdio::null());
@@ -262,9 +241,15 @@ impl Group {
                 [(a, _), (b, _)] => Err(format!("the replicas are at the operations {op}, {a} and {b}")),
             }
         });
-        let ledger = fs::read_to_string(self.directory.0.join(LEDGER)).expect("there were payouts");
+        let ledger = fs::read_to_string(self.directory.join(LEDGER)).expect("there were payouts");
         // A server that was killed in the middle of a line has not finished that payout.
         let ledger = ledger.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
         check(&History { replies, ledger, states });
     }
+}
+
+fn status(port: u16) -> Result<Value, String> {
+    let answer =
+        get(("127.0.0.1", port), "/status").map_err(|error| format!("the admin port {port}: {error}"))?;
+    answer.split_once("\r\n\r\n").and_then(|(_, body)| serde_json::from_str(body).ok()).ok_or(answer)
 }

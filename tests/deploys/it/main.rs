@@ -8,7 +8,6 @@
 
 mod check;
 mod group;
-mod process;
 
 use check::Violation;
 use group::{Build, Group, IDS};

@@ -196,7 +196,7 @@ fn a_tick_that_is_lost_with_a_snapshot_is_found() {
 }
 
 #[test]
-fn what_comes_from_outside_is_not_blamed_on_the_snapshot() {
+fn nondeterminism_from_the_factory_is_not_blamed_on_the_snapshot() {
     struct Numbered {
         late: bool,
     }
@@ -240,7 +240,7 @@ machine!(Large, |this, commit, _order| {
 });
 
 #[test]
-fn a_large_state_takes_no_longer_than_patience_lasts() {
+fn a_simulation_with_a_large_state_installs_snapshots_without_timing_out() {
     let simulation = Simulation::new(1, || Large(vec![7; 1 << 17])).workload(order).seeds(8);
     let report = simulation.run().unwrap();
     assert!(report.snapshots_installed > 0, "{report}");

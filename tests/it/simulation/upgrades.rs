@@ -95,7 +95,7 @@ fn wrong<const ASKS: bool, const WAITS: bool>() -> Failure {
 }
 
 #[test]
-fn a_program_that_asks_takes_the_place_of_another() {
+fn a_correct_upgrade_passes_with_version_activations_and_snapshot_installs() {
     let report = upgrade::<true, true>().seeds(4 * FEW).run().unwrap();
     assert!(report.change_overs > 0 && report.snapshots_installed > 0, "{report}");
 }

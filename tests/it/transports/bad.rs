@@ -272,81 +272,81 @@ async fn catches(check: Check, fault: Fault, told: &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_mangles() {
+async fn a_transport_that_corrupts_messages_is_detected() {
     catches(Check::EveryKindArrivesIntact, Fault::Mangles, "received a message that was never sent").await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_drops_large_messages() {
+async fn a_transport_that_drops_large_messages_is_detected() {
     catches(Check::TheLargestArrives, Fault::DropsLarge, "DoViewChange of 17").await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_misdelivers() {
+async fn a_transport_that_delivers_to_the_wrong_replica_is_detected() {
     catches(Check::OnlyTheAddresseeGetsIt, Fault::Misdelivers, "arrived at").await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_panics_when_it_is_full() {
+async fn a_transport_that_panics_on_a_full_queue_is_detected() {
     catches(Check::SendingNeverWaits, Fault::Panics, "panicked at message 1025 of 5017: no room").await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_without_a_bound() {
+async fn a_transport_with_an_unbounded_queue_is_detected() {
     catches(Check::QueuesAreBounded, Fault::Unbounded, "the send queue is unbounded").await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_with_a_task_for_each_message() {
+async fn a_transport_that_spawns_a_task_per_message_is_detected() {
     catches(Check::QueuesAreBounded, Fault::TaskForEach, "100000 tasks wait").await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_waits_for_a_peer_before_it_serves_the_next() {
+async fn a_transport_with_head_of_line_blocking_is_detected() {
     catches(Check::ADeadPeerDisturbsNobody, Fault::HeadOfLine, "while R2 hangs").await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_trusts_all() {
+async fn a_transport_that_does_not_check_the_sender_is_detected() {
     catches(Check::StrangersAreShutOut, Fault::TrustsAll, "claims to be R2").await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_never_reconnects() {
+async fn a_transport_that_never_reconnects_is_detected() {
     catches(Check::ARestartedPeerIsReachedAgain, Fault::NeverReconnects, "after R1 was restarted").await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_speaks_to_the_dead() {
+async fn a_transport_that_delivers_to_a_stopped_replica_after_a_restart_is_detected() {
     catches(Check::ARestartedPeerIsReachedAgain, Fault::HandsToTheDead, "R1 was restarted").await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_leaks_tasks() {
+async fn a_transport_that_leaks_tasks_is_detected() {
     catches(Check::NoTaskIsLeft, Fault::Leaks, "3 tasks").await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_carries_nothing() {
+async fn a_transport_that_delivers_nothing_is_detected() {
     catches(Check::AGroupServes, Fault::Mute, "a quorum of replicas cannot be reached").await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_breaks_at_the_first_crash() {
+async fn a_transport_that_never_reconnects_fails_the_failover_check() {
     catches(Check::AGroupFailsOver, Fault::NeverReconnects, "which was restarted").await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_waits_for_room() {
+async fn a_transport_that_blocks_on_a_full_queue_is_detected() {
     catches(Check::SendingNeverWaits, Fault::Blocks, "the call blocked at message").await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_carries_nothing_does_no_good_on_a_bad_day_either() {
+async fn a_transport_that_delivers_nothing_fails_the_bad_network_check() {
     catches(Check::ABadNetworkLosesNothing, Fault::Mute, "only 0 of 120 requests were answered").await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_forges_acknowledgements() {
+async fn a_transport_that_forges_acknowledgements_is_detected() {
     catches(Check::ABadNetworkLosesNothing, Fault::Forges, "that no replica had sent").await;
 }

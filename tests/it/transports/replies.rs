@@ -77,26 +77,26 @@ async fn catches(check: ReplyCheck, fault: Fault, told: &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_answers_twice() {
+async fn a_reply_transport_that_answers_twice_is_detected() {
     catches(ReplyCheck::EachIsAnsweredOnce, Fault::AnswersTwice, "was answered 2 times").await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_loses_replies() {
+async fn a_reply_transport_that_loses_replies_is_detected() {
     catches(ReplyCheck::EachIsAnsweredOnce, Fault::LosesReplies, "never answered, nor were 11 more").await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_mixes_callers_up() {
+async fn a_reply_transport_that_mixes_up_callers_is_detected() {
     catches(ReplyCheck::EachIsAnsweredOnce, Fault::MixesUp, "never answered").await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_loses_errors() {
+async fn a_reply_transport_that_loses_errors_is_detected() {
     catches(ReplyCheck::ErrorsAreAnswersToo, Fault::LosesErrors, "never answered, nor were 19 more").await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_forgets_who_asked() {
+async fn a_reply_transport_that_forgets_its_callers_fails_the_failover_check() {
     catches(ReplyCheck::AFailoverLosesNoAnswer, Fault::ForgetsAfterAWhile, "never answered").await;
 }

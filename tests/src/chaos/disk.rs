@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_damaged_and_a_copy_brings_it_back() {
+    fn damage_hits_only_written_bytes_and_a_copy_restores_the_file() {
         let root = std::env::temp_dir().join(format!("vsr-chaos-disk-{}", std::process::id()));
         let (data, copied) = (root.join("data"), root.join("copy"));
         fs::create_dir_all(&data).expect("it can be made");

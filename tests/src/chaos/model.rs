@@ -223,7 +223,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_sent_and_what_comes_back_are_the_same_operation() {
+    fn the_commands_and_replies_of_an_operation_match_the_model() {
         let on = |kind, act| Operation { key: Key { kind, number: 7 }, act };
         let text = |text: &str| Reply::Bulk(text.into());
         let joined = |operation: Operation| {

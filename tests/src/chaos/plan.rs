@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn weather_says_which_links_are_meant() {
+    fn each_network_fault_affects_the_expected_links() {
         let cut = |weather: &Weather| {
             let pairs = (0..3).flat_map(|from| (0..3).map(move |to| (from, to)));
             pairs.filter(|(from, to)| weather.link(1, *from, *to).is_some()).collect::<Vec<_>>()

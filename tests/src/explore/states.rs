@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_with_more_under_way_covers_one_with_less() {
+    fn a_state_with_more_messages_in_flight_covers_a_state_with_fewer() {
         let with = |inboxes| GroupState { inboxes, ..state(1) };
         let mut states = States::new();
         assert_eq!(states.add(&with([0b011, 0, 0]), 0, includes), Added::Yes);

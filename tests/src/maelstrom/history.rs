@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_register_could_have_replied_is_accepted() {
+    fn a_valid_register_history_is_accepted() {
         let (done, missing, differs) =
             (End::Replied(Reply::Done), End::Replied(Reply::Missing), End::Replied(Reply::Differs));
         assert_eq!(check(&[]), Ok(()));
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_unknown_may_happen_late_or_never() {
+    fn a_write_with_an_unknown_outcome_may_take_effect_late_or_never() {
         let unknown = End::Unknown(Some(0));
         let late = [
             (1, 2, Op::Write(1), unknown),

@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn partitions_cut_somebody_off_and_nobody_from_itself() {
+    fn a_partition_cuts_some_link_but_never_a_node_from_itself() {
         let mut random = Prng::new(1);
         for nodes in [2, 3, 4, 5, 7] {
             let (mut minorities, mut rings) = (0, 0);

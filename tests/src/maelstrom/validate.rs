@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_has_a_number_that_means_something() {
+    fn an_error_reply_needs_a_valid_code() {
         for code in [0, 1, 10, 11, 12, 13, 14, 20, 21, 22, 30, 1000, 4711] {
             let body = json!({ "type": "error", "in_reply_to": 1, "code": code, "text": "?", "more": [] });
             assert_eq!(validated(Kind::Cas, body), Ok(Answer::Error(code)));

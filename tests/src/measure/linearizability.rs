@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn long_histories_are_what_they_are_said_to_be() {
+    fn generated_histories_have_the_expected_verdict_length_and_share_of_unknown_calls() {
         linearizability(2).expect("true ones are accepted, false ones are not");
         let (calls, unknown) = history(1);
         assert_eq!(calls.len() as u64, OPERATIONS);

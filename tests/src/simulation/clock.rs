@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn clocks_stop_jump_and_go_on() {
+    fn a_simulated_clock_can_stop_resume_and_jump() {
         let mut clock = Clock::new(1000, 0, 0);
         clock.stop(10, 50);
         assert_eq!(clock.now(10), clock.now(60));

@@ -128,7 +128,8 @@ impl<M: StateMachine> Hosted for Actor<M> {
                 if work.next_request().is_none() {
                     return;
                 }
-                executor.execute(work, (hooks.lend)(&self.machine), &Slice::default());
+                let read = executor.execute(work, (hooks.lend)(&self.machine), &Slice::default());
+                read.expect("the simulated disk recovers within the attempts of a read");
             }
         };
         called(execute, || "the primary's executor".into())

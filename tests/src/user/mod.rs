@@ -45,20 +45,8 @@ use vsr_actor::{Commit, Payload, StateMachine, encoding, linearizability::Model}
 /// Snapshots are not compared byte by byte, because a `HashMap` may be written in any order.
 ///
 /// ```
-/// use vsr_actor::prelude::*;
 /// use vsr_test::{Faults, Simulation};
-///
-/// #[derive(Default, Serialize, Deserialize)]
-/// struct Counter { total: i64 }
-///
-/// impl StateMachine for Counter {
-///     type Operation = i64;
-///     type Reply = i64;
-///     fn handle_commit(&mut self, _commit: &Commit, add: i64) -> i64 {
-///         self.total += add;
-///         self.total
-///     }
-/// }
+/// # use vsr_actor::doc_example::Counter;
 ///
 /// let report = Simulation::new(1, Counter::default)
 ///     .replicas(5)

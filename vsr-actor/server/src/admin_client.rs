@@ -2,7 +2,7 @@
 
 use crate::{
     Program,
-    admin::FINAL,
+    http::FINAL,
     settings::{OptionsError, refuse_empty_variable},
     sockets,
     tls::{self, ClientTls, TlsError},

@@ -3,9 +3,9 @@
 use crate::{
     admin::Admin,
     group::Group,
-    live::{Journal, Live},
-    machine::{App, BoxFuture, PortLaunch},
-    replica::AnyCluster,
+    live::{Live, journal::Journal},
+    machine::{App, PortLaunch},
+    replica::{AnyCluster, BoxFuture},
     serve::beside,
     settings::{OptionsError, Peer, paths},
     sockets,

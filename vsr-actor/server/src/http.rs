@@ -27,6 +27,9 @@ use tokio::{
 };
 use tracing::{debug, warn};
 
+/// The header of a refusal after which a command should not try other replicas.
+pub(crate) const FINAL: &str = "vsr-final";
+
 /// The maximum number of concurrent connections. Further ones wait to be accepted.
 const CONNECTIONS_MAX: usize = 64;
 /// The time allowed for a request and its response, or between two chunks of a streamed response.
@@ -255,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_of_other_sites_are_told_from_those_of_this_port() {
+    fn requests_with_a_foreign_origin_or_host_name_are_recognised() {
         let from = |host: &str, origin: Option<&str>| {
             let mut headers = HeaderMap::new();
             headers.insert(HOST, HeaderValue::from_str(host).expect("a value"));

@@ -26,6 +26,7 @@ mod admin_client;
 pub mod auth;
 pub mod backup;
 mod command_line;
+mod demo;
 pub mod dev;
 mod group;
 mod http;

@@ -3,13 +3,13 @@
 use crate::{
     Program,
     actors::effects::EffectsTask,
-    command_line::Demo,
-    live::Journal,
-    replica::{AnyCluster, AnyReplica, handle},
+    demo::Demo,
+    live::journal::Journal,
+    replica::{AnyCluster, AnyReplica, BoxFuture, handle},
     settings::{OptionsError, Peer, paths},
 };
 use async_trait::async_trait;
-use std::{fmt, io, path::Path, pin::Pin, sync::Arc};
+use std::{fmt, io, path::Path, sync::Arc};
 use tokio::net::TcpListener;
 use vsr_actor::{
     Backup, ClientListener, ClientPort, ClientSecurity, Cluster, ClusterBuilder, ClusterError, Config,
@@ -18,7 +18,6 @@ use vsr_actor::{
     vsr_core::{ClusterId, Record},
 };
 
-pub(crate) type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 pub(crate) type Task = Arc<dyn Fn(&AnyReplica) -> BoxFuture<'static, ()> + Send + Sync>;
 pub(crate) type Route =
     Arc<dyn Fn(&App, &AnyReplica, String) -> BoxFuture<'static, Result<String, String>> + Send + Sync>;

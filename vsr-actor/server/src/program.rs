@@ -1,19 +1,27 @@
 //! How an application presents itself to its operator: its name, and the wording of its messages.
 
-use crate::{
-    actors::{self, monitor::ReadStats},
-    settings::secrets::without_editor_marks,
-};
+use crate::replica::{AnyReplica, BoxFuture};
 use std::{
     env,
     error::Error,
     io::{self, Write as _},
 };
-use vsr_actor::ErrorChain;
+use vsr_actor::{ErrorChain, actors::Stats};
 
 /// Messages name these commands in backticks and without the binary, whose name only [`Program`] knows.
 const COMMANDS: [&str; 9] =
     ["dev", "serve", "members", "backup", "verify", "restore", "inspect", "force", "top"];
+
+/// The commands that only a server with actors has.
+const ACTOR_COMMANDS: [&str; 4] = ["actors", "dead-letters", "effects", "workflows"];
+
+/// Tells the operator what to do about effects after a restore or a force.
+pub(crate) const HELD: &str = "Effects are held after a restore or a force, because the original group may \
+    have run them. Check `effects list`, drop unwanted ones with `effects discard`, \
+    then run `effects resume`.";
+
+/// Reads the numbers of the actors from a replica's own state, which needs no quorum.
+pub(crate) type ReadStats = fn(&AnyReplica) -> BoxFuture<'static, Option<Stats>>;
 
 /// The environment variable from which commands take the admin token.
 pub(crate) const TOKEN_VARIABLE: &str = "VSR_ADMIN_TOKEN";
@@ -90,7 +98,7 @@ impl Program {
     /// Puts the name of the binary before each command that `text` names in backticks.
     pub(crate) fn message(&self, text: &str) -> String {
         let is_known =
-            |name| COMMANDS.contains(&name) || self.actors.is_some() && actors::COMMANDS.contains(&name);
+            |name| COMMANDS.contains(&name) || self.actors.is_some() && ACTOR_COMMANDS.contains(&name);
         let parts = text.split('`').enumerate().map(|(index, part)| {
             let is_command = index % 2 == 1 && part.split(' ').next().is_some_and(is_known);
             if is_command {
@@ -109,7 +117,7 @@ impl Program {
 
     /// Adds what every new group needs to the advice of `restore` or `force`.
     pub(crate) fn after_new_group(&self, advice: String) -> String {
-        if self.actors.is_some() { format!("{advice}\n{}", self.message(actors::HELD)) } else { advice }
+        if self.actors.is_some() { format!("{advice}\n{}", self.message(HELD)) } else { advice }
     }
 
     /// Returns the name in the form that starts the names of metrics and, in upper case, of variables.
@@ -168,6 +176,11 @@ fn in_flags(text: &str) -> String {
         }
     }
     output + rest
+}
+
+/// Drops a byte order mark and final line breaks.
+pub(crate) fn without_editor_marks(text: &str) -> &str {
+    text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n'])
 }
 
 #[cfg(test)]

@@ -4,11 +4,13 @@
 
 use crate::http::IdleTimer;
 use async_trait::async_trait;
-use std::{any::Any, fmt::Debug, path::Path, sync::Arc};
+use std::{any::Any, fmt::Debug, path::Path, pin::Pin, sync::Arc};
 use vsr_actor::{
     BackupError, Change, ChangeError, Cluster, ClusterError, Dump, HandOverError, Handle, Members,
-    ReplicaError, ReplicaId, StateMachine, Status,
+    ReplicaError, ReplicaId, StateMachine, Status, encoding::on_disk::BackupReader,
 };
+
+pub(crate) type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 pub(crate) type AnyReplica = Arc<dyn Replica>;
 
@@ -23,6 +25,7 @@ pub(crate) trait Replica: Any + Debug + Send + Sync {
     async fn hand_over(&self, to: ReplicaId) -> Result<(), HandOverError>;
     /// Renews `timer` while the backup makes progress.
     async fn backup(&self, file: &Path, timer: IdleTimer) -> Result<(), BackupError>;
+    async fn backup_reader(&self) -> Result<Option<BackupReader>, BackupError>;
     async fn join(&self) -> Result<(), ReplicaError>;
     async fn shutdown(&self) -> Result<(), ReplicaError>;
 }
@@ -61,6 +64,10 @@ impl<M: StateMachine> Replica for Handle<M> {
 
     async fn backup(&self, file: &Path, timer: IdleTimer) -> Result<(), BackupError> {
         Handle::backup(self, file, move |_| timer.renew()).await.map(drop)
+    }
+
+    async fn backup_reader(&self) -> Result<Option<BackupReader>, BackupError> {
+        Handle::backup_reader(self).await
     }
 
     async fn join(&self) -> Result<(), ReplicaError> {

@@ -5,7 +5,8 @@ use crate::{
     actors::effects::EffectsTask,
     admin,
     backup::{self, BackupError},
-    command_line::{self, Command, Demo},
+    command_line::{self, Command},
+    demo::Demo,
     dev::{Dev, DevError, DevGroup},
     machine::{App, Route, Task, Typed},
     offline::{self, Force, ForceFlags, OfflineError, Restore},
@@ -135,7 +136,7 @@ impl<M: StateMachine> Server<M> {
 
     /// Sets the configuration of the replicas. [`Settings`] override its timeouts, its snapshot interval and
     /// its lease if they are given, and always decide the cluster id. The built-in `serve` also has flags for
-    /// `hold_version` and, with actors, for `hold_deliveries` and `handler_timeout`.
+    /// `hold_version` and, with actors, for `hold_deliveries`, `handler_timeout` and `actor_memory_bytes`.
     pub fn config(mut self, config: Config) -> Self {
         self.config = config;
         self

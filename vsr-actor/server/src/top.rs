@@ -2,7 +2,7 @@
 
 use crate::{
     admin_client::{self, Failure},
-    live::{EventLine, ReplicaInfo, Second, Update},
+    live::update::{EventLine, ReplicaInfo, Second, Update},
     tls::ClientTls,
 };
 use console::{Style, Term, measure_text_width, truncate_str};

@@ -65,6 +65,10 @@ use std::{fmt, ops::RangeInclusive};
 /// type Bank = Actors<Account, 2>;
 /// # Bank::default();
 /// ```
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not an actor type",
+    note = "implement `Actor` for the type that holds the actor's state, not for its messages"
+)]
 pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
     /// The name under which actors of this type are stored. It must be unique in a group, and never change.
     const NAME: &'static str;
@@ -72,10 +76,13 @@ pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
     /// The version that introduced this type. Messages to it are refused until that version is active.
     const SINCE: u32 = 0;
 
+    #[doc(hidden)]
+    const IS_WORKFLOW: bool = false;
+
     /// The messages that the actor receives from callers, other actors, timers and effects.
     type Message: Serialize + DeserializeOwned + Send + 'static;
 
-    /// The reply to a caller. The reply to any other message is dropped.
+    /// The reply to a caller, or to an actor that [asks](ActorContext::ask). Any other reply is dropped.
     type Reply: Serialize + DeserializeOwned + Send + 'static;
 
     /// Handles one message. It runs only at the primary, and need not be deterministic. After a failover it
@@ -109,6 +116,10 @@ pub trait Publish: Actor {
 /// Work outside the group that an actor [requests](ActorContext::effect), such as a payment or a webhook.
 ///
 /// It is stored until its result is committed, and [`Effects`](super::Effects) runs it at least once.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not an effect",
+    note = "implement `Effect` for it; an effect function takes the effect by value, as its first argument"
+)]
 pub trait Effect: Serialize + DeserializeOwned + Send + 'static {
     /// The name under which the effect is stored. It must be unique for its actor type, and never change.
     const NAME: &'static str;
@@ -136,6 +147,13 @@ pub trait Effect: Serialize + DeserializeOwned + Send + 'static {
 pub struct GaveUp {
     /// The error of the last attempt, or a note that an operator has discarded the effect.
     pub reason: String,
+}
+
+impl GaveUp {
+    /// Creates one for a test of [`Effect::into_message`].
+    pub fn new(reason: impl Into<String>) -> Self {
+        Self { reason: reason.into() }
+    }
 }
 
 /// The type and key of an actor.

@@ -2,6 +2,7 @@
 
 use super::{
     Actor, ActorError, ActorId, ActorSystem, Position, Publish, Watch,
+    connection::{Commits, READ_INTERVAL},
     limits::{check_idempotency_key, check_key},
     operation::{Command, Idempotency},
     state::events::Filter,
@@ -9,7 +10,10 @@ use super::{
     value::{decode, encode_checked},
 };
 use smol_str::SmolStr;
-use std::{fmt, marker::PhantomData};
+use std::{fmt, marker::PhantomData, time::Duration};
+
+/// The longest pause between two reads of [`ActorRef::wait_until`].
+const WAIT_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A reference to one actor, which need not exist yet. It is cheap to create and to clone.
 ///
@@ -35,8 +39,8 @@ use std::{fmt, marker::PhantomData};
 /// # }
 /// ```
 pub struct ActorRef<A> {
-    system: ActorSystem,
-    id: ActorId,
+    pub(super) system: ActorSystem,
+    pub(super) id: ActorId,
     idempotency_key: Option<SmolStr>,
     actor: PhantomData<fn() -> A>,
 }
@@ -87,6 +91,27 @@ impl<A: Actor> ActorRef<A> {
     pub async fn state(&self) -> Result<(A, Position), ActorError> {
         let (stored, position) = self.system.read_actor(self.id.clone()).await?;
         Ok((stored.map(|stored| stored.state.decode()).transpose()?.unwrap_or_default(), position))
+    }
+
+    /// Waits until the actor's state meets a condition, and returns that state. An actor that does not exist counts
+    /// as the default value.
+    ///
+    /// It reads the actor after commits, at first within milliseconds and later four times a second, so it can miss a
+    /// state that passes quickly. To see every change, or for thousands of waiters, use a [watch](Self::watch). It has
+    /// no timeout of its own, and is cancel safe.
+    ///
+    /// # Errors
+    /// Those of [`state`](Self::state).
+    pub async fn wait_until(&self, mut condition: impl FnMut(&A) -> bool) -> Result<A, ActorError> {
+        let (mut commits, mut pause) = (Commits::new(self.system.connection.clone()), READ_INTERVAL);
+        loop {
+            if let Some(state) = Some(self.state().await?.0).filter(&mut condition) {
+                return Ok(state);
+            }
+            tokio::time::sleep(pause).await;
+            commits.next().await;
+            pause = WAIT_INTERVAL.min(2 * pause);
+        }
     }
 
     /// Returns whether the actor has handled a message and was not deleted since.

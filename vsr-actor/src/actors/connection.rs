@@ -2,11 +2,11 @@
 
 use super::{
     ActorError, ActorTypes, Actors,
-    operation::{Command, Request},
+    operation::{CheckedCommand, Command},
     read::{Read, ReadAnswer},
-    types::find,
+    type_list::find,
 };
-use crate::{Client, RemoteClient, RequestError, TraceContext};
+use crate::{Client, PayloadError, RemoteClient, RequestError, TraceContext};
 use async_trait::async_trait;
 use bytes::Bytes;
 use std::{pin::Pin, sync::Arc, time::Duration};
@@ -14,7 +14,7 @@ use tokio::runtime::Handle as Runtime;
 use vsr_core::OpNumber;
 
 #[async_trait]
-pub(super) trait Connection: Send + Sync {
+pub(super) trait GroupClient: Send + Sync {
     /// Commits a command with its encoded message, and returns the encoded reply.
     async fn execute(&self, command: Command, message: Bytes) -> Result<Vec<u8>, ActorError>;
 
@@ -24,37 +24,37 @@ pub(super) trait Connection: Send + Sync {
     /// Waits until any replica has applied an operation after `op`, and returns its last one.
     async fn applied_after(&self, op: OpNumber) -> Result<OpNumber, RequestError>;
 
-    fn with_deadline(&self, deadline: Duration) -> Arc<dyn Connection>;
+    fn with_deadline(&self, deadline: Duration) -> Arc<dyn GroupClient>;
 
-    fn with_trace(&self, trace: TraceContext) -> Arc<dyn Connection>;
+    fn with_trace(&self, trace: TraceContext) -> Arc<dyn GroupClient>;
 
     /// Returns the runtime on which the client's own tasks run.
     fn runtime(&self) -> &Runtime;
 }
 
 macro_rules! connection {
-    ($client:ident) => {
+    ($client:ident, $query:ident) => {
         #[async_trait]
-        impl<T: ActorTypes, const VERSION: u32> Connection for $client<Actors<T, VERSION>> {
+        impl<T: ActorTypes, const VERSION: u32> GroupClient for $client<Actors<T, VERSION>> {
             async fn execute(&self, command: Command, message: Bytes) -> Result<Vec<u8>, ActorError> {
                 // Decoding the message here keeps one that no replica could decode out of the log.
-                let request = Request::new(command, message, find::<T>)?;
+                let request = CheckedCommand::new(command, message, find::<T>)?;
                 Ok(self.request(request.into()).await?.0.result?)
             }
 
             async fn read(&self, read: Read) -> Result<ReadAnswer, ActorError> {
-                Ok(self.query(read).await??)
+                Ok(self.$query(read).await??)
             }
 
             async fn applied_after(&self, op: OpNumber) -> Result<OpNumber, RequestError> {
                 Self::with_deadline(self, Duration::MAX).query_once_applied(op.next(), Read::Nothing).await
             }
 
-            fn with_deadline(&self, deadline: Duration) -> Arc<dyn Connection> {
+            fn with_deadline(&self, deadline: Duration) -> Arc<dyn GroupClient> {
                 Arc::new(Self::with_deadline(self, deadline))
             }
 
-            fn with_trace(&self, trace: TraceContext) -> Arc<dyn Connection> {
+            fn with_trace(&self, trace: TraceContext) -> Arc<dyn GroupClient> {
                 Arc::new(Self::with_trace(self, trace))
             }
 
@@ -65,8 +65,8 @@ macro_rules! connection {
     };
 }
 
-connection!(Client);
-connection!(RemoteClient);
+connection!(Client, query_off_task);
+connection!(RemoteClient, query);
 
 /// Returns whether trying again later can succeed.
 pub(super) fn is_temporary(error: &ActorError) -> bool {
@@ -88,7 +88,7 @@ pub(super) fn is_temporary(error: &ActorError) -> bool {
 
 /// Wakes a task when the group has committed something.
 pub(super) struct Commits {
-    connection: Arc<dyn Connection>,
+    connection: Arc<dyn GroupClient>,
     seen: OpNumber,
     /// Outlives a cancelled `next`, because a remote replica keeps the read until it can answer.
     waiting: Option<Waiting>,
@@ -103,7 +103,7 @@ pub(super) const RETRY_DELAY: Duration = Duration::from_millis(100);
 pub(super) const READ_INTERVAL: Duration = Duration::from_millis(2);
 
 impl Commits {
-    pub(super) fn new(connection: Arc<dyn Connection>) -> Self {
+    pub(super) fn new(connection: Arc<dyn GroupClient>) -> Self {
         Self { connection, seen: OpNumber(0), waiting: None }
     }
 
@@ -121,4 +121,8 @@ impl Commits {
             Err(_) => tokio::time::sleep(RETRY_DELAY).await,
         }
     }
+}
+
+pub(super) fn wrong_answer() -> ActorError {
+    PayloadError { wanted: "the answer to a read", why: "it answers another kind of read".into() }.into()
 }

@@ -1,13 +1,15 @@
 //! What a handler can see and emit.
 
 use super::{
-    Actor, ActorId, ActorLimits, Effect, Encoded, Failure, Position, Publish, format_1,
+    Actor, ActorId, Effect, Encoded, Failure, Position, Publish,
+    ask::Extra,
+    format_1,
     limits::{at_most, check_key, nanoseconds},
+    outputs::Output,
     summary::Summary,
-    types::{Find, check_active},
+    types::{Call, check_active, decode_message},
     value::{decode, encode_checked},
 };
-use crate::Commit;
 use serde::{Serialize, de::DeserializeOwned};
 use smol_str::SmolStr;
 use std::{
@@ -18,7 +20,7 @@ use std::{
 
 /// The context of one message. Everything emitted through it is committed together with the actor's changes.
 ///
-/// The methods return no errors. A value that exceeds a [limit](ActorLimits) or cannot be encoded fails the
+/// The methods return no errors. A value that exceeds a [limit](super::ActorLimits) or cannot be encoded fails the
 /// whole message once the handler has returned.
 ///
 /// ```
@@ -57,87 +59,16 @@ use std::{
 /// ```
 pub struct ActorContext<'a, A> {
     pub(super) call: Call<'a>,
+    /// Whether the message is that of a caller.
+    pub(super) is_request: bool,
+    /// The outcome of the request that the message follows.
+    pub(super) answer: Option<Result<Encoded, Failure>>,
     actor: PhantomData<fn(A)>,
-}
-
-/// The part of a context that does not depend on the actor's type.
-pub(super) struct Call<'a> {
-    pub(super) commit: &'a Commit,
-    pub(super) actor: &'a ActorId,
-    pub(super) sender: Option<&'a ActorId>,
-    pub(super) limits: &'a ActorLimits,
-    pub(super) find: Find,
-    pub(super) seed: std::cell::Cell<u64>,
-    /// The version of this binary, or `None` under the rules of format 1.
-    pub(super) writer: Option<u32>,
-    /// The position of the last effect or event.
-    pub(super) position: Position,
-    /// `None` unless the message is that of a timer.
-    pub(super) timer: Option<Fired>,
-    pub(super) outputs: &'a mut Outputs,
-}
-
-/// A timer that has fired.
-#[derive(Clone, Copy)]
-pub(super) struct Fired {
-    pub(super) due: u64,
-    pub(super) missed: u64,
-    pub(super) repeats: bool,
-}
-
-/// What a handler has emitted. The buffers are reused for the next message.
-#[derive(Default)]
-pub(super) struct Outputs {
-    pub(super) list: Vec<Output>,
-    pub(super) deletes: bool,
-    pub(super) failure: Option<Failure>,
-    /// Holds the actor's new state when the handler is done.
-    pub(super) bytes: Vec<u8>,
-    /// A stored field of the actor or the message that this binary no longer has.
-    pub(super) dropped_field: Option<String>,
-}
-
-impl Outputs {
-    pub(super) fn clear(&mut self) {
-        self.list.clear();
-        (self.deletes, self.failure, self.dropped_field) = (false, None, None);
-    }
-
-    /// Moves the past timers behind `now`, in their order, if one is not later than the one that has `fired`. It
-    /// could otherwise stay the earliest forever, and starve all others.
-    pub(super) fn defer_timers(&mut self, fired: Fired, now: u64) {
-        let mut dues = Vec::new();
-        for output in &mut self.list {
-            let Output::SetTimer { due, period, .. } = output else { continue };
-            if *period == 0 && *due <= now + 1 {
-                dues.push(due);
-            } else if *period > 0 && fired.repeats && *due <= fired.due {
-                // A repeating timer that sets itself again keeps its phase.
-                *due = (fired.due - (fired.due - *due) % *period).saturating_add(*period);
-            }
-        }
-        if dues.iter().all(|due| **due > fired.due) {
-            return;
-        }
-        dues.sort_unstable();
-        for (equal, later) in dues.chunk_by_mut(|one, other| one == other).zip(now + 1..) {
-            equal.iter_mut().for_each(|due| **due = later);
-        }
-    }
-}
-
-pub(super) enum Output {
-    Send(ActorId, Encoded),
-    SetTimer { name: SmolStr, due: u64, period: u64, note: u64, message: Encoded },
-    CancelTimer(SmolStr),
-    Effect(&'static str, Encoded),
-    CancelEffect(Position),
-    Event(Encoded),
 }
 
 impl<'a, A: Actor> ActorContext<'a, A> {
     pub(super) fn new(call: Call<'a>) -> Self {
-        Self { call, actor: PhantomData }
+        Self { call, is_request: false, answer: None, actor: PhantomData }
     }
 
     /// Returns this actor's key.
@@ -152,7 +83,7 @@ impl<'a, A: Actor> ActorContext<'a, A> {
         self.call.sender
     }
 
-    /// Returns the [replicated time](Commit::timestamp), which timers follow and which never goes back.
+    /// Returns the [replicated time](crate::Commit::timestamp), which timers follow and which never goes back.
     #[must_use]
     pub fn now(&self) -> SystemTime {
         UNIX_EPOCH + Duration::from_nanos(self.call.commit.timestamp)
@@ -168,19 +99,64 @@ impl<'a, A: Actor> ActorContext<'a, A> {
     /// It is predictable, so do not use it for secrets.
     #[must_use]
     pub fn random(&self) -> u64 {
-        self.call.seed.set(self.call.seed.get().wrapping_add(0x9e37_79b9_7f4a_7c15));
-        crate::util::random::mix(self.call.seed.get())
+        self.call.random()
     }
 
     /// Sends a message to another actor, or to this one.
     ///
     /// It is delivered exactly once, after all earlier messages from this actor to the same receiver. Other
-    /// requests may be handled in between. The receiver's reply is dropped, so it answers with a message.
+    /// requests may be handled in between. The receiver's reply is dropped; [`ask`](Self::ask) returns it.
     pub fn send<B: Actor>(&mut self, key: impl AsRef<str>, message: B::Message) {
-        self.emit(|call| {
+        self.call.emit(|call| {
             check_key(key.as_ref())?;
             Ok(Output::Send(ActorId::of::<B>(key.as_ref()), call.encode_message::<B>(&message)?))
         });
+    }
+
+    /// Like [`send`](Self::send). Once the message was handled or has failed, this actor receives `then`, with the
+    /// outcome in [`reply`](Self::reply). It handles other messages meanwhile, so two actors can ask each other.
+    ///
+    /// If the handler fails, this actor gets the failure, and there is no dead letter. `message_bytes_max` limits a reply.
+    ///
+    /// ```
+    /// use vsr_actor::actors::{doc_example::{self, Account}, prelude::*};
+    ///
+    /// #[derive(Default, Serialize, Deserialize)]
+    /// struct Gift { balance: Option<u64> }
+    ///
+    /// #[derive(Serialize, Deserialize)]
+    /// enum Message { Give, Given }
+    ///
+    /// impl Actor for Gift {
+    ///     const NAME: &str = "gift";
+    ///     type Message = Message;
+    ///     type Reply = ();
+    ///
+    ///     fn handle_commit(&mut self, cx: &mut ActorContext<Self>, message: Message) {
+    ///         match message {
+    ///             Message::Give => cx.ask::<Account>("ada", doc_example::Message::Deposit(5), Message::Given),
+    ///             Message::Given => self.balance = cx.reply::<Account>().and_then(Result::ok),
+    ///         }
+    ///     }
+    /// }
+    /// ```
+    pub fn ask<B: Actor>(&mut self, key: impl AsRef<str>, message: B::Message, then: A::Message) {
+        self.call.emit(|call| {
+            call.writer.ok_or_else(|| Failure::needs_format_2("asking another actor"))?;
+            check_key(key.as_ref())?;
+            let (ask, message) =
+                (Extra::Ask(call.encode_message::<A>(&then)?), call.encode_message::<B>(&message)?);
+            Ok(Output::Send(ActorId::of::<B>(key.as_ref()), ask.with(&message)))
+        });
+    }
+
+    /// Returns the outcome of the [request](Self::ask) that this message follows, or `None` unless there was one to a
+    /// `B`. The [sender](Self::sender) is the actor that was asked.
+    #[must_use]
+    pub fn reply<B: Actor>(&self) -> Option<Result<B::Reply, Failure>> {
+        let answer =
+            self.answer.clone().filter(|_| self.sender().is_some_and(|it| it.type_name == B::NAME))?;
+        Some(answer.and_then(|reply| decode(&reply).map_err(|it| Failure::unencodable::<B::Reply>(it.why))))
     }
 
     /// Sends `message` to this actor after `delay`. Replaces the actor's timer with the same name.
@@ -262,7 +238,7 @@ impl<'a, A: Actor> ActorContext<'a, A> {
     }
 
     fn add_timer(&mut self, name: &str, due: u64, period: u64, message: &A::Message) {
-        self.emit(|call| {
+        self.call.emit(|call| {
             check_key(name)?;
             let encoded = call.encode_message::<A>(message)?;
             let note = match call.writer {
@@ -276,7 +252,7 @@ impl<'a, A: Actor> ActorContext<'a, A> {
 
     /// Cancels this actor's timer with that name, if there is one.
     pub fn cancel_timer(&mut self, name: impl AsRef<str>) {
-        self.emit(|_| Ok(Output::CancelTimer(name.as_ref().into())));
+        self.call.emit(|_| Ok(Output::CancelTimer(name.as_ref().into())));
     }
 
     /// Requests an effect, which [`Effects`](super::Effects) runs after this message is committed.
@@ -287,9 +263,9 @@ impl<'a, A: Actor> ActorContext<'a, A> {
     /// Like [`effect`](Self::effect), and returns the effect's id. Its text is the [key](super::Attempt::key) that
     /// the receiver sees. Store it in the actor to [cancel](Self::cancel_effect) the effect later.
     pub fn start_effect<E: Effect<Actor = A>>(&mut self, effect: E) -> Position {
-        self.emit(|call| Ok(Output::Effect(E::NAME, call.encode_value(&effect)?)));
-        self.call.position.index = self.call.position.index.saturating_add(1);
-        self.call.position
+        self.call.emit_numbered(|call| {
+            Ok(Output::Effect(SmolStr::new_static(E::NAME), call.encode_value(&effect)?))
+        })
     }
 
     /// Gives up an effect of this actor, unless it has ended. No further attempt starts.
@@ -307,7 +283,7 @@ impl<'a, A: Actor> ActorContext<'a, A> {
     /// }
     /// ```
     pub fn cancel_effect(&mut self, id: Position) {
-        self.emit(|call| {
+        self.call.emit(|call| {
             call.writer.ok_or_else(|| Failure::needs_format_2("cancelling an effect"))?;
             Ok(Output::CancelEffect(id))
         });
@@ -318,8 +294,7 @@ impl<'a, A: Actor> ActorContext<'a, A> {
     where
         A: Publish,
     {
-        self.emit(|call| Ok(Output::Event(call.encode_value(&event)?)));
-        self.call.position.index = self.call.position.index.saturating_add(1);
+        self.call.emit_numbered(|call| Ok(Output::Event(call.encode_value(&event)?)));
     }
 
     /// Deletes this actor and all its timers when the handler returns.
@@ -329,18 +304,6 @@ impl<'a, A: Actor> ActorContext<'a, A> {
     pub fn delete(&mut self) {
         self.call.outputs.deletes = true;
     }
-
-    fn emit(&mut self, output: impl FnOnce(&mut Call<'a>) -> Result<Output, Failure>) {
-        let call = &mut self.call;
-        if call.outputs.failure.is_none() {
-            let has_room =
-                at_most("outputs_max", call.outputs.list.len() as u64 + 1, call.limits.outputs_max);
-            match has_room.and_then(|()| output(call)) {
-                Ok(output) => call.outputs.list.push(output),
-                Err(failure) => call.outputs.failure = Some(failure),
-            }
-        }
-    }
 }
 
 fn timestamp(time: SystemTime) -> u64 {
@@ -348,6 +311,38 @@ fn timestamp(time: SystemTime) -> u64 {
 }
 
 impl Call<'_> {
+    pub(super) fn random(&self) -> u64 {
+        self.seed.set(self.seed.get().wrapping_add(0x9e37_79b9_7f4a_7c15));
+        crate::util::random::mix(self.seed.get())
+    }
+
+    pub(super) fn emit(&mut self, output: impl FnOnce(&mut Self) -> Result<Output, Failure>) {
+        if self.outputs.failure.is_none() {
+            let has_room =
+                at_most("outputs_max", self.outputs.list.len() as u64 + 1, self.limits.outputs_max);
+            match has_room.and_then(|()| output(self)) {
+                Ok(output) => self.outputs.list.push(output),
+                Err(failure) => self.outputs.failure = Some(failure),
+            }
+        }
+    }
+
+    /// Emits an effect or an event, and returns its position.
+    pub(super) fn emit_numbered(
+        &mut self,
+        output: impl FnOnce(&mut Self) -> Result<Output, Failure>,
+    ) -> Position {
+        self.emit(output);
+        self.position.index = self.position.index.saturating_add(1);
+        self.position
+    }
+
+    /// Checks that the receiver's type can decode a message under the active version.
+    pub(super) fn check_message(&self, to: &ActorId, message: &[u8]) -> Result<(), Failure> {
+        let Some(find) = self.find else { return Ok(()) };
+        check_active((find(&to.type_name)?.decode_message)(message)?.introduced_in, self.commit.version)
+    }
+
     fn encode_value<T: Serialize + DeserializeOwned>(&mut self, value: &T) -> Result<Encoded, Failure> {
         self.encode(value, |bytes| {
             decode::<T>(bytes).map(drop).map_err(|it| Failure::unencodable::<T>(it.why))
@@ -357,8 +352,10 @@ impl Call<'_> {
     /// Checks the message against the type that the group has under the receiver's name, because that type
     /// will decode it.
     fn encode_message<B: Actor>(&mut self, message: &B::Message) -> Result<Encoded, Failure> {
-        let (receiver, active) = ((self.find)(B::NAME)?, self.commit.version);
-        self.encode(message, |bytes| check_active((receiver.decode_message)(bytes)?.introduced_in, active))
+        let listed = self.find.map(|find| find(B::NAME)).transpose()?;
+        let (decode, active) =
+            (listed.map_or(decode_message::<B> as _, |it| it.decode_message), self.commit.version);
+        self.encode(message, |bytes| check_active(decode(bytes)?.introduced_in, active))
     }
 
     fn encode<T: Serialize + DeserializeOwned>(

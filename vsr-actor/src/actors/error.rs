@@ -33,6 +33,7 @@ impl ActorError {
 }
 
 /// Why a message had no effect.
+// Answers between actors store the index of a variant, so a new one comes last.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum Failure {
@@ -112,6 +113,26 @@ pub enum Failure {
         /// What was asked for.
         feature: String,
     },
+    /// No workflow has this key.
+    #[error("no workflow has this key: it was never started, or has expired since its end")]
+    NoWorkflow,
+    /// A signal has come too late.
+    #[error("the workflow has ended, and takes no more signals: read its result")]
+    WorkflowEnded,
+    /// The key belongs to a workflow with another input.
+    #[error(
+        "a workflow with this key was started with another input: use a new key only if this is new work"
+    )]
+    WorkflowKeyReused,
+    /// A workflow's signals take a quarter of [`state_bytes_max`](super::ActorLimits::state_bytes_max), or its
+    /// journal is full.
+    #[error(
+        "the workflow's journal has no room for more signals: send them to an actor, or raise state_bytes_max"
+    )]
+    TooManySignals,
+    /// A caller has sent one of the messages that a workflow receives from the library.
+    #[error("callers may only start, signal, cancel, retry and delete a workflow")]
+    InternalMessage,
 }
 
 fn advice_for(limit: &str) -> &'static str {

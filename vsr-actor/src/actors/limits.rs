@@ -46,10 +46,11 @@ pub struct ActorLimits {
     pub deliveries_per_request: u64,
     /// The most timers, and the most queued messages, that one tick handles. The default is 1024.
     pub deliveries_per_tick: u64,
-    /// The memory for recent events, from which watchers resume. The default is 32 MiB.
+    /// The memory for recent events, from which watchers resume. Actors on disk have [`DiskLimits`] instead. The
+    /// default is 32 MiB.
     pub event_bytes_max: u64,
-    /// The memory for idempotency keys and their replies. When it is full, new keys are refused. The default
-    /// is 256 MiB, which is about a million keys.
+    /// The memory for idempotency keys and their replies. When it is full, new keys are refused. Actors on disk
+    /// have [`DiskLimits`] instead. The default is 256 MiB, which is about a million keys.
     pub idempotency_bytes_max: u64,
     /// How long an idempotency key is remembered at least. The default is one day.
     #[serde(with = "humantime_serde")]
@@ -94,6 +95,35 @@ impl ActorLimits {
                 reason: format!("{name} is {value}, but must be from {} to {}", range.start(), range.end()),
             }),
             None => Ok(()),
+        }
+    }
+}
+
+/// How long events stay on disk, and how much of it events and idempotency keys may use.
+///
+/// They apply to replicas with a data directory, and are replicated like [`ActorLimits`]. Change them with
+/// [`ActorSystem::set_disk_limits`](super::ActorSystem::set_disk_limits).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct DiskLimits {
+    /// How long an event is kept at least, unless `event_disk_bytes_max` is reached. The default is a week.
+    #[serde(with = "humantime_serde")]
+    pub event_retention: Duration,
+    /// The space for events. When it is full, the oldest are dropped early. The default is 16 GiB, which holds a week
+    /// of 200 small events a second.
+    pub event_disk_bytes_max: u64,
+    /// The space for idempotency keys and their replies. When it is full, new keys are refused. The default is
+    /// 32 GiB, which holds a day of 4000 keys a second.
+    pub idempotency_disk_bytes_max: u64,
+}
+
+impl Default for DiskLimits {
+    fn default() -> Self {
+        Self {
+            event_retention: Duration::from_secs(7 * 24 * 3600),
+            event_disk_bytes_max: 16 << 30,
+            idempotency_disk_bytes_max: 32 << 30,
         }
     }
 }

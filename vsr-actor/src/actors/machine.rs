@@ -5,16 +5,26 @@ use super::{
     effects::Listeners,
     execution::{Committed, Fork},
     format_1::{Buffers, Engine},
+    on_disk::Disk,
     operation::Command,
     read::{Read, ReadAnswer},
-    state::{State, readable::Binary, record::Record},
-    types::{find, for_each, load},
+    state::{State, readable::Binary, record::ActorRecord},
+    type_list::{find, for_each},
+    types::load,
 };
-use crate::{Commit, Frozen, Queries, Query, Snapshot, StateMachine, encoding::results::ResultHooks};
+use crate::{
+    Commit, Frozen, Queries, Query, Snapshot, StateMachine,
+    encoding::{
+        on_disk::{OnDisk, Reading},
+        results::ResultHooks,
+    },
+};
+use smol_str::SmolStr;
 use std::{
-    collections::{BTreeSet, HashSet},
+    collections::{BTreeMap, BTreeSet, HashSet},
     fmt, io,
     marker::PhantomData,
+    sync::OnceLock,
 };
 
 /// The [`StateMachine`] that hosts all actors of the types `T`.
@@ -24,35 +34,14 @@ use std::{
 /// stored type changes. Only the primary runs handlers, and the log carries what they wrote.
 ///
 /// The methods read the whole state at one point in time, for invariants and for closures like that of
-/// [`Client::read_linearizable`](crate::Client::read_linearizable).
-///
-/// ```
-/// use vsr_actor::actors::{Stats, doc_example::*, prelude::*};
-///
-/// # #[tokio::main(flavor = "current_thread", start_paused = true)]
-/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let cluster = Cluster::in_process(3, Actors::<Account>::default).await?;
-/// ActorSystem::new(cluster.client()).actor::<Account>("ada").request(Message::Deposit(5)).await?;
-///
-/// let client = cluster.client();
-/// let money = client.read_linearizable(|bank| {
-///     let stats: Stats = bank.stats();
-///     assert_eq!(stats.actors["account"], 1);
-///     assert!(bank.get::<Account>("bob").is_none() && bank.effects::<Mail>().next().is_none());
-///     let held: u64 = bank.iter::<Account>().map(|(_key, account)| account.cents).sum();
-///     let in_flight = bank.undelivered::<Account>().map(|(_key, message)| match message {
-///         Message::Deposit(cents) => cents,
-///         _ => 0,
-///     });
-///     held + in_flight.sum::<u64>()
-/// });
-/// assert_eq!(money.await?, 5);
-/// # Ok(cluster.shutdown().await?)
-/// # }
-/// ```
+/// [`Client::read_linearizable`](crate::Client::read_linearizable). For actors on disk they may block the
+/// replica, and panic if the disk fails, so a service should read through its `ActorSystem`.
 pub struct Actors<T, const VERSION: u32 = 0> {
     pub(super) state: State,
     pub(super) listeners: Listeners,
+    pub(super) disk: Option<Disk>,
+    /// The keys of each type that `iter` has read from the disk, until the next write.
+    pub(super) listed: OnceLock<BTreeMap<&'static str, OnceLock<Vec<SmolStr>>>>,
     buffers: Buffers,
     /// The actors that were written while the log was replayed at the start.
     replayed: HashSet<ActorId>,
@@ -75,6 +64,8 @@ impl<T: ActorTypes, const VERSION: u32> Default for Actors<T, VERSION> {
         Self {
             state: State::default(),
             listeners: Listeners::default(),
+            disk: None,
+            listed: OnceLock::new(),
             buffers: Buffers::default(),
             replayed: HashSet::new(),
             types: PhantomData,
@@ -91,14 +82,28 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
     /// If `A` is not the type that the group has under `A::NAME`. The same holds for the other methods.
     #[must_use]
     pub fn get<A: Actor>(&self, key: &str) -> Option<A> {
-        let record = self.state.store.get(&ActorId::of::<A>(key));
-        record.exists().then(|| load(&record, self.state.head.version))
+        let record = self.state.record(&ActorId::of::<A>(key)).expect()?;
+        Some(load(&ActorRecord::of(&record), self.state.head.version))
     }
 
-    /// Iterates over the keys and copies of all actors of one type.
+    /// Iterates over the keys and copies of all actors of one type. For actors on disk, it reads all keys first.
     pub fn iter<A: Actor>(&self) -> impl Iterator<Item = (&str, A)> {
-        let records = self.state.store.types.get(A::NAME).into_iter().flatten();
-        records.map(|(key, record)| (key.as_str(), load(&Record::of(record), self.state.head.version)))
+        let lists = self.state.below.as_ref().map(|_| {
+            self.listed.get_or_init(|| {
+                let mut lists = BTreeMap::new();
+                for_each::<T>(|actor_type| _ = lists.insert(actor_type.name, OnceLock::new()));
+                lists
+            })
+        });
+        let read = || self.state.actor_keys(A::NAME.into(), None, usize::MAX).expect();
+        let stored = lists
+            .and_then(|lists| lists.get(A::NAME))
+            .into_iter()
+            .flat_map(move |list| list.get_or_init(read));
+        let in_memory = self.state.store.types.get(A::NAME).filter(|_| lists.is_none()).into_iter().flatten();
+        let copy = |record: &[u8]| load(&ActorRecord::of(record), self.state.head.version);
+        let in_memory = in_memory.map(move |(key, slot)| (key.as_str(), copy(&slot.record)));
+        in_memory.chain(stored.filter_map(|key| Some((key.as_str(), self.get(key)?))))
     }
 
     /// Iterates over the queued messages and dead letters for one type, each with its receiver's key.
@@ -119,7 +124,12 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
     #[must_use]
     pub fn stats(&self) -> Stats {
         let mut stats = Stats::of(&self.state);
-        for_each::<T>(|actor_type| _ = stats.actors.entry(actor_type.name.into()).or_default());
+        for_each::<T>(|actor_type| {
+            stats.actors.entry(actor_type.name.into()).or_default();
+            if actor_type.is_workflow {
+                stats.workflows.entry(actor_type.name.into()).or_default();
+            }
+        });
         stats
     }
 }
@@ -139,6 +149,7 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
         lend: |actors| Box::new(Committed::of(&actors.state)),
         prefetch: |actors, results| actors.state.prefetch(results),
         apply: |actors, commit, result, is_replay| {
+            actors.listed.take();
             let applied = actors.state.apply(commit, result, is_replay.then_some(&mut actors.replayed))?;
             actors.listeners.wake(&actors.state.head.effects);
             Ok(applied.map(|answer| ActorReply(answer, PhantomData)))
@@ -148,6 +159,8 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
         },
         enter_version: |actors, version| actors.state.head.version = version,
     });
+
+    const ON_DISK: Option<fn(&mut Self) -> &mut dyn OnDisk> = Some(|actors| actors);
 
     /// Executes a request under the rules of format 1.
     fn handle_commit(&mut self, commit: &Commit, operation: ActorOperation<T>) -> Self::Reply {
@@ -184,16 +197,11 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
 
 impl<T: ActorTypes, const VERSION: u32> Snapshot for Actors<T, VERSION> {
     fn snapshot(&self) -> Frozen {
-        let state = self.state.clone();
-        Frozen::new(move |to| state.write(to))
+        self.state.capture()
     }
 
     fn restore(&mut self, from: &mut dyn io::Read) -> io::Result<()> {
-        // The replica stops if this fails, so the old state need not stay in memory meanwhile.
-        self.state = State::default();
-        let read = State::read(from).and_then(|mut state| state.finish_restore(Self::BINARY).map(|()| state));
-        self.state = read.map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why))?;
-        Ok(())
+        self.replace_state(from).map_err(|why| io::Error::new(io::ErrorKind::InvalidData, why))
     }
 
     fn digest(&self) -> Option<u128> {
@@ -207,7 +215,11 @@ impl<T: ActorTypes, const VERSION: u32> Query<Read> for Actors<T, VERSION> {
     const NAME: &'static str = "vsr.actors";
 
     fn query(&self, read: Read) -> Self::Answer {
-        read.run(self)
+        read.start(self).expect()
+    }
+
+    fn start_query(&self, read: Read) -> Reading<Self::Answer> {
+        read.start(self)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Copies the numbers of a replica's actors into its metrics. Sampling them costs nothing per message.
 
-use super::{ActorTypes, Actors, Stats, limits::usage, state::effects::EffectTable, types::for_each};
+use super::{ActorTypes, Actors, Stats, limits::usage, state::effects::EffectTable, type_list::for_each};
 use crate::{Handle, observe::ActorGauges};
 use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 
@@ -8,6 +8,9 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The label of the effects that have no function.
 const UNREGISTERED: &str = "(no function)";
+
+/// The label of the steps of workflows that have no settings of their own.
+const STEP: &str = "(step)";
 
 /// Updates the gauges until the future is dropped. `names` are those of the effects that have a function.
 pub(super) async fn record<T: ActorTypes, const VERSION: u32>(
@@ -19,15 +22,21 @@ pub(super) async fn record<T: ActorTypes, const VERSION: u32>(
     let (mut gauges, client) = (ActorGauges::new(replica.group(), replica.id()), replica.client());
     let read = |actors: &Actors<T, VERSION>| {
         let head = &actors.state.head;
-        (actors.stats(), head.effects.clone(), head.queue_bytes + head.waiting.bytes)
+        let is_damaged = actors.state.below.as_ref().is_some_and(|below| below.records.damage().is_some());
+        (actors.stats(), head.effects.clone(), head.queue_bytes + head.waiting.bytes, is_damaged)
     };
     loop {
         if let Ok(sample) = client.read_stale(read).await {
-            let (mut stats, table, queue_bytes) = sample.value;
+            let (mut stats, table, queue_bytes, is_damaged) = sample.value;
             stats.deliveries_paused |= replica.holds_deliveries();
             gauges.set(&types, &stats);
+            let event_bytes = if stats.is_on_disk { stats.event_bytes } else { 0 };
+            gauges.set_disk(
+                event_bytes as f64 / stats.disk_limits.event_disk_bytes_max.max(1) as f64,
+                is_damaged,
+            );
             gauges.set_usage(usages(&stats, queue_bytes));
-            gauges.set_effects(by_name(&table, &names, replica.replicated_time()));
+            gauges.set_effects(by_name(&table, &names, &stats, replica.replicated_time()), &stats);
         }
         tokio::time::sleep(SAMPLE_INTERVAL).await;
     }
@@ -35,31 +44,42 @@ pub(super) async fn record<T: ActorTypes, const VERSION: u32>(
 
 fn usages(stats: &Stats, queue_bytes: u64) -> [(&'static str, f64); 4] {
     let limits = &stats.limits;
+    let (key_limit, key_bytes_max) = if stats.is_on_disk {
+        ("idempotency_disk_bytes_max", stats.disk_limits.idempotency_disk_bytes_max)
+    } else {
+        ("idempotency_bytes_max", limits.idempotency_bytes_max)
+    };
     let effects = stats.effect_types.iter().map(|it| usage(it.pending, it.bytes, limits.effects_max));
     [
         ("queue_max", usage(stats.queued_messages, queue_bytes, limits.queue_max)),
         ("effects_max", effects.fold(0.0, f64::max)),
         ("dead_letters_max", stats.dead_letters as f64 / limits.dead_letters_max.max(1) as f64),
-        (
-            "idempotency_bytes_max",
-            stats.idempotency_bytes as f64 / limits.idempotency_bytes_max.max(1) as f64,
-        ),
+        (key_limit, stats.idempotency_bytes as f64 / key_bytes_max.max(1) as f64),
     ]
 }
 
 /// Returns the number of effects of each name, and the age of the oldest that is not failed.
-fn by_name(table: &EffectTable, names: &[&'static str], now: u64) -> BTreeMap<&'static str, (u64, Duration)> {
-    let label = |name: &str| names.iter().copied().find(|it| *it == name).unwrap_or(UNREGISTERED);
+fn by_name(
+    table: &EffectTable,
+    names: &[&'static str],
+    stats: &Stats,
+    now: u64,
+) -> BTreeMap<&'static str, (u64, Duration)> {
+    let label = |actor_type: &str, name: &str| {
+        let other = if stats.workflows.contains_key(actor_type) { STEP } else { UNREGISTERED };
+        names.iter().copied().find(|it| *it == name).unwrap_or(other)
+    };
+    let others = [UNREGISTERED].iter().chain(stats.workflows.first_key_value().map(|_| &STEP));
     let mut figures: BTreeMap<_, (u64, Duration)> =
-        names.iter().chain([&UNREGISTERED]).map(|name| (*name, Default::default())).collect();
+        names.iter().chain(others).map(|name| (*name, Default::default())).collect();
     let mut unseen: Vec<_> = table.loads.keys().collect();
-    for ((_, name), load) in &table.loads {
-        figures.entry(label(name)).or_default().0 += load.count;
+    for ((actor_type, name), load) in &table.loads {
+        figures.entry(label(actor_type, name)).or_default().0 += load.count;
     }
     for effect in table.iter().filter(|it| !it.is_failed()) {
         let is_its_kind = |kind: &&(_, _)| (&kind.0, &kind.1) == (&effect.actor.type_name, &effect.name);
         if let (Some(index), Some(at)) = (unseen.iter().position(is_its_kind), effect.progress.requested_at) {
-            let age = &mut figures.entry(label(&effect.name)).or_default().1;
+            let age = &mut figures.entry(label(&effect.actor.type_name, &effect.name)).or_default().1;
             *age = Duration::from_nanos(now.saturating_sub(at)).max(*age);
             unseen.swap_remove(index);
         }

@@ -1,13 +1,16 @@
 //! Durable actors: millions of small objects by key, with timers, messages, effects and events.
 //!
 //! Implement [`Actor`] for each type, run [`Actors`] like any other state machine, and call the actors
-//! through an [`ActorSystem`]. All actors of all types live in the memory of one group. Only the primary
-//! runs handlers, and the log carries what they wrote, so any deploy may change them.
+//! through an [`ActorSystem`]. All actors of all types live in one group: on disk if its replicas have a data
+//! directory, and otherwise in memory. Only the primary runs handlers, and the log carries what they wrote, so any
+//! deploy may change them.
 //!
 //! - An [`ActorContext`] sends messages to other actors exactly once, and sets durable timers.
 //! - [`Effects`] calls the outside world at least once, and delivers the result to the actor.
 //! - A [`Watch`] streams events, and resumes without a gap.
+//! - A [workflow](workflows) is an `async fn` that calls actors and the outside world, and survives crashes.
 //! - [`ActorLimits`] lists the limits.
+//! - A [`TestActor`] runs one actor in a unit test.
 //!
 //! ```
 //! use std::time::Duration;
@@ -70,6 +73,8 @@
 
 mod actor;
 mod actor_ref;
+mod ask;
+mod bugs;
 mod connection;
 mod context;
 #[doc(hidden)]
@@ -84,7 +89,9 @@ pub mod inject;
 mod limits;
 mod machine;
 mod metrics;
+mod on_disk;
 mod operation;
+mod outputs;
 mod overview;
 mod position;
 mod read;
@@ -92,29 +99,35 @@ mod results;
 mod state;
 mod summary;
 mod system;
+mod test_actor;
+mod type_list;
 mod types;
 mod value;
 mod watch;
+pub mod workflows;
 
 pub use actor::{Actor, ActorId, Effect, GaveUp, Publish};
 pub use actor_ref::ActorRef;
 pub use context::ActorContext;
 pub use effects::{Attempt, EffectConfig, EffectError, Effects, Retry};
 pub use error::{ActorError, Failure};
-pub use limits::{ActorLimits, KEY_BYTES_MAX};
+pub use limits::{ActorLimits, DiskLimits, KEY_BYTES_MAX};
 pub use machine::Actors;
 pub use operation::{ActorOperation, ActorReply};
-pub use overview::{ActorOverview, Excerpt, QueuedMessage, RecentEvent};
+pub use overview::{ActorOverview, Excerpt, QueuedMessage, RecentEvent, StoredActor, StoredTimer};
 pub use position::{InvalidPosition, Position};
-pub use read::{EffectStats, PAGE_MAX, Stats, StoredActor, StoredTimer};
+pub use read::{EffectStats, PAGE_MAX, Stats};
 pub use state::{
     DeadLetter,
     effects::{EffectProgress, EffectStatus, PendingEffect},
 };
 pub use system::ActorSystem;
-pub use types::ActorTypes;
+pub use test_actor::TestActor;
+pub use type_list::ActorTypes;
 #[doc(hidden)]
-pub use types::{ActorType, VisitActor};
+pub use type_list::VisitActor;
+#[doc(hidden)]
+pub use types::ActorType;
 pub use value::Encoded;
 pub use watch::{Watch, Watched};
 

@@ -5,9 +5,10 @@
 //! Both have format 1 also in a group that logs results, so clients need not know the difference.
 
 use super::{
-    ActorId, ActorLimits, ActorTypes, Failure, Position,
-    types::{AnyMessage, Find, find, for_each},
-    value::decode,
+    ActorId, ActorLimits, ActorTypes, DiskLimits, Failure, Position,
+    type_list::{find, for_each},
+    types::{AnyMessage, Find},
+    value::{append, decode},
 };
 use crate::{Payload, PayloadError, util::random::mix};
 use bytes::Bytes;
@@ -59,6 +60,7 @@ pub(super) enum Command {
     /// Holds the effects with this name, or all.
     HoldEffects(Option<SmolStr>),
     ResumeEffectType(SmolStr),
+    SetDiskLimits(DiskLimits),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -69,13 +71,13 @@ pub(super) struct Idempotency {
 }
 
 /// A command whose message the group's actor types can decode.
-pub(super) struct Request {
+pub(super) struct CheckedCommand {
     pub(super) command: Command,
     pub(super) bytes: Bytes,
     pub(super) message: Option<AnyMessage>,
 }
 
-impl Request {
+impl CheckedCommand {
     pub(super) fn new(command: Command, bytes: Bytes, find: Find) -> Result<Self, Failure> {
         let receiver = match &command {
             Command::Call { to, .. } => Some(&to.type_name),
@@ -85,12 +87,6 @@ impl Request {
         let message = receiver.map(|name| (find(name)?.decode_message)(&bytes)).transpose()?;
         Ok(Self { command, bytes, message })
     }
-}
-
-/// Appends one of the layer's own values in bincode.
-pub(super) fn append(value: &impl Serialize, into: &mut Vec<u8>) {
-    bincode::serde::encode_into_std_write(value, into, bincode::config::standard())
-        .expect("these types can always be encoded");
 }
 
 /// Returns the command of an encoded operation, and its message.
@@ -115,10 +111,10 @@ fn invalid<T>(why: impl ToString) -> PayloadError {
 }
 
 /// The operation of [`Actors`](super::Actors). An [`ActorSystem`](super::ActorSystem) creates it.
-pub struct ActorOperation<T>(pub(super) Request, PhantomData<fn(T)>);
+pub struct ActorOperation<T>(pub(super) CheckedCommand, PhantomData<fn(T)>);
 
-impl<T> From<Request> for ActorOperation<T> {
-    fn from(request: Request) -> Self {
+impl<T> From<CheckedCommand> for ActorOperation<T> {
+    fn from(request: CheckedCommand) -> Self {
         Self(request, PhantomData)
     }
 }
@@ -137,7 +133,7 @@ impl<T: ActorTypes> Payload for ActorOperation<T> {
     fn decode_part(body: &Bytes, part: Range<usize>) -> Result<Self, PayloadError> {
         let (command, message) = split_request(&body[part.clone()]).map_err(|it| invalid::<Self>(it.why))?;
         let message = body.slice(part.end - message.len()..part.end);
-        Request::new(command, message, find::<T>).map(Self::from).map_err(invalid::<Self>)
+        CheckedCommand::new(command, message, find::<T>).map(Self::from).map_err(invalid::<Self>)
     }
 }
 
@@ -149,13 +145,13 @@ impl<T> fmt::Debug for ActorOperation<T> {
 
 /// The result of an operation.
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct CommandResult {
     /// Stands for the result when replicas compare their replies.
     hash: u32,
     pub(super) result: Result<Vec<u8>, Failure>,
 }
 
-impl Answer {
+impl CommandResult {
     pub(super) fn replied(reply: Vec<u8>, hash: u32) -> Self {
         Self { hash, result: Ok(reply) }
     }
@@ -166,7 +162,7 @@ impl Answer {
 }
 
 /// The reply of [`Actors`](super::Actors). An [`ActorSystem`](super::ActorSystem) decodes it.
-pub struct ActorReply<T, const VERSION: u32>(pub(super) Answer, pub(super) PhantomData<fn(T)>);
+pub struct ActorReply<T, const VERSION: u32>(pub(super) CommandResult, pub(super) PhantomData<fn(T)>);
 
 impl<T: ActorTypes, const VERSION: u32> Payload for ActorReply<T, VERSION> {
     fn encode(&self, into: &mut Vec<u8>) {
@@ -185,7 +181,7 @@ impl<T: ActorTypes, const VERSION: u32> Payload for ActorReply<T, VERSION> {
             Some((hash, [1, failure @ ..])) => (hash, Err(decode(failure)?)),
             _ => return Err(invalid::<Self>("it has no status")),
         };
-        Ok(Self(Answer { hash: u32::from_le_bytes(*hash), result }, PhantomData))
+        Ok(Self(CommandResult { hash: u32::from_le_bytes(*hash), result }, PhantomData))
     }
 
     fn compared_bytes() -> usize {

@@ -1,16 +1,43 @@
 //! Everything that the group holds for one actor, for operators.
 
 use super::{
-    ActorId, DeadLetter, Encoded, PendingEffect, Position, StoredActor,
+    ActorId, DeadLetter, Encoded, PendingEffect, Position,
     state::{Envelope, State, events::Event, waiting::Cause},
 };
+use crate::encoding::on_disk::Reading;
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 /// The most entries of each list.
 const ENTRIES_MAX: usize = 50;
 
 /// A list also ends once it has this size.
 const LIST_BYTES: usize = 256 << 10;
+
+/// An actor of any type, as [`ActorSystem::inspect`](super::ActorSystem::inspect) returns it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StoredActor {
+    /// The actor's state.
+    pub state: Encoded,
+    /// Its timers, the earliest first.
+    pub timers: Vec<StoredTimer>,
+}
+
+/// A timer of a [`StoredActor`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StoredTimer {
+    /// The timer's name.
+    pub name: String,
+    /// When it fires, in nanoseconds since the Unix epoch.
+    pub due: u64,
+    /// The message that it delivers.
+    pub message: Encoded,
+    /// The period of a repeating timer.
+    #[serde(default)]
+    pub period: Option<Duration>,
+}
 
 /// One actor with its pending work, as [`ActorSystem::overview`](super::ActorSystem::overview) returns it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,7 +88,8 @@ pub struct RecentEvent {
 }
 
 impl ActorOverview {
-    pub(super) fn of(state: &State, id: &ActorId, actor: Option<StoredActor>) -> Self {
+    /// Leaves out the actor itself.
+    pub(super) fn of(state: &State, id: &ActorId) -> Reading<Self> {
         let head = &state.head;
         let parked = head.waiting.messages_of(id).map(|(_, it)| &it.envelope);
         let messages = parked.chain(head.queue.iter().map(|(_, it)| it).filter(|it| it.to == *id));
@@ -69,12 +97,11 @@ impl ActorOverview {
             (it.message.len(), QueuedMessage { from: it.from.clone(), message: it.message.clone() })
         };
         let letters = head.dead_letters.iter().map(|(_, it)| it).filter(|it| it.to == *id);
-        let events = state.events.near(id, Position::START).rev().filter(|(_, it)| it.actor == *id);
-        let event = |(position, event): (&Position, &Event)| {
-            (event.bytes.len(), RecentEvent { position: *position, event: event.bytes.clone() })
+        let event = |(position, event): (Position, Event)| {
+            (event.bytes.len(), RecentEvent { position, event: event.bytes })
         };
-        Self {
-            actor,
+        let overview = Self {
+            actor: None,
             waits_for: head.waiting.get(id).map(|waiter| match &waiter.cause {
                 Cause::Turn => "its turn".into(),
                 Cause::Effects((_, name)) => {
@@ -87,8 +114,11 @@ impl ActorOverview {
             effects: excerpt(head.effects.iter().filter(|it| it.actor == *id), |it| {
                 (it.effect.len(), it.clone())
             }),
-            events: excerpt(events.take(ENTRIES_MAX), event).first,
-        }
+            events: Vec::new(),
+        };
+        state
+            .latest_events(id, ENTRIES_MAX)
+            .map(move |events| Self { events: excerpt(events.into_iter(), event).first, ..overview })
     }
 }
 

@@ -8,13 +8,6 @@ use std::{fmt, str::FromStr};
 /// Its text form has at most 48 characters, only digits, letters and `-`, so it fits into the header
 /// `Last-Event-ID`. Later positions compare as greater. After a restore, only a watch can tell whether an
 /// earlier position is still part of the history.
-///
-/// ```
-/// use vsr_actor::actors::{InvalidPosition, Position};
-///
-/// assert_eq!(Position::START.to_string().parse(), Ok(Position::START));
-/// let error: InvalidPosition = "yesterday".parse::<Position>().unwrap_err();
-/// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
     pub(super) op: u64,

@@ -1,14 +1,18 @@
 //! The reads of the actor layer. They change nothing, and create no actor.
 
 use super::{
-    ActorId, ActorLimits, ActorOverview, ActorTypes, Actors, DeadLetter, Encoded, Failure, PendingEffect,
-    Position,
+    ActorId, ActorLimits, ActorOverview, ActorTypes, Actors, DeadLetter, DiskLimits, Encoded, Failure,
+    PendingEffect, Position, StoredActor, StoredTimer,
     state::{
         State,
         events::{Batch, Filter},
+        record::ActorRecord,
     },
-    types::find,
+    type_list::find,
+    types::ActorType,
+    workflows::{WorkflowCounts, WorkflowInfo, read_page, read_status},
 };
+use crate::encoding::on_disk::Reading;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use std::{collections::BTreeMap, time::Duration};
@@ -43,6 +47,11 @@ pub(super) enum Read {
         after: Option<Position>,
     },
     Overview(ActorId),
+    Workflow(ActorId),
+    Workflows {
+        type_name: SmolStr,
+        after: Option<SmolStr>,
+    },
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -55,31 +64,8 @@ pub(super) enum ReadAnswer {
     DeadLetters(Vec<DeadLetter>),
     Effects(Vec<PendingEffect>),
     Overview(Box<ActorOverview>),
-}
-
-/// An actor of any type, as [`ActorSystem::inspect`](super::ActorSystem::inspect) returns it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct StoredActor {
-    /// The actor's state.
-    pub state: Encoded,
-    /// Its timers, the earliest first.
-    pub timers: Vec<StoredTimer>,
-}
-
-/// A timer of a [`StoredActor`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct StoredTimer {
-    /// The timer's name.
-    pub name: String,
-    /// When it fires, in nanoseconds since the Unix epoch.
-    pub due: u64,
-    /// The message that it delivers.
-    pub message: Encoded,
-    /// The period of a repeating timer.
-    #[serde(default)]
-    pub period: Option<Duration>,
+    Workflow(Option<Box<WorkflowInfo>>, Position),
+    Workflows(Vec<WorkflowInfo>),
 }
 
 /// The numbers of a group's actors and of their pending work.
@@ -89,6 +75,8 @@ pub struct StoredTimer {
 pub struct Stats {
     /// The number of actors, by the name of their type.
     pub actors: BTreeMap<String, u64>,
+    /// The workflows among them, by the name of their type.
+    pub workflows: BTreeMap<String, WorkflowCounts>,
     /// Messages that wait for delivery.
     pub queued_messages: u64,
     /// Actors whose messages and timers wait, for room for an effect or because of their dead letters.
@@ -107,22 +95,35 @@ pub struct Stats {
     /// Whether no effect runs, because an operator has held all, or because the group was restored or forced.
     /// The latter is noticed by the first operation after it, such as the claim of an effect runner.
     pub effects_held: bool,
+    /// Whether a restore or a force has held them.
+    pub effects_held_after_restore: bool,
     /// The names of the effects that an operator has [held](super::ActorSystem::hold_effects).
     pub held_effect_types: Vec<String>,
     /// The pending effects of each type that has some.
     pub effect_types: Vec<EffectStats>,
     /// Idempotency keys that are remembered.
     pub idempotency_keys: u64,
-    /// Their share of [`idempotency_bytes_max`](ActorLimits::idempotency_bytes_max).
+    /// Their share of [`idempotency_disk_bytes_max`](DiskLimits::idempotency_disk_bytes_max), or in memory of
+    /// [`idempotency_bytes_max`](ActorLimits::idempotency_bytes_max).
     pub idempotency_bytes: u64,
     /// Events from which a watcher can still resume.
     pub events: u64,
+    /// Their share of [`event_disk_bytes_max`](DiskLimits::event_disk_bytes_max), or in memory of
+    /// [`event_bytes_max`](ActorLimits::event_bytes_max).
+    pub event_bytes: u64,
+    /// Whether the replica that has answered keeps its actors on disk.
+    pub is_on_disk: bool,
+    /// The size of its actors, timers, idempotency keys and events as of its last checkpoint. A backup is about as
+    /// large.
+    pub stored_bytes: u64,
     /// Messages that were handled since the group began, including those that failed.
     pub messages_total: u64,
     /// Messages whose handler failed since the group began.
     pub failures_total: u64,
     /// The current limits.
     pub limits: ActorLimits,
+    /// The current limits for actors on disk.
+    pub disk_limits: DiskLimits,
     /// The latest position.
     pub position: Position,
     /// Whether the group has committed something in format 2.
@@ -151,27 +152,41 @@ impl Stats {
             pending: load.count,
             bytes: load.bytes,
         });
+        let ((idempotency_keys, idempotency_bytes), (events, event_bytes)) =
+            (state.key_usage(), state.event_usage());
         Self {
             actors: state
                 .store
-                .types
+                .totals
+                .actors
                 .iter()
-                .map(|(name, all)| (name.to_string(), all.len() as u64))
+                .map(|(name, count)| (name.to_string(), *count))
+                .collect(),
+            workflows: state
+                .head
+                .workflows
+                .iter()
+                .map(|(name, counts)| (name.to_string(), *counts))
                 .collect(),
             queued_messages: state.head.queue.len() + state.head.waiting.messages.len(),
             waiting_actors: state.head.waiting.actors.len(),
-            timers: state.store.timers,
+            timers: state.store.totals.timers,
             dead_letters: state.head.dead_letters.len(),
             deliveries_paused: state.head.has_too_many_dead_letters(),
             pending_effects: state.head.effects.pending.len(),
             failed_effects: state.head.effects.failed,
             effects_held: state.head.effects.holds_all(),
+            effects_held_after_restore: state.head.effects.is_restored,
             held_effect_types: state.head.effects.holds.names.iter().map(SmolStr::to_string).collect(),
             effect_types: effect_types.collect(),
             has_results: state.has_results,
-            idempotency_keys: state.idempotency_keys.by_time.len(),
-            idempotency_bytes: state.idempotency_keys.bytes,
-            events: state.events.ring.len(),
+            idempotency_keys,
+            idempotency_bytes,
+            events,
+            event_bytes,
+            is_on_disk: state.is_on_disk && state.has_results,
+            stored_bytes: state.stored_bytes(),
+            disk_limits: state.head.disk_limits,
             messages_total: state.head.handled,
             failures_total: state.head.failed,
             limits: state.head.limits,
@@ -181,33 +196,56 @@ impl Stats {
 }
 
 impl Read {
-    pub(super) fn run<T: ActorTypes, const VERSION: u32>(
+    pub(super) fn start<T: ActorTypes, const VERSION: u32>(
         self,
         actors: &Actors<T, VERSION>,
-    ) -> Result<ReadAnswer, Failure> {
+    ) -> Reading<Result<ReadAnswer, Failure>> {
+        let type_name = match &self {
+            Self::Actor(actor)
+            | Self::Overview(actor)
+            | Self::Workflow(actor)
+            | Self::Events { filter: Filter::Actor(actor), .. } => Some(&actor.type_name),
+            Self::Keys { type_name, .. }
+            | Self::Workflows { type_name, .. }
+            | Self::Events { filter: Filter::Type(type_name), .. } => Some(type_name),
+            _ => None,
+        };
+        match type_name.map(|name| find::<T>(name)) {
+            Some(Err(unknown)) => return Reading::Now(Err(unknown)),
+            Some(Ok(found))
+                if !found.is_workflow && matches!(self, Self::Workflow(_) | Self::Workflows { .. }) =>
+            {
+                return Reading::Now(Err(Failure::UnknownType { name: format!("Run<{}>", found.name) }));
+            }
+            _ => {}
+        }
         let (state, head) = (&actors.state, actors.state.head.history.head());
-        Ok(match self {
+        Reading::Now(Ok(match self {
             Self::Nothing => ReadAnswer::Nothing,
-            Self::Actor(actor) => ReadAnswer::Actor(stored::<T>(state, &actor)?, head),
+            Self::Actor(actor) => {
+                return stored::<T>(state, &actor).map(move |it| Ok(ReadAnswer::Actor(it?, head)));
+            }
             Self::Overview(actor) => {
-                ReadAnswer::Overview(Box::new(ActorOverview::of(state, &actor, stored::<T>(state, &actor)?)))
+                let overview = ActorOverview::of(state, &actor).zip(stored::<T>(state, &actor));
+                return overview.map(|(it, actor)| {
+                    Ok(ReadAnswer::Overview(Box::new(ActorOverview { actor: actor?, ..it })))
+                });
+            }
+            Self::Workflow(actor) => {
+                return read_status(state, actor)
+                    .map(move |it| Ok(ReadAnswer::Workflow(it?.map(Box::new), head)));
+            }
+            Self::Workflows { type_name, after } => {
+                return read_page(state, type_name, after).map(|page| page.map(ReadAnswer::Workflows));
             }
             Self::Keys { type_name, after } => {
-                find::<T>(&type_name)?;
-                let key = |(key, _): (&SmolStr, _)| key.to_string();
-                ReadAnswer::Keys(match (state.store.types.get(&type_name), after) {
-                    (None, _) => Vec::new(),
-                    (Some(all), None) => all.iter().take(PAGE_MAX).map(key).collect(),
-                    (Some(all), Some(after)) => {
-                        all.iter_after(after.as_str()).take(PAGE_MAX).map(key).collect()
-                    }
-                })
+                let keys = state.actor_keys(type_name, after, PAGE_MAX);
+                return keys.map(|keys| Ok(ReadAnswer::Keys(keys.into_iter().map(String::from).collect())));
             }
             Self::Events { after, filter } => {
-                if let Filter::Actor(ActorId { type_name, .. }) | Filter::Type(type_name) = &filter {
-                    find::<T>(type_name)?;
-                }
-                ReadAnswer::Events(state.events.read(&state.head.history, after.unwrap_or(head), &filter))
+                return state
+                    .read_events(after.unwrap_or(head), filter)
+                    .map(|batch| Ok(ReadAnswer::Events(batch)));
             }
             Self::Stats => ReadAnswer::Stats(Box::new(actors.stats())),
             Self::DeadLetters { after } => {
@@ -221,20 +259,25 @@ impl Read {
                     effects.filter(|it| takes_all || it.is_failed() || it.progress.last_error.is_some());
                 ReadAnswer::Effects(page(effects, |it| it.effect.len()))
             }
-        })
+        }))
     }
 }
 
-fn stored<T: ActorTypes>(state: &State, actor: &ActorId) -> Result<Option<StoredActor>, Failure> {
-    let (actor_type, record) = (find::<T>(&actor.type_name)?, state.store.get(actor));
-    let current = record.exists().then(|| (actor_type.current_state)(&record, state.head.version));
+fn stored<T: ActorTypes>(state: &State, actor: &ActorId) -> Reading<Result<Option<StoredActor>, Failure>> {
+    let (actor_type, version) = (find::<T>(&actor.type_name), state.head.version);
+    state
+        .record(actor)
+        .map(move |record| record.map(|it| decoded(actor_type?, &ActorRecord::of(&it), version)).transpose())
+}
+
+fn decoded(actor_type: &ActorType, record: &ActorRecord<'_>, version: u32) -> Result<StoredActor, Failure> {
     let timers = record.timers.iter().map(|timer| StoredTimer {
         name: timer.name.to_string(),
         due: timer.due,
         message: Encoded(timer.message[..].into()),
         period: (timer.period > 0).then(|| Duration::from_nanos(timer.period)),
     });
-    Ok(current.transpose()?.map(|state| StoredActor { state, timers: timers.collect() }))
+    Ok(StoredActor { state: (actor_type.current_state)(record, version)?, timers: timers.collect() })
 }
 
 fn page<'a, V: Clone + 'a>(entries: impl Iterator<Item = &'a V>, size: fn(&V) -> usize) -> Vec<V> {

@@ -2,8 +2,8 @@
 
 use super::{
     Actor, ActorError, ActorId, ActorLimits, ActorOverview, ActorRef, ActorTypes, Actors, DeadLetter,
-    Failure, PendingEffect, Position, Publish, Stats, StoredActor, Watch,
-    connection::Connection,
+    DiskLimits, Failure, PendingEffect, Position, Publish, Stats, StoredActor, Watch,
+    connection::{GroupClient, wrong_answer},
     limits::check_key,
     operation::Command,
     read::{Read, ReadAnswer},
@@ -11,7 +11,7 @@ use super::{
     value::decode,
     watch::Feed,
 };
-use crate::{Client, PayloadError, RemoteClient, TraceContext};
+use crate::{Client, RemoteClient, TraceContext};
 use bytes::Bytes;
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -45,7 +45,7 @@ use std::{fmt, sync::Arc, time::Duration};
 /// ```
 #[derive(Clone)]
 pub struct ActorSystem {
-    pub(super) connection: Arc<dyn Connection>,
+    pub(super) connection: Arc<dyn GroupClient>,
     pub(super) feed: Arc<Feed>,
 }
 
@@ -57,10 +57,6 @@ macro_rules! read {
             _ => Err(wrong_answer()),
         }
     };
-}
-
-pub(super) fn wrong_answer() -> ActorError {
-    PayloadError { wanted: "the answer to a read", why: "it answers another kind of read".into() }.into()
 }
 
 impl ActorSystem {
@@ -76,7 +72,7 @@ impl ActorSystem {
         Self::over(Arc::new(client))
     }
 
-    fn over(connection: Arc<dyn Connection>) -> Self {
+    fn over(connection: Arc<dyn GroupClient>) -> Self {
         Self { feed: Arc::new(Feed::new(connection.clone())), connection }
     }
 
@@ -134,50 +130,6 @@ impl ActorSystem {
 }
 
 /// The methods for operators. They fail with the errors of a request or of a linearizable read.
-///
-/// ```
-/// use vsr_actor::actors::{doc_example::*, *};
-///
-/// async fn repair(system: &ActorSystem) -> Result<(), ActorError> {
-///     for key in system.list_by_name("account", None).await? {
-///         let Some(StoredActor { state, timers, .. }) = system.inspect("account", &key).await? else { continue };
-///         let (state, first): (Encoded, Option<&StoredTimer>) = (state, timers.first());
-///         println!("{key}: {} cents, {first:?}", state.decode::<Account>()?.cents);
-///     }
-///     for DeadLetter { id, to, reason, .. } in system.dead_letters(None).await? {
-///         println!("{to}: {reason}");
-///         system.retry_dead_letters(Some(id)).await?;
-///     }
-///     system.discard_dead_letters(None).await?;
-///
-///     let effects: Vec<PendingEffect> = system.effects(None).await?;
-///     for effect in effects.iter().filter(|it| it.name() == "mail" && it.status == EffectStatus::Active) {
-///         system.discard_effects(Some(effect.id)).await?;
-///     }
-///     system.hold_effects(Some("mail")).await?;
-///     for PendingEffect { id, progress, .. } in system.failing_effects(None).await? {
-///         let EffectProgress { attempts, last_error, .. } = progress;
-///         println!("{id}: {attempts} attempts, {last_error:?}");
-///     }
-///     system.retry_effects(None).await?;
-///     system.resume_effect_type("mail").await?;
-///     system.resume_effects().await?;
-///     for EffectStats { name, pending, .. } in system.stats().await?.effect_types {
-///         println!("{name}: {pending}");
-///     }
-///
-///     let ada: ActorOverview = system.overview("account", "ada").await?;
-///     let (messages, events): (Excerpt<QueuedMessage>, Vec<RecentEvent>) = (ada.messages, ada.events);
-///     println!("{} messages wait, and the last event is {:?}", messages.total, events.first());
-///     for effect in ada.effects.first.iter().filter(|it| it.name() == "fax") {
-///         system.delete_effect(effect.id).await?;
-///     }
-///
-///     let mut limits: ActorLimits = system.stats().await?.limits;
-///     limits.message_bytes_max = 100 * KEY_BYTES_MAX as u64;
-///     system.set_limits(limits).await
-/// }
-/// ```
 impl ActorSystem {
     /// Returns the numbers of actors, messages, timers and effects, and the limits.
     pub async fn stats(&self) -> Result<Stats, ActorError> {
@@ -236,7 +188,7 @@ impl ActorSystem {
     /// Starts no more attempts at the effects with this [name](super::Effect::NAME), or at any for `None`, until
     /// they are resumed. Attempts in flight continue. The hold outlasts failovers and restarts.
     pub async fn hold_effects(&self, name: Option<&str>) -> Result<(), ActorError> {
-        self.execute_in_format_2(name, Command::HoldEffects(name.map(Into::into))).await
+        self.execute_hold(name, Command::HoldEffects(name.map(Into::into))).await
     }
 
     /// Ends all holds of effects, including that after a restore or a force.
@@ -246,7 +198,7 @@ impl ActorSystem {
 
     /// Ends the hold of the effects with this name. They still wait while all effects are held.
     pub async fn resume_effect_type(&self, name: &str) -> Result<(), ActorError> {
-        self.execute_in_format_2(Some(name), Command::ResumeEffectType(name.into())).await
+        self.execute_hold(Some(name), Command::ResumeEffectType(name.into())).await
     }
 
     /// Runs one failed effect again, or all for `None`, and returns their number. With an id, it also ends the
@@ -276,13 +228,22 @@ impl ActorSystem {
         self.execute(Command::SetLimits(Box::new(limits))).await.map(drop)
     }
 
-    /// Keeps a command about the effects with this name from replicas that cannot decode it.
-    async fn execute_in_format_2(&self, name: Option<&str>, command: Command) -> Result<(), ActorError> {
+    /// Changes the limits for actors on disk. The next checkpoint drops the events beyond them.
+    pub async fn set_disk_limits(&self, limits: DiskLimits) -> Result<(), ActorError> {
+        self.execute_in_format_2("a limit for the disk", Command::SetDiskLimits(limits)).await
+    }
+
+    async fn execute_hold(&self, name: Option<&str>, command: Command) -> Result<(), ActorError> {
         check_key(name.unwrap_or_default())?;
+        self.execute_in_format_2("holding effects", command).await
+    }
+
+    /// Keeps a command from replicas that cannot decode it.
+    async fn execute_in_format_2(&self, feature: &str, command: Command) -> Result<(), ActorError> {
         // A group shows its format only once it has committed something in it.
         self.execute(Command::Claim).await?;
         if !self.stats().await?.has_results {
-            return Err(Failure::needs_format_2("holding effects").into());
+            return Err(Failure::needs_format_2(feature).into());
         }
         self.execute(command).await.map(drop)
     }

@@ -1,6 +1,6 @@
 //! Encodes the application's values.
 
-use super::Failure;
+use super::{Failure, ask::Extra};
 use crate::{PayloadError, codec};
 use serde::{
     Deserialize, Deserializer, Serialize, Serializer,
@@ -18,7 +18,7 @@ impl Encoded {
     /// # Errors
     /// If it is not a `T`.
     pub fn decode<T: DeserializeOwned>(&self) -> Result<T, PayloadError> {
-        decode(&self.0)
+        decode(Extra::split(&self.0).1)
     }
 }
 
@@ -65,6 +65,12 @@ pub(super) fn encode_checked<T: Serialize + DeserializeOwned>(
 ) -> Result<(), Failure> {
     into.clear();
     codec::encode_unmarked_checked(value, into).map_err(Failure::unencodable::<T>)
+}
+
+/// Like [`encode_checked`], for a value that is kept by itself.
+pub(super) fn encoded_checked<T: Serialize + DeserializeOwned>(value: &T) -> Result<Encoded, Failure> {
+    let mut bytes = Vec::with_capacity(64);
+    encode_checked(value, &mut bytes).map(|()| Encoded(bytes.into()))
 }
 
 /// Like [`encode_checked`], and decodes this very value, because a type may refuse some of its own.
@@ -114,6 +120,12 @@ impl<'de> Deserialize<'de> for Encoded {
 
         deserializer.deserialize_byte_buf(Visitor)
     }
+}
+
+/// Appends one of the layer's own values in bincode.
+pub(super) fn append(value: &impl Serialize, into: &mut Vec<u8>) {
+    bincode::serde::encode_into_std_write(value, into, bincode::config::standard())
+        .expect("these types can always be encoded");
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! What a remote client's connection is doing. A slow connection must not be taken for a stalled one.
 
+use super::source::Stamp;
 use std::{
     sync::{
         Mutex, MutexGuard, PoisonError,
@@ -14,35 +15,46 @@ pub(crate) struct Activity {
     pub(crate) unanswered: Unanswered,
     /// A reply has arrived since requests were last sent.
     has_replied: AtomicBool,
-    times: Mutex<Times>,
+    latest: Mutex<Latest>,
 }
 
 #[derive(Default)]
-struct Times {
+struct Latest {
     moved: Option<Instant>,
     reply_moved: Option<Instant>,
     /// When requests were last sent, not counting those that joined others without any reply in between.
     sent: Option<Instant>,
     /// When the latest answered query was sent.
     answered: Option<Instant>,
+    /// The generation and the number of a request that the replica has rejected since it was last sent.
+    rejected: Option<(u32, u64)>,
 }
 
 impl Activity {
-    fn times(&self) -> MutexGuard<'_, Times> {
+    fn latest(&self) -> MutexGuard<'_, Latest> {
         // No user code runs under this lock.
-        self.times.lock().unwrap_or_else(PoisonError::into_inner)
+        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records that a part of a frame was read or written, and that the rest is still to come.
     pub(crate) fn moved(&self, is_reply: bool) {
-        let (times, now) = (&mut *self.times(), Some(Instant::now()));
-        times.moved = now;
-        times.reply_moved = if is_reply { now } else { times.reply_moved };
+        let (latest, now) = (&mut *self.latest(), Some(Instant::now()));
+        latest.moved = now;
+        latest.reply_moved = if is_reply { now } else { latest.reply_moved };
+    }
+
+    /// Records the first number of a batch of requests.
+    pub(crate) fn sends_from(&self, number: u64) {
+        self.latest().rejected.take_if(|(_, rejected)| number <= *rejected);
+    }
+
+    pub(crate) fn rejected(&self, stamp: Stamp, number: u64) {
+        self.latest().rejected = Some((stamp.generation, number));
     }
 
     pub(crate) fn sent(&self, requests: usize) {
         if self.has_replied.swap(false, Ordering::Relaxed) || self.unanswered.is_zero() {
-            self.times().sent = Some(Instant::now());
+            self.latest().sent = Some(Instant::now());
         }
         self.unanswered.add(requests);
     }
@@ -53,26 +65,29 @@ impl Activity {
     }
 
     pub(crate) fn answered_query_of(&self, sent: Instant) {
-        let times = &mut *self.times();
-        times.answered = times.answered.max(Some(sent));
+        let latest = &mut *self.latest();
+        latest.answered = latest.answered.max(Some(sent));
     }
 
     /// Returns the last progress of a transfer that may hold up the requests that were sent by `since`. Once a
     /// later query is answered, only a reply can.
     pub(super) fn moved_for_requests(&self, since: Instant) -> Option<Instant> {
-        let times = self.times();
-        if times.answered > Some(since) { times.reply_moved } else { times.moved }
+        let latest = self.latest();
+        if latest.answered > Some(since) { latest.reply_moved } else { latest.moved }
     }
 
     /// Returns the last progress of a transfer, or `since` if that is later.
     pub(super) fn quiet_since(&self, since: Instant) -> Instant {
-        self.times().moved.map_or(since, |moved| moved.max(since))
+        self.latest().moved.map_or(since, |moved| moved.max(since))
     }
 
-    /// Returns whether it has unanswered requests, and has sent one or moved bytes within `time`.
-    pub(crate) fn may_answer(&self, time: Duration) -> bool {
-        let times = self.times();
-        !self.unanswered.is_zero() && times.moved.max(times.sent).is_some_and(|at| at.elapsed() < time)
+    /// Returns whether it has unanswered requests, and has sent one or moved bytes within `time`. A request that
+    /// it has rejected is excepted, even while those behind it are still being uploaded.
+    pub(crate) fn may_answer(&self, stamp: Stamp, number: u64, time: Duration) -> bool {
+        let latest = self.latest();
+        !self.unanswered.is_zero()
+            && latest.rejected != Some((stamp.generation, number))
+            && latest.moved.max(latest.sent).is_some_and(|at| at.elapsed() < time)
     }
 }
 

@@ -9,13 +9,12 @@ use super::{
     PrimaryHint,
     queue::{Released, earlier},
     session::{Notifications, Notified, Session},
-    source::SessionReady,
+    source::{FailedRequests, SessionReady},
 };
 use crate::{
     ClientConfig, ReplyTo,
     client::endpoints::{EndpointsView, failure, latest, next_open, primary_hint},
-    replica::control::Control,
-    util::{backoff::Backoff, timers::after},
+    util::{backoff::Backoff, tasks::Work, timers::after},
 };
 use std::{future::pending, sync::Arc, time::Duration};
 use tokio::{
@@ -44,9 +43,12 @@ impl Preference {
     }
 }
 
+/// Delivers errors for the requests that the user's `Replies` answers.
+pub(crate) type CustomErrors = Box<dyn Fn(FailedRequests) -> Work + Send + Sync>;
+
 pub(super) struct Driver<R> {
     session: Arc<Session<R>>,
-    endpoints: EndpointsView<R>,
+    endpoints: EndpointsView,
     preference: Preference,
     /// The index of the replica that requests go to.
     current: usize,
@@ -70,8 +72,7 @@ pub(super) struct Driver<R> {
     last_sign: Instant,
     /// When a remote client's connection last moved bytes that its requests may be waiting for.
     moved_at: Option<Instant>,
-    /// Delivers errors for the requests that the user's `Replies` answers.
-    custom: Option<mpsc::Sender<Control<R>>>,
+    custom: Option<CustomErrors>,
 }
 
 /// The number of unanswered attempts after which the next replica is tried.
@@ -94,10 +95,10 @@ impl<R> Drop for Driver<R> {
 impl<R: Send + 'static> Driver<R> {
     pub(super) fn new(
         session: Arc<Session<R>>,
-        endpoints: EndpointsView<R>,
+        endpoints: EndpointsView,
         preference: Preference,
         config: ClientConfig,
-        custom: Option<mpsc::Sender<Control<R>>>,
+        custom: Option<CustomErrors>,
     ) -> Self {
         let best = match preference {
             Preference::Replica(index) | Preference::Only(index) => Some(index),
@@ -156,7 +157,7 @@ impl<R: Send + 'static> Driver<R> {
     }
 
     /// Handles the deadlines and retries that are due.
-    fn attend(&mut self, permit: Option<mpsc::OwnedPermit<SessionReady<R>>>) -> (Notified, Released<R>) {
+    fn attend(&mut self, permit: Option<mpsc::OwnedPermit<SessionReady>>) -> (Notified, Released<R>) {
         let session = self.session.clone();
         let now = Instant::now();
         let dead = session.state().notifications().is_none_or(mpsc::Sender::is_closed);
@@ -326,7 +327,7 @@ impl<R: Send + 'static> Driver<R> {
     }
 
     /// Sets the current replica. Resends all requests if the replica or its view has changed.
-    fn settle(&mut self, index: usize, queue: Option<Notifications<R>>, view: Option<ViewNumber>) {
+    fn settle(&mut self, index: usize, queue: Option<Notifications>, view: Option<ViewNumber>) {
         let _old = {
             let mut state = self.session.state();
             let same_queue = match (state.notifications(), &queue) {
@@ -355,9 +356,10 @@ impl<R: Send + 'static> Driver<R> {
     async fn deliver_errors(&self, released: Released<R>) {
         for (to, error) in released.errors {
             match (to, &self.custom) {
-                // A replica that has stopped has no clients left to answer.
-                (to @ ReplyTo::Custom(_), Some(control)) => {
-                    let _ = control.send(Control::Reply(to, Err(error))).await;
+                (to @ ReplyTo::Custom(_), Some(deliver)) => {
+                    if let Some(failed) = FailedRequests::new(vec![(to, error)]) {
+                        deliver(failed).await;
+                    }
                 }
                 (to, _) => to.send(Err(error)),
             }
@@ -372,7 +374,7 @@ async fn sleep(until: Option<Instant>) {
     }
 }
 
-async fn reserve<R>(queue: Option<Notifications<R>>) -> Option<mpsc::OwnedPermit<SessionReady<R>>> {
+async fn reserve(queue: Option<Notifications>) -> Option<mpsc::OwnedPermit<SessionReady>> {
     match queue {
         Some(queue) => queue.reserve_owned().await.ok(),
         None => pending().await,

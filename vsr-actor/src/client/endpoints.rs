@@ -9,12 +9,11 @@ use std::{fmt, sync::Arc};
 use tokio::{sync::mpsc, time::Instant};
 use vsr_core::{ReplicaId, ViewNumber};
 
-/// The queues through which one replica receives requests and reads. It is generic over the reply type only,
-/// so that state machines with the same reply type share the compiled code.
-pub(crate) struct Endpoint<R> {
+/// The queues through which one replica receives requests and reads.
+pub(crate) struct Endpoint {
     pub(crate) id: ReplicaId,
     /// The queue for requests. `None` while the replica is not running.
-    pub(crate) queue: Option<mpsc::Sender<SessionReady<R>>>,
+    pub(crate) queue: Option<mpsc::Sender<SessionReady>>,
     /// The queue for reads. `None` while the replica is not running.
     pub(crate) reads: Option<mpsc::Sender<ReadJob>>,
     /// The latest view that the replica saw start, and its primary.
@@ -29,31 +28,31 @@ pub(crate) struct Endpoint<R> {
 }
 
 /// All replicas of a group in this process. A closed channel means that they have stopped permanently.
-pub(crate) type Endpoints<R> = ordered_watch::Sender<Vec<Endpoint<R>>>;
-pub(crate) type EndpointsView<R> = ordered_watch::Receiver<Vec<Endpoint<R>>>;
+pub(crate) type Endpoints = ordered_watch::Sender<Vec<Endpoint>>;
+pub(crate) type EndpointsView = ordered_watch::Receiver<Vec<Endpoint>>;
 
 /// Returns the endpoint of a replica that is not running.
-pub(crate) fn closed<R>(id: ReplicaId) -> Endpoint<R> {
+pub(crate) fn closed(id: ReplicaId) -> Endpoint {
     Endpoint { id, queue: None, reads: None, started: None, version: None, failed: None, activity: None }
 }
 
-pub(crate) fn endpoints<R>(ids: impl IntoIterator<Item = ReplicaId>) -> Endpoints<R> {
+pub(crate) fn endpoints(ids: impl IntoIterator<Item = ReplicaId>) -> Endpoints {
     ordered_watch::Sender::new(ids.into_iter().map(closed).collect())
 }
 
 /// Returns the latest primary that any endpoint knows, or that the `only` endpoint of a client knows.
-pub(super) fn primary_hint<R>(endpoints: &[Endpoint<R>], only: Option<usize>) -> Option<PrimaryHint> {
+pub(super) fn primary_hint(endpoints: &[Endpoint], only: Option<usize>) -> Option<PrimaryHint> {
     let endpoints = only.map_or(endpoints, |index| &endpoints[index..=index]);
     latest(endpoints).map(|(view, replica)| PrimaryHint { replica, view })
 }
 
 /// The latest view that an open endpoint has seen start, and its primary.
-pub(crate) fn latest<R>(endpoints: &[Endpoint<R>]) -> Option<(ViewNumber, ReplicaId)> {
+pub(crate) fn latest(endpoints: &[Endpoint]) -> Option<(ViewNumber, ReplicaId)> {
     endpoints.iter().filter(|endpoint| endpoint.queue.is_some()).filter_map(|endpoint| endpoint.started).max()
 }
 
 /// The version of the state machine that is active, if a replica knows it.
-pub(crate) fn version<R>(endpoints: &[Endpoint<R>]) -> Option<u32> {
+pub(crate) fn version(endpoints: &[Endpoint]) -> Option<u32> {
     endpoints.iter().filter_map(|endpoint| endpoint.version).max()
 }
 
@@ -63,31 +62,31 @@ pub(crate) fn next_open(current: usize, replicas: usize, open: impl Fn(usize) ->
 }
 
 /// Returns the last progress of a transfer at an endpoint, or `since` if that is later.
-pub(super) fn quiet_since<R>(endpoint: &Endpoint<R>, since: Instant) -> Instant {
+pub(super) fn quiet_since(endpoint: &Endpoint, since: Instant) -> Instant {
     endpoint.activity.as_ref().map_or(since, |activity| activity.quiet_since(since))
 }
 
 /// Returns a replica that has failed, and the reason.
-pub(crate) fn failure<R>(endpoints: &[Endpoint<R>]) -> Option<(ReplicaId, Arc<str>)> {
+pub(crate) fn failure(endpoints: &[Endpoint]) -> Option<(ReplicaId, Arc<str>)> {
     endpoints.iter().find_map(|endpoint| Some((endpoint.id, endpoint.failed.clone()?)))
 }
 
 /// Keeps a replica's endpoint open, and closes it when the replica's task exits for any reason.
-pub(crate) struct EndpointGuard<R> {
-    endpoints: Endpoints<R>,
+pub(crate) struct EndpointGuard {
+    endpoints: Endpoints,
     index: usize,
     /// The endpoint's queue, to recognise it.
-    own: mpsc::WeakSender<SessionReady<R>>,
+    own: mpsc::WeakSender<SessionReady>,
     started: Option<(ViewNumber, ReplicaId)>,
     version: Option<u32>,
 }
 
-impl<R> EndpointGuard<R> {
+impl EndpointGuard {
     pub(crate) fn open(
-        endpoints: Endpoints<R>,
+        endpoints: Endpoints,
         index: usize,
         id: ReplicaId,
-        queue: mpsc::Sender<SessionReady<R>>,
+        queue: mpsc::Sender<SessionReady>,
         reads: mpsc::Sender<ReadJob>,
     ) -> Self {
         endpoints.send_modify(|endpoints| (endpoints[index].id, endpoints[index].failed) = (id, None));
@@ -120,7 +119,7 @@ impl<R> EndpointGuard<R> {
         }
     }
 
-    fn set(&self, queue: Option<mpsc::Sender<SessionReady<R>>>, reads: Option<mpsc::Sender<ReadJob>>) {
+    fn set(&self, queue: Option<mpsc::Sender<SessionReady>>, reads: Option<mpsc::Sender<ReadJob>>) {
         let mut old = None;
         self.endpoints.send_modify(|endpoints| {
             let endpoint = &mut endpoints[self.index];
@@ -136,7 +135,7 @@ impl<R> EndpointGuard<R> {
     }
 }
 
-impl<R> Drop for EndpointGuard<R> {
+impl Drop for EndpointGuard {
     fn drop(&mut self) {
         // Do not close an endpoint that the restarted replica has opened meanwhile.
         let own = self.own.upgrade().is_some_and(|own| {
@@ -148,7 +147,7 @@ impl<R> Drop for EndpointGuard<R> {
     }
 }
 
-impl<R> fmt::Debug for Endpoint<R> {
+impl fmt::Debug for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Endpoint")
             .field("id", &self.id)

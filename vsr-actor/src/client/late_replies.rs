@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_are_kept_and_what_is_forgotten_is_not_called_executed() {
+    fn the_newest_late_replies_are_kept_and_a_forgotten_error_is_not_reported_as_executed() {
         let mut late_replies = LateReplies::new(2);
         assert!(late_replies.keep_reply(1, late(10)).is_none());
         assert!(late_replies.keep_reply(3, late(30)).is_none());
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_replaces_the_hope_for_a_reply_but_no_reply_replaces_an_error() {
+    fn an_error_replaces_a_kept_reply_but_a_reply_never_replaces_an_error() {
         let mut late_replies = LateReplies::new(2);
         assert!(late_replies.keep_reply(1, late(10)).is_none());
         assert!(late_replies.keep_error(1, RequestError::SessionEvicted).is_some());

@@ -5,7 +5,6 @@ mod backlog;
 mod driver;
 pub(crate) mod endpoints;
 mod late_replies;
-pub(crate) mod local_client;
 mod owner;
 mod primary;
 mod primary_hint;
@@ -30,8 +29,7 @@ pub use query::Query;
 pub use request_id::RequestId;
 pub use ticket::Ticket;
 
-pub(crate) use driver::Preference;
-pub(crate) use queue::Released;
+pub(crate) use driver::{CustomErrors, Preference};
 pub(crate) use source::{SessionReady, SessionRef};
 
 use crate::{
@@ -39,7 +37,6 @@ use crate::{
     client::endpoints::{EndpointsView, version},
     encoding,
     observe::RequestSpan,
-    replica::control::Control,
     state_machine::replies::Waiting,
     util::{
         tasks::Work,
@@ -54,7 +51,7 @@ use read_route::ReadRoute;
 use scratch::{Scratch, store};
 use session::{Place, Queued, Session};
 use std::{fmt, sync::Arc, time::Duration};
-use tokio::{runtime::Handle as Runtime, sync::mpsc, time::Instant};
+use tokio::{runtime::Handle as Runtime, time::Instant};
 use vsr_core::TraceContext;
 
 /// Sends requests to a replicated state machine. It is cheap to clone, and can be shared between tasks.
@@ -84,7 +81,7 @@ use vsr_core::TraceContext;
 /// ```
 pub struct Client<M: StateMachine> {
     owner: Arc<SessionOwner<M::Reply>>,
-    route: Arc<ReadRoute<M::Reply>>,
+    route: Arc<ReadRoute>,
     deadline: Duration,
     trace: Option<Arc<TraceContext>>,
 }
@@ -95,10 +92,10 @@ pub(crate) type Refused<R> = (ReplyTo<R>, RequestError);
 impl<M: StateMachine> Client<M> {
     pub(crate) fn start(
         config: &Config,
-        endpoints: EndpointsView<M::Reply>,
+        endpoints: EndpointsView,
         preference: Preference,
         runtime: &Runtime,
-        custom: Option<mpsc::Sender<Control<M::Reply>>>,
+        custom: Option<CustomErrors>,
     ) -> Self {
         // The driver must use the clock of its runtime, wherever this is called from.
         let _entered = runtime.enter();

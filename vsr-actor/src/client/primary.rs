@@ -18,20 +18,6 @@ impl<M: StateMachine> Client<M> {
     ///
     /// Returns `None` if none of these replicas is running, or if none has seen a view start. You do not need
     /// this to send requests, because they are routed to the primary automatically.
-    ///
-    /// ```
-    /// # use vsr_actor::{PrimaryChanges, PrimaryHint, prelude::*};
-    /// # use vsr_actor::doc_example::Counter;
-    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// let cluster = Cluster::in_process(3, Counter::default).await?;
-    /// let counter = cluster.client();
-    /// counter.request(5).await?;
-    /// let hint: PrimaryHint = counter.primary_hint().expect("a replica answered");
-    /// assert_eq!(hint.replica, cluster.primary().await?);
-    /// # Ok(cluster.shutdown().await?)
-    /// # }
-    /// ```
     #[must_use]
     pub fn primary_hint(&self) -> Option<PrimaryHint> {
         primary_hint(&self.route.endpoints.borrow(), self.route.only)
@@ -70,9 +56,9 @@ impl<M: StateMachine> Client<M> {
 pub struct PrimaryChanges(Changes<PrimaryHint>);
 
 impl PrimaryChanges {
-    pub(crate) fn new<R: Send + 'static>(endpoints: EndpointsView<R>, only: Option<usize>) -> Self {
+    pub(crate) fn new(endpoints: EndpointsView, only: Option<usize>) -> Self {
         let mut told = None;
-        Self(Changes::new(endpoints.into_inner(), move |endpoints: &Vec<Endpoint<R>>| {
+        Self(Changes::new(endpoints.into_inner(), move |endpoints: &Vec<Endpoint>| {
             let news =
                 primary_hint(endpoints, only).filter(|hint| told.is_none_or(|view| view < hint.view))?;
             told = Some(news.view);

@@ -1,9 +1,9 @@
 //! Typed reads, which can travel to another process.
 
 use super::{Client, read_job::ReadJob};
-use crate::{Payload, RequestError, Stale, StateMachine, Token};
+use crate::{Payload, RequestError, Stale, StateMachine, Token, encoding::on_disk::Reading};
 use std::sync::Arc;
-use vsr_core::OpNumber;
+use vsr_core::{OpNumber, ReadKind};
 
 /// A read of type `Q` that a state machine answers.
 ///
@@ -53,6 +53,12 @@ pub trait Query<Q>: StateMachine {
 
     /// Answers the query. This runs on a replica's task between two operations, so it must not block.
     fn query(&self, query: Q) -> Self::Answer;
+
+    /// Like [`query`](Self::query), but leaves reading the disk to another thread.
+    #[doc(hidden)]
+    fn start_query(&self, query: Q) -> Reading<Self::Answer> {
+        Reading::Now(self.query(query))
+    }
 }
 
 impl<M: StateMachine> Client<M> {
@@ -66,6 +72,18 @@ impl<M: StateMachine> Client<M> {
         Q: Clone + Send + Sync + 'static,
     {
         self.read_linearizable(move |machine| machine.query(query.clone())).await
+    }
+
+    /// Like [`query`](Self::query), for a query that may read the disk.
+    pub(crate) async fn query_off_task<Q>(&self, query: Q) -> Result<M::Answer, RequestError>
+    where
+        M: Query<Q>,
+        Q: Clone + Send + Sync + 'static,
+    {
+        let read = Arc::new(move |machine: &M| machine.start_query(query.clone()));
+        self.run_read(|| ReadJob::off_task(Some(ReadKind::Linearizable), read.clone()))
+            .await
+            .map(|(answer, _)| answer)
     }
 
     /// Runs a query as [`read_leased`](Self::read_leased) runs a closure.

@@ -1,10 +1,10 @@
 //! The public types of reads, and the job that carries a read to a replica.
 
-use crate::{RequestError, util::panics::caught};
+use crate::{RequestError, encoding::on_disk::Reading, util::panics::caught};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::{any::Any, marker::PhantomData, sync::Arc};
-use tokio::sync::oneshot;
+use tokio::{sync::oneshot, task::spawn_blocking};
 use vsr_core::{OpNumber, ReadKind, Refusal};
 
 /// A position in the log that a client has observed.
@@ -136,7 +136,65 @@ impl<M, T, F> Typed<M, T, F> {
     }
 }
 
+/// A read that may finish on another thread.
+struct OffTask<M, T, F>(Typed<M, T, F>);
+
+impl<M, T, F> Work for OffTask<M, T, F>
+where
+    M: 'static,
+    T: Send + 'static,
+    F: Fn(&M) -> Reading<T> + Send + Sync + 'static,
+{
+    fn is_wanted(&self) -> bool {
+        !self.0.to.is_closed()
+    }
+
+    fn run(self: Box<Self>, machine: &dyn Any, at: OpNumber) {
+        let machine = machine.downcast_ref().expect("a client knows replicas of its own type only");
+        let reading = caught(|| (self.0.read)(machine));
+        finish_read(matches!(reading, Ok(Reading::Later(_))), move || {
+            let read =
+                |reading: Reading<T>| caught(|| self.is_wanted().then(|| reading.wait().ok()).flatten());
+            let attempt = match reading.and_then(read) {
+                Ok(Some(value)) => Attempt::Seen(value, at),
+                Ok(None) => Attempt::Refused(Refusal::Overloaded),
+                Err(reason) => Attempt::Failed(RequestError::ReadPanicked { reason }),
+            };
+            self.0.answer(attempt);
+        });
+    }
+
+    fn refuse(self: Box<Self>, reason: Refusal) {
+        self.0.answer(Attempt::Refused(reason));
+    }
+}
+
+/// Runs the rest of a read: at once, or on the blocking pool if it `reads_disk`.
+pub(crate) fn finish_read(reads_disk: bool, rest: impl FnOnce() + Send + 'static) {
+    if reads_disk {
+        // Boxed, so that tokio's task code is compiled only once.
+        spawn_blocking(Box::new(rest) as Box<dyn FnOnce() + Send>);
+    } else {
+        rest();
+    }
+}
+
 impl ReadJob {
+    /// Like [`new`](Self::new). If the disk cannot be read, the job is refused, so that its client tries again.
+    pub(crate) fn off_task<M, T, F>(
+        kind: Option<ReadKind>,
+        read: Arc<F>,
+    ) -> (Self, oneshot::Receiver<Attempt<T>>)
+    where
+        T: Send + 'static,
+        F: Fn(&M) -> Reading<T> + Send + Sync + 'static,
+        M: 'static,
+    {
+        let (to, outcome) = oneshot::channel();
+        let work = Box::new(OffTask(Typed { read, to, machine: PhantomData }));
+        (Self { kind, waits_for: OpNumber(0), work }, outcome)
+    }
+
     /// Creates a job and the receiver for its result.
     pub(crate) fn new<M, T, F>(kind: Option<ReadKind>, read: Arc<F>) -> (Self, oneshot::Receiver<Attempt<T>>)
     where

@@ -13,24 +13,24 @@ use vsr_core::{ReplicaId, ViewNumber};
 pub(super) struct Asked(Instant, Option<(ViewNumber, ReplicaId)>);
 
 impl Asked {
-    pub(super) fn at<R>(now: Instant, endpoints: &[Endpoint<R>]) -> Self {
+    pub(super) fn at(now: Instant, endpoints: &[Endpoint]) -> Self {
         Self(now, latest(endpoints))
     }
 }
 
-pub(super) struct ReadRoute<R> {
-    pub(super) endpoints: EndpointsView<R>,
+pub(super) struct ReadRoute {
+    pub(super) endpoints: EndpointsView,
     /// The only replica that may be asked, if the client is tied to one.
     pub(super) only: Option<usize>,
     pub(super) config: ClientConfig,
 }
 
-impl<R> ReadRoute<R> {
+impl ReadRoute {
     /// Returns the replica at `index` if a remote client should keep waiting for its answer. A second answer
     /// would only share the line with the first.
     pub(super) fn keep(
         &self,
-        endpoints: &[Endpoint<R>],
+        endpoints: &[Endpoint],
         index: usize,
         Asked(at, view): Asked,
     ) -> Option<(usize, mpsc::Sender<ReadJob>)> {
@@ -44,7 +44,7 @@ impl<R> ReadRoute<R> {
     /// Returns the client's current replica first, and then one replica after the other.
     pub(super) fn choose(
         &self,
-        endpoints: &[Endpoint<R>],
+        endpoints: &[Endpoint],
         current: usize,
         last: Option<usize>,
     ) -> Option<(usize, mpsc::Sender<ReadJob>)> {

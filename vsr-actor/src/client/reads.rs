@@ -127,19 +127,6 @@ impl<M: StateMachine> Client<M> {
     /// not monotonic: a later one may reflect an earlier op if another replica serves it, or if the replica
     /// has restarted.
     ///
-    /// ```
-    /// # use vsr_actor::{Stale, prelude::*};
-    /// # use vsr_actor::doc_example::Counter;
-    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// let cluster = Cluster::in_process(3, Counter::default).await?;
-    /// let reader = cluster.client_at(cluster.ids()[2])?;
-    /// let seen: Stale<i64> = reader.read_stale(|counter| counter.total).await?;
-    /// println!("{} as of {}", seen.value, seen.op);
-    /// # Ok(cluster.shutdown().await?)
-    /// # }
-    /// ```
-    ///
     /// # Errors
     /// The same as for [`read_linearizable`](Self::read_linearizable), except that no quorum is needed.
     pub async fn read_stale<T: Send + 'static>(

@@ -8,7 +8,7 @@
 use super::{
     queue::{Released, RequestQueue, TimeoutContext},
     queued_request::QueuedRequest,
-    source::{Report, SessionReady, Source, Stamp},
+    source::{FailedRequests, Report, SessionReady, Source, Stamp, callers_of},
 };
 use crate::{
     Outcome, PrimaryHint, ReplyTo, RequestError, RequestId, state_machine::replies::ReplyReceiver,
@@ -16,6 +16,7 @@ use crate::{
 };
 use bytes::Bytes;
 use std::{
+    any::Any,
     ops::Range,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError, Weak,
@@ -28,7 +29,7 @@ use tokio::{
 };
 use vsr_core::{ClientId, OpNumber, Origin, Refusal, ReplicaId, Request, RequestNumber, SessionId};
 
-pub(crate) type Notifications<R> = mpsc::Sender<SessionReady<R>>;
+pub(crate) type Notifications = mpsc::Sender<SessionReady>;
 
 /// What one client and its clones share.
 pub(crate) struct Session<R> {
@@ -76,7 +77,7 @@ pub(super) struct SessionState<R> {
     /// How often the group was replaced by another one, whose views and op numbers are unrelated.
     pub(super) group_changes: u32,
     /// The queue of the current replica, if there is one.
-    notifications: Option<Notifications<R>>,
+    notifications: Option<Notifications>,
     /// The current replica has a notification, so it needs no second one.
     notified: bool,
     /// Increases whenever the current replica changes. A notification with an earlier number is ignored.
@@ -332,7 +333,7 @@ impl<R> SessionState<R> {
     pub(super) fn notify(
         &mut self,
         session: &Session<R>,
-        permit: Option<mpsc::OwnedPermit<SessionReady<R>>>,
+        permit: Option<mpsc::OwnedPermit<SessionReady>>,
     ) -> Notified
     where
         R: Send + 'static,
@@ -427,13 +428,13 @@ impl<R> SessionState<R> {
 
     /// Changes the current replica. Returns the previous sender.
     #[must_use]
-    pub(super) fn set_notifications(&mut self, new: Option<Notifications<R>>) -> Option<Notifications<R>> {
+    pub(super) fn set_notifications(&mut self, new: Option<Notifications>) -> Option<Notifications> {
         self.connection = self.connection.wrapping_add(1);
         self.notified = false;
         std::mem::replace(&mut self.notifications, new)
     }
 
-    pub(super) fn notifications(&self) -> Option<&Notifications<R>> {
+    pub(super) fn notifications(&self) -> Option<&Notifications> {
         self.notifications.as_ref()
     }
 
@@ -460,7 +461,7 @@ fn draw_client() -> ClientId {
     ClientId(u128::from(entropy()) << 64 | u128::from(entropy()))
 }
 
-impl<R: Send + 'static> Source<R> for Session<R> {
+impl<R: Send + 'static> Source for Session<R> {
     fn take(&self, connection: u32, max: usize, bytes: &mut usize, into: &mut Vec<Request>) -> (Stamp, bool) {
         let mut state = self.state();
         let is_current = state.connection == connection;
@@ -491,13 +492,8 @@ impl<R: Send + 'static> Source<R> for Session<R> {
         !self.state().closed
     }
 
-    fn complete(
-        &self,
-        stamp: Stamp,
-        numbers: Range<u64>,
-        op: OpNumber,
-        callers: &mut Vec<Option<ReplyTo<R>>>,
-    ) {
+    fn complete(&self, stamp: Stamp, numbers: Range<u64>, op: OpNumber, callers: &mut dyn Any) {
+        let callers = callers_of::<R>(callers);
         let (_woken, needs_driver) = {
             let state = &mut *self.state();
             if state.generation != stamp.generation {
@@ -516,11 +512,11 @@ impl<R: Send + 'static> Source<R> for Session<R> {
         }
     }
 
-    fn report(&self, stamp: Stamp, report: Report) -> Released<R> {
+    fn report(&self, stamp: Stamp, report: Report) -> Option<FailedRequests> {
         let mut guard = self.state();
         let (state, mut released) = (&mut *guard, Released::default());
         if state.generation != stamp.generation {
-            return released;
+            return None;
         }
         // The driver retries after a refusal when its timer expires, not at once.
         let mut needs_driver = !matches!(report, Report::Refused(..) | Report::RegistrationRefused(_));
@@ -559,6 +555,6 @@ impl<R: Send + 'static> Source<R> for Session<R> {
         if needs_driver {
             self.nudge.notify_one();
         }
-        released
+        FailedRequests::new(released.errors)
     }
 }

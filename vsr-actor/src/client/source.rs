@@ -1,14 +1,36 @@
 //! How a replica takes requests from a session, and reports their outcomes. The session is in this process,
 //! or at the other end of a client port's connection.
 
-use super::queue::Released;
 use crate::{ReplyTo, RequestError};
 use serde::{Deserialize, Serialize};
-use std::{ops::Range, sync::Arc};
+use std::{any::Any, ops::Range, sync::Arc};
 use vsr_core::{OpNumber, Refusal, Request, SessionId};
 
-/// Where a replica's requests come from.
-pub(crate) trait Source<R>: Send + Sync {
+/// Where each reply of type `R` goes. `None` if its caller has stopped waiting.
+pub(crate) type Callers<R> = Vec<Option<ReplyTo<R>>>;
+
+const OWN_TYPE: &str = "a client knows replicas of its own type only";
+
+pub(crate) fn callers_of<R: 'static>(callers: &mut dyn Any) -> &mut Callers<R> {
+    callers.downcast_mut().expect(OWN_TYPE)
+}
+
+/// Requests that have failed, with their callers.
+pub(crate) struct FailedRequests(Box<dyn Any + Send>);
+
+impl FailedRequests {
+    pub(crate) fn new<R: Send + 'static>(errors: Vec<(ReplyTo<R>, RequestError)>) -> Option<Self> {
+        (!errors.is_empty()).then(|| Self(Box::new(errors)))
+    }
+
+    pub(crate) fn into_errors<R: 'static>(self) -> Vec<(ReplyTo<R>, RequestError)> {
+        *self.0.downcast().expect(OWN_TYPE)
+    }
+}
+
+/// Where a replica's requests come from. It does not name the reply type, so that the replica's task is
+/// compiled once.
+pub(crate) trait Source: Send + Sync {
     /// Copies up to `max` requests of one session, and stops once they have used up `bytes`. Also returns
     /// whether more are left.
     fn take(&self, connection: u32, max: usize, bytes: &mut usize, into: &mut Vec<Request>) -> (Stamp, bool);
@@ -22,18 +44,12 @@ pub(crate) trait Source<R>: Send + Sync {
     /// Returns whether the client may still want answers.
     fn is_open(&self) -> bool;
 
-    /// Reports that requests were executed, at `op` or earlier. For each one, appends where its reply goes:
-    /// `None` if another copy has brought the reply, or the caller has received an error.
-    fn complete(
-        &self,
-        stamp: Stamp,
-        numbers: Range<u64>,
-        op: OpNumber,
-        callers: &mut Vec<Option<ReplyTo<R>>>,
-    );
+    /// Reports that requests were executed, at `op` or earlier. For each one, appends to the [`Callers`] where
+    /// its reply goes: `None` if another copy has brought the reply, or the caller has received an error.
+    fn complete(&self, stamp: Stamp, numbers: Range<u64>, op: OpNumber, callers: &mut dyn Any);
 
     /// Reports any other outcome.
-    fn report(&self, stamp: Stamp, report: Report) -> Released<R>;
+    fn report(&self, stamp: Stamp, report: Report) -> Option<FailedRequests>;
 }
 
 /// The client's state when it sent a request. Each answer repeats it.
@@ -112,14 +128,14 @@ impl Rejection {
 ///
 /// The replica takes as many requests from the session as it has capacity for. So a session is in the
 /// replica's queue only once, however many requests it has.
-pub(crate) struct SessionReady<R> {
+pub(crate) struct SessionReady {
     /// `None` once all requests are taken.
-    source: Option<Arc<dyn Source<R>>>,
+    source: Option<Arc<dyn Source>>,
     connection: u32,
 }
 
-impl<R> SessionReady<R> {
-    pub(crate) fn new(source: Arc<dyn Source<R>>, connection: u32) -> Self {
+impl SessionReady {
+    pub(crate) fn new(source: Arc<dyn Source>, connection: u32) -> Self {
         Self { source: Some(source), connection }
     }
 
@@ -130,7 +146,7 @@ impl<R> SessionReady<R> {
         max: usize,
         bytes: &mut usize,
         into: &mut Vec<Request>,
-    ) -> Option<SessionRef<R>> {
+    ) -> Option<SessionRef> {
         let source = self.source.take()?;
         let (stamp, has_more) = source.take(self.connection, max, bytes, into);
         self.source = has_more.then(|| source.clone());
@@ -148,7 +164,7 @@ impl<R> SessionReady<R> {
     }
 }
 
-impl<R> Drop for SessionReady<R> {
+impl Drop for SessionReady {
     fn drop(&mut self) {
         if let Some(source) = self.source.take() {
             source.abandon(self.connection);
@@ -160,12 +176,12 @@ impl<R> Drop for SessionReady<R> {
 ///
 /// The replica reports the outcome of each copy that it [took](SessionReady::take) at most once. Until then
 /// the client assumes that the request may be executed.
-pub(crate) struct SessionRef<R> {
-    source: Arc<dyn Source<R>>,
+pub(crate) struct SessionRef {
+    source: Arc<dyn Source>,
     pub(crate) stamp: Stamp,
 }
 
-impl<R> SessionRef<R> {
+impl SessionRef {
     pub(crate) fn is_open(&self) -> bool {
         self.source.is_open()
     }
@@ -175,17 +191,17 @@ impl<R> SessionRef<R> {
     }
 
     /// See [`Source::complete`].
-    pub(crate) fn complete(&self, numbers: Range<u64>, op: OpNumber, callers: &mut Vec<Option<ReplyTo<R>>>) {
+    pub(crate) fn complete(&self, numbers: Range<u64>, op: OpNumber, callers: &mut dyn Any) {
         self.source.complete(self.stamp, numbers, op, callers);
     }
 
     /// Reports an outcome that may fail requests.
-    pub(crate) fn report(&self, report: Report) -> Released<R> {
+    pub(crate) fn report(&self, report: Report) -> Option<FailedRequests> {
         self.source.report(self.stamp, report)
     }
 
     /// Reports an outcome that fails no request.
     pub(crate) fn notify(&self, report: Report) {
-        assert!(self.report(report).errors.is_empty(), "only a rejection or an eviction fails requests");
+        assert!(self.report(report).is_none(), "only a rejection or an eviction fails requests");
     }
 }

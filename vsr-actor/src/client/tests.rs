@@ -6,7 +6,7 @@ use super::{
     queued_request::QueuedRequest,
     scratch::store,
     session::{Notified, Session},
-    source::{Rejection, Report, SessionReady, SessionRef},
+    source::{Callers, FailedRequests, Rejection, Report, SessionReady, SessionRef},
 };
 use crate::{
     ClientConfig, Outcome, ReplyTo, RequestError,
@@ -28,7 +28,7 @@ pub(crate) type Reply = ReplyReceiver<u64>;
 /// A session that is open, and the mailbox of its home.
 pub(crate) struct Fixture {
     session: Arc<Session<u64>>,
-    mailbox: mpsc::Receiver<SessionReady<u64>>,
+    mailbox: mpsc::Receiver<SessionReady>,
 }
 
 impl Fixture {
@@ -51,7 +51,7 @@ impl Fixture {
 
     /// Sends what may be sent, and takes it out of the mailbox: the requests' numbers (0 registers), and
     /// whose they are.
-    fn sent(&mut self) -> (Vec<u64>, Option<SessionRef<u64>>) {
+    fn sent(&mut self) -> (Vec<u64>, Option<SessionRef>) {
         let notified = self.session.state().notify(&self.session, None);
         assert_ne!(notified, Notified::Full);
         let number = |origin| match origin {
@@ -67,7 +67,7 @@ impl Fixture {
     }
 
     /// The same, where there is something to send.
-    fn home_has(&mut self, numbers: &[u64]) -> SessionRef<u64> {
+    fn home_has(&mut self, numbers: &[u64]) -> SessionRef {
         let (sent, of) = self.sent();
         assert_eq!(sent, numbers);
         of.expect("somebody has sent them")
@@ -78,12 +78,12 @@ impl Fixture {
     }
 
     /// The same, whatever it is.
-    pub(crate) fn taken(&mut self) -> SessionRef<u64> {
+    pub(crate) fn taken(&mut self) -> SessionRef {
         self.sent().1.expect("there is something to send")
     }
 
     /// In the name of its session, as long as nothing was sent.
-    pub(crate) fn session_ref(&self) -> SessionRef<u64> {
+    pub(crate) fn session_ref(&self) -> SessionRef {
         SessionReady::new(self.session.clone(), 0)
             .take(0, &mut 1000, &mut Vec::new())
             .expect("the first time")
@@ -105,23 +105,29 @@ fn tell(released: Released<u64>) {
     }
 }
 
+fn fail(failed: Option<FailedRequests>) {
+    for (to, error) in failed.into_iter().flat_map(FailedRequests::into_errors::<u64>) {
+        to.send(Err(error));
+    }
+}
+
 fn too_large(number: u64) -> Report {
     Report::Rejected(number, Rejection::TooLarge { bytes_max: BYTES_MAX })
 }
 
 /// A request was executed at `op`, and this is the reply.
-fn complete(of: &SessionRef<u64>, number: u64, op: u64, reply: u64) {
-    let mut callers = Vec::new();
+fn complete(of: &SessionRef, number: u64, op: u64, reply: u64) {
+    let mut callers = Callers::<u64>::new();
     of.complete(number..number + 1, OpNumber(op), &mut callers);
     callers.remove(0).expect("somebody waits").send(Ok(reply));
 }
 
 #[test]
-fn a_request_that_is_too_large_for_the_home_leaves_and_the_session_goes_on() {
+fn a_request_that_is_too_large_for_the_replica_fails_and_the_session_continues() {
     let mut home = Fixture::new();
     let mut large = home.submit(20);
     home.register(1);
-    tell(home.home_has(&[1]).report(too_large(1)));
+    fail(home.home_has(&[1]).report(too_large(1)));
     assert_eq!(large.try_recv(), Ok(Err(RequestError::TooLarge { bytes: 20, bytes_max: BYTES_MAX })));
     assert!(home.session.state().queue.is_empty());
     let mut small = home.submit(5);
@@ -136,7 +142,7 @@ fn requests_behind_a_rejected_one_move_to_a_new_session_once_those_before_it_are
     let (mut before, mut large, mut behind) = (home.submit(5), home.submit(20), home.submit(5));
     home.register(1);
     let of = home.home_has(&[1, 2, 3]);
-    tell(of.report(too_large(2)));
+    fail(of.report(too_large(2)));
     assert_eq!(large.try_recv(), Ok(Err(RequestError::TooLarge { bytes: 20, bytes_max: BYTES_MAX })));
     home.session.state().resend();
     tell(home.session.state().leave_blocked_session());
@@ -156,20 +162,20 @@ fn requests_behind_a_rejected_one_keep_the_session_if_the_replica_returns_them()
     let (_large, mut behind) = (home.submit(20), home.submit(5));
     home.register(1);
     let of = home.home_has(&[1, 2]);
-    tell(of.report(too_large(1)));
+    fail(of.report(too_large(1)));
     of.notify(Report::Refused(2, Refusal::Overloaded));
     complete(&home.home_has(&[1]), 1, 3, 7);
     assert_eq!(behind.try_recv(), Ok(Ok(7)));
 }
 
 #[test]
-fn what_another_replica_may_have_taken_is_unknown() {
+fn a_request_that_another_replica_may_have_accepted_has_an_unknown_outcome() {
     let mut home = Fixture::new();
     let mut large = home.submit(20);
     home.register(1);
     home.home_has(&[1]).notify(Report::Lost(vec![1]));
     home.session.state().resend();
-    tell(home.home_has(&[1]).report(too_large(1)));
+    fail(home.home_has(&[1]).report(too_large(1)));
     assert!(large.try_recv().is_err(), "the other copy may still be answered");
     let released = home.session.state().leave_blocked_session();
     tell(released);
@@ -179,7 +185,7 @@ fn what_another_replica_may_have_taken_is_unknown() {
 }
 
 #[test]
-fn a_time_too_far_to_be_counted_is_late_enough() {
+fn deadlines_and_backoffs_saturate_instead_of_overflowing() {
     let now = Instant::now();
     assert!(after(now, Duration::MAX) > now + Duration::from_secs(86_400 * 365));
     let mut config = ClientConfig::default();
@@ -227,7 +233,7 @@ fn a_session_notifies_once_and_gives_out_what_there_is_room_for() {
 }
 
 #[test]
-fn a_notification_that_nobody_heard_is_repeated_and_one_at_an_old_endpoint_means_nothing() {
+fn a_dropped_notification_is_repeated_and_an_old_endpoint_gets_no_requests() {
     let mut home = Fixture::new();
     let _reply = home.submit(1);
     drop(home.mailbox.try_recv().expect("it notifies"));
@@ -243,7 +249,7 @@ fn a_notification_that_nobody_heard_is_repeated_and_one_at_an_old_endpoint_means
 }
 
 /// Two requests of a session that is open, both with the home.
-fn two_under_way() -> (Fixture, [Reply; 2], SessionRef<u64>) {
+fn two_under_way() -> (Fixture, [Reply; 2], SessionRef) {
     let mut home = Fixture::new();
     let replies = [home.submit(1), home.submit(1)];
     home.register(1);
@@ -252,15 +258,15 @@ fn two_under_way() -> (Fixture, [Reply; 2], SessionRef<u64>) {
 }
 
 #[test]
-fn what_only_the_home_had_and_did_not_execute_goes_to_the_next_session() {
+fn unexecuted_requests_that_only_one_replica_received_move_to_the_next_session() {
     let (mut home, mut replies, of) = two_under_way();
     // The home has another copy of both, which changes nothing.
     home.session.state().resend();
     let copies = home.home_has(&[1, 2]);
     of.notify(Report::Lost(vec![1, 2]));
     assert!(
-        copies.report(Report::Evicted { saw_all: true, returned: Vec::new() }).errors.is_empty(),
-        "nobody is told"
+        copies.report(Report::Evicted { saw_all: true, returned: Vec::new() }).is_none(),
+        "no request fails"
     );
     home.register(2);
     let of = home.home_has(&[1, 2]);
@@ -273,15 +279,15 @@ fn what_only_the_home_had_and_did_not_execute_goes_to_the_next_session() {
 }
 
 #[test]
-fn what_the_home_may_have_missed_is_unknown() {
+fn an_eviction_gives_unknown_outcomes_if_the_replica_may_have_missed_commits() {
     let (home, mut replies, of) = two_under_way();
-    tell(of.report(Report::Evicted { saw_all: false, returned: Vec::new() }));
+    fail(of.report(Report::Evicted { saw_all: false, returned: Vec::new() }));
     assert!(replies.iter_mut().all(|reply| reply.try_recv() == Ok(Err(RequestError::SessionEvicted))));
     assert!(home.session.state().queue.is_empty());
 }
 
 #[test]
-fn what_another_home_had_too_is_unknown() {
+fn an_eviction_gives_unknown_outcomes_for_requests_also_sent_to_another_replica() {
     let (mut home, mut replies, at_the_first) = two_under_way();
     let (queue, mailbox) = mpsc::channel(16);
     drop(home.session.state().set_notifications(Some(queue)));
@@ -289,7 +295,7 @@ fn what_another_home_had_too_is_unknown() {
     home.session.state().resend();
     let mut third = home.submit(1);
     let of = home.home_has(&[1, 2, 3]);
-    tell(of.report(Report::Evicted { saw_all: true, returned: Vec::new() }));
+    fail(of.report(Report::Evicted { saw_all: true, returned: Vec::new() }));
     assert!(replies.iter_mut().all(|reply| reply.try_recv() == Ok(Err(RequestError::SessionEvicted))));
     assert!(third.try_recv().is_err(), "the second home alone had it: it is sent again");
     at_the_first.notify(Report::Lost(vec![1, 2]));
@@ -298,10 +304,10 @@ fn what_another_home_had_too_is_unknown() {
 }
 
 #[test]
-fn what_was_handed_back_before_it_was_proposed_is_not_lost_with_its_session() {
+fn a_request_that_was_refused_before_an_eviction_moves_to_the_next_session() {
     let (mut home, mut replies, of) = two_under_way();
     of.notify(Report::Refused(2, Refusal::Overloaded));
-    tell(of.report(Report::Evicted { saw_all: false, returned: Vec::new() }));
+    fail(of.report(Report::Evicted { saw_all: false, returned: Vec::new() }));
     assert_eq!(replies[0].try_recv(), Ok(Err(RequestError::SessionEvicted)));
     home.register(2);
     complete(&home.home_has(&[1]), 1, 3, 7);

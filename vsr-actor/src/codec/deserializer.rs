@@ -132,6 +132,7 @@ impl<'de, S: DeserializeSeed<'de>, R: StringReader, O: ReadObserver> Deserialize
         if const { R::ALLOWS_BULK && O::ALLOWS_BULK && bulk::may_be_read::<S::Value>() }
             && bulk::is_read::<S>()
         {
+            // If reading all bytes at once fails, the whole value is read a second time, byte by byte.
             if !self.depth.is_first_attempt() {
                 return self.read_bytewise(deserializer);
             }

@@ -7,7 +7,6 @@
 use super::{
     Ignored,
     nesting::{READ_MAX, on_large_stack},
-    round_trip::are_permutations,
 };
 use rmpv::{ValueRef, decode::read_value_ref_with_max_depth, encode::write_value_ref};
 use std::{collections::HashSet, fmt::Write};
@@ -136,6 +135,19 @@ fn paths(leaves: &[Leaf]) -> HashSet<&str> {
 /// A path can contain the keys of maps, which may be long.
 fn shown(path: &str) -> String {
     path.trim_start_matches('.').chars().take(200).collect()
+}
+
+/// Returns whether two encodings consist of the same bytes, in any order.
+pub(super) fn are_permutations(one: &[u8], other: &[u8]) -> bool {
+    one == other || (one.len() == other.len() && histogram(one) == histogram(other))
+}
+
+fn histogram(bytes: &[u8]) -> [usize; 256] {
+    let mut counts = [0; 256];
+    for byte in bytes {
+        counts[usize::from(*byte)] += 1;
+    }
+    counts
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@
 //! bytes. That costs several times as much as encoding, so it runs once per case of a type ([`verified`]).
 
 mod bulk;
+mod description;
 mod deserializer;
 mod error;
 mod formats;
@@ -27,6 +28,7 @@ mod type_number;
 mod unnamed;
 mod verified;
 
+pub(crate) use description::Description;
 pub(crate) use deserializer::Ignored;
 pub use error::PayloadError;
 pub(crate) use error::UnreadableState;

@@ -114,11 +114,11 @@ fn write_unmarked<T: Serialize>(
     observer: &NamedObserver,
     into: &mut Vec<u8>,
 ) -> Result<(), String> {
-    write_nested(NAMED_MAX, into, |levels, into| {
+    write_nested(NAMED_MAX, into, |levels, exceeded, into| {
         // An earlier attempt may have ended inside the value.
         observer.is_in_some.set(false);
         observer.levels_without_length.set(0);
-        Named::write(&Observed::new(value, observer).within(levels), into)
+        Named::write(&Observed::new(value, observer).within(levels, exceeded), into)
     })?;
     if observer.has_nil_in_some.get() {
         return Err(

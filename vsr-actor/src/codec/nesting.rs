@@ -72,31 +72,27 @@ pub(super) fn is_shallow(read: impl FnOnce(DepthLimit<'_>) -> bool) -> bool {
     read(DepthLimit { levels: SHALLOW + 1, exceeded: Some(&exceeded) }) && !exceeded.get()
 }
 
-/// Calls `write` with the number of levels that the current stack allows. If the value is deeper, calls it
-/// again on a large stack with `limit`.
+/// Calls `write` with the number of levels that the current stack allows, and a flag to set if the value is
+/// deeper. In that case, calls it again on a large stack with `limit`.
 #[inline]
 pub(super) fn write_nested(
     limit: u32,
     into: &mut Vec<u8>,
-    write: impl Fn(u32, &mut Vec<u8>) -> Result<(), String>,
+    write: impl Fn(u32, &Cell<bool>, &mut Vec<u8>) -> Result<(), String>,
 ) -> Result<(), String> {
-    let before = into.len();
-    match write(SHALLOW, into) {
-        Err(why) if is_too_deep(&why) => on_large_stack(|| {
-            into.truncate(before);
-            write(limit, into).map_err(|why| if is_too_deep(&why) { too_deep(limit) } else { why })
-        }),
-        written => written,
+    let (before, exceeded) = (into.len(), Cell::new(false));
+    let written = write(SHALLOW, &exceeded, into);
+    if !exceeded.take() {
+        return written;
     }
+    into.truncate(before);
+    let written = on_large_stack(|| write(limit, &exceeded, into));
+    if exceeded.get() { Err(too_deep(limit)) } else { written }
 }
 
 /// Runs `work` on a stack that is large enough for the limits. Only the pages that it touches take memory.
 pub(super) fn on_large_stack<T>(work: impl FnOnce() -> T) -> T {
     stacker::grow(96 << 20, work)
-}
-
-fn is_too_deep(why: &str) -> bool {
-    why.contains(TOO_DEEP)
 }
 
 pub(super) fn too_deep(limit: u32) -> String {
@@ -107,5 +103,5 @@ pub(super) fn too_deep(limit: u32) -> String {
 
 /// Appends `remedy` to a reason, unless the reason has its own.
 pub(super) fn with_remedy(why: &str, remedy: &str) -> String {
-    if is_too_deep(why) { why.to_owned() } else { format!("{why}. {remedy}") }
+    if why.contains(TOO_DEEP) { why.to_owned() } else { format!("{why}. {remedy}") }
 }

@@ -7,7 +7,7 @@ use super::{
     Ignored,
     formats::{Format, Named},
     layout::Kind,
-    lost_fields::lost_field,
+    lost_fields::{are_permutations, lost_field},
     nesting::{DepthLimit, is_shallow, on_large_stack},
     read_trace::{KindCounts, ReadTrace},
     serializer::{Observed, WriteObserver},
@@ -127,19 +127,6 @@ const SHUFFLE_ATTEMPTS: usize = 16;
 /// Returns whether a type changes its order each time it is decoded, as a `HashMap` does.
 fn shuffles<F: Format, T: Serialize + DeserializeOwned>(bytes: &[u8], written: &[u8]) -> bool {
     (0..SHUFFLE_ATTEMPTS).any(|_| round_trip::<F, T>(bytes).is_ok_and(|again| again.bytes != written))
-}
-
-/// Returns whether two encodings consist of the same bytes, in any order.
-pub(super) fn are_permutations(one: &[u8], other: &[u8]) -> bool {
-    one == other || (one.len() == other.len() && histogram(one) == histogram(other))
-}
-
-fn histogram(bytes: &[u8]) -> [usize; 256] {
-    let mut counts = [0; 256];
-    for byte in bytes {
-        counts[usize::from(*byte)] += 1;
-    }
-    counts
 }
 
 /// Whether a type's `Serialize` and `Deserialize` agree.

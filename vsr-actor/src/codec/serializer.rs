@@ -10,7 +10,7 @@ use serde::ser::{
     Error as _, Serialize, SerializeMap, SerializeSeq, SerializeStruct, SerializeStructVariant,
     SerializeTuple, SerializeTupleStruct, SerializeTupleVariant, Serializer,
 };
-use std::fmt::Display;
+use std::{cell::Cell, fmt::Display};
 
 /// Receives what a type writes. `()` observes nothing and costs nothing.
 pub(super) trait WriteObserver {
@@ -73,30 +73,44 @@ pub(super) struct Observed<'w, X, W: WriteObserver> {
     /// Twice the number of levels around this value, plus one directly inside a `Some` or a newtype, which
     /// therefore add a level only when they are directly nested.
     depth: u32,
+    /// Set if the value is too deep. An error alone would not show that, because a type may catch errors.
+    exceeded: Option<&'w Cell<bool>>,
     observer: &'w W,
 }
 
 impl<'w, X, W: WriteObserver> Observed<'w, X, W> {
     #[inline]
     pub(super) fn new(inner: X, observer: &'w W) -> Self {
-        Self { inner, type_number: || 0, name: "", fields: W::Fields::default(), depth: 0, observer }
+        Self {
+            inner,
+            type_number: || 0,
+            name: "",
+            fields: W::Fields::default(),
+            depth: 0,
+            exceeded: None,
+            observer,
+        }
     }
 
     /// Allows only this many levels, by starting that far below the highest limit.
     #[inline]
-    pub(super) fn within(self, levels: u32) -> Self {
-        Self { depth: 2 * (nesting::UNNAMED_MAX - levels), ..self }
+    pub(super) fn within(self, levels: u32, exceeded: &'w Cell<bool>) -> Self {
+        Self { depth: 2 * (nesting::UNNAMED_MAX - levels), exceeded: Some(exceeded), ..self }
     }
 
     #[inline]
     fn part<'a, T: ?Sized>(&self, value: &'a T) -> Observed<'w, &'a T, W> {
-        Observed { depth: (self.depth | 1) + 1, ..Observed::new(value, self.observer) }
+        Observed {
+            depth: (self.depth | 1) + 1,
+            exceeded: self.exceeded,
+            ..Observed::new(value, self.observer)
+        }
     }
 
     /// Like [`part`](Self::part), for the content of a `Some` or a newtype.
     #[inline]
     fn content<'a, T: ?Sized>(&self, value: &'a T) -> Observed<'w, &'a T, W> {
-        Observed { depth: self.depth + 1, ..Observed::new(value, self.observer) }
+        Observed { depth: self.depth + 1, exceeded: self.exceeded, ..Observed::new(value, self.observer) }
     }
 }
 
@@ -105,6 +119,7 @@ impl<T: Serialize + ?Sized, W: WriteObserver> Serialize for Observed<'_, &T, W> 
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // A value smaller than a pointer cannot recurse. Exempting it keeps loops over arrays fast.
         if size_of_val(self.inner) >= size_of::<usize>() && self.depth / 2 > nesting::UNNAMED_MAX {
+            self.exceeded.inspect(|exceeded| exceeded.set(true));
             return Err(S::Error::custom(nesting::too_deep(nesting::UNNAMED_MAX)));
         }
         if const { !matches!(W::BULK, Bulk::Nothing) }
@@ -120,6 +135,7 @@ impl<T: Serialize + ?Sized, W: WriteObserver> Serialize for Observed<'_, &T, W> 
         let serializer = Observed {
             type_number: number_of::<T>,
             depth: self.depth,
+            exceeded: self.exceeded,
             ..Observed::new(serializer, self.observer)
         };
         self.inner.serialize(serializer)
@@ -296,9 +312,9 @@ impl<'w, S, W: WriteObserver> Observed<'w, S, W> {
         has_length: bool,
         start: impl FnOnce(S) -> Result<C, E>,
     ) -> Result<Observed<'w, C, W>, E> {
-        let Self { inner, type_number, fields, depth, observer, .. } = self;
+        let Self { inner, type_number, fields, depth, exceeded, observer, .. } = self;
         observer.opens(has_length);
-        Ok(Observed { inner: start(inner)?, type_number, name, fields, depth, observer })
+        Ok(Observed { inner: start(inner)?, type_number, name, fields, depth, exceeded, observer })
     }
 
     #[inline]

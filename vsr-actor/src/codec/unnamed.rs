@@ -112,6 +112,8 @@ pub(super) fn write<F: Format>(
     into: &mut Vec<u8>,
 ) -> Result<(), String> {
     let (before, observer) = (into.len(), UnnamedObserver(unverified, PhantomData::<F>));
-    let write = |levels, into: &mut _| F::write(&Observed::new(value, &observer).within(levels), into);
+    let write = |levels, exceeded: &_, into: &mut _| {
+        F::write(&Observed::new(value, &observer).within(levels, exceeded), into)
+    };
     write_nested(UNNAMED_MAX, into, write).inspect_err(|_| into.truncate(before))
 }

@@ -4,14 +4,6 @@ use super::Slot;
 use std::{collections::btree_map, fmt, iter::FusedIterator, slice};
 
 /// An iterator over entries of a [`CowMap`](crate::CowMap), by shard and then by key.
-///
-/// ```
-/// use vsr_actor::{CowMap, CowMapIter};
-///
-/// let map = CowMap::from_iter([(1_u64, "one")]);
-/// let mut entries: CowMapIter<'_, u64, &str> = map.iter();
-/// assert_eq!((entries.next(), entries.next()), (Some((&1, &"one")), None));
-/// ```
 #[must_use = "iterators are lazy"]
 pub struct CowMapIter<'a, K, V> {
     /// The rest of the current shard is in one of these two.

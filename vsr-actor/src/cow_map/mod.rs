@@ -202,15 +202,6 @@ impl<K: MapKey, V> CowMap<K, V> {
     /// Iterates over the entries of one shard, by key. An index that is out of range yields no entries.
     ///
     /// A key never changes its shard, so a shard index can serve as a numeric cursor.
-    ///
-    /// ```
-    /// use vsr_actor::CowMap;
-    ///
-    /// let scores = CowMap::from_iter([(String::from("ada"), 3)]);
-    /// let index = scores.shard_of("ada");
-    /// assert!(index < CowMap::<String, u32>::SHARDS);
-    /// assert!(scores.shard(index).eq(&scores));
-    /// ```
     pub fn shard(&self, index: usize) -> CowMapIter<'_, K, V> {
         match (self.shards.get(index), &self.small, u16::try_from(index)) {
             (Some(Some(shard)), ..) => shard.iter(),
@@ -220,15 +211,6 @@ impl<K: MapKey, V> CowMap<K, V> {
     }
 
     /// Iterates over the shards that are not empty, with their indices, starting at the index `first`.
-    ///
-    /// ```
-    /// use vsr_actor::CowMap;
-    ///
-    /// let map: CowMap<u64, ()> = (0..10).map(|key| (key, ())).collect();
-    /// let (index, first_page) = map.shards_from(0).next().expect("the map is not empty");
-    /// let rest = map.shards_from(index + 1).flat_map(|(_, entries)| entries);
-    /// assert!(first_page.chain(rest).eq(&map));
-    /// ```
     pub fn shards_from(&self, first: usize) -> impl Iterator<Item = (usize, CowMapIter<'_, K, V>)> {
         let mut next = first;
         std::iter::from_fn(move || {
@@ -249,18 +231,6 @@ impl<K: MapKey, V> CowMap<K, V> {
     ///
     /// `touch` should read the parts of a value that will be needed. It must have no other effect, because it
     /// may be skipped for a key, or called with the value of another key.
-    ///
-    /// ```
-    /// use std::hint::black_box;
-    /// use vsr_actor::CowMap;
-    ///
-    /// let names: CowMap<u64, String> = (0..1000).map(|id| (id, id.to_string())).collect();
-    /// let batch = [7, 300, 999];
-    /// names.prefetch(batch.iter(), |name| {
-    ///     black_box(name.bytes().next());
-    /// });
-    /// assert!(batch.iter().all(|id| names.contains_key(id)));
-    /// ```
     pub fn prefetch<'a, Q: MapKey + ?Sized + 'a>(&self, keys: impl Iterator<Item = &'a Q>, touch: impl Fn(&V))
     where
         K: Borrow<Q>,

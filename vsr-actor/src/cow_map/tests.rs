@@ -150,7 +150,7 @@ fn prefetch_touches_the_first_keys() {
 }
 
 #[test]
-fn it_is_encoded_like_a_hash_map() {
+fn a_cow_map_is_encoded_like_a_hash_map() {
     for count in [0, 10, 1000] {
         let (map, hash_map) = (numbers(count), (0..count).map(|at| (at, at)).collect::<HashMap<_, _>>());
         let old = rmp_serde::to_vec(&hash_map).expect("a map is encoded");

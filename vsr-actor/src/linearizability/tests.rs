@@ -43,7 +43,7 @@ fn accepted(calls: &[Call<Op, u8>]) -> bool {
 }
 
 #[test]
-fn nothing_is_linearizable() {
+fn a_history_without_completed_calls_is_linearizable() {
     assert!(accepted(&[]));
     assert!(accepted(&[unknown(Op::Write(1), 1)]));
 }
@@ -71,7 +71,7 @@ fn an_operation_that_was_done_twice_is_rejected() {
 }
 
 #[test]
-fn calls_under_way_at_once_may_have_either_order() {
+fn concurrent_calls_may_take_effect_in_either_order() {
     for seen in [1, 2] {
         assert!(accepted(&[
             call(Op::Write(1), 1, 10, 0),

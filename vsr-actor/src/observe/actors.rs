@@ -24,7 +24,7 @@ meters! {
     actor_deliveries_paused: Gauge;
     /// Effects without a result, including failed and held ones.
     actor_pending_effects: Gauge;
-    /// The same by the name of the effect, or `(no function)`.
+    /// The same by the name of the effect, or `(no function)`, or `(step)` for steps without settings of their own.
     actor_effects: Gauge by "effect": &'static str;
     /// The age in seconds of the oldest pending effect of each name that is not failed, or 0.
     actor_oldest_effect_age: Gauge by "effect": &'static str;
@@ -32,11 +32,26 @@ meters! {
     actor_failed_effects: Gauge;
     /// 1 while no effect runs because an operator has held all or the group was restored or forced, otherwise 0.
     actor_effects_held: Gauge;
-    /// The memory of idempotency keys. New keys are refused at `idempotency_bytes_max`.
+    /// 1 while an operator holds the effects of this name, otherwise 0.
+    actor_effect_type_held: Gauge by "effect": &'static str;
+    /// The size of the idempotency keys. New keys are refused at `idempotency_disk_bytes_max`, or in memory at
+    /// `idempotency_bytes_max`.
     actor_idempotency_bytes: Gauge;
-    /// The used share of `queue_max`, `effects_max` (by the fullest type), `dead_letters_max` and
-    /// `idempotency_bytes_max`. At 1, calls are refused or messages wait.
+    /// The used share of `event_disk_bytes_max`, or 0 in memory. At 1, events are dropped before their retention ends.
+    actor_event_disk_usage: Gauge;
+    /// The size of all actors, timers, idempotency keys and events at the last checkpoint.
+    actor_stored_bytes: Gauge;
+    /// 1 if a scan has found damage in them that no call has needed yet, otherwise 0.
+    actor_records_damaged: Gauge;
+    /// The used share of `queue_max`, `effects_max` (by the fullest type), `dead_letters_max` and the limit for
+    /// idempotency keys. At 1, calls are refused or messages wait.
     actor_limit_usage: Gauge by "limit": &'static str;
+    /// Workflows that work or wait, by the name of their type.
+    workflows_running: Gauge by "workflow": &'static str;
+    /// Workflows whose code cannot continue their journals.
+    workflows_stuck: Gauge by "workflow": &'static str;
+    /// Workflows that wait for an operator, because an undo action has failed.
+    workflows_undo_failed: Gauge by "workflow": &'static str;
 }
 
 meters! {
@@ -63,6 +78,11 @@ impl ActorGauges {
         let Self(meters) = self;
         for name in types {
             meters.actors.take(name, stats.actors.get(*name).map_or(0.0, |count| *count as f64));
+            if let Some(counts) = stats.workflows.get(*name) {
+                meters.workflows_running.take(name, counts.running as f64);
+                meters.workflows_stuck.take(name, counts.stuck as f64);
+                meters.workflows_undo_failed.take(name, counts.undo_failed as f64);
+            }
         }
         for (gauge, value) in [
             (&meters.actor_queued_messages, stats.queued_messages),
@@ -74,9 +94,15 @@ impl ActorGauges {
             (&meters.actor_failed_effects, stats.failed_effects),
             (&meters.actor_effects_held, stats.effects_held.into()),
             (&meters.actor_idempotency_bytes, stats.idempotency_bytes),
+            (&meters.actor_stored_bytes, stats.stored_bytes),
         ] {
             gauge.take(value as f64);
         }
+    }
+
+    pub(crate) fn set_disk(&mut self, event_usage: f64, is_damaged: bool) {
+        self.0.actor_event_disk_usage.take(event_usage);
+        self.0.actor_records_damaged.take(f64::from(u8::from(is_damaged)));
     }
 
     pub(crate) fn set_usage(&mut self, usages: [(&'static str, f64); 4]) {
@@ -84,8 +110,10 @@ impl ActorGauges {
     }
 
     /// Takes the number of effects of each name, and the age of the oldest.
-    pub(crate) fn set_effects(&mut self, figures: BTreeMap<&'static str, (u64, Duration)>) {
+    pub(crate) fn set_effects(&mut self, figures: BTreeMap<&'static str, (u64, Duration)>, stats: &Stats) {
         for (name, (count, age)) in figures {
+            let is_held = stats.held_effect_types.iter().any(|held| held == name);
+            self.0.actor_effect_type_held.take(name, f64::from(u8::from(is_held)));
             self.0.actor_effects.take(name, count as f64);
             self.0.actor_oldest_effect_age.take(name, age.as_secs_f64());
         }

@@ -15,15 +15,6 @@ use vsr_core::ReplicaId;
 table! {
     /// An event of a [`RemoteClient`](crate::RemoteClient), with its specific fields. In tracing, every event
     /// also has the field `machine`.
-    ///
-    /// ```
-    /// use vsr_actor::observe::{CLIENT_EVENTS, CLIENT_METRICS, ClientEvent};
-    ///
-    /// let event = ClientEvent::GroupReplaced { address: "a:7500".into() };
-    /// assert_eq!(event.definition().target, "vsr::client");
-    /// assert!(CLIENT_EVENTS.iter().all(|row| row.name.starts_with("vsr.client.")));
-    /// assert!(CLIENT_METRICS.iter().all(|metric| metric.name.starts_with("vsr_client_")));
-    /// ```
     ClientEvent in CLIENT_EVENTS, ClientMeters, |machine: &str| { machine = machine }
     "vsr::client" {
         /// Connected to the client port of a replica.

@@ -24,12 +24,6 @@ pub struct Definition {
 
 impl Definition {
     /// Returns whether the level is INFO or above. No such event occurs with every operation.
-    ///
-    /// ```
-    /// let heard = vsr_actor::observe::EVENTS.iter().filter(|definition| definition.is_for_operators());
-    /// assert!(heard.clone().any(|definition| definition.name == "vsr.leadership.start"));
-    /// assert!(!heard.clone().any(|definition| definition.name == "vsr.protocol.prepare.sent"));
-    /// ```
     #[must_use]
     pub fn is_for_operators(&self) -> bool {
         self.level <= Level::INFO

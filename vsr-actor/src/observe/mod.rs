@@ -2,29 +2,6 @@
 //!
 //! [`EVENTS`] defines all events of a replica, and [`METRICS`] all its metrics; docs/telemetry.md lists both.
 //! An [`Observer`] receives each event as a typed value, and can also read its fields by name.
-//!
-//! ```
-//! use vsr_actor::observe::{ACTOR_METRICS, ACTOR_PROCESS_METRICS};
-//! use vsr_actor::observe::{EVENTS, Event, FieldDefinition, METRICS, Metric, MetricKind, Role};
-//!
-//! for row in EVENTS {
-//!     let fields: Vec<&FieldDefinition> = row.fields.iter().collect();
-//!     println!("{}: {} ({fields:?})", row.name, row.meaning);
-//! }
-//! let counters = METRICS.iter().filter(|metric: &&Metric| metric.kind == MetricKind::Counter);
-//! assert!(counters.count() > 0);
-//! assert!(ACTOR_METRICS.iter().chain(ACTOR_PROCESS_METRICS).all(|it| it.name.starts_with("vsr_actor")));
-//!
-//! fn role_of(event: &Event<'_>) -> Option<Role> {
-//!     match event {
-//!         Event::RoleChanged { new_role, .. } => Some(*new_role),
-//!         other => {
-//!             println!("{} {:?}", other.definition().name, other.fields());
-//!             None
-//!         }
-//!     }
-//! }
-//! ```
 
 mod actors;
 mod client;

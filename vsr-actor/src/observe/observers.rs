@@ -43,27 +43,6 @@ use tracing::Level;
 /// delays heartbeats. If it is attached to several replicas, it may be called from several threads at once.
 /// If it panics, the replica does not call it again, and stops with
 /// [`ReplicaError::Callback`](crate::ReplicaError::Callback) for `observe`.
-///
-/// ```
-/// use vsr_actor::{Observer, Record, observe::{Common, Definition, Value}};
-///
-/// /// Prints the events for operators, field by field.
-/// struct Journal;
-///
-/// impl Observer for Journal {
-///     fn observe(&self, record: &Record<'_>) {
-///         let replica: &Common = record.common;
-///         println!("{} in {}: {}", replica.node_id, replica.view_number, record.definition().meaning);
-///         for (name, value) in record.fields().filter(|(_, value)| *value != Value::Absent) {
-///             println!("    {}: {name} = {value}", record.name());
-///         }
-///     }
-///
-///     fn wants(&self, definition: &'static Definition) -> bool {
-///         definition.level <= tracing::Level::INFO
-///     }
-/// }
-/// ```
 pub trait Observer: Send + Sync + 'static {
     /// Handles one event.
     fn observe(&self, record: &Record<'_>);

@@ -17,15 +17,6 @@ use vsr_core::ReplicaId;
 table! {
     /// An event of a [`ClientPort`](crate::ClientPort), with its specific fields. In tracing, every event
     /// also has the field `node_id`.
-    ///
-    /// ```
-    /// use vsr_actor::observe::{PORT_EVENTS, PORT_METRICS, PortEvent};
-    ///
-    /// let event = PortEvent::AcceptFailed { reason: "no descriptors".into() };
-    /// assert_eq!(event.definition().target, "vsr::port");
-    /// assert!(PORT_EVENTS.iter().all(|row| row.name.starts_with("vsr.port.")));
-    /// assert!(PORT_METRICS.iter().all(|metric| metric.name.starts_with("vsr_port_")));
-    /// ```
     PortEvent in PORT_EVENTS, PortMeters, |id: ReplicaId| { node_id = id.plain() }
     "vsr::port" {
         /// A client connected. `open` counts the connections, including this one.

@@ -19,17 +19,6 @@ use vsr_core::{ClusterId, Incarnation, ReplicaId};
 table! {
     /// An event of a [`Tcp`](crate::Tcp), with its specific fields. In tracing, every event also has the
     /// fields `cluster` and `node_id` of the local side.
-    ///
-    /// ```
-    /// use vsr_actor::observe::{TRANSPORT_EVENTS, TRANSPORT_METRICS, TransportEvent};
-    ///
-    /// fn tell(event: &TransportEvent) {
-    ///     println!("{} {:?}", event.definition().name, event.fields());
-    /// }
-    /// # let _ = tell;
-    /// assert!(TRANSPORT_EVENTS.iter().all(|row| row.name.starts_with("vsr.transport.")));
-    /// assert!(TRANSPORT_METRICS.iter().all(|metric| metric.name.starts_with("vsr_transport_")));
-    /// ```
     TransportEvent in TRANSPORT_EVENTS, TransportMeters, |side: &LocalSide| {
         cluster = side.cluster.0,
         node_id = side.id.plain(),

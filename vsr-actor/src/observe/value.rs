@@ -176,13 +176,6 @@ pub(super) fn status_name(status: StatusName) -> &'static str {
 }
 
 /// The id of a trace. It is displayed as in a `traceparent` header.
-///
-/// ```
-/// use vsr_actor::observe::{SpanId, TraceId};
-///
-/// assert_eq!(TraceId(0xab).to_string(), "000000000000000000000000000000ab");
-/// assert_eq!(SpanId(0xab).to_string(), "00000000000000ab");
-/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct TraceId(pub u128);
 

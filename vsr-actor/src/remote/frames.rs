@@ -1,20 +1,19 @@
 //! Reads and writes the frames of a connection, with timeouts, keep-alives and bounded buffers.
 
 use super::{
-    security::describe,
-    wire::{Failure, MAGIC, REPLY_TAG, VERSION, read_message, write_frame},
+    security::{Stream, describe},
+    wire::{CloseReason, MAGIC, REPLY_TAG, VERSION, read_message, write_frame},
 };
-use crate::client::activity::Activity;
+use crate::{client::activity::Activity, transport::tcp::frame::next_length};
 use bytes::{Buf, Bytes, BytesMut};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     io,
-    pin::Pin,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 use tokio::{
-    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadHalf, WriteHalf},
+    io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf},
     sync::Notify,
     time::timeout,
 };
@@ -28,10 +27,6 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
 const READ_BYTES: usize = 32 << 10;
 /// Larger buffers are freed when a connection is idle.
 const IDLE_BYTES_MAX: usize = 64 << 10;
-
-pub(super) trait Duplex: AsyncRead + AsyncWrite + Send {}
-impl<S: AsyncRead + AsyncWrite + Send> Duplex for S {}
-pub(super) type Stream = Pin<Box<dyn Duplex>>;
 
 pub(super) fn split(stream: Stream, timeout: Duration) -> (Reader, Writer) {
     let (read, write) = tokio::io::split(stream);
@@ -50,10 +45,10 @@ async fn in_time<T>(
     limit: Duration,
     what: &str,
     io: impl Future<Output = io::Result<T>>,
-) -> Result<T, Failure> {
+) -> Result<T, CloseReason> {
     match timeout(limit, io).await {
         Ok(result) => result.map_err(|error| describe(&error)),
-        Err(_) => Err(Failure::temporary(format!("the other side has {what} nothing for {limit:?}"))),
+        Err(_) => Err(CloseReason::temporary(format!("the other side has {what} nothing for {limit:?}"))),
     }
 }
 
@@ -66,30 +61,32 @@ pub(super) struct Reader {
 
 impl Reader {
     /// Waits for more bytes. Cancel-safe.
-    pub(super) async fn fill(&mut self) -> Result<(), Failure> {
+    pub(super) async fn fill(&mut self) -> Result<(), CloseReason> {
         // The buffer grows with the bytes that arrive, not with the length that a frame claims.
         if self.buffer.capacity() - self.buffer.len() < READ_BYTES / 8 {
             self.buffer.reserve(READ_BYTES);
         }
         match in_time(self.timeout, "sent", self.half.read_buf(&mut self.buffer)).await? {
-            0 => Err(Failure::temporary("the other side closed the connection")),
+            0 => Err(CloseReason::temporary("the other side closed the connection")),
             _ => Ok(()),
         }
     }
 
     /// Reads the start of the stream, and returns the other side's protocol version.
-    pub(super) async fn preamble(&mut self, other_side: &str) -> Result<u32, Failure> {
+    pub(super) async fn preamble(&mut self, other_side: &str) -> Result<u32, CloseReason> {
         loop {
             let start = &self.buffer[..self.buffer.len().min(MAGIC.len())];
             match start {
                 // The record types of a TLS alert and of a TLS handshake.
                 [0x15 | 0x16, ..] => {
                     let reason = format!("the {other_side} uses TLS, and the other side does not");
-                    return Err(Failure::refusal(reason + ": give both the same kind of client security"));
+                    return Err(CloseReason::refusal(
+                        reason + ": give both the same kind of client security",
+                    ));
                 }
                 _ if !MAGIC.starts_with(start) => {
                     let reason = format!("the {other_side} does not speak the client protocol");
-                    return Err(Failure::refusal(reason + ": check the address and the port number"));
+                    return Err(CloseReason::refusal(reason + ": check the address and the port number"));
                 }
                 _ if self.buffer.len() >= MAGIC.len() + 4 => {
                     self.buffer.advance(MAGIC.len());
@@ -104,33 +101,24 @@ impl Reader {
     pub(super) fn buffered<T: DeserializeOwned>(
         &mut self,
         bytes_max: usize,
-    ) -> Result<Option<(T, Bytes)>, Failure> {
-        while let Some(length) = self.buffer.first_chunk().map(|length| u32::from_le_bytes(*length) as usize)
-        {
-            if length > bytes_max {
-                return Err(Failure::refusal(format!(
-                    "a frame has {length} bytes, but the limit is {bytes_max}"
-                )));
-            }
-            if self.buffer.len() - 4 < length {
-                break;
-            }
-            self.buffer.advance(4);
-            if length > 0 {
-                let body = self.buffer.split_to(length).freeze();
-                if length > IDLE_BYTES_MAX && self.buffer.len() < length {
-                    self.buffer = BytesMut::from(&self.buffer[..]);
-                }
-                return read_message(body).map(Some);
-            }
+    ) -> Result<Option<(T, Bytes)>, CloseReason> {
+        let too_long = |length| {
+            CloseReason::refusal(format!("a frame has {length} bytes, but the limit is {bytes_max}"))
+        };
+        let Some(length) = next_length(&mut self.buffer, bytes_max).map_err(too_long)? else {
+            return Ok(None);
+        };
+        let body = self.buffer.split_to(length).freeze();
+        if length > IDLE_BYTES_MAX && self.buffer.len() < length {
+            self.buffer = BytesMut::from(&self.buffer[..]);
         }
-        Ok(None)
+        read_message(body).map(Some)
     }
 
     pub(super) async fn next<T: DeserializeOwned>(
         &mut self,
         bytes_max: usize,
-    ) -> Result<(T, Bytes), Failure> {
+    ) -> Result<(T, Bytes), CloseReason> {
         loop {
             match self.buffered(bytes_max)? {
                 Some(frame) => return Ok(frame),
@@ -163,16 +151,16 @@ pub(super) struct Writer {
 
 impl Writer {
     /// Writes the start of the stream and its first message.
-    pub(super) async fn begin(&mut self, message: &(impl Serialize + Sync)) -> Result<(), Failure> {
+    pub(super) async fn begin(&mut self, message: &(impl Serialize + Sync)) -> Result<(), CloseReason> {
         let mut bytes = [*MAGIC, VERSION.to_le_bytes()].concat();
         write_frame(message, &[], &mut bytes);
         self.write(&bytes).await
     }
 
-    async fn write(&mut self, mut bytes: &[u8]) -> Result<(), Failure> {
+    async fn write(&mut self, mut bytes: &[u8]) -> Result<(), CloseReason> {
         while !bytes.is_empty() {
             match in_time(self.timeout, "read", self.half.write(bytes)).await? {
-                0 => return Err(Failure::temporary("the other side closed the connection")),
+                0 => return Err(CloseReason::temporary("the other side closed the connection")),
                 count => bytes = &bytes[count..],
             }
             self.activity.iter().filter(|_| !bytes.is_empty()).for_each(|it| it.moved(false));
@@ -181,7 +169,7 @@ impl Writer {
     }
 
     /// Writes the frames of `output` until it is closed and empty.
-    pub(super) async fn run(&mut self, output: &Output) -> Result<(), Failure> {
+    pub(super) async fn run(&mut self, output: &FrameQueue) -> Result<(), CloseReason> {
         let mut batch = Vec::new();
         loop {
             let is_closed = output.swap(&mut batch);
@@ -196,14 +184,14 @@ impl Writer {
         }
     }
 
-    pub(super) async fn end(&mut self) -> Result<(), Failure> {
+    pub(super) async fn end(&mut self) -> Result<(), CloseReason> {
         in_time(self.timeout, "read", self.half.shutdown()).await
     }
 }
 
 /// The frames that wait for a connection's writer. Those that are added during one write form the next one.
 #[derive(Default)]
-pub(super) struct Output {
+pub(super) struct FrameQueue {
     state: Mutex<OutputState>,
     has_frames: Notify,
     /// Notified when the writer has taken the frames, or finished a write.
@@ -217,10 +205,10 @@ struct OutputState {
     /// The bytes of the write in progress.
     writing: usize,
     /// Why no more frames are accepted.
-    failure: Option<Failure>,
+    failure: Option<CloseReason>,
 }
 
-impl Output {
+impl FrameQueue {
     fn state(&self) -> MutexGuard<'_, OutputState> {
         // No user code runs under this lock.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
@@ -276,7 +264,7 @@ impl Output {
     }
 
     /// Accepts no more frames after `last`. Only the first call has an effect.
-    pub(super) fn close(&self, failure: &Failure, last: &impl Serialize) {
+    pub(super) fn close(&self, failure: &CloseReason, last: &impl Serialize) {
         let mut state = self.state();
         if state.failure.is_none() {
             write_frame(last, &[], &mut state.frames);
@@ -297,7 +285,7 @@ impl Output {
     }
 
     /// Waits until the output is closed, and returns the reason.
-    pub(super) async fn closed(&self) -> Failure {
+    pub(super) async fn closed(&self) -> CloseReason {
         self.closed.cancelled().await;
         self.state().failure.clone().expect("the reason is set before the token is cancelled")
     }
@@ -309,10 +297,10 @@ mod tests {
 
     #[test]
     fn a_full_output_refuses_frames_and_a_discarded_one_holds_no_memory() {
-        let output = Output::default();
+        let output = FrameQueue::default();
         assert!(output.try_push(&(), &[0; 1000], 100), "one frame may exceed the limit");
         assert!(!output.try_push(&(), &[], 100));
-        output.close(&Failure::temporary("closed"), &());
+        output.close(&CloseReason::temporary("closed"), &());
         output.discard();
         output.push(&(), &[0; 1000]);
         assert_eq!(output.state().frames.capacity(), 0);

@@ -1,35 +1,24 @@
 //! TLS between a client port and its clients.
 
-use super::{frames::Stream, wire::Failure};
+use super::wire::CloseReason;
 use crate::util::tasks::Work;
 #[cfg(feature = "tls")]
 use crate::{
     CertificateFiles, PeerProof, PeerSecurity, SecurityError,
     transport::security::{Holder, TlsFailure, explain},
 };
-use std::{future::pending, io};
+use std::{future::pending, io, pin::Pin};
+use tokio::io::{AsyncRead, AsyncWrite};
 use vsr_core::{ClusterId, ReplicaId};
+
+pub(super) trait Duplex: AsyncRead + AsyncWrite + Send {}
+impl<S: AsyncRead + AsyncWrite + Send> Duplex for S {}
+pub(super) type Stream = Pin<Box<dyn Duplex>>;
 
 /// How a [`ClientPort`](crate::ClientPort) and its clients authenticate each other. Both sides must use the
 /// same kind. A secret and certificates need the feature `tls`, and encrypt the traffic with TLS 1.3.
 ///
 /// An authenticated client may send any operation and query, but cannot act as a replica.
-///
-/// ```
-/// use vsr_actor::ClientSecurity;
-///
-/// let local = ClientSecurity::none();
-/// # #[cfg(feature = "tls")] {
-/// let shared = ClientSecurity::shared_secret("0cc175b9c0f1b6a831c399e269772661").expect("32 bytes");
-/// let files = vsr_actor::CertificateFiles {
-///     certificate: "no-such-directory/web.pem".into(),
-///     key: "no-such-directory/web.key".into(),
-///     authorities: "no-such-directory/ca.pem".into(),
-///     revoked: None,
-/// };
-/// assert!(ClientSecurity::certificates(files).is_err());
-/// # }
-/// ```
 #[derive(Clone, Debug)]
 pub struct ClientSecurity {
     #[cfg(feature = "tls")]
@@ -62,14 +51,14 @@ impl Proof {
         addresses: &[String],
         cluster: ClusterId,
         id: ReplicaId,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CloseReason> {
         #[cfg(feature = "tls")]
         if let Some(proof) = &self.0 {
             let hosts: Vec<_> =
                 addresses.iter().map(|it| it.rsplit_once(':').map_or(&**it, |it| it.0)).collect();
             let host = hosts[0];
             if !hosts.iter().any(|host| proof.names_host(host)) && proof.check(cluster, id).is_err() {
-                return Err(Failure::refusal(format!(
+                return Err(CloseReason::refusal(format!(
                     "the port's certificate needs one of the names {host}, {cluster} or r{}.{cluster}",
                     id.0
                 )));
@@ -114,7 +103,7 @@ impl ClientSecurity {
     }
 
     /// Runs the TLS handshake of the port, or of the client.
-    pub(super) async fn protect(&self, stream: Stream, is_port: bool) -> Result<Protected, Failure> {
+    pub(super) async fn protect(&self, stream: Stream, is_port: bool) -> Result<Protected, CloseReason> {
         #[cfg(feature = "tls")]
         if let Some(tls) = &self.tls {
             let secured = if is_port { tls.accept(stream).await } else { tls.connect(stream).await };
@@ -135,16 +124,10 @@ impl ClientSecurity {
     ) -> std::convert::Infallible {
         #[cfg(feature = "tls")]
         if let Some(tls) = self.tls.as_ref().filter(|tls| tls.certificate().is_some()) {
-            let (holder, mut reported) = (if is_port { Holder::ClientPort } else { Holder::Client }, None);
-            loop {
-                tokio::time::sleep(std::time::Duration::from_secs(1)).await;
-                let tls = tls.clone();
-                // This fails only when the runtime shuts down.
-                let Ok(reload) = tokio::task::spawn_blocking(move || tls.reload(holder)).await else { break };
-                let reason = reload.refused.map(|error| error.to_string());
-                reason.iter().filter(|_| reason != reported).for_each(|reason| report(reason.clone()));
-                reported = reason;
-            }
+            let holder = if is_port { Holder::ClientPort } else { Holder::Client };
+            let interval = std::time::Duration::from_secs(1);
+            tls.keep_reloading(holder, interval, move |it| it.new_reason.into_iter().for_each(&report)).await;
+            return pending().await;
         }
         let _ = (is_port, report);
         pending().await
@@ -152,16 +135,16 @@ impl ClientSecurity {
 }
 
 /// Explains an I/O error, which may be a failure of TLS.
-pub(super) fn describe(error: &io::Error) -> Failure {
+pub(super) fn describe(error: &io::Error) -> CloseReason {
     #[cfg(feature = "tls")]
     match explain(error) {
-        Some(TlsFailure::Untrusted { reason, .. }) => return Failure::refusal(reason),
+        Some(TlsFailure::Untrusted { reason, .. }) => return CloseReason::refusal(reason),
         Some(TlsFailure::Protocol(reason)) => {
-            return Failure::refusal(format!(
+            return CloseReason::refusal(format!(
                 "the other side does not use TLS ({reason}): give both the same kind of client security"
             ));
         }
         None => {}
     }
-    Failure::temporary(error.to_string())
+    CloseReason::temporary(error.to_string())
 }

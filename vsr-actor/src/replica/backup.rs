@@ -3,14 +3,13 @@
 use crate::{
     Handle, ReplicaError, RequestError, StateMachine, StorageError,
     replica::{
-        background::Job,
-        control::{Control, FrozenBackup},
-        force_new_group::check_version,
-        state_machine::restore,
-        state_reader::StateReader,
+        background::{Job, write_state},
+        control::{BackupCheckpoint, Control, FrozenBackup},
+        founding::check_version,
+        machine::{Erased, MachineType, StateReader, restore},
         types::TypeCheck,
     },
-    storage::{read_whole, write_alone},
+    storage::{BackupReader, read_whole, write_alone},
 };
 use std::{
     path::{Path, PathBuf},
@@ -95,13 +94,14 @@ impl Backup {
     ///
     /// # Errors
     /// Returns the errors of [`verify`](Self::verify), or an error if `M` cannot restore the state.
-    pub fn load<M: StateMachine>(file: impl AsRef<Path>, mut machine: M) -> Result<(Self, M), ReplicaError> {
+    pub fn load<M: StateMachine>(file: impl AsRef<Path>, machine: M) -> Result<(Self, M), ReplicaError> {
         let (cluster, snapshot, description) = read_whole(file.as_ref())?;
-        check_version::<M>(snapshot.membership().as_ref())?;
+        check_version(&MachineType::of::<M>(), snapshot.membership().as_ref())?;
         let types = TypeCheck::new::<M>();
         types.check_stored(description, Some(snapshot.state()), &[], None)?;
-        restore(&mut machine, &types, StateReader::new(snapshot.state()))?;
-        Ok((Self::of(cluster, &snapshot), machine))
+        let mut erased = Erased::new(machine);
+        restore(&mut erased, &types, StateReader::new(snapshot.state()))?;
+        Ok((Self::of(cluster, &snapshot), erased.machine))
     }
 }
 
@@ -128,23 +128,62 @@ impl<M: StateMachine> Handle<M> {
             return Err(BackupError::Exists { path });
         }
         self.client().read_linearizable(|_| ()).await.map_err(BackupError::NotCurrent)?;
-        let FrozenBackup { record, part, frozen, types } = loop {
+        let frozen = loop {
             match self.ask(Control::FreezeForBackup).await? {
                 Some(copy) => break copy,
                 // The replica is between two epochs, or is restoring or encoding a snapshot.
                 None => self.timers().sleep(self.heartbeat_timeout() / 10).await,
             }
         };
-        let cluster = record.cluster;
-        let wanted = Arc::new(());
-        let is_wanted = Arc::downgrade(&wanted);
-        let mut job =
-            Job::start(move || write_alone(&path, &record, part, frozen, &types, progress, is_wanted));
-        job.done().await;
-        match job.take().flatten() {
-            Some(written) => Ok(Backup::of(cluster, &written?)),
-            // The runtime is shutting down, and will drop this task.
-            None => std::future::pending().await,
+        write(path, frozen, Box::new(progress)).await
+    }
+
+    /// Like [`backup`](Self::backup), without a file. Returns `None` unless the state is on disk, because only
+    /// there is its header known beforehand.
+    #[doc(hidden)]
+    pub async fn backup_reader(&self) -> Result<Option<BackupReader>, BackupError> {
+        if M::ON_DISK.is_none() {
+            return Ok(None);
         }
+        let client = self.client();
+        client.read_linearizable(|_| ()).await.map_err(BackupError::NotCurrent)?;
+        let op = client.token().op();
+        loop {
+            match self.ask(|result| Control::CheckpointForBackup(op, result)).await? {
+                BackupCheckpoint::None => return Ok(None),
+                BackupCheckpoint::NotYet => self.timers().sleep(self.heartbeat_timeout() / 25).await,
+                BackupCheckpoint::Failed(error) => return Err(ReplicaError::from(error).into()),
+                BackupCheckpoint::Ready(reader) => return Ok(Some(reader)),
+            }
+        }
+    }
+}
+
+async fn write(
+    path: PathBuf,
+    FrozenBackup { record, part, frozen, types }: FrozenBackup,
+    progress: Box<dyn FnMut(u64) + Send>,
+) -> Result<Backup, BackupError> {
+    let (cluster, wanted) = (record.cluster, Arc::new(()));
+    let is_wanted = Arc::downgrade(&wanted);
+    let mut job = Job::start(move || {
+        let encode = |stage| {
+            let stored_type = frozen.stored_type;
+            let state = write_state(frozen, stage).map_err(|error| match error {
+                ReplicaError::Storage(error) => {
+                    StorageError::caused_by(format!("cannot write {}", path.display()), error).into()
+                }
+                other => other,
+            })?;
+            let description = types.describe_backup(&state, stored_type)?;
+            Ok((state, description))
+        };
+        write_alone(&path, &record, part, encode, progress, is_wanted)
+    });
+    job.done().await;
+    match job.take().flatten() {
+        Some(written) => Ok(Backup::of(cluster, &written?)),
+        // The runtime is shutting down, and will drop this task.
+        None => std::future::pending().await,
     }
 }

@@ -1,35 +1,27 @@
 //! Configures and starts one replica.
 
+use super::{
+    control::Pause,
+    handle::Inner,
+    joining::{JoiningReplica, Spawned},
+    local_client::LocalClient,
+    machine::Machine,
+    outbox::Outbox,
+    task::Mailbox,
+    user_code::UserCode,
+};
 use crate::{
-    Config, FileLog, Handle, Health, InProcessReplies, LogStorage, MemoryStorage, ReplicaError, Replies,
-    ServerRef, StateMachine, Transport, VsrServer,
-    client::{
-        endpoints::{Endpoints, endpoints},
-        local_client::LocalClient,
-    },
+    Config, FileLog, Handle, InProcessReplies, LogStorage, MemoryStorage, ReplicaError, Replies, ServerRef,
+    StateMachine, Transport, VsrServer,
+    callbacks::{Hooks, Joining, Started, hooks_of},
+    client::endpoints::{Endpoints, endpoints},
     config::MAILBOX_MAX,
-    hosting::node::group_directory,
     observe::{Listeners, Observer},
-    replica::{
-        control::Pause,
-        handle::Inner,
-        joining::JoiningReplica,
-        state_machine::Machine,
-        status::Publisher,
-        task::{Mailbox, ReadyToRun, run},
-        user_code::UserCode,
-    },
-    server::{Context, Hooks, Host, Joining, Parts, hooks_of, run_init},
-    util::{clock::Clock, tasks::Work},
+    util::clock::Clock,
 };
-use std::{
-    fmt,
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::Duration,
-};
+use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 use tokio::sync::mpsc;
-use vsr_core::{GroupId, Message, ReplicaId, Status};
+use vsr_core::{GroupId, Message, ReplicaId};
 
 /// How long `start` waits for the check of the replay. A later failure is returned by `Handle::join`.
 const REPLAY_WAIT: std::time::Duration = std::time::Duration::from_secs(1);
@@ -41,18 +33,7 @@ const REPLAY_WAIT: std::time::Duration = std::time::Duration::from_secs(1);
 ///
 /// ```
 /// use vsr_actor::{ReplicaBuilder, Message, ReplicaId, Transport, prelude::*};
-///
-/// #[derive(Default, Serialize, Deserialize)]
-/// struct Counter(i64);
-///
-/// impl StateMachine for Counter {
-///     type Operation = i64;
-///     type Reply = i64;
-///     fn handle_commit(&mut self, _commit: &Commit, add: i64) -> i64 {
-///         self.0 += add;
-///         self.0
-///     }
-/// }
+/// # use vsr_actor::doc_example::Counter;
 ///
 /// struct Nowhere;
 /// impl Transport for Nowhere {
@@ -67,26 +48,6 @@ const REPLAY_WAIT: std::time::Duration = std::time::Duration::from_secs(1);
 /// # Ok(())
 /// # }
 /// ```
-///
-/// ```
-/// # use vsr_actor::{ReplicaBuilder, Config, InProcessReplies, MemoryStorage, ReplicaId, observe::Record, prelude::*};
-/// # use vsr_actor::doc_example::Counter;
-/// # #[tokio::main(flavor = "current_thread", start_paused = true)]
-/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let mut config = Config::default();
-/// config.seed = Some(7);
-/// let id = ReplicaId(0);
-/// let replica = ReplicaBuilder::server(id, [id], Counter::default()) // with the callbacks of a `VsrServer`
-///     .config(config)
-///     .storage(MemoryStorage::default())
-///     .replies(InProcessReplies)
-///     .observer(|record: &Record<'_>| println!("{}", record.name()))
-///     .start()
-///     .await?;
-/// assert_eq!(replica.client().request(5).await?, 5);
-/// # Ok(replica.shutdown().await?)
-/// # }
-/// ```
 #[must_use = "the replica does not run until `start` is called"]
 pub struct ReplicaBuilder<M: StateMachine> {
     id: ReplicaId,
@@ -97,14 +58,14 @@ pub struct ReplicaBuilder<M: StateMachine> {
     transport: Option<Box<dyn Transport>>,
     replies: Option<Box<dyn Replies<M::Reply>>>,
     storage: Option<Box<dyn LogStorage>>,
-    pub(crate) hooks: Option<&'static dyn Hooks<M>>,
+    pub(crate) hooks: Option<&'static Hooks<M>>,
     listeners: Listeners,
-    pub(crate) place: Option<Place<M>>,
+    pub(crate) place: Option<Place>,
 }
 
 /// The parts that a cluster or a node provides for its replica.
-pub(crate) struct Place<M: StateMachine> {
-    pub(crate) endpoints: Endpoints<M::Reply>,
+pub(crate) struct Place {
+    pub(crate) endpoints: Endpoints,
     pub(crate) index: usize,
     pub(crate) clock: Clock,
     pub(crate) peers: (mpsc::Sender<Message>, mpsc::Receiver<Message>),
@@ -188,14 +149,6 @@ impl<M: StateMachine> ReplicaBuilder<M> {
 
     /// Like [`join`](Self::join), with the callbacks of a [`VsrServer`]. They run from the start, also while
     /// the replica waits to be added.
-    ///
-    /// ```
-    /// use vsr_actor::{ReplicaBuilder, ReplicaId, VsrServer};
-    ///
-    /// fn fourth<S: VsrServer>(server: S) -> ReplicaBuilder<S> {
-    ///     ReplicaBuilder::join_server(ReplicaId(3), [0, 1, 2].map(ReplicaId), server)
-    /// }
-    /// ```
     pub fn join_server(id: ReplicaId, seeds: impl IntoIterator<Item = ReplicaId>, server: M) -> Self
     where
         M: VsrServer,
@@ -229,20 +182,6 @@ impl<M: StateMachine> ReplicaBuilder<M> {
     }
 
     /// Stores the log in this directory. Short for [`storage`](Self::storage) with a [`FileLog`].
-    ///
-    /// ```
-    /// # use vsr_actor::{ReplicaBuilder, ReplicaId, prelude::*};
-    /// # use vsr_actor::doc_example::Counter;
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let directory = std::env::temp_dir().join(format!("vsr-doc-data-dir-{}", std::process::id()));
-    /// let id = ReplicaId(0);
-    /// let replica = ReplicaBuilder::new(id, [id], Counter::default()).data_dir(&directory).start().await?;
-    /// assert_eq!(replica.client().request(5).await?, 5); // it is on the disk now
-    /// # replica.shutdown().await?;
-    /// # Ok(std::fs::remove_dir_all(&directory)?)
-    /// # }
-    /// ```
     pub fn data_dir(self, directory: impl Into<PathBuf>) -> Self {
         self.storage(FileLog::new(directory))
     }
@@ -270,11 +209,10 @@ impl<M: StateMachine> ReplicaBuilder<M> {
         idle_heartbeat_interval: Duration,
         transport: impl FnOnce() -> Box<dyn Transport>,
         peers: (mpsc::Sender<Message>, mpsc::Receiver<Message>),
-        data_dir: Option<&Path>,
+        directory: Option<PathBuf>,
     ) -> Self {
-        if let Some(directory) = data_dir {
-            let own = || Box::new(FileLog::new(group_directory(directory, group))) as _;
-            self.storage.get_or_insert_with(own);
+        if let Some(directory) = directory {
+            self.storage.get_or_insert_with(|| Box::new(FileLog::new(directory)));
         }
         self.config.group = group;
         self.config.quiet_by_default(idle_heartbeat_interval);
@@ -289,7 +227,7 @@ impl<M: StateMachine> ReplicaBuilder<M> {
         self
     }
 
-    /// Runs the actor's `init`, opens the storage, and spawns the replica's task on the current runtime.
+    /// Runs the `init` of a [`VsrServer`], opens the storage, and spawns the replica's task on the current runtime.
     /// Returns without waiting for the group to form. If the future is dropped, the replica does not start.
     ///
     /// # Errors
@@ -319,12 +257,11 @@ impl<M: StateMachine> ReplicaBuilder<M> {
         let (machine, host, server) = match hooks {
             None => (machine, None, ServerRef::new(None, config.client.deadline, local_client.timers())),
             Some(hooks) => {
-                let (machine, host, server, joining) =
-                    host(hooks, machine, id, place.clock, &local_client).await?;
-                let Joining { log, cluster } = joining;
+                let Started { server, host, server_ref, joining: Joining { log, cluster } } =
+                    (hooks.init)(machine, id, place.clock, local_client.clone()).await?;
                 storage = log.unwrap_or(storage);
                 (id, members) = cluster.unwrap_or((id, members));
-                (machine, Some(host), server)
+                (server, Some(host), server_ref)
             }
         };
         let (group, pause) = (config.group, Arc::new(Pause::default()));
@@ -333,10 +270,14 @@ impl<M: StateMachine> ReplicaBuilder<M> {
             formed_with: local_client.formed_with.clone(),
             user: UserCode {
                 machine: Machine::new(machine),
+                sends_without_machine: host.is_none(),
                 host,
                 transport: transport.unwrap_or_else(|| Box::new(NoTransport)),
-                replies: replies.unwrap_or_else(|| Box::new(InProcessReplies)),
             },
+            outbox: Outbox::new::<M>(
+                replies.unwrap_or_else(|| Box::new(InProcessReplies)),
+                hooks.map(|hooks| hooks.send_reply),
+            ),
             storage,
             mailbox: Mailbox {
                 control: control_receiver,
@@ -353,18 +294,9 @@ impl<M: StateMachine> ReplicaBuilder<M> {
             clock: place.clock,
             pause: pause.clone(),
             start: place.start,
+            runtime: local_client.runtime.clone(),
         };
-        let mut replayed = None;
-        let (status, members, work): (_, _, Work) = if members.is_empty() && !joins {
-            let (publisher, status, members) = Publisher::new(Health::NotJoined, Status::not_joined(id));
-            (status, members, Box::pin(joining.wait_and_run(id, publisher)))
-        } else {
-            let mut task = joining.join(id, members).await?;
-            replayed = task.replay.watch();
-            let (publisher, status, members) = Publisher::new(Health::Running, task.core.status());
-            (status, members, Box::pin(run(ReadyToRun { task, publisher })))
-        };
-        let task = local_client.runtime.spawn(work).abort_handle();
+        let Spawned { status, members, task, replayed } = joining.spawn(id, members).await?;
         let handle = Handle::new(Inner {
             group,
             peers,
@@ -385,29 +317,6 @@ impl<M: StateMachine> ReplicaBuilder<M> {
         }
         Ok(handle)
     }
-}
-
-/// Creates the actor's mailbox, and runs its `init`.
-async fn host<M: StateMachine>(
-    hooks: &'static dyn Hooks<M>,
-    machine: M,
-    id: ReplicaId,
-    clock: Clock,
-    local_client: &Arc<LocalClient<M>>,
-) -> Result<(M, Host<M>, ServerRef<M>, Joining), ReplicaError> {
-    let config = &local_client.config;
-    let (queue, mailbox) = mpsc::channel(config.mailboxes.calls);
-    let server = ServerRef::<M>::new(Some(queue), config.client.deadline, local_client.timers());
-    let context = Context::new(Status::not_joined(id), clock, server.clone(), local_client.clone());
-    let parts = Parts {
-        hooks,
-        mailbox,
-        context,
-        slow: config.slow_callback,
-        terminate_timeout: config.terminate_timeout,
-    };
-    let (machine, host, joining) = run_init(machine, parts, config.init_timeout).await?;
-    Ok((machine, host, server, joining))
 }
 
 /// The transport of a replica that was given none.

@@ -1,19 +1,22 @@
 //! The commands that the owner of a replica sends to its task.
 
-use crate::{Dump, Frozen, LogStorage, ReplicaError, ReplyTo, RequestError};
+use crate::{
+    Dump, Frozen, LogStorage, ReplicaError, StorageError, client::source::FailedRequests,
+    storage::BackupReader,
+};
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::{Notify, oneshot};
-use vsr_core::{Change, ChangeError, HandOverError, Membership, ProtocolPart, Record, ReplicaId};
+use vsr_core::{Change, ChangeError, HandOverError, Membership, OpNumber, ProtocolPart, Record, ReplicaId};
 
 /// Receives the outcome of a command.
 pub(crate) type Done = oneshot::Sender<Result<(), ReplicaError>>;
 
 /// A command for a replica's task.
-pub(crate) enum Control<R> {
+pub(crate) enum Control {
     /// Stop. With `hand_over`, a primary first transfers its role.
     Shutdown { hand_over: bool },
-    /// Send an error to a caller that only the user's `Replies` can reach.
-    Reply(ReplyTo<R>, Result<R, RequestError>),
+    /// Send errors to callers that only the user's `Replies` can reach.
+    Fail(FailedRequests),
     /// Use this storage. Valid only before the replica has joined.
     SetLog(Box<dyn LogStorage>, Done),
     /// Join the group of these members with this id. Valid only once.
@@ -24,6 +27,16 @@ pub(crate) enum Control<R> {
     Dump(oneshot::Sender<Dump>),
     /// Freeze the state for a backup, if there is one.
     FreezeForBackup(oneshot::Sender<Option<FrozenBackup>>),
+    /// Return a durable checkpoint that includes this operation, or request one.
+    CheckpointForBackup(OpNumber, oneshot::Sender<BackupCheckpoint>),
+}
+
+pub(crate) enum BackupCheckpoint {
+    /// The state is not on disk.
+    None,
+    NotYet,
+    Failed(StorageError),
+    Ready(BackupReader),
 }
 
 /// The frozen state and the metadata that a backup is written from.

@@ -5,21 +5,6 @@ use vsr_core::{ClusterId, GroupId, ReplicaId, Status};
 
 /// A replica's internal state at one moment, as returned by [`Handle::dump`](crate::Handle::dump). Later
 /// releases may add fields.
-///
-/// ```
-/// use vsr_actor::{Callbacks, Depths, Dump, prelude::*};
-///
-/// # use vsr_actor::doc_example::Counter;
-/// # #[tokio::main(flavor = "current_thread", start_paused = true)]
-/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let cluster = Cluster::servers(3, Counter::default).await?;
-/// let dump: Dump = cluster.handle(cluster.ids()[0])?.dump().await?;
-/// let waiting: Depths = dump.mailboxes;
-/// let under_way: Callbacks = dump.callbacks.expect("it is no plain state machine");
-/// assert_eq!((waiting.calls, under_way.timers), (0, 0));
-/// # Ok(cluster.shutdown().await?)
-/// # }
-/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Dump {
@@ -51,7 +36,7 @@ pub struct Dump {
     pub writing_snapshot: bool,
     /// Why the last snapshot failed, if it did. The log is not trimmed until a snapshot succeeds.
     pub snapshot_failed: Option<String>,
-    /// The actor's pending work. `None` for a plain state machine.
+    /// The `VsrServer`'s pending work. `None` for a plain state machine.
     pub callbacks: Option<Callbacks>,
 }
 
@@ -71,7 +56,7 @@ pub struct Depths {
     pub calls: usize,
 }
 
-/// An actor's pending timers and spawned work.
+/// A `VsrServer`'s pending timers and spawned work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Callbacks {

@@ -1,15 +1,14 @@
 //! Carries out the protocol's effects: messages, writes, commits, reads and snapshots.
 
 use super::task::ReplicaTask;
-use crate::{ReplicaError, StateMachine, observe::commit_span, server::PeerState, util::panics::called};
+use crate::{ReplicaError, callbacks::PeerState, observe::commit_span, util::panics::called};
 use std::{
-    any::type_name,
     ops::Range,
     time::{Duration, Instant},
 };
 use vsr_core::{Effect, Entry, Event, Input, Message, OpNumber, ReplicaId, Write};
 
-impl<M: StateMachine> ReplicaTask<M> {
+impl ReplicaTask {
     /// Carries out the first `count` effects in order. Stops early if a large snapshot must be restored.
     pub(super) fn carry_out(&mut self, count: usize) -> Result<(), ReplicaError> {
         let mut effects = std::mem::take(&mut self.effects);
@@ -37,7 +36,9 @@ impl<M: StateMachine> ReplicaTask<M> {
             Effect::Send { to, message } => self.background.chunks.read(to, message),
             Effect::Append(write) => self.append(write)?,
             Effect::Commit { entry, range } => {
-                self.timed("handle_commit", type_name::<M::Operation>(), |task| task.commit(&entry, range))?;
+                self.timed("handle_commit", self.user.machine.of_type.operation_name, |task| {
+                    task.commit(&entry, range)
+                })?;
             }
             Effect::Answer { of, answer } => {
                 self.requests.answer(of, answer, true, &self.core, &mut self.telemetry)?;
@@ -46,7 +47,7 @@ impl<M: StateMachine> ReplicaTask<M> {
             Effect::Read { id, at } => {
                 if let Some(job) = self.reads.remove(id) {
                     self.enter_version_after(at);
-                    self.reads.run(job, self.user.machine.state(), at);
+                    self.reads.run(job, self.user.machine.get(), at);
                 }
             }
             Effect::ReadRefused { id, reason } => {
@@ -88,7 +89,7 @@ impl<M: StateMachine> ReplicaTask<M> {
 
     /// Prepares the state after `op` for a read.
     pub(super) fn enter_version_after(&mut self, op: OpNumber) {
-        if const { M::VERSION > 0 && M::RESULT_HOOKS.is_some() } {
+        if self.user.machine.of_type.version > 0 && self.user.machine.of_type.can_log_results {
             self.user.machine.enter_version(self.core.version_at(op.next()));
         }
     }
@@ -143,10 +144,10 @@ impl<M: StateMachine> ReplicaTask<M> {
 
     /// Applies committed operations and sends their replies, including those before an operation that fails.
     fn commit(&mut self, entry: &Entry, mut range: Range<usize>) -> Result<(), ReplicaError> {
-        if M::VERSION > 0 {
+        if self.user.machine.of_type.version > 0 {
             self.user.machine.version = self.core.version_at(entry.first());
         }
-        if const { M::RESULT_HOOKS.is_some() } {
+        if self.user.machine.of_type.can_log_results {
             self.user.machine.has_results = self.core.logs_results_at(entry.first());
         }
         let is_observed = self.telemetry.is_watched() || !entry.run().traces().is_empty();
@@ -157,11 +158,11 @@ impl<M: StateMachine> ReplicaTask<M> {
             } else {
                 self.apply_counted(entry, &range)
             };
-            let applied = self.user.machine.applied();
+            let applied = &self.user.machine.applied;
             let start = range.start;
-            range.start += applied.replies.len();
+            range.start += applied.ends.len();
             self.core.applied_packed(entry.op(start), &applied.bytes, &applied.ends);
-            self.requests.executed(entry, start, &mut applied.replies, &self.core, &mut self.telemetry);
+            self.requests.executed(entry, start, &mut self.user.machine, &self.core, &mut self.telemetry);
         }
         result.and(self.send_replies())
     }
@@ -170,7 +171,7 @@ impl<M: StateMachine> ReplicaTask<M> {
     fn apply_counted(&mut self, entry: &Entry, range: &Range<usize>) -> Result<(), ReplicaError> {
         let begun = self.telemetry.operations_started();
         let result = self.apply(entry, range.clone());
-        let done = self.user.machine.applied().replies.len();
+        let done = self.user.machine.applied.ends.len();
         self.telemetry.operations_stopped(begun, done + usize::from(result.is_err()), done);
         result
     }
@@ -192,7 +193,7 @@ impl<M: StateMachine> ReplicaTask<M> {
     fn apply(&mut self, entry: &Entry, range: Range<usize>) -> Result<(), ReplicaError> {
         let start = range.start;
         self.user.machine.apply(entry, range).inspect_err(|error| {
-            let op = entry.op(start + self.user.machine.applied().replies.len());
+            let op = entry.op(start + self.user.machine.applied.ends.len());
             self.telemetry.operation_failed(&self.core, op, error);
         })
     }

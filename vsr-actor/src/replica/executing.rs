@@ -9,7 +9,10 @@ use crate::{
     util::{clock::is_paused, panics::called},
 };
 use std::{
-    sync::{Arc, atomic::Ordering::Relaxed},
+    sync::{
+        Arc,
+        atomic::Ordering::{Relaxed, SeqCst},
+    },
     task::{Context, Poll},
     thread::{self, JoinHandle},
     time::{Duration, Instant},
@@ -75,12 +78,14 @@ struct Job {
     slice: Slice,
 }
 
-type Done = Result<(Box<dyn Executor>, Work), ReplicaError>;
+/// `None` if a read has failed. The records know why, unless they were only replaced meanwhile.
+type Done = Result<Option<(Box<dyn Executor>, Work)>, ReplicaError>;
 
 impl Job {
     fn run(self) -> Done {
         let Self { mut executor, mut work, committed, slice } = self;
-        called("execute", || executor.execute(&mut work, committed, &slice)).map(|()| (executor, work))
+        called("execute", || executor.execute(&mut work, committed, &slice))
+            .map(|read| read.ok().map(|()| (executor, work)))
     }
 }
 
@@ -169,7 +174,10 @@ impl Executing {
     }
 
     fn finish(&mut self, done: Done, core: &mut Replica) -> Result<(), ReplicaError> {
-        let (executor, work) = done?;
+        let Some((executor, work)) = done? else {
+            core.start_work_over();
+            return Ok(());
+        };
         self.executor = Some(executor);
         core.executed(work);
         self.lost.iter_mut().for_each(|lost| lost.is_reported |= lost.overdue.has_failed.load(Relaxed));
@@ -196,7 +204,16 @@ impl Executing {
             out.seen = (handlers, if handlers == out.seen.0 { out.seen.1 + 1 } else { 0 });
             out.check_at = now.after(self.timeout / CHECKS);
         }
-        if out.seen.1 < CHECKS { Ok(()) } else { self.abandon(core) }
+        // The count changes before a read ends, so it is loaded last.
+        let is_stuck = out.seen.1 >= CHECKS
+            && !worker.progress.is_reading.load(SeqCst)
+            && worker.progress.handlers.load(SeqCst) == out.seen.0;
+        if is_stuck { self.abandon(core) } else { Ok(()) }
+    }
+
+    /// Whether one read has taken as long as a handler may.
+    pub(super) fn waits_for_disk(&self) -> bool {
+        self.out.as_ref().is_some_and(|out| out.seen.1 >= CHECKS)
     }
 
     /// A thread cannot be stopped, so it is left running. The results of its work are lost with it.

@@ -6,61 +6,36 @@
 use super::{
     background::Job,
     control::FrozenBackup,
-    state_machine::{Machine, freeze},
+    loan::{Loan, Purpose},
+    machine::freeze,
     task::ReplicaTask,
 };
-use crate::{Frozen, ReplicaError, StateMachine, util::panics::called};
+use crate::{Frozen, ReplicaError};
 use std::{
-    any::type_name,
     future::pending,
     time::{Duration, Instant},
 };
-use tokio::sync::oneshot;
-use vsr_core::{Input, ProtocolPart, Record, Time};
+use vsr_core::Input;
 
-/// Where a frozen state goes.
-pub(super) enum Purpose {
-    Snapshot(ProtocolPart),
-    Backup(ProtocolPart, Box<Record>, oneshot::Sender<Option<FrozenBackup>>),
-}
-
-/// The state machine, while a blocking thread freezes it.
-pub(super) struct Loan<M> {
-    pub(super) job: Job<(M, Result<Frozen, ReplicaError>, Duration)>,
-    purpose: Purpose,
-    /// The time of the last turn during the loan.
-    last_turn: Option<Time>,
-}
-
-impl<M> Loan<M> {
-    /// Returns the time since the last turn, if it must not count towards a timeout. Another replica may have
-    /// finished this snapshot, and be busy with a slow operation that this one could not start yet. A failover
-    /// would gain nothing meanwhile, because no replica that is still encoding can reply.
-    pub(super) fn excused_time(&mut self, now: Time) -> Duration {
-        let last = self.last_turn.replace(now).filter(|_| matches!(self.purpose, Purpose::Snapshot(_)));
-        last.map_or(Duration::ZERO, |last| Duration::from_nanos(now.0.saturating_sub(last.0)))
-    }
-}
-
-impl<M: StateMachine> ReplicaTask<M> {
+impl ReplicaTask {
     /// Freezes the state now, or lends the state machine for that.
     pub(super) fn freeze(&mut self, purpose: Purpose) -> Result<(), ReplicaError> {
         let version = self.user.machine.version;
-        let lends = Machine::<M>::is_slow_to_freeze() && self.user.can_send_without_machine();
+        let lends = self.user.machine.of_type.is_slow_to_freeze() && self.user.sends_without_machine;
         self.core.set_applying_paused(lends);
         if lends {
             self.follow_ups.extend(self.user.machine.next_tick_changed()?.map(Input::NextTick));
             let machine = self.user.machine.lend();
             let job = Job::start_now(move || {
                 let began = Instant::now();
-                let frozen = freeze(&machine, version);
+                let frozen = freeze(&*machine, version);
                 (machine, frozen, began.elapsed())
             });
             self.loan = Some(Box::new(Loan { job, purpose, last_turn: None }));
             return Ok(());
         }
         let began = Instant::now();
-        let frozen = freeze(self.user.machine.state(), version);
+        let frozen = freeze(self.user.machine.get(), version);
         let took = began.elapsed();
         if took > self.config.heartbeat_interval {
             // The other replicas take their snapshots at the same operation.
@@ -91,18 +66,15 @@ impl<M: StateMachine> ReplicaTask<M> {
     }
 
     fn use_frozen(&mut self, purpose: Purpose, frozen: Frozen, took: Duration) -> Result<(), ReplicaError> {
-        self.callback_took("snapshot", type_name::<M>(), took);
+        self.callback_took("snapshot", self.user.machine.of_type.name, took);
         if took > self.config.slow_callback {
-            self.telemetry.snapshot_slow(took, M::CLONE_FOR_SNAPSHOT.is_some());
+            self.telemetry.snapshot_slow(took, self.user.machine.of_type.clones_for_snapshot);
         }
         self.user.machine.check_names(&frozen);
-        let types = self.user.machine.types().clone();
         match purpose {
-            Purpose::Snapshot(part) => {
-                let stage = called("stage", || self.writes.storage.stage())?;
-                self.background.snapshots.write(part, frozen, stage, types);
-            }
+            Purpose::Snapshot(part) => self.write_snapshot(part, Box::new(|| Ok((frozen, None))))?,
             Purpose::Backup(part, record, result) => {
+                let types = self.user.machine.types().clone();
                 drop(result.send(Some(FrozenBackup { record: *record, part, frozen, types })));
             }
         }

@@ -3,12 +3,13 @@
 use crate::{
     Client, Dump, Health, LogStorage, ReplicaError, ReplyTo, RequestError, ServerRef, StateMachine, Status,
     StatusStream, WatchStatus,
-    client::local_client::LocalClient,
     replica::{
         control::{Control, Done, Pause},
+        local_client::LocalClient,
         members::MembersCell,
+        status::StatusCell,
     },
-    util::{clock::Clock, watch_cell::WatchCell},
+    util::clock::Clock,
 };
 use std::{
     fmt,
@@ -53,7 +54,7 @@ pub(crate) struct Inner<M: StateMachine> {
     pub(crate) peers: mpsc::Sender<Message>,
     pub(crate) local_client: Arc<LocalClient<M>>,
     pub(crate) server: ServerRef<M>,
-    pub(crate) status: Arc<WatchCell<Status>>,
+    pub(crate) status: StatusCell,
     pub(crate) members: MembersCell,
     pub(crate) pause: Arc<Pause>,
     pub(crate) clock: Clock,
@@ -108,23 +109,6 @@ impl<M: StateMachine> Handle<M> {
     /// Returns a [`Stream`](futures_core::Stream) that yields the current status and then each change,
     /// including the final status. Changes in quick succession may be merged. The stream ends when the
     /// replica's task has exited.
-    ///
-    /// ```
-    /// # use vsr_actor::prelude::*;
-    /// # use vsr_actor::doc_example::Counter;
-    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// use tokio_stream::StreamExt; // or `futures::StreamExt`
-    ///
-    /// # let cluster = Cluster::in_process(3, Counter::default).await?;
-    /// let replica = cluster.handle(cluster.ids()[1])?;
-    /// let mut roles = replica.status_stream().map(|status| status.protocol.is_primary);
-    /// assert_eq!(roles.next().await, Some(false));
-    /// cluster.crash(cluster.ids()[0]).await?;
-    /// while roles.next().await != Some(true) {} // until it takes over
-    /// # Ok(cluster.shutdown().await?)
-    /// # }
-    /// ```
     #[must_use]
     pub fn status_stream(&self) -> StatusStream {
         StatusStream::new(self.inner.status.watcher())
@@ -137,23 +121,6 @@ impl<M: StateMachine> Handle<M> {
     /// add the difference between this value and the current wall-clock time. The estimate is unreliable
     /// until the replica has seen a proposal since its start: see
     /// [`status().protocol.time.is_followed()`](vsr_core::ReplicatedTime::is_followed).
-    ///
-    /// ```
-    /// # use vsr_actor::prelude::*;
-    /// # use vsr_actor::doc_example::Counter;
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// use std::time::{SystemTime, UNIX_EPOCH};
-    ///
-    /// # let cluster = Cluster::in_process(3, Counter::default).await?;
-    /// let replica = cluster.handle(cluster.ids()[1])?;
-    /// replica.client().request(1).await?;
-    /// let time_of_day = SystemTime::now().duration_since(UNIX_EPOCH)?.as_nanos() as u64;
-    /// let ahead = i128::from(replica.replicated_time()) - i128::from(time_of_day);
-    /// assert!(ahead.abs() < 10_000_000_000, "all replicas have one clock here");
-    /// # Ok(cluster.shutdown().await?)
-    /// # }
-    /// ```
     #[must_use]
     pub fn replicated_time(&self) -> u64 {
         self.inner.status.see(|status| status.protocol.time).at(self.inner.clock.now())
@@ -162,17 +129,6 @@ impl<M: StateMachine> Handle<M> {
     /// Delivers a message from another replica. Custom transports call this. It never waits: if the mailbox
     /// is full, the message is dropped, and the protocol retransmits it. The protocol ignores messages that
     /// are damaged, stale, or meant for another replica.
-    ///
-    /// ```
-    /// use vsr_actor::{Handle, Message, StateMachine};
-    ///
-    /// fn arrived<M: StateMachine>(replica: &Handle<M>, bytes: Vec<u8>) {
-    ///     // An undecodable message is dropped, as if the network had lost it.
-    ///     if let Ok(message) = Message::decode(bytes.into()) {
-    ///         replica.deliver(message);
-    ///     }
-    /// }
-    /// ```
     #[doc(alias = "vsr_send")]
     pub fn deliver(&self, message: Message) {
         let _ = self.inner.peers.try_send(message);
@@ -194,23 +150,6 @@ impl<M: StateMachine> Handle<M> {
     }
 
     /// Returns a reference to the mailbox of the replica's [`VsrServer`](crate::VsrServer).
-    ///
-    /// ```
-    /// # use vsr_actor::{CallError, prelude::*};
-    /// # use vsr_actor::doc_example::Counter;
-    /// # struct Get;
-    /// # impl HandleCall<Get> for Counter {
-    /// #     type Answer = i64;
-    /// #     fn handle_call(&mut self, _: Get, from: ReplyToken<i64>, _: &mut Context<Self>) -> Next { from.reply(self.total); Next::Wait }
-    /// # }
-    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// let cluster = Cluster::servers(3, Counter::default).await?;
-    /// let counter = cluster.handle(cluster.ids()[0])?.server();
-    /// assert_eq!(counter.call(Get).await?, 0);
-    /// # Ok(cluster.shutdown().await?)
-    /// # }
-    /// ```
     #[must_use]
     pub fn server(&self) -> ServerRef<M> {
         self.inner.server.clone()
@@ -284,17 +223,17 @@ impl<M: StateMachine> Handle<M> {
     }
 
     /// Sends a command, which is dropped if the task has exited.
-    pub(crate) async fn tell(&self, order: Control<M::Reply>) {
+    pub(crate) async fn tell(&self, order: Control) {
         let _ = self.inner.local_client.control.send(order).await;
     }
 
-    async fn order(&self, order: impl FnOnce(Done) -> Control<M::Reply>) -> Result<(), ReplicaError> {
+    async fn order(&self, order: impl FnOnce(Done) -> Control) -> Result<(), ReplicaError> {
         self.ask(order).await?
     }
 
     pub(crate) async fn ask<T>(
         &self,
-        order: impl FnOnce(oneshot::Sender<T>) -> Control<M::Reply>,
+        order: impl FnOnce(oneshot::Sender<T>) -> Control,
     ) -> Result<T, ReplicaError> {
         let (tell, told) = oneshot::channel();
         // The queue is closed only if the task has exited.

@@ -3,55 +3,79 @@
 
 use super::{
     background::Job,
+    checkpoints::{self, Checkpoints},
     outbox::Outbox,
     replay::{Replay, mark::Mark},
     task::{Joined, Mailbox, ReadyToRun, ReplicaTask, depths, run},
-    types::{self, Description, exchange::Exchange},
+    types::exchange::Exchange,
     user_code::UserCode,
     writes::Writes,
 };
 use crate::{
-    Config, Dump, Health, LogStorage, Persisted, ReplicaError, StateMachine, StorageError,
+    Config, Dump, Health, LogStorage, Persisted, ReplicaError, StorageError,
+    callbacks::Host,
     client::{
         SessionReady,
         endpoints::{EndpointGuard, Endpoints},
         read_job::ReadJob,
     },
+    codec::Description,
     observe::{Listeners, Telemetry},
     replica::{
-        control::{Control, Done, Pause},
-        status::Publisher,
+        control::{BackupCheckpoint, Control, Done, Pause},
+        members::MembersCell,
+        status::{Publisher, StatusCell},
     },
-    server::Host,
-    storage::Pinned,
-    util::{clock::Clock, panics::called},
+    storage::{Pinned, types_file},
+    util::{
+        clock::Clock,
+        panics::called,
+        tasks::{Boxed, Work},
+    },
 };
 use std::{
-    future::pending,
+    future::{pending, poll_fn},
     sync::{Arc, OnceLock},
+    task::Poll,
 };
-use tokio::{sync::mpsc, time::sleep_until};
-use vsr_core::{Effect, LogState, OpNumber, Replica, ReplicaId, ReplicatedLimits, Restored, Status};
+use tokio::{
+    runtime,
+    sync::{mpsc, oneshot},
+    task::AbortHandle,
+    time::sleep_until,
+};
+use vsr_core::{Effect, Limits, LogState, OpNumber, Replica, ReplicaId, ReplicatedLimits, Restored, Status};
 
-pub(crate) struct JoiningReplica<M: StateMachine> {
+pub(crate) struct JoiningReplica {
     pub(crate) config: Config,
     /// The group's limits, shared with the clients of this replica.
     pub(crate) formed_with: Arc<OnceLock<ReplicatedLimits>>,
-    pub(crate) user: UserCode<M>,
+    pub(crate) user: UserCode,
+    pub(crate) outbox: Outbox,
     pub(crate) storage: Box<dyn LogStorage>,
-    pub(crate) mailbox: Mailbox<M::Reply>,
-    pub(crate) endpoints: Endpoints<M::Reply>,
+    pub(crate) mailbox: Mailbox,
+    pub(crate) endpoints: Endpoints,
     pub(crate) index: usize,
     /// Whether this is a new replica of an existing group.
     pub(crate) joins: bool,
     /// The endpoint's queues, once it opens.
-    pub(crate) clients: mpsc::Sender<SessionReady<M::Reply>>,
+    pub(crate) clients: mpsc::Sender<SessionReady>,
     pub(crate) reads: mpsc::Sender<ReadJob>,
     pub(crate) listeners: Listeners,
     pub(crate) clock: Clock,
     pub(crate) pause: Arc<Pause>,
     /// Counts the starts of this replica.
     pub(crate) start: u64,
+    pub(crate) runtime: runtime::Handle,
+}
+
+/// What a handle needs of a running task.
+pub(super) struct Spawned {
+    pub(super) status: StatusCell,
+    pub(super) members: MembersCell,
+    pub(super) task: AbortHandle,
+    /// See [`Replay::watch`].
+    pub(super) replayed: Option<oneshot::Receiver<()>>,
 }
 
 /// The protocol's state machine, started from the stored data.
@@ -61,6 +85,7 @@ struct Opened {
     effects: Vec<Effect>,
     exchange: Exchange,
     replay: Replay,
+    checkpoints: Option<Box<Checkpoints>>,
 }
 
 /// What ends the wait.
@@ -69,13 +94,31 @@ enum JoinRequest {
     Leave,
 }
 
-impl<M: StateMachine> JoiningReplica<M> {
-    /// Opens the storage and joins the group. On failure, calls the actor's `terminate`.
-    pub(crate) async fn join(
-        mut self,
+impl JoiningReplica {
+    /// Spawns the replica's task. Without `members`, it waits for `set_cluster`. The future is boxed, so that it
+    /// is compiled once.
+    pub(super) fn spawn(
+        self,
         id: ReplicaId,
         members: Vec<ReplicaId>,
-    ) -> Result<ReplicaTask<M>, ReplicaError> {
+    ) -> Boxed<'static, Result<Spawned, ReplicaError>> {
+        Box::pin(async move {
+            let (mut replayed, runtime) = (None, self.runtime.clone());
+            let (status, members, work): (_, _, Work) = if members.is_empty() && !self.joins {
+                let (publisher, status, members) = Publisher::new(Health::NotJoined, Status::not_joined(id));
+                (status, members, Box::pin(self.wait_and_run(id, publisher)))
+            } else {
+                let mut task = self.join(id, members).await?;
+                replayed = task.replay.watch();
+                let (publisher, status, members) = Publisher::new(Health::Running, task.core.status());
+                (status, members, Box::pin(run(ReadyToRun { task, publisher })))
+            };
+            Ok(Spawned { status, members, task: runtime.spawn(work).abort_handle(), replayed })
+        })
+    }
+
+    /// Opens the storage and joins the group. On failure, calls the server's `terminate`.
+    async fn join(mut self, id: ReplicaId, members: Vec<ReplicaId>) -> Result<ReplicaTask, ReplicaError> {
         match self.open(id, &members).await {
             Ok(opened) => Ok(self.into_task(id, members, opened)),
             Err(error) => {
@@ -96,13 +139,15 @@ impl<M: StateMachine> JoiningReplica<M> {
         let may_have_leases =
             self.config.replicated.lease_ms > 0 || (self.joins && self.formed_with.get().is_none());
         self.clock = self.clock.suited_to(may_have_leases);
+        let checkpoints = self.open_records(&mut restored, &persisted).await?;
         self.check_types(&restored, &persisted).await?;
         let has_data = restored.snapshot.is_some() || !restored.entries.is_empty();
         let exchange = Exchange::new(
             (self.config.cluster, self.config.group),
             has_data || self.user.machine.types().description().is_empty(),
         );
-        if let Some(reason) = types::unfit::<M>() {
+        let own = self.user.machine.of_type;
+        if let Some(reason) = (own.unfit)() {
             // Only a new group is refused. An existing one may never meet the harmful values, and must be
             // able to replace its replicas.
             if restored.record.is_none() && !self.joins {
@@ -113,15 +158,26 @@ impl<M: StateMachine> JoiningReplica<M> {
         let replay = self.plan_replay(&mut restored).await?;
         let mut effects = Vec::new();
         let mut config = self.config.core(id, members.to_vec(), self.config.seed_of(id, self.start));
-        (config.joins, config.version) = (self.joins, M::VERSION);
-        config.can_log_results = M::RESULT_HOOKS.is_some();
+        (config.joins, config.version) = (self.joins, own.version);
+        config.can_log_results = own.can_log_results;
+        if let Some(checkpoints) = &checkpoints {
+            let active =
+                restored.record.as_ref().and_then(|it| it.membership.as_ref()).map_or(0, |it| it.version);
+            config.holds_version |= own.version > active && checkpoints.holds_version();
+            // The default protects memory, but these snapshots go to the disk, which stalls when it is full.
+            if checkpoints.is_on_disk()
+                && config.limits.snapshot_bytes_max == Limits::default().snapshot_bytes_max
+            {
+                config.limits.snapshot_bytes_max = u64::MAX;
+            }
+        }
         // Without names, replicas of earlier releases compare the digest of whole replies.
-        if M::NAMED_SINCE == Some(0) {
-            config.digested_reply_bytes = <M::Reply as crate::Payload>::compared_bytes();
+        if own.named_since == Some(0) {
+            config.digested_reply_bytes = own.compared_reply_bytes;
         }
         let mut core = Replica::start(self.clock.now(), config, restored, &mut effects)?;
         core.set_writes_at_once(self.storage.writes_at_once());
-        if M::RESULT_HOOKS.is_some() && core.status().op > OpNumber(0) && !core.logs_results() {
+        if own.can_log_results && core.status().op > OpNumber(0) && !core.logs_results() {
             let next = core.status().version.saturating_add(1);
             persisted.note(format!(
                 "the actors of this group still have format 1, in which a changed handler changes the past. \
@@ -129,7 +185,26 @@ impl<M: StateMachine> JoiningReplica<M> {
                  group switches to format 2 when that version becomes active"
             ));
         }
-        Ok(Opened { core, persisted, effects, exchange, replay })
+        Ok(Opened { core, persisted, effects, exchange, replay, checkpoints })
+    }
+
+    async fn open_records(
+        &mut self,
+        restored: &mut Restored,
+        persisted: &Persisted,
+    ) -> Result<Option<Box<Checkpoints>>, StorageError> {
+        let Some(shelf) = self.user.machine.on_disk().and_then(|_| self.storage.shelf()) else {
+            return Ok(None);
+        };
+        let home = checkpoints::home(shelf.clone(), &self.config);
+        let opened = checkpoints::open(&home, restored, persisted).await?;
+        let checkpoints = Checkpoints::new(shelf, opened.as_deref());
+        self.user
+            .machine
+            .on_disk()
+            .into_iter()
+            .for_each(|machine| machine.attach(home.clone(), opened.clone()));
+        Ok(Some(Box::new(checkpoints)))
     }
 
     async fn plan_replay(&mut self, restored: &mut Restored) -> Result<Replay, StorageError> {
@@ -141,7 +216,7 @@ impl<M: StateMachine> JoiningReplica<M> {
         job.done().await;
         let (directory, file, mark) =
             job.take().flatten().ok_or_else(|| StorageError::new("the runtime was shut down"))??;
-        let mut replay = Replay::new::<M>(file, mark, restored);
+        let mut replay = Replay::new(&self.user.machine.of_type, file, mark, restored);
         replay.directory = directory.map(Arc::new);
         Ok(replay)
     }
@@ -160,7 +235,7 @@ impl<M: StateMachine> JoiningReplica<M> {
         };
         // The log may be long and the disk slow.
         let mut job = Job::start(move || {
-            let stored = if is_new { Description::default() } else { Description::read(&file)? };
+            let stored = if is_new { Description::default() } else { types_file::read(&file)? };
             types.check_stored(stored, snapshot.as_ref().map(|it| it.state()), &entries, version)?;
             types.keep_in(file)
         });
@@ -168,9 +243,9 @@ impl<M: StateMachine> JoiningReplica<M> {
         job.take().flatten().ok_or_else(|| StorageError::new("the runtime was shut down"))?
     }
 
-    fn into_task(self, id: ReplicaId, members: Vec<ReplicaId>, opened: Opened) -> ReplicaTask<M> {
-        let Opened { core, persisted, effects, exchange, replay } = opened;
-        let Self { config, formed_with, user, storage, mailbox, .. } = self;
+    fn into_task(self, id: ReplicaId, members: Vec<ReplicaId>, opened: Opened) -> ReplicaTask {
+        let Opened { core, persisted, effects, exchange, replay, checkpoints } = opened;
+        let Self { config, formed_with, user, outbox, storage, mailbox, .. } = self;
         let Self { endpoints, index, clients, reads, clock, pause, listeners, joins, .. } = self;
         let telemetry = Telemetry::new(config.group, core.status(), clock, listeners);
         // Clients choose the encoding by the version, so they must have it before the task first runs.
@@ -182,6 +257,8 @@ impl<M: StateMachine> JoiningReplica<M> {
             core,
             effects,
             user,
+            outbox,
+            checkpoints,
             exchange,
             replay,
             writes,
@@ -201,7 +278,7 @@ impl<M: StateMachine> JoiningReplica<M> {
     }
 
     /// Runs the callbacks until `set_cluster` is called, and then joins the group and runs the replica.
-    pub(crate) async fn wait_and_run(mut self, id: ReplicaId, publisher: Publisher) {
+    async fn wait_and_run(mut self, id: ReplicaId, publisher: Publisher) {
         let mut telemetry = self.telemetry(id);
         let (id, members, done) = match self.wait(id, &mut telemetry).await {
             Ok(JoinRequest::Join(id, members, done)) => (id, members, done),
@@ -231,7 +308,8 @@ impl<M: StateMachine> JoiningReplica<M> {
     async fn wait(&mut self, id: ReplicaId, telemetry: &mut Telemetry) -> Result<JoinRequest, ReplicaError> {
         let status = Status::not_joined(id);
         loop {
-            let deadline = self.user.host.as_ref().and_then(Host::deadline).map(|at| self.clock.instant(at));
+            let deadline =
+                self.user.host.as_deref().and_then(Host::deadline).map(|at| self.clock.instant(at));
             let host = &mut self.user.host;
             let due = async {
                 match deadline {
@@ -242,7 +320,7 @@ impl<M: StateMachine> JoiningReplica<M> {
             let order = tokio::select! {
                 biased;
                 order = self.mailbox.control.recv() => Some(order),
-                () = next(host) => None,
+                () = poll_fn(|context| host.as_mut().map_or(Poll::Pending, |host| host.poll_next(context))) => None,
                 () = due => None,
             };
             match order {
@@ -263,11 +341,7 @@ impl<M: StateMachine> JoiningReplica<M> {
         }
     }
 
-    fn handle_control(
-        &mut self,
-        id: ReplicaId,
-        order: Control<M::Reply>,
-    ) -> Result<Option<JoinRequest>, ReplicaError> {
+    fn handle_control(&mut self, id: ReplicaId, order: Control) -> Result<Option<JoinRequest>, ReplicaError> {
         match order {
             Control::Shutdown { .. } => return Ok(Some(JoinRequest::Leave)),
             Control::SetCluster(id, members, done) => {
@@ -285,15 +359,15 @@ impl<M: StateMachine> JoiningReplica<M> {
             }
             // It has no state yet.
             Control::FreezeForBackup(tell) => drop(tell.send(None)),
+            Control::CheckpointForBackup(_, tell) => drop(tell.send(BackupCheckpoint::None)),
             // Dropping the command reports to the caller that this replica is not the primary.
             Control::Members(order) => drop(order),
             Control::Dump(tell) => {
                 let _ = tell.send(self.dump(id));
             }
-            Control::Reply(to, reply) => {
-                let mut outbox = Outbox::new();
-                outbox.push(to, reply);
-                self.user.send_replies(&mut outbox)?;
+            Control::Fail(failed) => {
+                self.outbox.push_failed(Some(failed));
+                self.user.send_replies(&mut self.outbox)?;
             }
         }
         Ok(None)
@@ -306,7 +380,7 @@ impl<M: StateMachine> JoiningReplica<M> {
             members: Vec::new(),
             protocol: Status::not_joined(id),
             behind: Vec::new(),
-            mailboxes: depths(&self.mailbox, self.user.host.as_ref()),
+            mailboxes: depths(&self.mailbox, self.user.host.as_deref()),
             waiting_requests: 0,
             waiting_registrations: 0,
             waiting_reads: 0,
@@ -314,15 +388,7 @@ impl<M: StateMachine> JoiningReplica<M> {
             storage_stalled: None,
             writing_snapshot: false,
             snapshot_failed: None,
-            callbacks: self.user.host.as_ref().map(Host::dump),
+            callbacks: self.user.host.as_deref().map(Host::dump),
         }
-    }
-}
-
-/// Waits for the callbacks' mailbox, if there is one.
-async fn next<M: StateMachine>(host: &mut Option<Host<M>>) {
-    match host {
-        Some(host) => host.next().await,
-        None => pending().await,
     }
 }

@@ -1,51 +1,75 @@
-//! Replies that are ready to be sent, in order.
+//! Replies that are ready to be sent, in order. Only this part of a replica's task knows their type.
 
 use crate::{
-    ReplyTo, RequestError,
-    client::{Released, SessionRef},
+    ReplicaError, Replies, RequestError, StateMachine,
+    callbacks::SendReply,
+    client::{
+        SessionRef,
+        source::{Callers, FailedRequests},
+    },
+    encoding,
+    util::panics::called,
 };
-use std::ops::Range;
+use bytes::Bytes;
+use std::{any::Any, ops::Range};
 use vsr_core::OpNumber;
 
-/// Callers and replies are in separate lists, because callers are collected under their session's lock,
-/// where no reply may be dropped.
-pub(super) struct Outbox<R> {
-    /// `None` where the caller has already received an answer.
-    callers: Vec<Option<ReplyTo<R>>>,
-    replies: Vec<Result<R, RequestError>>,
+pub(crate) struct Outbox {
+    lists: Box<dyn Lists>,
+    /// The number of replies whose caller is known.
+    len: usize,
     sent_count: usize,
 }
 
-impl<R> Outbox<R> {
-    pub(super) fn new() -> Self {
-        Self { callers: Vec::new(), replies: Vec::new(), sent_count: 0 }
+/// What becomes of the reply to an executed operation.
+pub(super) enum Fate {
+    Deliver,
+    /// The request that waits here has the same number, but another operation.
+    Conflict,
+    /// It was not requested here.
+    Discard,
+}
+
+impl Outbox {
+    /// With `through_server`, a [`VsrServer`](crate::VsrServer) sees each reply before `default` does.
+    pub(super) fn new<M: StateMachine>(
+        default: Box<dyn Replies<M::Reply>>,
+        through_server: Option<SendReply<M::Reply>>,
+    ) -> Self {
+        let decode = encoding::read_reply::<M>;
+        let lists = Typed { callers: Vec::new(), replies: Vec::new(), decode, default, through_server };
+        Self { lists: Box::new(lists), len: 0, sent_count: 0 }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.replies.is_empty()
+        self.len == 0
     }
 
-    pub(super) fn push(&mut self, to: ReplyTo<R>, reply: Result<R, RequestError>) {
-        self.callers.push(Some(to));
-        self.replies.push(reply);
+    pub(super) fn push_failed(&mut self, failed: Option<FailedRequests>) {
+        self.len += failed.map_or(0, |failed| self.lists.push_failed(failed));
     }
 
-    pub(super) fn push_errors(&mut self, released: Released<R>) {
-        released.errors.into_iter().for_each(|(to, error)| self.push(to, Err(error)));
+    /// Adds an error whose caller the next [`address`](Self::address) looks up.
+    pub(super) fn push_error(&mut self, error: RequestError) {
+        self.lists.push_error(error);
     }
 
-    /// Adds a reply whose caller the next [`address`](Self::address) looks up.
-    pub(super) fn push_unaddressed(&mut self, reply: Result<R, RequestError>) {
-        self.replies.push(reply);
+    /// Likewise for a reply from the session table. Returns whether it is readable. An unreadable reply is the
+    /// client's error, but a panic stops the replica.
+    pub(super) fn push_stored(&mut self, bytes: Bytes) -> Result<bool, ReplicaError> {
+        called("decode", || self.lists.push_stored(bytes))
     }
 
-    /// Completes the requests that the unaddressed replies answer. They were executed at `op` or earlier.
-    pub(super) fn address(&mut self, session: Option<&SessionRef<R>>, numbers: Range<u64>, op: OpNumber) {
-        match session {
-            Some(session) => session.complete(numbers, op, &mut self.callers),
-            None => self.callers.extend(numbers.map(|_| None)),
-        }
-        assert_eq!(self.callers.len(), self.replies.len(), "each reply has its own caller");
+    /// Likewise for the [replies of the state machine](super::machine::Machine::replies), which it takes. `fate`
+    /// receives the index of each.
+    pub(super) fn push_executed(&mut self, replies: &mut dyn Any, fate: &mut dyn FnMut(usize) -> Fate) {
+        self.lists.push_executed(replies, fate);
+    }
+
+    /// Completes the requests that the next unaddressed replies answer. They were executed at `op` or earlier.
+    pub(super) fn address(&mut self, session: Option<&SessionRef>, numbers: Range<u64>, op: OpNumber) {
+        self.len += (numbers.end - numbers.start) as usize;
+        self.lists.address(session, numbers, op);
     }
 
     /// Returns how many replies were sent since the last call.
@@ -53,8 +77,87 @@ impl<R> Outbox<R> {
         std::mem::take(&mut self.sent_count)
     }
 
-    pub(super) fn drain(&mut self) -> impl Iterator<Item = (ReplyTo<R>, Result<R, RequestError>)> {
-        self.sent_count = self.sent_count.saturating_add(self.replies.len());
-        self.callers.drain(..).zip(self.replies.drain(..)).filter_map(|(to, reply)| Some((to?, reply)))
+    /// Empties the outbox. Every reply leaves the replica here. A panic stops the replica, and the remaining
+    /// replies are not sent.
+    pub(super) fn send(&mut self, server: Option<&mut dyn Any>) -> Result<(), ReplicaError> {
+        self.sent_count = self.sent_count.saturating_add(std::mem::take(&mut self.len));
+        self.lists.send(server)
+    }
+}
+
+trait Lists: Send {
+    fn push_failed(&mut self, failed: FailedRequests) -> usize;
+    fn push_error(&mut self, error: RequestError);
+    fn push_stored(&mut self, bytes: Bytes) -> bool;
+    fn push_executed(&mut self, replies: &mut dyn Any, fate: &mut dyn FnMut(usize) -> Fate);
+    fn address(&mut self, session: Option<&SessionRef>, numbers: Range<u64>, op: OpNumber);
+    fn send(&mut self, server: Option<&mut dyn Any>) -> Result<(), ReplicaError>;
+}
+
+/// Callers and replies are in separate lists, because callers are collected under their session's lock,
+/// where no reply may be dropped.
+struct Typed<R> {
+    callers: Callers<R>,
+    replies: Vec<Result<R, RequestError>>,
+    decode: fn(Bytes) -> Result<R, crate::PayloadError>,
+    default: Box<dyn Replies<R>>,
+    through_server: Option<SendReply<R>>,
+}
+
+impl<R: Send + 'static> Lists for Typed<R> {
+    fn push_failed(&mut self, failed: FailedRequests) -> usize {
+        let errors = failed.into_errors();
+        let count = errors.len();
+        for (to, error) in errors {
+            self.callers.push(Some(to));
+            self.replies.push(Err(error));
+        }
+        count
+    }
+
+    fn push_error(&mut self, error: RequestError) {
+        self.replies.push(Err(error));
+    }
+
+    fn push_stored(&mut self, bytes: Bytes) -> bool {
+        let reply = (self.decode)(bytes).map_err(RequestError::Reply);
+        let is_readable = reply.is_ok();
+        self.replies.push(reply);
+        is_readable
+    }
+
+    fn push_executed(&mut self, replies: &mut dyn Any, fate: &mut dyn FnMut(usize) -> Fate) {
+        let replies: &mut Vec<Option<R>> = replies.downcast_mut().expect("both are of one state machine");
+        for (index, reply) in replies.drain(..).enumerate() {
+            let Some(reply) = reply else { continue };
+            match fate(index) {
+                Fate::Deliver => self.replies.push(Ok(reply)),
+                Fate::Conflict => self.replies.push(Err(RequestError::Conflict)),
+                Fate::Discard => {}
+            }
+        }
+    }
+
+    fn address(&mut self, session: Option<&SessionRef>, numbers: Range<u64>, op: OpNumber) {
+        match session {
+            Some(session) => session.complete(numbers, op, &mut self.callers),
+            None => numbers.for_each(|_| self.callers.push(None)),
+        }
+    }
+
+    fn send(&mut self, mut server: Option<&mut dyn Any>) -> Result<(), ReplicaError> {
+        let Self { callers, replies, default, through_server, .. } = self;
+        assert_eq!(callers.len(), replies.len(), "each reply has its own caller");
+        let mut outgoing = callers.drain(..).zip(replies.drain(..));
+        // By reference, so that the user's values are not dropped while a panic unwinds.
+        called("send_reply", || {
+            for (to, reply) in outgoing.by_ref() {
+                match (to, *through_server, &mut server) {
+                    (None, ..) => {}
+                    (Some(to), Some(send), Some(server)) => send(*server, to, reply, &mut **default),
+                    (Some(to), ..) => default.send_reply(to, reply),
+                }
+            }
+        })
     }
 }

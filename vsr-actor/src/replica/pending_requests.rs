@@ -11,27 +11,27 @@ use vsr_core::{ClientId, OpNumber, Refusal, RequestNumber, SessionId, Time};
 /// A registration of this age gives way to a new one. The replica may have missed its commit.
 const REGISTRATION_AGE_MAX: Duration = Duration::from_secs(1);
 
-pub(crate) struct PendingRequests<R> {
+pub(crate) struct PendingRequests {
     /// By session slot, so that a request is found without hashing. Never more than `sessions_max`.
-    slots: Vec<Slot<R>>,
+    slots: Vec<Slot>,
     /// Never more than `sessions_max`.
-    registrations: HashMap<ClientId, Registration<R>>,
+    registrations: HashMap<ClientId, Registration>,
     /// Counts the registrations, so that they are answered in a repeatable order.
     registered: u64,
     pub(super) sessions_max: usize,
 }
 
-struct Registration<R> {
+struct Registration {
     serial: u64,
     since: Time,
-    session_ref: SessionRef<R>,
+    session_ref: SessionRef,
 }
 
-struct Slot<R> {
+struct Slot {
     /// The latest session in this slot that has sent a request to this replica.
     session: OpNumber,
     /// The client of that session. `None` only before the first one.
-    session_ref: Option<SessionRef<R>>,
+    session_ref: Option<SessionRef>,
     /// Ordered by request number, and at most one window long. A request is removed when it is answered or
     /// replaced. If this replica misses the eviction of a session, its requests stay until a later session
     /// uses the slot; a waiting client retries before that, and learns of the eviction.
@@ -50,22 +50,22 @@ pub(crate) struct PendingRequest {
 }
 
 /// The result of opening a session for pending requests.
-pub(crate) enum Opened<R> {
+pub(crate) enum Opened {
     /// The requests may wait.
     Ready,
     /// The requests may wait. The slot's previous session was evicted, and these requests of it need an
     /// answer.
-    Evicted(SessionId, SessionRef<R>, VecDeque<PendingRequest>),
+    Evicted(SessionId, SessionRef, VecDeque<PendingRequest>),
     /// Refused: a later session has the slot, so this one was evicted.
-    Outdated(SessionRef<R>),
+    Outdated(SessionRef),
     /// Refused: there is no such slot.
-    Unknown(SessionRef<R>),
+    Unknown(SessionRef),
     /// Refused: a later connection of the same client has the session.
-    Superseded(SessionRef<R>),
+    Superseded(SessionRef),
 }
 
 /// Reports to the clients that this replica's copies of their requests are lost.
-impl<R> Drop for PendingRequests<R> {
+impl Drop for PendingRequests {
     fn drop(&mut self) {
         for Slot { session_ref, waiting, .. } in &self.slots {
             if let Some(session_ref) = session_ref.as_ref().filter(|_| !waiting.is_empty()) {
@@ -78,7 +78,7 @@ impl<R> Drop for PendingRequests<R> {
     }
 }
 
-impl<R> PendingRequests<R> {
+impl PendingRequests {
     pub(crate) fn new(sessions_max: u32) -> Self {
         Self {
             slots: Vec::new(),
@@ -92,13 +92,12 @@ impl<R> PendingRequests<R> {
     pub(crate) fn register(
         &mut self,
         client: ClientId,
-        session_ref: SessionRef<R>,
+        session_ref: SessionRef,
         now: Time,
-    ) -> Result<(), SessionRef<R>> {
+    ) -> Result<(), SessionRef> {
         if self.registrations.len() >= self.sessions_max {
-            let is_over = |it: &Registration<R>| {
-                !it.session_ref.is_open() || it.since.after(REGISTRATION_AGE_MAX) <= now
-            };
+            let is_over =
+                |it: &Registration| !it.session_ref.is_open() || it.since.after(REGISTRATION_AGE_MAX) <= now;
             let mut over: Vec<_> =
                 self.registrations.extract_if(|_, it| is_over(it)).map(|(_, it)| it).collect();
             over.sort_by_key(|it| it.serial);
@@ -112,13 +111,13 @@ impl<R> PendingRequests<R> {
         Ok(())
     }
 
-    pub(crate) fn take_registration(&mut self, client: ClientId) -> Option<SessionRef<R>> {
+    pub(crate) fn take_registration(&mut self, client: ClientId) -> Option<SessionRef> {
         self.registrations.remove(&client).map(|it| it.session_ref)
     }
 
     /// Prepares a session's slot for [`insert`](Self::insert).
     #[inline]
-    pub(crate) fn open(&mut self, session: SessionId, session_ref: SessionRef<R>) -> Opened<R> {
+    pub(crate) fn open(&mut self, session: SessionId, session_ref: SessionRef) -> Opened {
         let index = session.slot as usize;
         if index >= self.sessions_max {
             return Opened::Unknown(session_ref);
@@ -189,7 +188,7 @@ impl<R> PendingRequests<R> {
     }
 
     /// Returns the client of a session that has sent requests to this replica.
-    pub(crate) fn session_ref(&self, session: SessionId) -> Option<&SessionRef<R>> {
+    pub(crate) fn session_ref(&self, session: SessionId) -> Option<&SessionRef> {
         let slot = self.slots.get(session.slot as usize)?;
         slot.session_ref.as_ref().filter(|_| slot.session == session.number)
     }
@@ -208,7 +207,7 @@ impl<R> PendingRequests<R> {
     }
 
     #[inline]
-    fn slot(&mut self, session: SessionId) -> Option<&mut Slot<R>> {
+    fn slot(&mut self, session: SessionId) -> Option<&mut Slot> {
         self.slots.get_mut(session.slot as usize).filter(|slot| slot.session == session.number)
     }
 
@@ -224,7 +223,7 @@ impl<R> PendingRequests<R> {
 
     /// Returns the session, number and checksum of each pending request.
     pub(crate) fn requests(&self) -> Vec<(SessionId, RequestNumber, u64)> {
-        let of_slot = |(index, slot): (usize, &Slot<R>)| {
+        let of_slot = |(index, slot): (usize, &Slot)| {
             let session = SessionId { slot: index as u32, number: slot.session };
             slot.waiting.iter().map(|w| (session, w.request, w.checksum)).collect::<Vec<_>>()
         };
@@ -242,9 +241,25 @@ impl<R> PendingRequests<R> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{client::tests::Fixture, replica::outbox::Outbox};
+    use crate::{
+        Commit, InProcessReplies, StateMachine,
+        client::tests::Fixture,
+        replica::outbox::{Fate, Outbox},
+    };
 
     const CHECKSUM: u64 = 7;
+
+    #[derive(serde::Serialize, serde::Deserialize)]
+    struct Echo;
+
+    impl StateMachine for Echo {
+        type Operation = u64;
+        type Reply = u64;
+
+        fn handle_commit(&mut self, _: &Commit, number: u64) -> u64 {
+            number
+        }
+    }
 
     fn session(slot: u32, number: u64) -> SessionId {
         SessionId { slot, number: OpNumber(number) }
@@ -255,7 +270,7 @@ mod tests {
     }
 
     /// Requests of `client` wait in `session`.
-    fn insert(table: &mut PendingRequests<u64>, client: &mut Fixture, of: SessionId, requests: &[u64]) {
+    fn insert(table: &mut PendingRequests, client: &mut Fixture, of: SessionId, requests: &[u64]) {
         assert!(matches!(table.open(of, client.taken()), Opened::Ready));
         requests.iter().for_each(|request| table.insert(of, waiting(*request)));
     }
@@ -324,19 +339,19 @@ mod tests {
     }
 
     #[test]
-    fn replies_of_a_run_go_to_those_who_still_wait() {
+    fn replies_of_a_run_go_to_the_callers_that_are_still_waiting() {
         let mut table = PendingRequests::new(2);
         let ((mut first, mut replies), (mut second, mut others)) = (client(), client());
         insert(&mut table, &mut first, session(0, 1), &[1, 2]);
         insert(&mut table, &mut second, session(1, 2), &[1]);
         let due = [(session(0, 1), 1), (session(0, 1), 2), (session(1, 2), 1), (session(1, 3), 1)];
-        let mut outbox = Outbox::new();
-        for (number, (session, request)) in (10..).zip(due) {
+        let mut outbox = Outbox::new::<Echo>(Box::new(InProcessReplies), None);
+        for (number, (session, request)) in (10_u64..).zip(due) {
             table.take(session, RequestNumber(request));
-            outbox.push_unaddressed(Ok(number));
+            outbox.push_executed(&mut vec![Some(number)], &mut |_| Fate::Deliver);
             outbox.address(table.session_ref(session), request..request + 1, OpNumber(9));
         }
-        outbox.drain().for_each(|(to, reply)| to.send(reply));
+        outbox.send(None).expect("no panic");
         assert_eq!((replies[0].try_recv(), replies[1].try_recv()), (Ok(Ok(10)), Ok(Ok(11))));
         assert_eq!(others[0].try_recv(), Ok(Ok(12)), "and nobody waits in a session that is not here");
         assert!(outbox.is_empty());

@@ -1,8 +1,8 @@
 //! The reads that wait at a replica.
 
+use super::machine::AnyMachine;
 use crate::client::read_job::ReadJob;
 use std::{
-    any::Any,
     collections::{HashMap, VecDeque},
     time::Duration,
 };
@@ -78,17 +78,17 @@ impl Reads {
     }
 
     /// Runs a read on the state after `at`, or postpones it.
-    pub(super) fn run(&mut self, job: ReadJob, state: &dyn Any, at: OpNumber) {
+    pub(super) fn run(&mut self, job: ReadJob, machine: &dyn AnyMachine, at: OpNumber) {
         if self.postponed.is_empty() && self.has_time() {
-            job.run(state, at);
+            job.run(machine.state(), at);
         } else {
             self.postponed.push_back(job);
         }
     }
 
-    /// Runs the stale and the postponed reads. All effects of the turn must be done, so that `state` reflects the
+    /// Runs the stale and the postponed reads. All effects of the turn must be done, so that the state reflects the
     /// applied op.
-    pub(super) fn end_turn(&mut self, core: &Replica, state: &dyn Any) {
+    pub(super) fn end_turn(&mut self, core: &Replica, machine: &dyn AnyMachine) {
         if !self.stale.is_empty() || !self.postponed.is_empty() {
             let status = core.status();
             let is_recovering = status.status == StatusName::Recovering;
@@ -101,7 +101,7 @@ impl Reads {
                 if is_recovering {
                     job.refuse(Refusal::NoPrimary);
                 } else {
-                    job.run(state, status.applied);
+                    job.run(machine.state(), status.applied);
                 }
             }
         }

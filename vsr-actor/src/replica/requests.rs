@@ -2,23 +2,22 @@
 
 use super::{
     inbox::CLIENTS_MAX,
-    outbox::Outbox,
+    machine::Machine,
+    outbox::{Fate, Outbox},
     pending_requests::{Opened, PendingRequest, PendingRequests},
 };
 use crate::{
-    Config, PayloadError, ReplicaError, RequestError,
+    Config, ReplicaError, RequestError,
     client::{
         SessionReady, SessionRef,
         source::{Rejection, Report},
     },
     observe::Telemetry,
-    util::panics::called,
 };
-use bytes::Bytes;
 use std::{mem::take, ops::Range, time::Duration};
 use vsr_core::{
-    Answer, Asked, Effect, Entry, Lookup, Now, OpNumber, Origin, Refusal, Replica, Request, RequestNumber,
-    SessionId, Time,
+    Answer, Asked, Effect, Entry, Lookup, Now, Origin, Refusal, Replica, Request, RequestNumber, SessionId,
+    Time,
 };
 
 /// With a log in memory, at most this many proposals are in flight, and the requests that arrive meanwhile
@@ -31,9 +30,9 @@ const HELD_BACK_MAX: Duration = Duration::from_millis(4);
 /// replies from other replicas.
 const PENDING_WINDOWS_MAX: usize = 4;
 
-pub(super) struct Requests<R> {
-    pub(super) pending: PendingRequests<R>,
-    pub(super) outbox: Outbox<R>,
+pub(super) struct Requests {
+    pub(super) pending: PendingRequests,
+    pub(super) outbox: Outbox,
     /// The requests of one session on their way to the protocol. Kept for its capacity.
     batch: Vec<Request>,
     /// When requests were last taken.
@@ -42,20 +41,20 @@ pub(super) struct Requests<R> {
     /// A turn takes no further request once it has taken this many bytes. The protocol reports its capacity
     /// only as a count, and a request that it refuses stalls its session until the next retry.
     turn_bytes_max: usize,
-    /// Decodes a reply from the session table.
-    decode: fn(Bytes) -> Result<R, PayloadError>,
+    /// Consecutive requests of one session that were executed. Kept for its capacity.
+    runs: Vec<(SessionId, Range<u64>)>,
 }
 
-impl<R> Requests<R> {
-    pub(super) fn new(config: &Config, decode: fn(Bytes) -> Result<R, PayloadError>) -> Self {
+impl Requests {
+    pub(super) fn new(config: &Config, outbox: Outbox) -> Self {
         Self {
             pending: PendingRequests::new(config.replicated.sessions_max),
-            outbox: Outbox::new(),
+            outbox,
             batch: Vec::new(),
             taken_at: Time(0),
             operation_bytes_max: config.limits.operation_bytes_max,
             turn_bytes_max: config.limits.queue_bytes_max.min(config.limits.forward_bytes_max).div_ceil(2),
-            decode,
+            runs: Vec::new(),
         }
     }
 
@@ -69,7 +68,7 @@ impl<R> Requests<R> {
     /// their count.
     pub(super) fn take(
         &mut self,
-        ready: &mut Vec<SessionReady<R>>,
+        ready: &mut Vec<SessionReady>,
         now: Now,
         core: &mut Replica,
         effects: &mut Vec<Effect>,
@@ -107,7 +106,7 @@ impl<R> Requests<R> {
     /// says that every pending request that the session table reflects has been answered.
     fn admit(
         &mut self,
-        session_ref: SessionRef<R>,
+        session_ref: SessionRef,
         requests: &[Request],
         (since, saw_all): (Time, bool),
         core: &Replica,
@@ -144,10 +143,10 @@ impl<R> Requests<R> {
                         Some("Evicted"),
                     );
                 }
-                self.outbox.push_errors(session_ref.report(evicted(Vec::new())));
+                self.outbox.push_failed(session_ref.report(evicted(Vec::new())));
             }
             Opened::Outdated(session_ref) => {
-                self.outbox.push_errors(session_ref.report(evicted(numbers.collect())));
+                self.outbox.push_failed(session_ref.report(evicted(numbers.collect())));
                 return false;
             }
             Opened::Unknown(session_ref) => {
@@ -193,28 +192,25 @@ impl<R> Requests<R> {
             && core.sessions().lookup(session, RequestNumber(u64::MAX), 0) == Lookup::NoSession
     }
 
-    /// Moves the `replies` to the operations from `start` on into the outbox, if they were requested here.
+    /// Moves the replies to the operations from `start` on into the outbox, if they were requested here.
     pub(super) fn executed(
         &mut self,
         entry: &Entry,
         start: usize,
-        replies: &mut Vec<Option<R>>,
+        machine: &mut Machine,
         core: &Replica,
         telemetry: &mut Telemetry,
     ) {
-        if self.pending.are_unused() || replies.is_empty() {
-            return replies.clear();
+        let count = machine.applied.ends.len();
+        if self.pending.are_unused() || count == 0 {
+            return machine.drop_replies();
         }
-        let (last, is_watched) = (entry.op(start + replies.len() - 1), telemetry.is_watched());
-        // Consecutive requests of a session are completed together, with one lock of that session.
-        let mut run: Option<(SessionId, Range<u64>)> = None;
-        for (index, reply) in (start..).zip(replies.drain(..)) {
-            let (Some(reply), Origin::Request { session, request, checksum, .. }) =
-                (reply, entry.origin(index))
-            else {
-                continue;
+        let (Self { pending, outbox, runs, .. }, is_watched) = (self, telemetry.is_watched());
+        outbox.push_executed(machine.replies(), &mut |index| {
+            let Origin::Request { session, request, checksum, .. } = entry.origin(start + index) else {
+                return Fate::Discard;
             };
-            let Some(waiting) = self.pending.take(session, request) else { continue };
+            let Some(waiting) = pending.take(session, request) else { return Fate::Discard };
             let is_same = waiting.checksum == checksum;
             if is_watched || !is_same {
                 let error = (!is_same).then_some("Conflict");
@@ -222,20 +218,17 @@ impl<R> Requests<R> {
             } else {
                 telemetry.requests_stopped(waiting.since, 1);
             }
-            match &mut run {
+            match runs.last_mut() {
                 Some((of, numbers)) if *of == session && numbers.end == request.0 => numbers.end += 1,
-                _ => self.complete(run.replace((session, request.0..request.0 + 1)), last),
+                _ => runs.push((session, request.0..request.0 + 1)),
             }
-            self.outbox.push_unaddressed(if is_same { Ok(reply) } else { Err(RequestError::Conflict) });
+            if is_same { Fate::Deliver } else { Fate::Conflict }
+        });
+        // Each run takes the lock of its session once.
+        for (session, numbers) in runs.drain(..) {
+            outbox.address(pending.session_ref(session), numbers, entry.op(start + count - 1));
         }
-        self.complete(run, last);
         telemetry.count_answered();
-    }
-
-    fn complete(&mut self, run: Option<(SessionId, Range<u64>)>, op: OpNumber) {
-        if let Some((session, numbers)) = run {
-            self.outbox.address(self.pending.session_ref(session), numbers, op);
-        }
     }
 
     /// Handles an answer that the protocol gives without the state machine. `saw_all` says that this
@@ -267,33 +260,29 @@ impl<R> Requests<R> {
             self.pending.insert(session, waiting);
         }
         let Some(session_ref) = self.pending.session_ref(session) else { return Ok(()) };
-        let reply = match &answer {
-            // An unreadable reply is the client's error, but a panic stops the replica.
-            Answer::Reply(bytes) => {
-                called("decode", || (self.decode)(bytes.clone()))?.map_err(RequestError::Reply)
-            }
-            Answer::Conflict => Err(RequestError::Conflict),
-            _ => Err(RequestError::ReplyGone),
-        };
         let failed = match &answer {
-            Answer::Reply(_) => reply.is_err().then_some("unreadable_reply"),
+            Answer::Reply(bytes) => (!self.outbox.push_stored(bytes.clone())?).then_some("unreadable_reply"),
             Answer::Refused(refusal) => Some(refusal.name()),
             answer => Some(answer.name()),
         };
         telemetry.request_answered(core, (session, request, waiting.since), failed);
         match answer {
             Answer::Reply(_) | Answer::ReplyGone | Answer::Conflict => {
-                self.outbox.push_unaddressed(reply);
+                match answer {
+                    Answer::ReplyGone => self.outbox.push_error(RequestError::ReplyGone),
+                    Answer::Conflict => self.outbox.push_error(RequestError::Conflict),
+                    _ => {}
+                }
                 self.outbox.address(Some(session_ref), request.0..request.0 + 1, core.status().applied);
             }
             Answer::Refused(Refusal::TooLarge) => {
                 let rejection = Rejection::TooLarge { bytes_max: self.operation_bytes_max };
-                self.outbox.push_errors(session_ref.report(Report::Rejected(request.0, rejection)));
+                self.outbox.push_failed(session_ref.report(Report::Rejected(request.0, rejection)));
             }
             Answer::Refused(refusal) => session_ref.notify(Report::Refused(request.0, refusal)),
             Answer::Evicted => {
                 self.outbox
-                    .push_errors(session_ref.report(Report::Evicted { saw_all, returned: Vec::new() }));
+                    .push_failed(session_ref.report(Report::Evicted { saw_all, returned: Vec::new() }));
                 self.pending.forget(session);
             }
             // This does not apply to a request. The client retries.

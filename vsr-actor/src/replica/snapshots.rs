@@ -1,17 +1,25 @@
 //! Takes and restores snapshots. Other threads encode, write and read the state.
 
 use super::{
-    background::Job, freezing::Purpose, state_machine::restore, state_reader::StateReader, task::ReplicaTask,
+    background::{Job, Prepare},
+    loan::Purpose,
+    machine::{AnyMachine, StateReader, restore},
+    task::ReplicaTask,
 };
-use crate::{ReplicaError, StateMachine, replica::control::FrozenBackup};
-use std::{any::type_name, future::pending, sync::Arc, time::Instant};
+use crate::{
+    ReplicaError, StorageError,
+    replica::control::{BackupCheckpoint, FrozenBackup},
+    storage::BackupReader,
+    util::panics::called,
+};
+use std::{future::pending, sync::Arc, time::Instant};
 use tokio::sync::oneshot;
-use vsr_core::{Incarnation, Input, Now, OpNumber, Record, Snapshot};
+use vsr_core::{Incarnation, Input, Membership, Now, OpNumber, ProtocolPart, Record, Snapshot};
 
 /// A smaller state is restored on the task, because that is faster than waking a thread.
 const SMALL_BYTES: u64 = 64 << 10;
 
-impl<M: StateMachine> ReplicaTask<M> {
+impl ReplicaTask {
     /// Starts a snapshot of the state and of the protocol's part.
     pub(super) fn take_snapshot(&mut self, op: OpNumber) -> Result<(), ReplicaError> {
         // A snapshot that was installed in the meantime makes this one unnecessary.
@@ -21,7 +29,21 @@ impl<M: StateMachine> ReplicaTask<M> {
         };
         self.user.machine.enter_version(self.core.version_at(op.next()));
         self.telemetry.snapshot_begun(&self.core, op);
-        self.freeze(Purpose::Snapshot(part))
+        let now = self.clock.now().monotonic;
+        match self.begin_checkpoint(now) {
+            Some(prepare) => self.write_snapshot(part, prepare),
+            None => self.freeze(Purpose::Snapshot(part)),
+        }
+    }
+
+    pub(super) fn write_snapshot(
+        &mut self,
+        part: ProtocolPart,
+        prepare: Prepare,
+    ) -> Result<(), ReplicaError> {
+        let stage = called("stage", || self.writes.storage.stage())?;
+        self.background.snapshots.write(part, prepare, stage, self.user.machine.types().clone());
+        Ok(())
     }
 
     /// Freezes the state for a backup. Answers `None` if the state is not available now.
@@ -34,9 +56,34 @@ impl<M: StateMachine> ReplicaTask<M> {
             drop(result.send(None));
             return Ok(());
         };
+        let record = self.record_for_backup(membership, part.op());
+        self.user.machine.enter_version(membership.version);
+        self.freeze(Purpose::Backup(part, Box::new(record), result))
+    }
+
+    pub(super) fn checkpoint_for_backup(&mut self, op: OpNumber) -> BackupCheckpoint {
+        let is_on_disk =
+            self.checkpoints.as_ref().is_some_and(|it| it.is_on_disk()) && self.core.logs_results();
+        let Some(membership) = self.core.membership().filter(|_| is_on_disk) else {
+            return BackupCheckpoint::None;
+        };
+        if let Some(snapshot) = self.core.durable_snapshot().filter(|snapshot| snapshot.op() >= op) {
+            let record = self.record_for_backup(membership, snapshot.op());
+            return BackupCheckpoint::Ready(BackupReader::new(&record, snapshot.whole()));
+        }
+        self.core.request_snapshot();
+        match &self.background.snapshots.failed {
+            Some(error) => BackupCheckpoint::Failed(StorageError::new(format!(
+                "cannot take a checkpoint, so use another replica: {error}"
+            ))),
+            None => BackupCheckpoint::NotYet,
+        }
+    }
+
+    fn record_for_backup(&self, membership: &Membership, op: OpNumber) -> Record {
         let status = self.core.status();
         let own = membership.everybody().find(|it| it.id == status.replica);
-        let record = Record {
+        Record {
             cluster: self.config.cluster,
             group: self.config.group,
             replica: status.replica,
@@ -45,10 +92,8 @@ impl<M: StateMachine> ReplicaTask<M> {
             formed: true,
             view: status.view,
             log_view: status.log_view,
-            start_op: part.op(),
-        };
-        self.user.machine.enter_version(membership.version);
-        self.freeze(Purpose::Backup(part, Box::new(record), result))
+            start_op: op,
+        }
     }
 
     /// Steps the protocol with the background work that has finished since the last turn.
@@ -67,7 +112,10 @@ impl<M: StateMachine> ReplicaTask<M> {
         while let Some((to, message)) = self.background.chunks.take() {
             match message {
                 Ok(message) => self.send(to, message)?,
-                Err(reason) => self.telemetry.piece_unreadable(&self.core, to, &reason),
+                Err(reason) => {
+                    self.telemetry.piece_unreadable(&self.core, to, &reason);
+                    self.core.chunk_failed(to);
+                }
             }
         }
         Ok(())
@@ -78,14 +126,15 @@ impl<M: StateMachine> ReplicaTask<M> {
     pub(super) fn install(&mut self, snapshot: Arc<Snapshot>) -> Result<(), ReplicaError> {
         self.user.machine.version = self.core.version_at(snapshot.op().next());
         self.user.machine.reply_digest.iter_mut().for_each(|digest| digest.skip_interval());
-        if snapshot.state().len() > SMALL_BYTES || self.loan.is_some() {
+        let uses_disk = self.checkpoints.as_ref().is_some_and(|it| it.is_on_disk());
+        if snapshot.state().len() > SMALL_BYTES || uses_disk || self.loan.is_some() {
             // The state machine is taken away now, so that nothing mistakes the old state for the new one.
             self.restoring = Some((self.loan.is_none().then(|| self.user.machine.lend()), snapshot));
             return Ok(());
         }
         let (state, types) = (StateReader::new(snapshot.state()), self.user.machine.types().clone());
-        self.timed("restore", type_name::<M>(), |task| {
-            restore(task.user.machine.state_mut(), &types, state)
+        self.timed("restore", self.user.machine.of_type.name, |task| {
+            restore(task.user.machine.get_mut(), &types, state)
         })?;
         self.installed()
     }
@@ -94,7 +143,7 @@ impl<M: StateMachine> ReplicaTask<M> {
     /// dropped, the thread stops reading and drops the state machine.
     pub(super) async fn restore(
         &mut self,
-        (machine, snapshot): (Option<M>, Arc<Snapshot>),
+        (machine, snapshot): (Option<Box<dyn AnyMachine>>, Arc<Snapshot>),
     ) -> Result<(), ReplicaError> {
         self.end_loan().await?;
         let mut machine = machine.unwrap_or_else(|| self.user.machine.lend());
@@ -104,7 +153,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         let mut job = Job::start(move || {
             let began = Instant::now();
             let restored =
-                restore(&mut machine, &types, StateReader::new(snapshot.state()).while_wanted(is_wanted));
+                restore(&mut *machine, &types, StateReader::new(snapshot.state()).while_wanted(is_wanted));
             (machine, restored, began.elapsed())
         });
         job.done().await;
@@ -114,7 +163,7 @@ impl<M: StateMachine> ReplicaTask<M> {
             return pending().await;
         };
         self.user.machine.give_back(machine);
-        self.callback_took("restore", type_name::<M>(), took);
+        self.callback_took("restore", self.user.machine.of_type.name, took);
         restored?;
         self.installed()
     }

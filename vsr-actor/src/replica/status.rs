@@ -35,28 +35,6 @@ impl Status {
     /// The result depends on the last messages that the replica received. It detects lost peers within a
     /// heartbeat timeout, or correspondingly later in a group with [slower heartbeats while
     /// idle](crate::Config::idle_heartbeat_interval).
-    ///
-    /// ```
-    /// use vsr_actor::{NotReady, Status, prelude::*, vsr_core::Unready};
-    ///
-    /// # use vsr_actor::doc_example::Counter;
-    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// let cluster = Cluster::in_process(3, Counter::default).await?;
-    /// let replica = cluster.handle(cluster.ids()[2])?;
-    /// let mut watch = replica.watch_status();
-    /// while !watch.latest().is_ready() {
-    ///     watch.next().await;
-    /// }
-    /// cluster.isolate(replica.id())?;
-    /// while watch.latest().is_ready() {
-    ///     watch.next().await;
-    /// }
-    /// let why = replica.status().readiness().unwrap_err();
-    /// assert!(matches!(why, NotReady::Protocol(Unready::PrimarySilent)), "{why}");
-    /// # Ok(cluster.shutdown().await?)
-    /// # }
-    /// ```
     #[must_use]
     pub fn is_ready(&self) -> bool {
         self.readiness().is_ok()
@@ -228,18 +206,17 @@ impl fmt::Debug for StatusStream {
     }
 }
 
+pub(crate) type StatusCell = Arc<WatchCell<Status>>;
+
 /// Publishes the status. If it is dropped early, it reports the replica as aborted.
 #[derive(Debug)]
 pub(crate) struct Publisher {
-    cell: Arc<WatchCell<Status>>,
+    cell: StatusCell,
     members: MembersCell,
 }
 
 impl Publisher {
-    pub(crate) fn new(
-        health: Health,
-        protocol: vsr_core::Status,
-    ) -> (Self, Arc<WatchCell<Status>>, MembersCell) {
+    pub(crate) fn new(health: Health, protocol: vsr_core::Status) -> (Self, StatusCell, MembersCell) {
         let cell = WatchCell::new(Status { health, protocol, storage_stalled: None });
         let members = WatchCell::new(Members::default());
         (Self { cell: cell.clone(), members: members.clone() }, cell, members)

@@ -3,31 +3,32 @@
 
 use super::{
     background::Background,
+    checkpoints::Checkpoints,
     executing::Executing,
-    freezing::Loan,
     inbox::{self, Inbox, yield_once},
     limits::keep_limits,
+    loan::Loan,
+    machine::AnyMachine,
     members::tracker::{MemberTracker, propose_change},
+    outbox::Outbox,
     reads::Reads,
     replay::Replay,
     requests::Requests,
     shutdown::{CLOSE_TIMEOUT, Shutdown, hangs},
-    state_machine::Machine,
     types::exchange::Exchange,
     user_code::UserCode,
     writes::Writes,
 };
 use crate::{
-    AlreadyRunning, Config, Depths, Dump, ErrorChain, ReplicaError, StateMachine,
+    AlreadyRunning, Config, Depths, Dump, ErrorChain, ReplicaError,
+    callbacks::Host,
     client::{SessionReady, endpoints::EndpointGuard, read_job::ReadJob},
-    encoding,
     observe::Telemetry,
     replica::{
         control::{Control, MembersCommand, Pause, PeerAddresses},
         members::Members,
         status::{Health, Publisher},
     },
-    server::Host,
     util::{
         clock::{Clock, TurnClock},
         panics::{called, caught_future},
@@ -45,25 +46,33 @@ use vsr_core::{
     Body, Effect, Input, Now, Replica, ReplicaId, ReplicatedLimits, Snapshot, StatusName, StopReason, Time,
 };
 
-/// How long a turn waits for a larger batch at most. Other tasks of the runtime may be slow.
-const GATHER_MAX: Duration = Duration::from_millis(4);
+/// Returns how long a turn waits for a larger batch at most. Other tasks of the runtime may be slow, and
+/// heartbeats wait meanwhile.
+fn gather_max(config: &Config) -> Duration {
+    (config.heartbeat_interval / 25).max(Duration::from_millis(4))
+}
 
 /// The channels into a replica's task.
-pub(crate) type Mailbox<R> = inbox::Mailbox<Control<R>, SessionReady<R>, ReadJob>;
+pub(crate) type Mailbox = inbox::Mailbox<Control, SessionReady, ReadJob>;
+
+/// The state machine unless it is lent, and the snapshot to restore.
+type Restore = (Option<Box<dyn AnyMachine>>, Arc<Snapshot>);
 
 /// The state of a replica. The parts do not refer to each other; the task passes values between them.
-pub(crate) struct ReplicaTask<M: StateMachine> {
+pub(crate) struct ReplicaTask {
     pub(crate) core: Replica,
-    pub(super) user: UserCode<M>,
+    pub(super) user: UserCode,
     pub(super) background: Background,
     pub(super) exchange: Exchange,
-    executing: Executing,
+    pub(super) executing: Executing,
+    /// `None` unless the state machine keeps records.
+    pub(super) checkpoints: Option<Box<Checkpoints>>,
     pub(super) replay: Replay,
     pub(super) writes: Writes,
-    inbox: Inbox<Control<M::Reply>, SessionReady<M::Reply>, ReadJob>,
-    pub(super) requests: Requests<M::Reply>,
+    inbox: Inbox<Control, SessionReady, ReadJob>,
+    pub(super) requests: Requests,
     pub(super) reads: Reads,
-    endpoint: EndpointGuard<M::Reply>,
+    endpoint: EndpointGuard,
     pub(super) telemetry: Telemetry,
     pub(super) config: Config,
     /// The limits of the group, for the replica's clients.
@@ -72,9 +81,9 @@ pub(crate) struct ReplicaTask<M: StateMachine> {
     pub(super) effects: Vec<Effect>,
     /// Inputs that carrying out effects has produced.
     pub(super) follow_ups: Vec<Input>,
-    /// A snapshot that must be restored before the remaining effects, and the state machine unless it is lent.
-    pub(super) restoring: Option<(Option<M>, Arc<Snapshot>)>,
-    pub(super) loan: Option<Box<Loan<M>>>,
+    /// What must be restored before the remaining effects.
+    pub(super) restoring: Option<Restore>,
+    pub(super) loan: Option<Box<Loan>>,
     pub(super) clock: TurnClock,
     pause: Arc<Pause>,
     members: MemberTracker,
@@ -86,16 +95,18 @@ pub(crate) struct ReplicaTask<M: StateMachine> {
 }
 
 /// What a replica has once it has joined its group.
-pub(super) struct Joined<M: StateMachine> {
+pub(super) struct Joined {
     pub(super) core: Replica,
     /// The effects of starting the protocol.
     pub(super) effects: Vec<Effect>,
-    pub(super) user: UserCode<M>,
+    pub(super) user: UserCode,
+    pub(super) outbox: Outbox,
+    pub(super) checkpoints: Option<Box<Checkpoints>>,
     pub(super) exchange: Exchange,
     pub(super) replay: Replay,
     pub(super) writes: Writes,
-    pub(super) mailbox: Mailbox<M::Reply>,
-    pub(super) endpoint: EndpointGuard<M::Reply>,
+    pub(super) mailbox: Mailbox,
+    pub(super) endpoint: EndpointGuard,
     pub(super) telemetry: Telemetry,
     pub(super) config: Config,
     pub(super) formed_with: Arc<OnceLock<ReplicatedLimits>>,
@@ -105,15 +116,15 @@ pub(super) struct Joined<M: StateMachine> {
 }
 
 /// The argument of [`run`]. Its fields are dropped in this order, even if the task is never polled.
-pub(crate) struct ReadyToRun<M: StateMachine> {
-    pub(crate) task: ReplicaTask<M>,
+pub(crate) struct ReadyToRun {
+    pub(crate) task: ReplicaTask,
     pub(crate) publisher: Publisher,
 }
 
 /// Runs a replica until it stops. The publisher is dropped last, so a watcher that sees it closed knows that
 /// the storage and the state machine are gone too. After an abort, a thread that has borrowed the state
 /// machine drops it later.
-pub(crate) async fn run<M: StateMachine>(ready: ReadyToRun<M>) {
+pub(crate) async fn run(ready: ReadyToRun) {
     // Variables are dropped in reverse order.
     let ReadyToRun { publisher, mut task } = ready;
     let result = caught_future(task.work(&publisher)).await;
@@ -139,21 +150,23 @@ pub(crate) async fn run<M: StateMachine>(ready: ReadyToRun<M>) {
     publisher.end(result.and(dropped).map_or_else(Health::Failed, |()| Health::Stopped));
 }
 
-impl<M: StateMachine> ReplicaTask<M> {
-    pub(super) fn new(joined: Joined<M>) -> Self {
+impl ReplicaTask {
+    pub(super) fn new(joined: Joined) -> Self {
         let Joined { mut core, effects, mut user, exchange, replay, writes, mailbox, endpoint, .. } = joined;
-        core.set_pauses_at_snapshots(Machine::<M>::is_slow_to_freeze());
-        let Joined { telemetry, config, formed_with, clock, pause, members, .. } = joined;
-        if const { M::RESULT_HOOKS.is_some() } {
+        core.set_pauses_at_snapshots(user.machine.of_type.is_slow_to_freeze());
+        let Joined { telemetry, config, formed_with, clock, pause, members, outbox, checkpoints, .. } =
+            joined;
+        if user.machine.of_type.can_log_results {
             user.machine.holds_ticks = config.hold_deliveries;
             user.machine.replayed_through = Some(core.status().op);
         }
         Self {
             executing: Executing::new(&config),
             has_more_work: false,
+            checkpoints,
             replay,
             inbox: Inbox::new(mailbox, &writes.persisted, clock),
-            requests: Requests::new(&config, encoding::read_reply::<M>),
+            requests: Requests::new(&config, outbox),
             reads: Reads::default(),
             background: Background::default(),
             follow_ups: Vec::new(),
@@ -218,6 +231,9 @@ impl<M: StateMachine> ReplicaTask<M> {
             // A failure was logged already, and the next start completes the description from the log.
             super::background::Job::start(move || drop(types.store())).done().await;
         }
+        if let Some(checkpoints) = &mut self.checkpoints {
+            checkpoints.finish().await;
+        }
         self.note_last().await
     }
 
@@ -227,23 +243,26 @@ impl<M: StateMachine> ReplicaTask<M> {
         let takes_requests = held_back_until.is_none() && self.core.room() > 0;
         let Self { core, inbox, background, user: UserCode { host, .. }, shutdown, loan, executing, .. } =
             self;
+        let mut checkpoints = self.checkpoints.as_deref_mut();
         // Callbacks need the state machine.
         let mut host = host.as_mut().filter(|_| loan.is_none());
         let deadlines = [
             held_back_until,
             shutdown.as_ref().map(Shutdown::deadline),
-            host.as_deref().and_then(Host::deadline),
+            host.as_ref().and_then(|host| host.deadline()),
             self.replay.deadline(core),
+            checkpoints.as_ref().and_then(|it| it.deadline()),
             (self.reads.has_postponed() && loan.is_none()).then_some(Time(0)),
             if self.has_more_work { Some(Time(0)) } else { executing.deadline() },
         ];
         let deadline = deadlines.into_iter().flatten().fold(core.deadline(), Time::min);
         let poll_others = |context: &mut Context<'_>| {
-            let has_callback = host.as_mut().is_some_and(|host| pin!(host.next()).poll(context).is_ready());
+            let has_callback = host.as_mut().is_some_and(|host| host.poll_next(context).is_ready());
             let is_back = loan.as_mut().is_some_and(|loan| pin!(loan.job.done()).poll(context).is_ready());
             has_callback
                 | is_back
-                | (M::RESULT_HOOKS.is_some() && executing.poll(context))
+                | executing.poll(context)
+                | checkpoints.as_mut().is_some_and(|it| it.poll(context))
                 | (background.is_busy() && pin!(background.done()).poll(context).is_ready())
         };
         inbox.ready(deadline, takes_requests, poll_others).await;
@@ -256,12 +275,11 @@ impl<M: StateMachine> ReplicaTask<M> {
     /// Otherwise the first callers to run would get batch after batch, while the others wait for a thread.
     async fn gather_batch(&mut self) {
         let expected = self.requests.outbox.take_sent_count();
-        let queued =
-            |inbox: &Inbox<_, SessionReady<_>, _>| inbox.clients.iter().map(SessionReady::unsent).sum();
+        let queued = |inbox: &Inbox<_, SessionReady, _>| inbox.clients.iter().map(SessionReady::unsent).sum();
         if expected <= queued(&self.inbox) {
             return;
         }
-        let until = self.clock.now().monotonic.after(GATHER_MAX);
+        let until = self.clock.now().monotonic.after(gather_max(&self.config));
         let mut before = 0;
         yield_once().await;
         loop {
@@ -308,7 +326,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         if !self.held.is_zero() {
             self.core.was_held(now, std::mem::take(&mut self.held));
         }
-        if const { M::RESULT_HOOKS.is_some() } {
+        if self.user.machine.of_type.can_log_results {
             self.executing.step(now.monotonic, &mut self.core)?;
             self.core.set_applying_paused(self.executing.pauses_applying() || self.loan.is_some());
         }
@@ -331,11 +349,11 @@ impl<M: StateMachine> ReplicaTask<M> {
         Ok(())
     }
 
-    fn handle_control(&mut self, now: Now, control: Control<M::Reply>) -> Result<(), ReplicaError> {
+    fn handle_control(&mut self, now: Now, control: Control) -> Result<(), ReplicaError> {
         match control {
             Control::Shutdown { hand_over } => self.begin_shutdown(now, hand_over),
-            Control::Reply(to, reply) => {
-                self.requests.outbox.push(to, reply);
+            Control::Fail(failed) => {
+                self.requests.outbox.push_failed(Some(failed));
                 self.send_replies()?;
             }
             Control::SetLog(_, done) => drop(done.send(Err(AlreadyRunning { what: "the log" }.into()))),
@@ -360,6 +378,7 @@ impl<M: StateMachine> ReplicaTask<M> {
                 drop(result.send(self.core.hand_over(now, to, &mut self.effects)));
             }
             Control::Dump(result) => drop(result.send(self.dump())),
+            Control::CheckpointForBackup(op, result) => drop(result.send(self.checkpoint_for_backup(op))),
             Control::FreezeForBackup(result) => self.freeze_for_backup(result)?,
         }
         Ok(())
@@ -417,7 +436,8 @@ impl<M: StateMachine> ReplicaTask<M> {
     /// shut down.
     fn finish_turn(&mut self, now: Now) -> Result<bool, ReplicaError> {
         self.settle(now)?;
-        if const { M::RESULT_HOOKS.is_some() } && self.restoring.is_none() {
+        if self.user.machine.of_type.can_log_results && self.restoring.is_none() {
+            self.tend_records(now)?;
             self.execute(now)?;
         }
         if self.replay.is_checking() {
@@ -432,7 +452,7 @@ impl<M: StateMachine> ReplicaTask<M> {
         // Only now does the state reflect the op that the protocol reports as applied.
         if !self.user.machine.is_lent() {
             self.enter_version_after(self.core.last_applied());
-            self.reads.end_turn(&self.core, self.user.machine.state());
+            self.reads.end_turn(&self.core, self.user.machine.get());
             let wants_to_stop =
                 self.user.run_callbacks(now.monotonic, || self.core.status(), &mut self.telemetry)?;
             if wants_to_stop && self.shutdown.is_none() {
@@ -460,16 +480,16 @@ impl<M: StateMachine> ReplicaTask<M> {
 
     /// Starts the primary's next work, in a group that logs results.
     fn execute(&mut self, now: Now) -> Result<(), ReplicaError> {
-        let (Some(hooks), machine) = (M::RESULT_HOOKS, &mut self.user.machine) else { return Ok(()) };
+        let machine = &mut self.user.machine;
         machine.check_replayed(self.core.last_applied())?;
-        if std::mem::take(&mut machine.has_ignored_result) {
+        if std::mem::take(&mut machine.applied.has_ignored_result) {
             self.core.start_work_over();
         }
         let is_free = !self.executing.is_busy() && !machine.is_lent();
         let work = is_free.then(|| self.core.take_work(now, &mut self.effects)).flatten();
         let is_done = match work {
             Some(work) => {
-                let (fork, committed) = (|| (hooks.fork)(machine.state()), (hooks.lend)(machine.state()));
+                let (fork, committed) = (|| machine.get().fork(), machine.get().share());
                 self.executing.start(work, fork, committed, now.monotonic, &mut self.core)?
             }
             None => false,
@@ -486,8 +506,9 @@ impl<M: StateMachine> ReplicaTask<M> {
     /// Whether a graceful stop should end with a snapshot.
     fn wants_last_snapshot(&self) -> bool {
         // This binary may have dropped a field that its predecessor needs after a rollback.
+        let own = &self.user.machine.of_type;
         let may_drop_fields =
-            M::NAMED_SINCE.is_some() && M::RESULT_HOOKS.is_none() && M::VERSION > self.core.status().version;
+            own.named_since.is_some() && !own.can_log_results && own.version > self.core.status().version;
         let has_failed = self.writes.stalled.is_some() || self.background.snapshots.failed.is_some();
         !self.writes.are_relied_on && !may_drop_fields && !has_failed
     }
@@ -530,7 +551,7 @@ impl<M: StateMachine> ReplicaTask<M> {
     fn publish_status(&mut self, publisher: &Publisher) -> Result<(), ReplicaError> {
         self.adopt_limits();
         let status = self.core.status();
-        if publisher.publish(&status, self.writes.stalled.as_ref()) {
+        if publisher.publish(&status, self.writes.stalled.as_ref().or(self.checkpoint_stalled())) {
             self.telemetry.status(&status);
         }
         if status.status == StatusName::Normal {
@@ -543,7 +564,7 @@ impl<M: StateMachine> ReplicaTask<M> {
                 }
             }
         }
-        if M::VERSION > 0 {
+        if self.user.machine.of_type.version > 0 {
             self.endpoint.announce_version(self.core.membership().map(|_| status.version));
         }
         Ok(())
@@ -556,15 +577,20 @@ impl<M: StateMachine> ReplicaTask<M> {
             members: self.members.ids().to_vec(),
             protocol: self.core.status(),
             behind: self.core.behind(),
-            mailboxes: depths(&self.inbox.mailbox, self.user.host.as_ref()),
+            mailboxes: depths(&self.inbox.mailbox, self.user.host.as_deref()),
             waiting_requests: self.requests.pending.len(),
             waiting_registrations: self.requests.pending.registrations().len(),
             waiting_reads: self.reads.len(),
             pending_writes: self.writes.pending(),
-            storage_stalled: self.writes.persisted.why_stalled().map(|error| ErrorChain(&error).to_string()),
+            storage_stalled: self
+                .writes
+                .persisted
+                .why_stalled()
+                .or(self.checkpoint_stalled().cloned())
+                .map(|error| ErrorChain(&error).to_string()),
             writing_snapshot: self.background.snapshots.is_writing() || self.loan.is_some(),
             snapshot_failed: self.background.snapshots.failed.as_ref().map(ToString::to_string),
-            callbacks: self.user.host.as_ref().map(Host::dump),
+            callbacks: self.user.host.as_deref().map(Host::dump),
         }
     }
 }
@@ -588,7 +614,7 @@ fn effects_before_applying(effects: &[Effect], core: &Replica) -> Option<usize> 
     None
 }
 
-pub(super) fn depths<M: StateMachine>(mailbox: &Mailbox<M::Reply>, host: Option<&Host<M>>) -> Depths {
+pub(super) fn depths(mailbox: &Mailbox, host: Option<&dyn Host>) -> Depths {
     Depths {
         control: mailbox.control.len(),
         peers: mailbox.peers.len(),

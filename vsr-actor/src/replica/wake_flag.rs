@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn they_wake_their_task_and_are_new_for_another_one() {
+    fn wake_flags_wake_their_task_and_are_all_set_when_the_task_changes() {
         let (one, other) = (Arc::new(Woken::default()), Arc::new(Woken::default()));
         let (first, second) = (Waker::from(one.clone()), Waker::from(other));
         let mut wake_flags = WakeFlags::new(&first);

@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_storage_that_does_not_write_at_once_as_it_said_is_an_error() {
+    fn a_storage_that_falsely_claims_writes_at_once_causes_an_error() {
         let write = Write {
             id: WriteId { boot: 1, sequence: 1 },
             record: None,

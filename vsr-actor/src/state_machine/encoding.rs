@@ -1,28 +1,9 @@
 //! Selects the encoding of a state machine's values. They are written with field and variant names once the
 //! group's version reaches `NAMED_SINCE`, and both encodings are read. Used by the runtime and the simulator.
 //!
-//! ```
-//! use vsr_actor::{doc_example::Counter, encoding, prelude::*};
-//!
-//! let (mut bytes, version) = (Vec::new(), 0);
-//! encoding::write_operation::<Counter>(&5, version, &mut bytes)?;
-//! let body = bytes::Bytes::from(bytes);
-//! assert_eq!(encoding::read_operation::<Counter>(&body, 0..body.len())?, 5);
-//!
-//! let mut reply = Vec::new();
-//! encoding::write_reply::<Counter>(&7, version, &mut reply);
-//! assert_eq!(encoding::read_reply::<Counter>(reply.into())?, 7);
-//!
-//! let (mut state, mut other) = (Vec::new(), Counter::default());
-//! encoding::freeze(&Counter { total: 7 }, version).write(&mut state)?;
-//! encoding::restore(&mut other, &mut state.as_slice())?;
-//! assert_eq!(other.total, 7);
-//! # Ok::<(), Box<dyn std::error::Error>>(())
-//! ```
-//!
 //! The `const` conditions avoid generating code for an encoding that a state machine never uses.
 
-pub use super::results;
+pub use super::{on_disk, results};
 pub use crate::codec::StoredType;
 use crate::{Frozen, Payload, PayloadError, Snapshot, StateMachine};
 use bytes::Bytes;

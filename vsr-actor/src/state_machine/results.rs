@@ -3,12 +3,16 @@
 //! Only `Actors` and its simulation use it, and it may change in any release.
 #![allow(missing_debug_implementations, missing_docs, reason = "these items are hidden")]
 
+use super::on_disk::{ReadError, Reading};
 use crate::{Commit, StateMachine};
 use std::{
     any::Any,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+        atomic::{
+            AtomicBool, AtomicU64,
+            Ordering::{Relaxed, Release},
+        },
     },
     time::{Duration, Instant},
 };
@@ -37,8 +41,8 @@ pub type Lent = Box<dyn Any + Send>;
 
 /// Turns requests into results, on the state that its earlier results lead to.
 pub trait Executor: Send {
-    /// Adds the results of at least the first request.
-    fn execute(&mut self, work: &mut Work, committed: Lent, slice: &Slice);
+    /// Adds the results of at least the first request. After an error, neither the work nor this executor may be used.
+    fn execute(&mut self, work: &mut Work, committed: Lent, slice: &Slice) -> Result<(), ReadError>;
 }
 
 /// The outcome of applying one logged operation.
@@ -76,6 +80,10 @@ pub struct Slice {
 pub(crate) struct Progress {
     pub(crate) handlers: AtomicU64,
     pub(crate) message: AtomicU64,
+    /// Whether the thread waits for the disk instead.
+    pub(crate) is_reading: AtomicBool,
+    /// The moving average of its latest reads of single records, in nanoseconds.
+    read_nanos: AtomicU64,
 }
 
 /// A message whose handler has timed out, and which must fail instead of running again.
@@ -100,6 +108,35 @@ impl Slice {
     pub fn timer(&self, time: Duration) -> impl Fn() -> bool + use<> {
         let began = self.began.map(|_| Instant::now());
         move || began.is_some_and(|began| began.elapsed() >= time)
+    }
+
+    /// Runs code that may wait for the disk, which no handler must be blamed for.
+    pub(crate) fn reading<T>(&self, read: impl FnOnce() -> T) -> T {
+        let next = || self.progress.handlers.store(self.progress.handlers.load(Relaxed) + 1, Relaxed);
+        next();
+        self.progress.is_reading.store(true, Relaxed);
+        let value = read();
+        next();
+        self.progress.is_reading.store(false, Release);
+        value
+    }
+
+    #[inline]
+    pub(crate) fn wait_for<T>(&self, reading: Reading<T>) -> Result<T, ReadError> {
+        match reading {
+            Reading::Now(value) => Ok(value),
+            Reading::Later(read) => {
+                let (began, value, mean) =
+                    (self.began.map(|_| Instant::now()), self.reading(read), &self.progress.read_nanos);
+                let took = began.map_or(0, |began| began.elapsed().as_nanos() as u64);
+                mean.store(mean.load(Relaxed) / 64 * 63 + took / 64, Relaxed);
+                value
+            }
+        }
+    }
+
+    pub(crate) fn mean_read(&self) -> Duration {
+        Duration::from_nanos(self.progress.read_nanos.load(Relaxed))
     }
 
     /// Announces that code of the application is about to run for the message with this identity.

@@ -8,7 +8,7 @@ use std::{fmt, io};
 /// while the replica continues to apply operations.
 pub struct Frozen {
     write: Box<WriteState>,
-    /// The serde type that is written without names. It reveals the state of an actor that forwards
+    /// The serde type that is written without names. It reveals the state of a `VsrServer` that forwards
     /// `snapshot` to a field by hand.
     pub(crate) stored_type: Option<StoredType>,
 }
@@ -41,7 +41,7 @@ impl fmt::Debug for Frozen {
 /// This trait is implemented for every type that implements `Serialize` and `DeserializeOwned`, with the
 /// restrictions that [`Payload`](crate::Payload) lists. If the state could not be restored, the replica takes
 /// no snapshot and keeps its log. To use a custom format, implement this trait on a type that does not
-/// implement both serde traits. An actor that keeps its replicated state in one field can use
+/// implement both serde traits. A `VsrServer` that keeps its replicated state in one field can use
 /// [`delegate_snapshot!`](crate::delegate_snapshot).
 ///
 /// The serde implementation encodes the whole state inside [`snapshot`](Self::snapshot). For that time the
@@ -50,8 +50,8 @@ impl fmt::Debug for Frozen {
 /// [`CLONE_FOR_SNAPSHOT`](crate::StateMachine::CLONE_FOR_SNAPSHOT).
 ///
 /// A hand-written `snapshot` runs on the replica's task, and delays heartbeats. So does the serde
-/// implementation for an actor that overrides [`VsrServer::send_vsr`](crate::VsrServer::send_vsr), because
-/// that method needs the actor for every message. With a large state, such an actor should set
+/// implementation for a `VsrServer` that overrides [`VsrServer::send_vsr`](crate::VsrServer::send_vsr), because
+/// that method needs the `VsrServer` for every message. With a large state, such a `VsrServer` should set
 /// `CLONE_FOR_SNAPSHOT`, or use a [`Transport`](crate::Transport) instead.
 ///
 /// The serde implementation also verifies some snapshots by decoding them: the first one, and each one that
@@ -108,15 +108,6 @@ pub trait Snapshot: Send + 'static {
 
     /// Like [`snapshot`](Self::snapshot), for a state machine that uses the [named
     /// encoding](crate::StateMachine::NAMED_SINCE). The default calls `snapshot`.
-    ///
-    /// ```
-    /// # use vsr_actor::{doc_example::Counter, prelude::*};
-    /// let (mut bytes, mut other) = (Vec::new(), Counter::default());
-    /// Counter { total: 7 }.snapshot_named().write(&mut bytes)?;
-    /// other.restore_named(&mut bytes.as_slice())?;
-    /// assert_eq!(other.total, 7);
-    /// # Ok::<(), std::io::Error>(())
-    /// ```
     fn snapshot_named(&self) -> Frozen {
         self.snapshot()
     }

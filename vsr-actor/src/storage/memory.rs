@@ -7,6 +7,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 use vsr_core::{Entry, LogState, OpNumber, Record, Restored, Snapshot, Write};
+use vsr_disk::{MemoryShelf, Shelf};
 
 /// A [`LogStorage`] that keeps everything in memory. Clones share their contents: give one to the replica,
 /// and keep another to restart the replica after a crash.
@@ -43,6 +44,7 @@ struct Stored {
     entries: VecDeque<Entry>,
     commit: OpNumber,
     log: LogState,
+    shelf: Arc<MemoryShelf>,
 }
 
 impl Stored {
@@ -55,7 +57,7 @@ impl Stored {
         truncate_above: Option<OpNumber>,
     ) {
         if reset {
-            *self = Self { record: self.record.take(), ..Self::default() };
+            *self = Self { record: self.record.take(), shelf: self.shelf.clone(), ..Self::default() };
         }
         if let Some(record) = record {
             self.record = Some(*record);
@@ -126,6 +128,10 @@ impl LogStorage for MemoryStorage {
 
     fn writes_at_once(&self) -> bool {
         true
+    }
+
+    fn shelf(&self) -> Option<Arc<dyn Shelf>> {
+        Some(self.stored().shelf.clone())
     }
 }
 

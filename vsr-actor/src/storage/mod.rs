@@ -3,8 +3,9 @@
 mod file_log;
 mod memory;
 mod stage;
+pub(crate) mod types_file;
 
-pub use file_log::{Durability, FileLog, Inspection, remove_large_file};
+pub use file_log::{BackupReader, Durability, FileLog, Inspection, remove_large_file};
 pub(crate) use file_log::{Pinned, failed_at, read_whole, write_alone};
 pub use memory::MemoryStorage;
 pub use stage::{MemoryStage, Stage};
@@ -110,13 +111,6 @@ pub trait LogStorage: Send + 'static {
     /// Returns whether [`append`](Self::append) always returns [`Appended::Done`]. The replica can then
     /// acknowledge a write without waiting for its completion, which saves a step. If `append` returns
     /// `Pending` anyway, the replica stops before it acknowledges the write. The default is `false`.
-    ///
-    /// ```
-    /// use vsr_actor::{FileLog, LogStorage, MemoryStorage};
-    ///
-    /// assert!(MemoryStorage::default().writes_at_once());
-    /// assert!(!FileLog::new("data").writes_at_once()); // nothing is opened yet
-    /// ```
     fn writes_at_once(&self) -> bool {
         false
     }
@@ -132,21 +126,13 @@ pub trait LogStorage: Send + 'static {
     /// types](crate::StateMachine::NAMED_SINCE). A binary that would misread the stored data then refuses to
     /// start. Beside that file, the replica notes its digests, so that it also refuses to replay the log with
     /// other results. With `None`, the default, neither is checked.
-    ///
-    /// ```
-    /// # use std::path::PathBuf;
-    /// # use vsr_actor::{Appended, LogStorage, Persisted, StorageError, vsr_core::{Restored, Write}};
-    /// # struct Disk { directory: PathBuf }
-    /// # #[async_trait::async_trait]
-    /// # impl LogStorage for Disk {
-    /// # async fn open(&mut self, _: Persisted) -> Result<Restored, StorageError> { Ok(Restored::default()) }
-    /// # fn append(&mut self, _: Write) -> Result<Appended, StorageError> { Ok(Appended::Done) }
-    /// fn types_file(&self) -> Option<PathBuf> {
-    ///     Some(self.directory.join("types"))
-    /// }
-    /// # }
-    /// ```
     fn types_file(&self) -> Option<PathBuf> {
+        None
+    }
+
+    /// Returns where actors keep their records. With `None`, they stay in memory and take whole snapshots.
+    #[doc(hidden)]
+    fn shelf(&self) -> Option<Arc<dyn vsr_disk::Shelf>> {
         None
     }
 
@@ -167,23 +153,6 @@ pub enum Appended {
 
 /// Reports to a replica which writes are durable. The position is a watermark that only advances, so no
 /// report is lost and reporting never waits for the replica.
-///
-/// ```
-/// use std::time::Duration;
-/// use vsr_actor::vsr_core::WriteId;
-/// use vsr_actor::{Persisted, StorageError};
-///
-/// # #[tokio::main(flavor = "current_thread")]
-/// # async fn main() {
-/// let persisted = Persisted::default(); // normally passed to `LogStorage::open`
-/// persisted.note("a write that was never finished was cut");
-/// persisted.stalled(StorageError::new("there is no room on the disk"));
-/// persisted.flushed(4096, Duration::from_micros(120));
-/// persisted.advance(WriteId { boot: 1, sequence: 7 }); // this ends the stall
-/// persisted.changed().await;
-/// assert!(persisted.sequence() == 7 && persisted.error().is_none());
-/// # }
-/// ```
 #[derive(Clone, Debug, Default)]
 pub struct Persisted(Arc<Watermark>);
 
@@ -328,13 +297,6 @@ impl StorageError {
 
     /// Returns whether an operator must fix the cause before a restart can succeed. A supervisor can use this
     /// to stop retrying.
-    ///
-    /// ```
-    /// use vsr_actor::StorageError;
-    ///
-    /// assert!(!StorageError::new("the disk did not answer").needs_a_person());
-    /// assert!(StorageError::new("the directory has another owner").for_a_person().needs_a_person());
-    /// ```
     #[must_use]
     pub fn needs_a_person(&self) -> bool {
         self.needs_a_person

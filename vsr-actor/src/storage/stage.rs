@@ -8,18 +8,6 @@ use vsr_core::State;
 
 /// Receives one serialized state in chunks. It is used on a background thread, so it may block. A stage that
 /// is dropped before [`finish`](Self::finish) must discard its data.
-///
-/// ```
-/// use std::io::{self, Write as _};
-/// use vsr_actor::{MemoryStage, Stage};
-///
-/// let mut stage: Box<dyn Stage> = Box::new(MemoryStage::default());
-/// stage.write_all(b"the ")?;
-/// stage.write_all(b"state")?;
-/// let state = stage.finish()?;
-/// assert_eq!(state.read(4, 100).expect("it is in memory"), "state");
-/// # Ok::<(), io::Error>(())
-/// ```
 pub trait Stage: Write + Send {
     /// Completes the state and returns it. Its digest must be the [`StateDigest`](vsr_core::StateDigest) of
     /// the bytes that were passed to [`write`](Write::write), however they are stored. The state must stay

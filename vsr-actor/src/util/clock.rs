@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn sleep_is_noticed_once_and_is_no_clock_that_was_set() {
+    fn a_suspend_is_detected_once_and_is_not_confused_with_a_clock_change() {
         let now = |monotonic, unix| Now { monotonic: Time(monotonic), unix };
         const HOUR: u64 = 3_600_000_000_000;
         let mut watch = SleepWatch::new(now(0, HOUR));

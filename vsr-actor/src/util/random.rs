@@ -7,7 +7,8 @@ pub(crate) fn entropy() -> u64 {
     RandomState::new().hash_one(std::process::id())
 }
 
-/// Spreads the bits of a number: splitmix64.
+/// Spreads the bits of a number: splitmix64. It defines `Commit::seed` and several digests, so replicas would
+/// diverge during an upgrade if it ever changed.
 pub(crate) fn mix(number: u64) -> u64 {
     let mut z = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -3,8 +3,10 @@
 use std::{any::Any, future::Future, marker::PhantomData, pin::Pin};
 use tokio::task::{JoinError, JoinSet};
 
+pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
 /// The future that a task runs.
-pub(crate) type Work = Pin<Box<dyn Future<Output = ()> + Send>>;
+pub(crate) type Work = Boxed<'static, ()>;
 
 type Value = Box<dyn Any + Send>;
 
@@ -21,8 +23,7 @@ impl<T: Send + 'static> Tasks<T> {
     }
 
     pub(crate) fn spawn(&mut self, work: impl Future<Output = T> + Send + 'static) {
-        let work: Pin<Box<dyn Future<Output = Value> + Send>> =
-            Box::pin(async { Box::new(work.await) as Value });
+        let work: Boxed<'static, Value> = Box::pin(async { Box::new(work.await) as Value });
         self.set.spawn(work);
     }
 

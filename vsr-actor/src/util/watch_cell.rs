@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_is_woken_once_by_a_change_and_by_the_end() {
+    fn a_waiting_watcher_is_woken_once_by_a_change_and_when_the_cell_ends() {
         let cell = WatchCell::new(0);
         let (mut one, mut other) = (cell.watcher(), cell.watcher());
         let woken = Arc::new(Woken::default());
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clone_has_seen_the_same() {
+    fn a_cloned_watcher_inherits_the_last_seen_value() {
         let cell = WatchCell::new(0);
         let mut watcher = cell.watcher();
         set(&cell, 1);

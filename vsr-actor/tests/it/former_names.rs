@@ -4,7 +4,7 @@
 use vsr_actor::{Builder, NodeNetwork, ReplicaId, ReplyTo, doc_example::Counter};
 
 #[tokio::test(start_paused = true)]
-async fn they_mean_what_they_meant() {
+async fn deprecated_names_still_work() {
     let id = ReplicaId(0);
     let replica = Builder::new(id, [id], Counter::default()).start().await.expect("a valid configuration");
     replica.submit(5, ReplyTo::Nobody).expect("there is room");

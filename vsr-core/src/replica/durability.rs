@@ -5,7 +5,7 @@
 //! `log_keep_bytes`) below the snapshot. Above `log_ops_max` or `log_bytes_max`, nothing is appended until
 //! the next snapshot is durable.
 
-use super::{Mode, Replica, rollback::NO_LOG};
+use super::{Mode, Replica, repair::rollback::NO_LOG};
 use crate::{
     effect::{Effect, Entries, Write},
     entry::Entry,

@@ -1,7 +1,7 @@
 //! Checks and dispatches incoming messages (rules A1, A5 and P12), and adds the sender's identity to outgoing
 //! ones.
 
-use super::{Mode, Replica, normal::HeartbeatInfo};
+use super::{Mode, Replica, operation::normal::HeartbeatInfo};
 use crate::{
     effect::Effect,
     event::{Event, Ignored},

@@ -2,10 +2,10 @@
 
 use crate::id::Nonce;
 
-/// The primary reminds a replica of what it has acknowledged: see [`rollback`](super::rollback).
+/// The primary reminds a replica of what it has acknowledged: see [`rollback`](super::repair::rollback).
 pub(super) const REMINDER: Nonce = Nonce(0);
 
-/// Asks whether a replica supports epochs, and confirms it: see [`changes`](super::changes).
+/// Asks whether a replica supports epochs, and confirms it: see [`changes`](super::reconfiguration::changes).
 pub(super) const QUESTION: Nonce = Nonce(1);
 pub(super) const ANSWER: Nonce = Nonce(2);
 

@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn who_hears_nothing_misses_steps_and_nothing_else() {
+    fn an_unobserved_replica_omits_only_the_events_of_single_steps() {
         let is_step = |effect: &Effect| {
             matches!(
                 effect,

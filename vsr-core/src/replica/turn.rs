@@ -103,7 +103,8 @@ impl Replica {
     pub fn deadline(&self) -> Time {
         if matches!(self.mode, Mode::Stopped) {
             Time(u64::MAX)
-        } else if (self.commits.emitted() < self.commit || self.reads.has_ready(self.commits.emitted()))
+        } else if (self.commits.emitted() < self.commit && !self.is_applying_held()
+            || self.reads.has_ready(self.commits.emitted()))
             && !self.pause.is_active
         {
             Time(0)

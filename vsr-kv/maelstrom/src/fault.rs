@@ -87,7 +87,7 @@ mod tests {
     use vsr_actor::RequestId;
 
     #[test]
-    fn only_what_was_not_executed_gets_a_definite_number() {
+    fn only_a_request_that_was_not_executed_gets_a_definite_error_code() {
         let waited = Duration::from_secs(1);
         let errors = [
             (RequestError::NoPrimary { waited, hint: None }, 11),

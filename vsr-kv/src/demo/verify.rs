@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_counter_between_what_is_known_and_what_may_be_is_right() {
+    fn a_counter_between_the_acknowledged_and_the_possible_increments_is_accepted() {
         assert_eq!(counter(&[], 0, Some(0)), 0);
         assert_eq!(counter(&[2, 1, 3], 0, Some(3)), 0);
         assert_eq!(counter(&[4, 1, 2], 2, Some(4)), 0);

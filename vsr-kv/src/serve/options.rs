@@ -65,7 +65,7 @@ impl Options {
         // The client port would bypass the protection of the Redis port, so it has no default, and needs its
         // own.
         kit.clients = clients;
-        kit.client_connections = redis.client_port.client_connections;
+        redis.client_port.apply(&mut kit);
         let is_guarded = requirepass.is_some() || kit.tls.as_ref().is_some_and(Tls::asks_for_certificates);
         if is_guarded && kit.clients.is_some() && kit.client_security.is_none() {
             return Err(OptionsError::Missing { name: "client-secret-file" });

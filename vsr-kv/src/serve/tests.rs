@@ -2,14 +2,11 @@
 
 use super::{settings::RedisSettings, *};
 use clap::Parser;
-use std::{
-    fs,
-    sync::atomic::{AtomicU32, Ordering},
-    time::Duration,
-};
+use std::time::Duration;
 use tokio::runtime;
 use vsr_actor::{ReplicaId, vsr_core::ClusterId};
 use vsr_server::settings::Layer;
+use vsr_test_support::Directory;
 
 #[derive(Parser)]
 struct Line {
@@ -27,14 +24,9 @@ fn file(text: &str) -> Flags {
 
 /// Completes empty flags from a configuration file with this text.
 fn parse_file(text: &str) -> Result<(vsr_server::Settings, RedisSettings), OptionsError> {
-    static COUNT: AtomicU32 = AtomicU32::new(0);
-    let name = format!("vsr-kv-{}-{}.toml", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
-    let (path, mut settings) = (std::env::temp_dir().join(name), vsr_server::Settings::default());
-    fs::write(&path, text).expect("writable");
-    settings.config = Some(path.clone());
-    let loaded = settings.load_with(RedisSettings::default(), app::server().program());
-    fs::remove_file(path).expect("it is ours");
-    loaded
+    let (directory, mut settings) = (Directory::default(), vsr_server::Settings::default());
+    settings.config = Some(directory.write("settings.toml", text));
+    settings.load_with(RedisSettings::default(), app::server().program())
 }
 
 const GROUP: &str = "--peer 0=a:1 --peer 1=b:1 --peer 2=c:1";
@@ -99,7 +91,7 @@ fn secrets_are_in_files_that_flags_and_file_name_alike() {
 }
 
 #[test]
-fn it_runs_on_as_many_threads_as_it_was_told() {
+fn the_threads_flag_sets_the_number_of_worker_threads() {
     for (flag, workers) in [("", 1), ("--threads 1", 1), ("--threads 3", 3)] {
         let options = flags(&format!("--id 0 {GROUP} --data d {flag}")).complete().expect("complete");
         let runtime = options.runtime().expect("threads");
@@ -111,7 +103,7 @@ fn it_runs_on_as_many_threads_as_it_was_told() {
 }
 
 #[test]
-fn what_is_not_given_is_the_safe_choice() {
+fn omitted_settings_have_safe_defaults() {
     let options = flags(&format!("--id 0 {GROUP} --data d")).complete().expect("complete");
     assert_eq!(options.durability.to_string(), "sync");
     assert_eq!((options.redis.as_str(), options.admin.as_str()), ("127.0.0.1:6379", "127.0.0.1:8400"));
@@ -120,7 +112,7 @@ fn what_is_not_given_is_the_safe_choice() {
 }
 
 #[test]
-fn what_does_not_fit_is_named() {
+fn the_error_names_the_missing_or_invalid_setting() {
     for (line, expected) in [
         (String::from(""), "id is missing: give --id"),
         ("--id 0".into(), "peer is missing"),
@@ -157,7 +149,7 @@ fn what_does_not_fit_is_named() {
 }
 
 #[test]
-fn a_file_with_a_key_that_is_none_is_refused_by_its_name() {
+fn the_error_for_an_invalid_config_file_names_the_key_or_value() {
     for (text, expected) in [
         ("id = 0\npears = []", "pears"),
         ("config = \"other.toml\"", "config"),

@@ -30,7 +30,7 @@ mod tests {
     use vsr_actor::RequestId;
 
     #[test]
-    fn clients_are_told_to_retry_only_what_was_not_executed() {
+    fn error_replies_advise_a_retry_only_if_the_request_was_not_executed() {
         let waited = Duration::from_secs(1);
         let cases = [
             (RequestError::NoPrimary { waited, hint: None }, "CLUSTERDOWN "),

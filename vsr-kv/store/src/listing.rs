@@ -103,7 +103,7 @@ mod tests {
     use crate::{Moment, Operation};
 
     #[test]
-    fn nobody_looks_at_more_keys_than_are_allowed() {
+    fn a_listing_fails_if_it_would_examine_more_keys_than_the_limit() {
         let mut store = Store::default();
         let pairs = (0..3000).flat_map(|number| [Bytes::from(format!("{number}")), Bytes::new()]).collect();
         store.apply(Moment::default(), &Operation::SetMany { pairs });

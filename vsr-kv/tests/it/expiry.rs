@@ -32,7 +32,7 @@ async fn sizes(cluster: &Cluster<Store>) -> Vec<Reply> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn keys_end_at_every_replica_while_nothing_is_asked_for_however_many_there_are() {
+async fn thousands_of_keys_expire_at_every_replica_without_further_requests() {
     let cluster = Cluster::in_process(3, Store::default).await.expect("a valid configuration");
     let client = cluster.client();
     client.request(set(0, 30_000)).await.expect("a reply");
@@ -54,7 +54,7 @@ async fn keys_end_at_every_replica_while_nothing_is_asked_for_however_many_there
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_key_ends_after_a_failover_too() {
+async fn a_key_still_expires_after_a_failover() {
     let cluster = Cluster::in_process(3, Store::default).await.expect("a valid configuration");
     let client = cluster.client();
     client.request(set(0, 20_000)).await.expect("a reply");

@@ -128,7 +128,7 @@ async fn without_a_quorum_the_outcome_is_unknown_and_without_a_replica_nothing_h
 }
 
 #[tokio::test]
-async fn what_no_replica_ever_saw_may_be_tried_again() {
+async fn a_command_that_no_replica_received_gets_clusterdown_and_can_be_retried() {
     let dev = dev_with(Duration::from_millis(300)).await;
     let (primary, _) = roles(&dev).await;
     let mut peer = Peer::connect(port(&dev, primary)).await;
@@ -147,7 +147,7 @@ async fn what_no_replica_ever_saw_may_be_tried_again() {
 }
 
 #[tokio::test]
-async fn stale_reads_show_what_the_replica_behind_the_port_has_and_others_what_the_group_has() {
+async fn stale_reads_return_the_local_state_and_linearizable_reads_the_latest_write() {
     let dev = dev().await;
     let (primary, backups) = roles(&dev).await;
     let mut cut_off = Peer::connect(port(&dev, primary)).await;

@@ -1,7 +1,6 @@
 //! Integration tests of `vsr-kv`: TCP clients against three replicas, and the binary itself.
 
 mod browser;
-mod directory;
 mod expiry;
 mod failover;
 mod full_disk;

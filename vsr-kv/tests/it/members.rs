@@ -41,7 +41,7 @@ async fn members_come_and_go_in_dev_mode() {
 /// Such an order waits some time-outs for the replica to ask. If the view changes meanwhile, the refusal is
 /// another one.
 #[tokio::test]
-async fn nobody_is_admitted_who_does_not_ask_nor_replaced_twice() {
+async fn adding_an_absent_replica_or_replacing_a_replica_twice_is_refused() {
     let dev = patient_dev().await;
     dev.cluster().replace(ReplicaId(2)).await.expect("the others are there");
     let mut peer = Peer::connect(port(&dev, ReplicaId(1))).await;

@@ -1,8 +1,9 @@
 //! The flags, exit codes and shutdown of the binary.
 
-use super::{directory::Directory, peer::Peer};
+use super::peer::Peer;
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, ChildStdout, Command, Output, Stdio};
+use vsr_test_support::Directory;
 
 fn program(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_vsr-kv"));
@@ -38,7 +39,7 @@ fn bad_flags_are_refused() {
 }
 
 #[test]
-fn settings_that_do_not_fit_are_told_by_their_flags() {
+fn the_error_for_an_invalid_setting_names_its_flag() {
     for (flag, value, told) in [
         ("--deadline", "0s", "--deadline must be positive"),
         (
@@ -92,7 +93,7 @@ fn interrupt(mut running: Running, mut output: BufReader<ChildStdout>) {
 
 #[cfg(unix)]
 #[tokio::test]
-async fn it_says_how_to_connect_serves_and_ends_when_interrupted() {
+async fn dev_prints_how_to_connect_serves_and_exits_when_interrupted() {
     let (running, output, banner, port) = started(&["dev", "--port", "0", "--memory"]);
     assert!(banner.contains("primary") && banner.contains("VSR.CRASH"), "{banner}");
     assert!(banner.contains("in memory") && banner.contains("the data is then lost"), "{banner}");
@@ -102,8 +103,8 @@ async fn it_says_how_to_connect_serves_and_ends_when_interrupted() {
 
 #[cfg(unix)]
 #[tokio::test]
-async fn what_is_kept_in_a_directory_is_there_at_the_next_start_and_used_by_one_at_a_time() {
-    let directory = Directory::new("dev");
+async fn a_data_directory_survives_a_restart_and_is_used_by_one_process_at_a_time() {
+    let directory = Directory::default();
     let data = directory.join("data").display().to_string();
     let arguments = ["dev", "--port", "0", "--data", &data];
     for number in [":1", ":2"] {

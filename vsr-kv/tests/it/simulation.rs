@@ -65,7 +65,7 @@ fn operation(random: &mut Prng) -> Operation {
 }
 
 #[test]
-fn replicas_agree_on_keys_that_end_and_on_transactions_whatever_breaks() {
+fn replicas_agree_on_expiring_keys_and_transactions_under_faults() {
     for faults in [Faults::default(), Faults::harsh()] {
         let report = Simulation::new(7, Store::default)
             .faults(faults)

@@ -25,7 +25,7 @@ async fn a_pipeline_through_a_backup_is_answered_in_order() {
 }
 
 #[tokio::test]
-async fn what_one_replica_acknowledged_every_other_reads() {
+async fn a_write_acknowledged_by_one_replica_is_visible_at_another() {
     let dev = dev().await;
     let mut peers = Vec::new();
     for address in dev.addresses() {

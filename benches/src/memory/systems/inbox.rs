@@ -12,8 +12,8 @@ pub(super) struct Request {
 
 /// Decides whether a replica yields before it drains its inbox. If several requests arrived together, the
 /// clients that were just answered are about to send more. A single request never waits. The floor does this,
-/// so every driver does too: with 1024 clients it adds 25 % to the throughput of omnipaxos and 50 % to that
-/// of raft, and halves the p99 of both.
+/// so every driver does too: with 1024 clients it adds 25 % to the throughput of omnipaxos, and halves
+/// its p99.
 #[derive(Debug, Default)]
 pub(super) struct Company(bool);
 

@@ -8,10 +8,6 @@ mod floor;
 mod inbox;
 mod omnipaxos;
 mod openraft;
-mod openraft_0_10;
-mod openraft_0_9;
-mod raft_rs;
-mod viewstamped;
 mod vsr;
 
 use crate::{
@@ -30,36 +26,21 @@ const DRAIN_MAX: usize = 4096;
 pub(crate) enum System {
     Vsr,
     Floor,
-    ViewstampedReplication,
     #[value(name = "openraft-0.9")]
-    OpenraftNine,
-    #[value(name = "openraft-0.10")]
-    OpenraftTen,
+    Openraft,
     Omnipaxos,
-    Raft,
 }
 
 impl System {
     /// Those that are measured unless `--only` names others.
-    pub(crate) const DEFAULT: [Self; 7] = [
-        Self::Vsr,
-        Self::Floor,
-        Self::ViewstampedReplication,
-        Self::OpenraftNine,
-        Self::OpenraftTen,
-        Self::Omnipaxos,
-        Self::Raft,
-    ];
+    pub(crate) const DEFAULT: [Self; 4] = [Self::Vsr, Self::Floor, Self::Openraft, Self::Omnipaxos];
 
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Vsr => "vsr",
             Self::Floor => "floor",
-            Self::ViewstampedReplication => "viewstamped-replication",
-            Self::OpenraftNine => "openraft-0.9",
-            Self::OpenraftTen => "openraft-0.10",
+            Self::Openraft => "openraft-0.9",
             Self::Omnipaxos => "omnipaxos",
-            Self::Raft => "raft",
         }
     }
 
@@ -76,11 +57,8 @@ impl System {
         match self {
             Self::Vsr => measure::<vsr::Group>(clients, time, allocations).await,
             Self::Floor => measure::<floor::Group>(clients, time, allocations).await,
-            Self::ViewstampedReplication => measure::<viewstamped::Group>(clients, time, allocations).await,
-            Self::OpenraftNine => measure::<openraft_0_9::Group>(clients, time, allocations).await,
-            Self::OpenraftTen => measure::<openraft_0_10::Group>(clients, time, allocations).await,
+            Self::Openraft => measure::<openraft::Group>(clients, time, allocations).await,
             Self::Omnipaxos => measure::<omnipaxos::Group>(clients, time, allocations).await,
-            Self::Raft => measure::<raft_rs::Group>(clients, time, allocations).await,
         }
     }
 }

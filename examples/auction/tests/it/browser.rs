@@ -1,14 +1,11 @@
 //! The page in Chromium.
 
-#[path = "../../../../vsr-kv/tests/it/browser/driver.rs"]
-mod driver;
-
 use crate::{
     http::{fund, get, sell_lamp, submit},
     process::{CURRENT, Site},
 };
-use driver::{Browser, Page};
 use serde_json::{Value, json};
+use vsr_test_support::browser::{Browser, Page};
 
 const TITLE: &str = "<img src=x onerror=window.hacked=1></script>&amp; \"lamp\"";
 const NAME: &str = "<b>../?a=b&wallet=c#%41+é";
@@ -42,7 +39,7 @@ fn open<'a>(browser: &'a mut Browser, port: u16, name: &str) -> Page<'a> {
 fn a_bid_appears_live_in_another_window_and_text_stays_text() {
     let (site, _processes) = Site::small();
     let (_second, ports) = (site.start_front(CURRENT, 1), site.fronts);
-    let (mut one, mut two) = (Browser::start("auction-one"), Browser::start("auction-two"));
+    let (mut one, mut two) = (Browser::start(), Browser::start());
     let (mut first, mut second) = (open(&mut one, ports[0], NAME), open(&mut two, ports[1], "collector"));
 
     enter(&mut first, "#sell input", TITLE, "Enter");
@@ -80,7 +77,7 @@ fn the_page_shows_earlier_auctions_and_other_users_bids() {
     for (title, seconds) in [("Oak desk", 600), ("Road bike", 900), ("Film camera", 1500)] {
         submit(port, "auctions", title, json!({ "title": title, "seller": "seller", "seconds": seconds }));
     }
-    let mut browser = Browser::start("auction-visit");
+    let mut browser = Browser::start();
     let mut page = open(&mut browser, port, "visitor");
     await_text(&mut page, "article h3", "Film camera");
     await_text(&mut page, "article.closed .bidder", "buyer");
@@ -107,7 +104,7 @@ fn the_page_resumes_after_an_outage_or_is_reset() {
         );
     };
     let activity = "[...document.querySelectorAll('#activity li')].map(it => it.textContent).reverse()";
-    let mut browser = Browser::start("auction-restart");
+    let mut browser = Browser::start();
     let mut page = open(&mut browser, port, "a");
     fund(other, "b", 5000);
     submit(other, "auctions", "lamp", json!({ "title": "Lamp", "seller": "shop", "seconds": 600 }));

@@ -1,11 +1,11 @@
 //! A blocking client for the processes of a test.
 
-use crate::process::{PATIENCE, until};
 use serde_json::{Value, json};
 use std::{
     io::{self, BufRead, BufReader, Read, Write},
     net::TcpStream,
 };
+use vsr_test_support::{PATIENCE, until};
 
 /// Tries to break out of HTML, a URL, a JSON string, a header and an event frame.
 pub(crate) const HOSTILE: &str = "<b>\"é/../?&#%0a+\r\n\r\nid: 1\ndata: 💥";

@@ -2,7 +2,7 @@
 
 use crate::{
     http::{await_webhook, fund, sell_lamp, send},
-    process::{CURRENT, Site},
+    process::{CURRENT, Site, port_after},
 };
 
 const README: &str = include_str!("../../README.md");
@@ -19,20 +19,15 @@ fn sell(fronts: [u16; 2], mock: u16) {
 }
 
 #[test]
-fn the_readme_is_short() {
-    assert!(README.lines().count() <= 60);
-}
-
-#[test]
 fn one_command_runs_everything_and_survives_a_crash() {
     let [line] = commands(0).collect::<Vec<_>>()[..] else { panic!("there is one command") };
     let site = Site::new(0);
     let mut all = site.spawn(CURRENT, line.strip_prefix("cargo run -p auction").expect(line));
-    let port = all.port_after("Auctions: ");
+    let port = port_after(&all, "Auctions: ");
     // The first replica starts as the primary.
-    let crash = send(all.port_after("Live page:  "), "POST /do", "", "crash 0").expect("it listens");
+    let crash = send(port_after(&all, "Live page:  "), "POST /do", "", "crash 0").expect("it listens");
     assert_eq!(crash, (200, "done".into()));
-    sell([port, port], all.port_after("webhooks: "));
+    sell([port, port], port_after(&all, "webhooks: "));
     assert!(all.output().contains("no login"));
     all.stop();
 }

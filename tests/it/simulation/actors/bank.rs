@@ -199,3 +199,7 @@ pub(super) fn simulation(seed: u64) -> ActorSimulation<Types, 1> {
         .effect(|random, _: &Payout| random.chance(700))
         .effect(|_, _: &Mail| ())
 }
+
+pub(super) fn large_note(random: &mut Prng) -> ActorRequest {
+    ActorRequest::new::<new::Account>(random.pick(&KEYS), new::Message::Note(300 + random.index(3)))
+}

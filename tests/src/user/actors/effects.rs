@@ -1,7 +1,7 @@
 //! Runs the real scheduler of effects beside each primary, with attempts that fail, hang and are repeated,
 //! and with a receiver that is down for a while.
 
-use super::{group::Action, model::require, tasks::Context};
+use super::{group::Action, model::require, tasks::Context, workflows::Workflows};
 use crate::{checkers::Violation, prng::Prng};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,7 +11,7 @@ use std::{
 };
 use vsr_actor::actors::{
     Actor, Effect, EffectConfig, Encoded, GaveUp, PendingEffect, Position,
-    inject::{self, Input, Job, Runner, Work},
+    inject::{self, Input, Job, Runner, View, Work},
 };
 use vsr_core::ViewNumber;
 
@@ -20,7 +20,10 @@ type Outcome = dyn Fn(&Encoded, Result<Prng, GaveUp>) -> Option<(Encoded, u32)>;
 
 /// The user's simulated outcomes, by the names of the actor type and of the effect.
 #[derive(Default)]
-pub(super) struct Outcomes(BTreeMap<(&'static str, &'static str), Box<Outcome>>);
+pub(super) struct Outcomes {
+    effects: BTreeMap<(&'static str, &'static str), Box<Outcome>>,
+    pub(super) workflows: Workflows,
+}
 
 impl Outcomes {
     pub(super) fn insert<E: Effect>(&mut self, output: impl Fn(&mut Prng, &E) -> E::Output + 'static) {
@@ -31,17 +34,21 @@ impl Outcomes {
             let encoded = inject::encoded(&message).unwrap_or_else(|failure| panic!("{failure}"));
             Some((encoded, <E::Actor>::introduced_in(&message)))
         };
-        self.0.insert((<E::Actor>::NAME, E::NAME), Box::new(outcome));
+        self.effects.insert((<E::Actor>::NAME, E::NAME), Box::new(outcome));
     }
 
     /// Returns the name of one of the effects, if there is any.
     pub(super) fn name(&self, number: u64) -> Option<&'static str> {
-        self.0.keys().nth(number.checked_rem(self.0.len() as u64)? as usize).map(|(_, name)| *name)
+        self.kinds().nth(number.checked_rem(self.kinds().count() as u64)? as usize).map(|(_, name)| name)
+    }
+
+    fn kinds(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
+        self.effects.keys().copied().chain(self.workflows.kinds())
     }
 
     fn of(&self, effect: &PendingEffect) -> &Outcome {
         let kind = (effect.actor.type_name(), effect.name());
-        let outcome = self.0.iter().find(|(names, _)| **names == kind).map(|(_, outcome)| &**outcome);
+        let outcome = self.effects.iter().find(|(names, _)| **names == kind).map(|(_, outcome)| &**outcome);
         outcome.unwrap_or_else(|| {
             panic!("the effect {:?} has no simulated outcome: add one with `ActorSimulation::effect`", kind.1)
         })
@@ -98,7 +105,7 @@ impl Runners {
     }
 
     pub(super) fn step(&mut self, cx: &mut Context<'_>) -> Result<(), Violation> {
-        if cx.settings.outcomes.0.is_empty() && cx.model.stats.pending_effects == 0 {
+        if cx.settings.outcomes.kinds().next().is_none() && cx.model.stats.pending_effects == 0 {
             return Ok(());
         }
         for (replica, host) in cx.hosts.iter().enumerate() {
@@ -109,7 +116,7 @@ impl Runners {
             let mut site = site.filter(|site| site.term == term).unwrap_or_else(|| Site {
                 term,
                 claim: cx.submit(Action::Actors(Input::Claim)),
-                runner: Runner::new(cx.settings.outcomes.0.keys().copied(), self.config),
+                runner: Runner::new(cx.settings.outcomes.kinds(), self.config),
                 jobs: Vec::new(),
                 backoffs: BTreeMap::new(),
             });
@@ -131,7 +138,7 @@ impl Runners {
             let stage = match stage {
                 Stage::Announcing(ticket) if is_applied(cx, ticket) => self.attempt(cx, job.effect()),
                 Stage::Running { until, succeeds } if until <= cx.now => {
-                    let (input, setback) = match self.result(cx, &job, succeeds) {
+                    let (input, setback) = match self.result(cx, (replica, view), &job, succeeds)? {
                         Ok(input) => (Some(input), None),
                         Err(attempts) => {
                             let report = Input::ReportAttempt { id: job.effect().id, attempts };
@@ -199,26 +206,39 @@ impl Runners {
     }
 
     /// Returns what a runner commits after an attempt, or the number of failed attempts if it tries again.
-    fn result(&self, cx: &mut Context<'_>, job: &Job, succeeds: bool) -> Result<Input, u32> {
-        let (effect, outcome) = (job.effect(), cx.settings.outcomes.of(job.effect()));
+    fn result(
+        &self,
+        cx: &mut Context<'_>,
+        (replica, view): (usize, View<'_>),
+        job: &Job,
+        succeeds: bool,
+    ) -> Result<Result<Input, u32>, Violation> {
+        let (effect, outcomes) = (job.effect(), &cx.settings.outcomes);
         let (id, is_discarded) = (effect.id, job.work() == Work::Notify);
         let result = if succeeds {
-            // The receiver honours the key, so every attempt has the same output.
-            Ok(Prng::new(self.seed ^ vsr_core::checksum(id.to_string().as_bytes())))
+            Ok(self.seed)
         } else if is_discarded || job.is_last() {
             cx.model.count(if is_discarded { "effect discarded" } else { "effect given up" }, true);
             Err(inject::gave_up(if is_discarded { job.why_discarded() } else { "simulated" }))
         } else {
-            return Err(job.attempt());
+            return Ok(Err(job.attempt()));
         };
         let finish = |message| Input::FinishEffect { id, actor: effect.actor.clone(), message };
-        Ok(match outcome(&effect.effect, result) {
+        if let Some(code) = outcomes.workflows.code_of(effect, cx.runs_former(replica)) {
+            return outcomes
+                .workflows
+                .outcome(code, (view, effect), result)
+                .map(|message| Ok(finish(message)));
+        }
+        // The receiver honours the key, so every attempt has the same output.
+        let result = result.map(|seed| Prng::new(seed ^ vsr_core::checksum(id.to_string().as_bytes())));
+        Ok(Ok(match outcomes.of(effect)(&effect.effect, result) {
             Some((message, version)) if version <= cx.model.status.version => finish(Some(message)),
             None if succeeds || is_discarded => finish(None),
             // The message waits for its version.
-            Some(_) if is_discarded => return Err(job.attempt() - 1),
+            Some(_) if is_discarded => return Ok(Err(job.attempt() - 1)),
             _ => Input::FailEffect(id),
-        })
+        }))
     }
 }
 

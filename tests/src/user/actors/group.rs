@@ -5,6 +5,7 @@
 //! same way. A force is a restore that also applies the results of a primary that was cut off at the backup.
 
 use super::primary::{Outcome, Primary, Tail};
+use crate::prng::mix;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::{any::Any, fmt, io};
@@ -12,13 +13,16 @@ use vsr_actor::{
     Commit, Frozen, Payload, PayloadError, Snapshot, StateMachine,
     actors::{
         ActorReply, ActorTypes, Actors, Failure,
-        inject::{self, Handling, Input, View},
+        inject::{self, Handling, Input, Twin, View},
     },
     encoding::results::{Applied, ResultHooks},
 };
 
 /// A restored or forced group skips this many op numbers.
 const RESTORE_JUMP: u64 = 1 << 40;
+
+/// The mean number of results until an instance begins to keep a copy on disk.
+const TWIN_DELAY: u64 = 8;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Action {
@@ -141,14 +145,21 @@ pub(super) struct Executed {
     pub(super) is_format_1: bool,
     pub(super) result: Option<Result<Vec<u8>, Failure>>,
     pub(super) handlings: Vec<Handling>,
+    /// What has happened to the copy on disk.
+    pub(super) on_disk: Option<&'static str>,
 }
 
 pub(super) struct Group<T, const VERSION: u32> {
+    /// Has everything in memory. The user's checks see this copy.
     pub(super) actors: Actors<T, VERSION>,
+    /// The copy on disk, which handlers and watchers read. It starts a few results after a restore.
+    twin: Option<Box<Twin<T, VERSION>>>,
     pub(super) status: Status,
     pub(super) last: Executed,
     /// A snapshot that has a [`Tail`] in place of a backup of its own, or empty.
     backup: Bytes,
+    /// Counts the results that this instance has applied, so that it draws differently after a restart.
+    applied: u64,
 }
 
 /// Returns the state of a replica if it runs one particular binary.
@@ -158,11 +169,39 @@ impl<T: ActorTypes, const VERSION: u32> Group<T, VERSION> {
     const ACTORS: ResultHooks<Actors<T, VERSION>> = Actors::RESULT_HOOKS.expect("actors log results");
 
     pub(super) fn new(actors: Actors<T, VERSION>) -> Self {
-        Self { actors, status: Status::default(), last: Executed::default(), backup: Bytes::new() }
+        Self {
+            actors,
+            twin: None,
+            status: Status::default(),
+            last: Executed::default(),
+            backup: Bytes::new(),
+            applied: 0,
+        }
     }
 
     pub(super) fn probe(machine: &dyn Any) -> Option<(Status, View<'_>)> {
-        machine.downcast_ref::<Self>().map(|group| (group.status, View::of(&group.actors)))
+        machine.downcast_ref::<Self>().map(|group| (group.status, View::of(group.on_disk())))
+    }
+
+    fn on_disk(&self) -> &Actors<T, VERSION> {
+        self.twin.as_ref().map_or(&self.actors, |twin| &twin.actors)
+    }
+
+    /// Lets the copy on disk follow a result.
+    fn follow(&mut self, commit: &Commit, result: &[u8]) -> Result<(), String> {
+        match &mut self.twin {
+            Some(twin) => {
+                let followed = twin.apply(commit, result, &self.actors);
+                self.last.on_disk = followed.map_err(|error| format!("the actors on disk: {error}"))?;
+            }
+            // A binary that cannot decode the actors fails elsewhere, with a better explanation.
+            None if mix(commit.seed ^ self.applied).is_multiple_of(TWIN_DELAY) => {
+                self.twin = Twin::of(&self.actors, mix(commit.seed) ^ self.applied).ok().map(Box::new);
+            }
+            None => {}
+        }
+        self.applied += 1;
+        Ok(())
     }
 
     /// Starts an operation or tick, and returns the context that the actors see.
@@ -215,6 +254,7 @@ impl<T: ActorTypes, const VERSION: u32> Group<T, VERSION> {
             });
         }
         let applied = (Self::ACTORS.apply)(&mut self.actors, &commit, &bytes, false)?.map(inject::result_of);
+        self.follow(&commit, &bytes)?;
         match (&applied, action) {
             (Applied::Result(result), Some(Action::Actors(input))) => {
                 self.note(input, result.clone(), handlings)
@@ -274,7 +314,7 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Group<T, VERSION> {
                 calls: Vec::new(),
             })
         },
-        lend: |group| (Self::ACTORS.lend)(&group.actors),
+        lend: |group| (Self::ACTORS.lend)(group.on_disk()),
         prefetch: |group, results| (Self::ACTORS.prefetch)(&group.actors, results),
         apply: |group, commit, logged, _| group.apply(commit, logged),
         check_replayed: |_| Ok(()),
@@ -316,6 +356,7 @@ impl<T: ActorTypes, const VERSION: u32> Snapshot for Group<T, VERSION> {
 
     fn restore(&mut self, from: &mut dyn io::Read) -> io::Result<()> {
         (self.status, self.backup) = read_header(from)?;
+        self.twin = None;
         self.actors.restore(from)
     }
 

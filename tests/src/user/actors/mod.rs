@@ -7,6 +7,7 @@ mod operator;
 mod primary;
 mod tasks;
 mod watchers;
+mod workflows;
 
 use super::{Failure, Report, Simulation};
 use crate::{Faults, Prng, subject::RESULT_MARK};
@@ -17,7 +18,8 @@ use std::{cell::RefCell, fmt, path::PathBuf, rc::Rc};
 use tasks::{ActorTasks, Settings};
 use vsr_actor::actors::{
     Actor, ActorId, ActorLimits, ActorTypes, Actors, Effect, Encoded,
-    inject::{self, Input, View},
+    inject::{self, Input, View, WorkflowCode},
+    workflows::{Workflow, WorkflowContext, WorkflowError},
 };
 
 /// A deterministic simulation of durable [actors](vsr_actor::actors), with their messages, timers, effects
@@ -32,8 +34,10 @@ use vsr_actor::actors::{
 /// - a request with an idempotency key is handled at most once;
 /// - an effect keeps its key, is held after a restore, and delivers at most one result;
 /// - watchers see the committed events without a gap, or get a reset;
+/// - actors on a disk with read errors, failed checkpoints and crashes equal those in memory;
 /// - each handler reads what the previous one of its actor wrote, also across failovers;
 /// - your handlers do not [panic](Self::allow_panics), and an [upgrade](Self::upgraded_from) loses no value;
+/// - no [workflow](Self::workflow) gets stuck;
 /// - pending work gets done once the faults are healed;
 /// - your [invariants](Self::invariant) hold, and so do your checks [at the end](Self::at_end).
 ///
@@ -148,6 +152,50 @@ impl<T: ActorTypes, const VERSION: u32> ActorSimulation<T, VERSION> {
     /// the same random numbers, like a receiver that honours the effect's key.
     pub fn effect<E: Effect>(mut self, output: impl Fn(&mut Prng, &E) -> E::Output + 'static) -> Self {
         self.settings.outcomes.insert(output);
+        self
+    }
+
+    /// Sets the code of one type of workflow. Each turn replays the whole journal, and a workflow that gets stuck is a
+    /// failure. The workload starts workflows with a `WorkflowMessage` to `Run<W>`.
+    ///
+    /// The operator also cancels and retries workflows, and at the end retries the undo actions that have failed.
+    pub fn workflow<W: Workflow, F>(
+        mut self,
+        code: impl Fn(W, WorkflowContext<W>) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<W::Output, WorkflowError>> + Send + 'static,
+    {
+        self.settings.outcomes.workflows.code.insert((W::NAME, false), WorkflowCode::new(code));
+        self
+    }
+
+    /// Sets the code that a workflow has in the binary of [`upgraded_from`](Self::upgraded_from). By default it has the
+    /// same in both.
+    pub fn former_workflow<W: Workflow, F>(
+        mut self,
+        code: impl Fn(W, WorkflowContext<W>) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<W::Output, WorkflowError>> + Send + 'static,
+    {
+        self.settings.outcomes.workflows.code.insert((W::NAME, true), WorkflowCode::new(code));
+        self
+    }
+
+    /// Sets the function that generates the result of the steps with this name, in place of their closures. Each name
+    /// needs one. It receives the workflow's key, and an error gives the step up. Failures are added as for an
+    /// [effect](Self::effect).
+    pub fn step<W: Workflow, R: serde::Serialize>(
+        mut self,
+        name: &'static str,
+        result: impl Fn(&mut Prng, &str) -> Result<R, String> + 'static,
+    ) -> Self {
+        let encoded = move |prng: &mut Prng, key: &str| {
+            result(prng, key)
+                .map(|value| inject::encoded(&value).unwrap_or_else(|failure| panic!("{failure}")))
+        };
+        self.settings.outcomes.workflows.steps.insert((W::NAME, name), Box::new(encoded));
         self
     }
 

@@ -116,6 +116,7 @@ impl Model {
         settings: &Settings,
     ) -> Result<(), Violation> {
         (self.status, self.stats) = (status, view.stats());
+        last.on_disk.into_iter().for_each(|name| *self.situations.entry(name).or_default() += 1);
         let retention = self.stats.limits.idempotency_retention.as_nanos();
         for key in self.ledger.keys.values_mut() {
             key.may_be_forgotten |= u128::from(status.now - key.time) >= retention;
@@ -298,7 +299,7 @@ impl Model {
 
     fn on_handling(
         &mut self,
-        Handling { to, from, source, emitted, .. }: &Handling,
+        Handling { to, from, source, emitted, refusal, .. }: &Handling,
     ) -> Result<(), Violation> {
         let route = (from.clone(), to.clone());
         match source {
@@ -312,7 +313,10 @@ impl Model {
                 self.count("message delivered", true);
             }
         }
-        if let (None, Source::Timer(message) | Source::Queue(message)) = (emitted, source) {
+        if let Some((asker, answer)) = from.clone().zip(refusal.clone()) {
+            self.enqueue((Some(to.clone()), asker), answer);
+            self.count("request between actors failed", true);
+        } else if let (None, Source::Timer(message) | Source::Queue(message)) = (emitted, source) {
             // The comparison with the state fills in the id.
             self.ledger.dead_letters.push((0, route, message.clone()));
             self.count("dead letter", true);

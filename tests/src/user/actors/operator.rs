@@ -7,6 +7,7 @@ use std::time::Duration;
 use vsr_actor::actors::{
     ActorLimits, EffectStatus,
     inject::{Input, View},
+    workflows::WorkflowStatus,
 };
 
 /// Time skips ahead to timers that are due within this many nanoseconds, which is a year.
@@ -26,6 +27,8 @@ const PATIENCE_STEPS: u64 = 2000;
 enum Chore {
     Submit(Action),
     RaiseLimits,
+    /// Retries the workflows whose undo actions have failed.
+    RetryWorkflows,
     /// Notes the pending work, and skips ahead to its last timer.
     BeginRound,
     AwaitWork,
@@ -96,6 +99,13 @@ impl Operator {
     }
 
     fn draw(&self, cx: &mut Context<'_>, view: View<'_>) -> Option<Action> {
+        if !cx.model.stats.workflows.is_empty() && cx.prng.chance(100) {
+            let (mut workflows, cancels) = (view.workflows(), cx.prng.chance(500));
+            let (workflow, status) = workflows.drain(cx.prng.index(workflows.len())..).next()?;
+            cx.model.count("workflow cancelled", cancels && status == WorkflowStatus::Running);
+            cx.model.count("undo action retried", !cancels && status == WorkflowStatus::UndoFailed);
+            return Some(Action::Actors(Input::for_workflow(workflow, cancels)));
+        }
         let (model, prng) = (&*cx.model, &mut *cx.prng);
         let (ledger, is_for_one) = (&model.ledger, prng.chance(500));
         let input = match prng.below(10) {
@@ -154,6 +164,15 @@ impl Operator {
                 limits.deliveries_per_tick = current.deliveries_per_tick;
                 action = Some(Action::Actors(Input::SetLimits(Box::new(limits))));
             }
+            Chore::RetryWorkflows => {
+                for (workflow, _) in
+                    view.workflows().into_iter().filter(|(_, it)| *it == WorkflowStatus::UndoFailed)
+                {
+                    cx.model.count("undo action retried", true);
+                    let earlier = action.replace(Action::Actors(Input::for_workflow(workflow, false)));
+                    earlier.into_iter().for_each(|earlier| _ = cx.submit(earlier));
+                }
+            }
             Chore::BeginRound => {
                 let dues = ledger.timers.values().map(|timer| timer.due);
                 let last = dues.filter(|due| *due <= status.now + HORIZON).max();
@@ -180,8 +199,15 @@ impl Operator {
                         "all faults are healed and the pending work is done, but: {why}"
                     );
                     let last = self.chores.len() - 1;
-                    self.chores
-                        .splice(last..last, [Chore::Finish(rounds - 1), Chore::AwaitWork, Chore::BeginRound]);
+                    self.chores.splice(
+                        last..last,
+                        [
+                            Chore::Finish(rounds - 1),
+                            Chore::AwaitWork,
+                            Chore::BeginRound,
+                            Chore::RetryWorkflows,
+                        ],
+                    );
                 }
             }
             Chore::AwaitWatchers => left = vec![("watchers", watchers.behind(cx.model))],

@@ -8,7 +8,10 @@ use serde::{Deserialize, Serialize};
 use vsr_actor::{
     Commit, Payload, PayloadError,
     actors::inject::{self, Fork, Handling, Input},
-    encoding::results::{Executor, Lent, Slice},
+    encoding::{
+        on_disk::ReadError,
+        results::{Executor, Lent, Slice},
+    },
 };
 use vsr_core::Work;
 
@@ -69,25 +72,22 @@ pub(super) struct Primary {
 
 impl Primary {
     /// Repeats the latest calls on a fork whose results are not logged.
-    fn cut_off(&mut self, committed: &Lent, mut commit: Commit) -> Tail {
+    fn cut_off(&mut self, committed: &Lent, mut commit: Commit) -> Result<Tail, ReadError> {
         let mut fork = self.fork.cut_off();
         let results = self.calls.iter().map(|call| {
             (commit.op.0, commit.seed) = (commit.op.0 + 1, mix(commit.seed));
-            let execute = || fork.execute(committed, &commit, Some(call), usize::MAX).concat();
+            let execute = || fork.execute(committed, &commit, Some(call), usize::MAX);
             let (bytes, handlings) = inject::observed(commit.seed, 0, execute);
-            Uncommitted {
-                context: (commit.op.0, commit.timestamp, commit.seed, commit.version),
-                bytes,
-                handlings,
-            }
+            let context = (commit.op.0, commit.timestamp, commit.seed, commit.version);
+            Ok(Uncommitted { context, bytes: bytes?.concat(), handlings })
         });
-        Tail(results.collect())
+        results.collect::<Result<_, _>>().map(Tail)
     }
 }
 
 impl Executor for Primary {
-    fn execute(&mut self, work: &mut Work, committed: Lent, _: &Slice) {
-        let Some(item) = work.next_request() else { return };
+    fn execute(&mut self, work: &mut Work, committed: Lent, _: &Slice) -> Result<(), ReadError> {
+        let Some(item) = work.next_request() else { return Ok(()) };
         let commit = self.status.begin(&Commit::of_work(work, &item));
         let submitted =
             commit.request.map(|_| Submitted::decode(item.operation).expect("a client encoded it"));
@@ -96,7 +96,7 @@ impl Executor for Primary {
             None => Some(None),
             Some((Action::Actors(input), false)) => Some(Some(input)),
             Some((Action::CutOff, false)) => {
-                outcome.tail = self.cut_off(&committed, commit);
+                outcome.tail = self.cut_off(&committed, commit)?;
                 None
             }
             Some((action, is_ignored)) => {
@@ -111,12 +111,14 @@ impl Executor for Primary {
         if let Some(input) = input {
             let part_bytes = if mix(commit.seed).is_multiple_of(8) { 100 } else { usize::MAX };
             let execute = || self.fork.execute(&committed, &commit, input, part_bytes);
-            let (mut parts, handlings) = inject::observed(commit.seed, self.status.panics_per_mille, execute);
+            let (parts, handlings) = inject::observed(commit.seed, self.status.panics_per_mille, execute);
+            let mut parts = parts?;
             (outcome.bytes, outcome.handlings) = (parts.pop().unwrap_or_default(), handlings);
             for bytes in parts {
                 work.push_part(&Outcome { bytes, ..Outcome::default() }.to_logged());
             }
         }
         work.push_result(&Outcome { submitted, ..outcome }.to_logged());
+        Ok(())
     }
 }

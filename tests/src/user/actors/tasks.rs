@@ -60,6 +60,15 @@ impl<'a> Context<'a> {
         self.settings.probes.iter().find_map(|probe| probe(machine))
     }
 
+    /// Returns whether a replica runs the former binary. If both have the same type, each restart changes it.
+    pub(super) fn runs_former(&self, replica: usize) -> bool {
+        let (host, probes) = (&self.hosts[replica], &self.settings.probes);
+        let runs = |index: usize| {
+            probes.get(index).zip(host.machine().as_any()).is_some_and(|(probe, it)| probe(it).is_some())
+        };
+        runs(1) && (!runs(0) || host.boots % 2 == 1)
+    }
+
     /// Returns the state of a random replica that has executed `op`.
     pub(super) fn state_after(&mut self, op: u64) -> Option<(Status, View<'a>)> {
         let (first, count) = (self.prng.index(self.hosts.len()), self.hosts.len());

@@ -79,10 +79,10 @@ enum ActorsAction {
 
 #[derive(Args)]
 #[command(about = None, long_about = None)]
-struct Format {
+pub(super) struct Format {
     /// Prints one JSON object per line, and shortens nothing.
     #[arg(long)]
-    json: bool,
+    pub(super) json: bool,
 }
 
 fn assignment(text: &str) -> Result<(String, String), &'static str> {
@@ -110,7 +110,7 @@ pub(super) fn actors(program: &Program, ActorsCommand { action, client }: Actors
 }
 
 /// Prints an error if a key is not the JSON string that it should be.
-fn unquoted(key: String, is_quoted: bool) -> Option<String> {
+pub(super) fn unquoted(key: String, is_quoted: bool) -> Option<String> {
     let key = if is_quoted { serde_json::from_str(&key) } else { Ok(key) };
     key.inspect_err(|_| {
         eprintln!("error: the key is not a JSON string: keep its double quotes, or omit --quoted")
@@ -263,7 +263,7 @@ fn each<I>(ids: Vec<I>, all: bool, request: fn(Option<I>) -> Request) -> Vec<Req
 }
 
 /// Sends the requests in order, and prints all pages of their answers.
-fn send(program: &Program, client: &AdminClient, requests: Vec<Request>) -> ExitCode {
+pub(super) fn send(program: &Program, client: &AdminClient, requests: Vec<Request>) -> ExitCode {
     process::run(program, Level::WARN, async {
         let mut last_note = None;
         for request in requests {

@@ -1,9 +1,6 @@
 //! Runs the effects beside a replica.
 
-use crate::{
-    machine::BoxFuture,
-    replica::{AnyReplica, handle},
-};
+use crate::replica::{AnyReplica, BoxFuture, handle};
 use std::{future::pending, time::Duration};
 use tokio::{sync::watch, time::sleep};
 use tracing::warn;

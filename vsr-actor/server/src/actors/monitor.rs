@@ -1,13 +1,10 @@
 //! Follows the actors of a running server, for the live page and the log.
 
-use super::{HELD_ALL, json};
-use crate::{Program, group::Group, live::PanelInfo, machine::BoxFuture, replica::AnyReplica};
+use super::json;
+use crate::{Program, group::Group, live::update::PanelInfo, program::HELD};
 use std::time::Duration;
 use tokio::time::timeout;
-use vsr_actor::actors::Stats;
-
-/// Reads the numbers of the actors from a replica's own state, which needs no quorum.
-pub(crate) type ReadStats = fn(&AnyReplica) -> BoxFuture<'static, Option<Stats>>;
+use vsr_actor::actors::{Stats, workflows::WorkflowCounts};
 
 /// A paused or busy replica must not hold up the other figures of the page.
 const READ_TIMEOUT: Duration = Duration::from_millis(200);
@@ -64,11 +61,23 @@ impl Monitor {
         effects.extend(names.iter().zip(&stats.effect_types).map(|(name, it)| (name.as_str(), it.pending)));
         let dead = (stats.dead_letters > 0).then(|| "`dead-letters list` shows why messages failed.".into());
         let failed = (stats.failed_effects > 0).then(|| "`effects list` shows why effects failed.".into());
-        vec![
+        let sum = |count: fn(&WorkflowCounts) -> u64| stats.workflows.values().map(count).sum();
+        let workflows = [
+            ("running", sum(|it| it.running)),
+            ("stuck", sum(|it| it.stuck)),
+            ("undo failed", sum(|it| it.undo_failed)),
+            ("completed", sum(|it| it.completed)),
+            ("failed or cancelled", sum(|it| it.failed + it.cancelled)),
+        ];
+        let stuck = (sum(|it| it.stuck + it.undo_failed) > 0)
+            .then(|| "`workflows list` shows which need an operator.".into());
+        let mut panels = vec![
             panel("Actors", &types, None),
             panel("Messages", &messages, paused(stats).or(dead)),
             panel("Effects", &effects, held(stats).or(failed)),
-        ]
+        ];
+        panels.extend((!stats.workflows.is_empty()).then(|| panel("Workflows", &workflows, stuck)));
+        panels
     }
 }
 
@@ -76,10 +85,20 @@ fn paused(stats: &Stats) -> Option<String> {
     stats.deliveries_paused.then(|| PAUSED.into())
 }
 
-/// Says which effects are held, if any.
+/// Says which effects are held and why, if any are.
 pub(super) fn held(stats: &Stats) -> Option<String> {
+    if stats.effects_held_after_restore {
+        return Some(HELD.into());
+    }
+    held_effects(stats).map(|which| format!("An operator has held {which}, until `effects resume`."))
+}
+
+pub(super) fn held_effects(stats: &Stats) -> Option<String> {
     let names: Vec<_> = stats.held_effect_types.iter().map(|name| json::word(name)).collect();
-    let some = (!names.is_empty())
-        .then(|| format!("Effects are held until `effects resume`: {}.", names.join(", ")));
-    stats.effects_held.then(|| HELD_ALL.into()).or(some)
+    match (stats.effects_held, names.join(", ")) {
+        (false, _) if names.is_empty() => None,
+        (false, names) => Some(format!("the effects of type {names}")),
+        (true, _) if names.is_empty() => Some("all effects".into()),
+        (true, names) => Some(format!("all effects, and separately those of type {names}")),
+    }
 }

@@ -3,9 +3,10 @@
 use super::{
     effects::check_name,
     json,
-    monitor::{PAUSED, held},
+    monitor::{PAUSED, held, held_effects},
     send::{Call, Sending},
     table::{self, Row},
+    workflows,
 };
 use crate::Program;
 use serde::{Deserialize, Serialize};
@@ -14,7 +15,7 @@ use std::error::Error;
 use tokio::task::JoinSet;
 use vsr_actor::{
     ErrorChain,
-    actors::{ActorLimits, ActorSystem, EffectStatus, Position, Stats},
+    actors::{ActorLimits, ActorSystem, DiskLimits, EffectStatus, Position, Stats},
 };
 
 pub(super) const PATH: &str = "/actors";
@@ -65,13 +66,16 @@ pub(super) enum Request {
         count: u64,
     },
     Send(Call),
+    Workflows(workflows::route::Request),
 }
 
 impl Request {
-    /// Describes a request for the log, unless it only reads or carries the application's data.
+    /// Describes a request for the log, unless it only reads or carries a message.
     fn audit(&self) -> Option<String> {
-        let is_logged =
-            !matches!(self, Self::List { .. } | Self::Show { .. } | Self::Limits(_) | Self::Send(_));
+        let is_logged = match self {
+            Self::Workflows(request) => request.is_change(),
+            _ => !matches!(self, Self::List { .. } | Self::Show { .. } | Self::Limits(_) | Self::Send(_)),
+        };
         serde_json::to_string(self).ok().filter(|_| is_logged)
     }
 }
@@ -97,20 +101,21 @@ pub(super) struct Answer {
     pub(super) next: Option<Request>,
 }
 
-type Outcome<T = Answer> = Result<T, Box<dyn Error + Send + Sync>>;
+pub(super) type Outcome<T = Answer> = Result<T, Box<dyn Error + Send + Sync>>;
 
 /// Answers a request. The command puts the binary's name before the commands that an error names.
 pub(super) async fn answer(program: Program, group: Group, body: String) -> Result<String, String> {
     let request: Request = serde_json::from_str(&body).map_err(|error| {
         format!("the request is invalid ({error}): use the commands of the binary that the replica runs")
     })?;
-    let audit = request.audit();
+    let (audit, is_of_workflow) = (request.audit(), matches!(request, Request::Workflows(_)));
     let mut answer = execute(&group, request).await.map_err(|error| ErrorChain(&*error).to_string())?;
     if let Some(command) = audit.filter(|_| answer.next.is_none()) {
         tracing::info!(
             command,
-            outcome = answer.output.trim(),
-            "an operator has changed effects or dead letters"
+            outcome = answer.output.lines().last(),
+            "an operator has changed {}",
+            if is_of_workflow { "workflows" } else { "effects or dead letters" }
         );
     }
     answer.note = answer.note.map(|note| program.message(&note));
@@ -119,13 +124,14 @@ pub(super) async fn answer(program: Program, group: Group, body: String) -> Resu
 
 async fn execute(group: &Group, request: Request) -> Outcome {
     const NO_LETTER: &str = "does not exist: see `dead-letters list`. One that fails again gets a new id";
-    const NOT_FAILED: &str = "does not exist or has not failed: see `effects list`";
+    const NOT_FAILED: &str = "does not exist or has not failed, or it was discarded: see `effects list`";
     const NOT_PENDING: &str = "has ended or does not exist: see `effects list`";
     let system = &group.system;
     let stats = system.stats().await?;
     let held = held(&stats);
     let (output, note) = match request {
         Request::List { list, json } => return page(group, &stats, list, json).await,
+        Request::Workflows(request) => return workflows::route::answer(system, &stats, request).await,
         Request::Show { type_name, key } => {
             check_type(&stats, &type_name)?;
             let it = system.overview(&type_name, &key).await?;
@@ -133,7 +139,12 @@ async fn execute(group: &Group, request: Request) -> Outcome {
                 && it.events.is_empty()
                 && it.messages.total + it.dead_letters.total + it.effects.total == 0
             {
-                return Err(format!("no actor has this key: `actors list {type_name}` lists the keys").into());
+                let advice = if key.starts_with('"') {
+                    "add --quoted if its double quotes are from the list".into()
+                } else {
+                    format!("`actors list {type_name}` lists the keys")
+                };
+                return Err(format!("no actor has this key: {advice}").into());
             }
             (table::actor(&type_name, &key, &it, &stats), None)
         }
@@ -142,7 +153,7 @@ async fn execute(group: &Group, request: Request) -> Outcome {
             let sending = (group.send)(system, &call).ok_or("this binary does not have that actor type")?;
             (json::harmless(&sending.await?), None)
         }
-        Request::Limits(changes) => (limits(system, stats.limits, changes).await?, None),
+        Request::Limits(changes) => (limits(system, (stats.limits, stats.disk_limits), changes).await?, None),
         Request::RetryDeadLetters(id) => {
             (changed("queued", "dead letter", id, system.retry_dead_letters(id).await?, NO_LETTER)?, None)
         }
@@ -152,7 +163,9 @@ async fn execute(group: &Group, request: Request) -> Outcome {
         }
         Request::ResumeEffects => {
             system.resume_effects().await?;
-            (if held.is_some() { "resumed the effects\n" } else { "effects are not held\n" }.into(), None)
+            let output = if held.is_some() { "resumed the effects\n" } else { "effects are not held\n" };
+            let which = held_effects(&stats).filter(|_| !stats.held_effect_types.is_empty());
+            (output.into(), which.map(|which| format!("This has ended the hold of {which}.")))
         }
         Request::HoldEffects(name) => {
             name.iter().try_for_each(|name| group.check_effect_type(&stats, name))?;
@@ -181,19 +194,21 @@ async fn execute(group: &Group, request: Request) -> Outcome {
         Request::ChangeEffects { name, discards, after, count } => {
             after.map_or_else(|| group.check_effect_type(&stats, &name), |_| Ok(()))?;
             let head = after.map_or(stats.position, |(_, head)| head);
-            let (more, last) =
+            let (ids, last) =
                 change_page(system, &name, discards, (after.map(|(last, _)| last), head)).await?;
-            let (count, after) = (count + more, last.map(|last| (last, head)));
+            let (count, after) = (count + ids.len() as u64, last.map(|last| (last, head)));
+            // A discard cannot be undone, so the operator needs to know what it has hit.
+            let output: String =
+                ids.iter().filter(|_| discards).map(|id| format!("discarded effect {id}\n")).collect();
             if after.is_some() {
-                return Ok(Answer {
-                    next: Some(Request::ChangeEffects { name, discards, after, count }),
-                    ..Answer::default()
-                });
+                let next = Some(Request::ChangeEffects { name, discards, after, count });
+                return Ok(Answer { output, note: None, next });
             }
             let warning =
                 "This includes effects that had not failed. An attempt in flight may still succeed.";
             let note = (discards && count > 0).then(|| warning.into()).or(held);
-            (changed(if discards { "discarded" } else { "queued" }, "effect", None::<u64>, count, "")?, note)
+            let verb = if discards { "discarded" } else { "queued" };
+            (output + &changed(verb, "effect", None::<u64>, count, "")?, note)
         }
         Request::RetryEffects(id) => {
             (changed("queued", "effect", id, system.retry_effects(id).await?, NOT_FAILED)?, held)
@@ -205,23 +220,29 @@ async fn execute(group: &Group, request: Request) -> Outcome {
     Ok(Answer { output, note, next: None })
 }
 
-/// Changes the effects of one type on the page behind `after`. Returns their number, and the end of the page unless
+/// Changes the effects of one type on the page behind `after`. Returns their ids, and the end of the page unless
 /// it has reached `head`: a busy group always has another page.
 async fn change_page(
     system: &ActorSystem,
     name: &str,
     discards: bool,
     (after, head): (Option<Position>, Position),
-) -> Outcome<(u64, Option<Position>)> {
+) -> Outcome<(Vec<Position>, Option<Position>)> {
     let page = if discards { system.effects(after).await? } else { system.failing_effects(after).await? };
     let chosen =
         page.iter().filter(|it| it.name() == name && it.status != EffectStatus::Discarded && it.id <= head);
     let change = |id| {
-        let system = system.clone();
-        async move { if discards { system.discard_effects(id).await } else { system.retry_effects(id).await } }
+        let (system, one) = (system.clone(), Some(id));
+        async move {
+            let count =
+                if discards { system.discard_effects(one).await } else { system.retry_effects(one).await };
+            count.map(|count| (count > 0).then_some(id)).transpose()
+        }
     };
-    let counts = chosen.map(|effect| change(Some(effect.id))).collect::<JoinSet<_>>().join_all().await;
-    Ok((counts.into_iter().sum::<Result<u64, _>>()?, page.last().map(|it| it.id).filter(|last| *last < head)))
+    let results = chosen.map(|effect| change(effect.id)).collect::<JoinSet<_>>().join_all().await;
+    let mut ids = results.into_iter().flatten().collect::<Result<Vec<_>, _>>()?;
+    ids.sort_unstable();
+    Ok((ids, page.last().map(|it| it.id).filter(|last| *last < head)))
 }
 
 /// Describes a change. An id that matched nothing is an error.
@@ -285,25 +306,19 @@ async fn page(group: &Group, stats: &Stats, list: List, json: bool) -> Outcome {
             (after.is_none(), table::EFFECT_HEADER, rows, next, held(stats))
         }
     };
-    let output = if json {
-        rows.into_iter().map(|row| row.json + "\n").collect()
-    } else {
-        let header =
-            (is_first && !header.is_empty()).then(|| header.iter().map(|it| it.to_string()).collect());
-        table::columns(&header.into_iter().chain(rows.into_iter().map(|row| row.cells)).collect::<Vec<_>>())
-    };
+    let output = table::page_text(if is_first { header } else { &[] }, rows, json);
     Ok(Answer { output, note: warning, next: next.map(|list| Request::List { list, json }) })
 }
 
 /// Applies the changes, if there are any, and returns the table of the limits.
 async fn limits(
     system: &ActorSystem,
-    limits: ActorLimits,
+    (limits, disk_limits): (ActorLimits, DiskLimits),
     changes: Vec<(String, String)>,
 ) -> Outcome<String> {
-    let mut fields = serde_json::to_value(limits)?;
+    let mut groups = [serde_json::to_value(limits)?, serde_json::to_value(disk_limits)?];
     for (name, text) in &changes {
-        let Some(field) = fields.get_mut(name.replace('-', "_")) else {
+        let Some(field) = groups.iter_mut().find_map(|fields| fields.get_mut(name.replace('-', "_"))) else {
             return Err(
                 format!("there is no limit {}: `actors limits` lists them", json::string(name)).into()
             );
@@ -316,11 +331,16 @@ async fn limits(
             humantime::format_duration(duration).to_string().into()
         };
     }
-    if !changes.is_empty() {
-        system.set_limits(serde_json::from_value(fields.clone())?).await?;
+    let (new, new_for_disk) =
+        (serde_json::from_value(groups[0].clone())?, serde_json::from_value(groups[1].clone())?);
+    if new != limits {
+        system.set_limits(new).await?;
+    }
+    if new_for_disk != disk_limits {
+        system.set_disk_limits(new_for_disk).await?;
     }
     let line = |(name, value): (&String, &Value)| {
         vec![name.clone(), value.as_str().map_or_else(|| value.to_string(), Into::into)]
     };
-    Ok(table::columns(&fields.as_object().into_iter().flatten().map(line).collect::<Vec<_>>()))
+    Ok(table::columns(&groups.iter().filter_map(Value::as_object).flatten().map(line).collect::<Vec<_>>()))
 }

@@ -1,6 +1,6 @@
 //! Sends a message that is written as JSON to an actor of any type.
 
-use crate::machine::BoxFuture;
+use crate::replica::BoxFuture;
 use serde::{Deserialize, Serialize};
 use vsr_actor::{
     ErrorChain, Outcome,

@@ -31,6 +31,15 @@ pub(super) fn columns(lines: &[Vec<String>]) -> String {
     lines.iter().map(line).collect()
 }
 
+/// Returns the rows as JSON lines, or as a table below the header, which is empty for later pages.
+pub(super) fn page_text(header: &[&str], rows: Vec<Row>, as_json: bool) -> String {
+    if as_json {
+        return rows.into_iter().map(|row| row.json + "\n").collect();
+    }
+    let header = (!header.is_empty()).then(|| header.iter().map(|it| it.to_string()).collect());
+    columns(&header.into_iter().chain(rows.into_iter().map(|row| row.cells)).collect::<Vec<_>>())
+}
+
 pub(super) const TYPE_HEADER: &[&str] = &["type", "actors"];
 
 pub(super) fn actor_type((name, count): (&String, &u64)) -> Row {
@@ -61,7 +70,7 @@ pub(super) fn dead_letter(DeadLetter { id, to, from, message, reason, timestamp,
 }
 
 pub(super) const EFFECT_HEADER: &[&str] =
-    &["id", "status", "name", "actor", "age", "attempts", "effect", "reason"];
+    &["id", "status", "name", "actor", "age", "attempts", "retry in", "effect", "reason"];
 
 pub(super) fn effect(effect: &PendingEffect, stats: &Stats) -> Row {
     let is_held = stats.effects_held || stats.held_effect_types.iter().any(|name| name == effect.name());
@@ -76,6 +85,9 @@ pub(super) fn effect(effect: &PendingEffect, stats: &Stats) -> Row {
     let since =
         |at| SystemTime::now().duration_since(UNIX_EPOCH + Duration::from_nanos(at)).unwrap_or_default();
     let age = progress.requested_at.map(|at| since(at).as_secs());
+    // Once the backoff has ended, an attempt is in flight or waits for a place.
+    let until = |at| (UNIX_EPOCH + Duration::from_nanos(at)).duration_since(SystemTime::now());
+    let retry_in = |at| until(at).map_or("now".into(), |left| rounded(left.as_secs() + 1));
     Row {
         cells: vec![
             id.clone(),
@@ -84,6 +96,7 @@ pub(super) fn effect(effect: &PendingEffect, stats: &Stats) -> Row {
             name(actor),
             age.map_or("-".into(), rounded),
             progress.attempts.to_string(),
+            progress.retry_at.filter(|_| status == "active").map_or("-".into(), retry_in),
             short(&value),
             reason.as_deref().map_or("-".into(), short),
         ],
@@ -144,7 +157,7 @@ fn excerpt<T>(Excerpt { first, total, .. }: &Excerpt<T>, show: impl Fn(&T) -> St
     json::object(&[("total", total.to_string()), ("first", json::array(first.iter().map(show)))])
 }
 
-fn or_null(json: Option<String>) -> String {
+pub(super) fn or_null(json: Option<String>) -> String {
     json.unwrap_or_else(|| "null".into())
 }
 
@@ -163,11 +176,11 @@ fn id_object(actor: &ActorId) -> String {
     json::object(&[("type", json::string(actor.type_name())), ("key", json::string(actor.key()))])
 }
 
-fn time(nanoseconds: u64) -> String {
+pub(super) fn time(nanoseconds: u64) -> String {
     humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_nanos(nanoseconds)).to_string()
 }
 
-fn short(text: &str) -> String {
+pub(super) fn short(text: &str) -> String {
     match text.char_indices().nth(CELL_CHARS_MAX) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_owned(),

@@ -1,4 +1,5 @@
-//! Streams a backup through the admin port, from a temporary file in the data directory.
+//! Streams a backup through the admin port. Actors on disk are read from a checkpoint, and any other state from a
+//! temporary file in the data directory.
 
 use super::keep_open;
 use crate::{http::IdleTimer, replica::AnyReplica};
@@ -14,8 +15,9 @@ use std::{
 use tokio::{
     fs::File,
     io::{AsyncRead, ReadBuf},
+    task::{JoinHandle, spawn_blocking},
 };
-use vsr_actor::remove_large_file;
+use vsr_actor::{encoding::on_disk::BackupReader, remove_large_file};
 
 /// The size of a chunk.
 const PART_BYTES: usize = 256 << 10;
@@ -23,17 +25,31 @@ const PART_BYTES: usize = 256 << 10;
 /// The next start removes files with this prefix, in case a crash left one behind.
 const PREFIX: &str = "stage-backup-";
 
-/// A response body that streams the temporary file, and removes it when dropped.
+/// A response body with a backup.
 #[derive(Debug)]
 pub(super) struct BackupBody {
-    file: File,
-    path: PathBuf,
+    source: Source,
     left: u64,
     timer: IdleTimer,
 }
 
+#[derive(Debug)]
+enum Source {
+    /// It is removed when the body is dropped.
+    File(File, PathBuf),
+    /// Reads the next chunk.
+    Checkpoint(JoinHandle<(BackupReader, io::Result<Bytes>)>),
+}
+
+fn read_ahead(mut reader: BackupReader) -> JoinHandle<(BackupReader, io::Result<Bytes>)> {
+    spawn_blocking(move || {
+        let chunk = reader.next_chunk(PART_BYTES);
+        (reader, chunk)
+    })
+}
+
 impl BackupBody {
-    /// Makes the replica write a backup into its directory, and opens the file.
+    /// Makes the replica take a checkpoint, or write a backup into its directory.
     ///
     /// # Errors
     /// Returns a message for the operator.
@@ -50,11 +66,19 @@ impl BackupBody {
             keep_open(&timer).await;
             pending().await
         };
+        let make = async {
+            match replica.backup_reader().await? {
+                None => replica.backup(&path, timer.clone()).await.map(|()| None),
+                reader => Ok(reader),
+            }
+        };
         let made = tokio::select! {
-            made = replica.backup(&path, timer.clone()) => made,
+            made = make => made,
             never = waiting => never,
         };
-        made.map_err(|error| error.to_string())?;
+        if let Some(reader) = made.map_err(|error| error.to_string())? {
+            return Ok(Self { left: reader.left(), source: Source::Checkpoint(read_ahead(reader)), timer });
+        }
         let open = async {
             let file = File::open(&path).await?;
             let left = file.metadata().await?.len();
@@ -62,7 +86,7 @@ impl BackupBody {
         };
         let failed = |error| format!("cannot read {}: {error}", path.display());
         let (file, left) = open.await.map_err(failed)?;
-        Ok(Self { file, path, left, timer })
+        Ok(Self { source: Source::File(file, path), left, timer })
     }
 }
 
@@ -75,17 +99,30 @@ impl Body for BackupBody {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, io::Error>>> {
         let this = self.get_mut();
-        let mut part = vec![0; PART_BYTES.min(this.left as usize)];
-        let mut buffer = ReadBuf::new(&mut part);
-        ready!(Pin::new(&mut this.file).poll_read(context, &mut buffer))?;
-        let length = buffer.filled().len();
-        if length == 0 {
+        if this.left == 0 {
             return Poll::Ready(None);
         }
-        part.truncate(length);
-        this.left -= length as u64;
+        let part = match &mut this.source {
+            Source::File(file, _) => {
+                let mut part = vec![0; PART_BYTES.min(this.left as usize)];
+                let mut buffer = ReadBuf::new(&mut part);
+                ready!(Pin::new(file).poll_read(context, &mut buffer))?;
+                let length = buffer.filled().len();
+                Bytes::from(part).slice(..length)
+            }
+            Source::Checkpoint(reading) => {
+                let (reader, chunk) =
+                    ready!(Pin::new(&mut *reading).poll(context)).map_err(io::Error::other)?;
+                *reading = read_ahead(reader);
+                chunk.inspect_err(|error| tracing::error!(%error, "cannot read the state for a backup"))?
+            }
+        };
+        if part.is_empty() {
+            return Poll::Ready(None);
+        }
+        this.left -= part.len() as u64;
         this.timer.renew();
-        Poll::Ready(Some(Ok(Frame::data(part.into()))))
+        Poll::Ready(Some(Ok(Frame::data(part))))
     }
 
     fn size_hint(&self) -> SizeHint {
@@ -95,7 +132,9 @@ impl Body for BackupBody {
 
 impl Drop for BackupBody {
     fn drop(&mut self) {
-        // If this fails, the next start removes the file.
-        let _ = remove_large_file(&self.path);
+        if let Source::File(_, path) = &self.source {
+            // If this fails, the next start removes the file.
+            let _ = remove_large_file(path);
+        }
     }
 }

@@ -97,11 +97,10 @@ mod tests {
         // The kernel accepts connections for a frozen process, too.
         let frozen = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = frozen.local_addr().expect("it is bound").to_string();
-        let directory = std::env::temp_dir().join(format!("vsr-server-frozen-{}", std::process::id()));
-        std::fs::create_dir_all(&directory).expect("writable");
+        let directory = vsr_test_support::Directory::default();
         let fetched = timeout(2 * SILENCE_MAX, fetch(&address, None, None, &directory.join("backup"))).await;
         assert!(matches!(fetched, Ok(Err(BackupError::TimedOut { .. }))), "{fetched:?}");
-        std::fs::remove_dir(directory).expect("it is empty");
+        std::fs::remove_dir(&*directory).expect("it is empty");
     }
 
     #[tokio::test]

@@ -4,6 +4,7 @@ use super::{Command, Outcome};
 use crate::{
     Options, Program, Settings,
     actors::effects::check_name,
+    demo::parsed,
     dev::{DevFlags, DevGroup, listen_for_all},
     machine::App,
     process::{self, Level, StopSignal},
@@ -11,8 +12,8 @@ use crate::{
     serve,
     settings::{ActorSettings, Layer, OptionsError, Overrides, WithOwn},
 };
-use clap::{ArgMatches, Args, FromArgMatches, parser::ValueSource};
-use std::{any::Any, error::Error, pin::Pin, process::ExitCode, sync::Arc};
+use clap::{ArgMatches, Args, parser::ValueSource};
+use std::{process::ExitCode, sync::Arc};
 use vsr_actor::{
     ErrorChain,
     actors::{EffectError, Effects},
@@ -20,46 +21,7 @@ use vsr_actor::{
 };
 
 /// Makes the effects from the application's settings.
-type MakeEffects<S> = Arc<dyn Fn(&Program, S) -> Result<Effects, EffectError> + Send + Sync>;
-
-type Starting = Pin<Box<dyn Future<Output = Result<String, Box<dyn Error>>>>>;
-type StartDemo = dyn Fn(&ArgMatches, Arc<dyn Any + Send + Sync>) -> Starting + Send + Sync;
-
-/// What [`Server::demo`](crate::Server::demo) adds to `dev`.
-#[derive(Clone)]
-pub(crate) struct Demo {
-    flags: fn(clap::Command) -> clap::Command,
-    start: Arc<StartDemo>,
-}
-
-impl Demo {
-    pub(crate) fn new<A: Args, F>(
-        start: impl Fn(A, Arc<dyn Any + Send + Sync>) -> F + Send + Sync + 'static,
-    ) -> Self
-    where
-        F: Future<Output = Result<String, Box<dyn Error>>> + 'static,
-    {
-        let start =
-            move |matches: &ArgMatches, cluster| Box::pin(start(parsed(matches), cluster)) as Starting;
-        Self { flags: A::augment_args, start: Arc::new(start) }
-    }
-
-    /// Adds the demo's flags and defaults to those of `dev`.
-    pub(super) fn flags(&self, dev: clap::Command) -> clap::Command {
-        (self.flags)(dev).mut_args(|flag| match flag.get_id().as_str() {
-            "port" => flag.default_value("0"),
-            "data" => {
-                flag.hide_default_value(true).help("The data directory. Without it, the data is in memory")
-            }
-            "memory" => flag.hide(true),
-            _ => flag,
-        })
-    }
-}
-
-fn parsed<A: FromArgMatches>(matches: &ArgMatches) -> A {
-    A::from_arg_matches(matches).unwrap_or_else(|error| error.exit())
-}
+pub(crate) type MakeEffects<S> = Arc<dyn Fn(&Program, S) -> Result<Effects, EffectError> + Send + Sync>;
 
 /// Runs a group of three replicas in this process, for development.
 #[derive(Args)]
@@ -110,8 +72,8 @@ impl Command {
                     with_holds(with_effects(App::clone(app), make.as_ref(), own)?, overrides.effect_holds())?;
                 let (mut config, port) = (app.config.clone(), overrides.client_port());
                 overrides.apply(&mut config);
-                let options =
-                    Options { client_connections: port.client_connections, ..settings.options(config)? };
+                let mut options = settings.options(config)?;
+                port.apply(&mut options);
                 Ok::<_, OptionsError>((app, options))
             };
             prepare().map_or_else(
@@ -122,7 +84,11 @@ impl Command {
     }
 }
 
-fn with_effects<S>(mut app: App, make: Option<&MakeEffects<S>>, own: S) -> Result<App, OptionsError> {
+pub(crate) fn with_effects<S>(
+    mut app: App,
+    make: Option<&MakeEffects<S>>,
+    own: S,
+) -> Result<App, OptionsError> {
     if let (Some(task), Some(make)) = (&mut app.effects, make) {
         let made = make(&app.program, own);
         task.effects =

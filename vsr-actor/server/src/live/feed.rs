@@ -1,6 +1,9 @@
 //! Streams updates as server-sent events.
 
-use super::{Live, ReplicaInfo, Tolerance};
+use super::{
+    Live,
+    update::{ReplicaInfo, Tolerance},
+};
 use crate::http::IdleTimer;
 use hyper::body::{Body, Bytes, Frame};
 use std::{

@@ -1,6 +1,6 @@
 //! Keeps the most recent events that matter to an operator.
 
-use super::{EventLine, now};
+use super::update::{EventLine, now};
 use std::{
     collections::VecDeque,
     sync::{Arc, Mutex, PoisonError},
@@ -81,7 +81,7 @@ mod tests {
     use vsr_actor::observe::EVENTS;
 
     #[test]
-    fn what_an_operator_hears_of_fits_a_line() {
+    fn the_description_of_each_journal_event_fits_on_one_line() {
         for row in EVENTS.iter().filter(|row| Journal::default().wants(row)) {
             let clause = clause(row.meaning);
             assert!((10..=120).contains(&clause.len()), "{}: {clause}", row.name);

@@ -1,6 +1,6 @@
 //! Throughput and latency of the last minutes, from the same histogram that Prometheus reads.
 
-use super::Second;
+use super::update::Second;
 use std::{collections::VecDeque, mem, time::Duration};
 
 /// Ten minutes.

@@ -1,6 +1,6 @@
 //! Combines the member list and the status of local replicas into one row for each replica.
 
-use super::ReplicaInfo;
+use super::update::ReplicaInfo;
 use crate::{
     members::{MemberLine, state},
     program::error_message,

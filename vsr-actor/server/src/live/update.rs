@@ -2,6 +2,7 @@
 
 use crate::program::Console;
 use serde::{Deserialize, Serialize};
+use std::time::{SystemTime, UNIX_EPOCH};
 use vsr_actor::FaultTolerance;
 
 /// The changes since the previous update.
@@ -137,4 +138,10 @@ pub(crate) struct EventLine {
     pub(crate) meaning: String,
     /// The event's fields, formatted.
     pub(crate) fields: String,
+}
+
+/// Returns the Unix time in milliseconds.
+pub(super) fn now() -> u64 {
+    let day = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(day.as_millis()).unwrap_or(u64::MAX)
 }

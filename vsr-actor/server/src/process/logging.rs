@@ -43,7 +43,7 @@ mod tests {
     use tracing_subscriber::filter::LevelFilter;
 
     #[test]
-    fn what_cannot_be_chosen_is_refused_not_passed_over() {
+    fn an_unsupported_log_filter_is_refused_rather_than_ignored() {
         let events = events_asked_for("info, vsr=debug,").unwrap().unwrap();
         assert!(events.would_enable("vsr::view", &tracing::Level::DEBUG));
         assert!(!events.would_enable("tokio", &tracing::Level::DEBUG));

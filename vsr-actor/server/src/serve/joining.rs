@@ -3,7 +3,7 @@
 use super::ServeError;
 use crate::{
     admin::{Admin, Phase, ProcessState},
-    live::{Journal, Live},
+    live::{Live, journal::Journal},
     machine::App,
     settings::{Options, Peer},
 };

@@ -3,9 +3,8 @@
 use super::{DirectoryError, ServeError};
 use crate::{
     admin::{Phase, ProcessState},
-    machine::BoxFuture,
     members::Roster,
-    replica::handle,
+    replica::{BoxFuture, handle},
 };
 use std::{fmt, future::pending, marker::PhantomData, net::SocketAddr, sync::Arc};
 use tokio::{sync::watch, task::JoinSet};

@@ -4,11 +4,11 @@ use super::{client_exposure, exposure};
 use crate::{
     Options, Server, Settings,
     admin::{Admin, Phase, ProcessState},
-    live::{Journal, Live},
+    live::{Live, journal::Journal},
 };
 use std::{
     net::{Ipv4Addr, SocketAddr},
-    sync::{Arc, Mutex, MutexGuard},
+    sync::Arc,
 };
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -17,14 +17,13 @@ use tokio::{
     task::JoinSet,
 };
 use vsr_actor::{
-    Appended, ClientSecurity, DnsAddresses, LogStorage, MemoryStorage, PeerSecurity, Persisted, RemoteClient,
-    ReplicaBuilder, ReplicaId, StorageError, Tcp, TcpConfig,
+    ClientSecurity, DnsAddresses, PeerSecurity, RemoteClient, ReplicaBuilder, ReplicaId, Tcp, TcpConfig,
     doc_example::Counter,
-    vsr_core::{Restored, Write},
 };
+use vsr_test_support::{Directory, Disk};
 
 #[test]
-fn who_can_be_reached_from_other_machines_is_told_port_by_port() {
+fn each_unprotected_port_that_other_machines_can_reach_gets_a_warning() {
     let here: SocketAddr = "127.0.0.1:1".parse().expect("an address");
     let here_6: SocketAddr = "[::1]:2".parse().expect("an address");
     for open in ["0.0.0.0:3", "10.0.0.7:4", "[::]:5", "[fe80::1]:6"] {
@@ -65,59 +64,6 @@ fn a_client_port_without_protection_gets_a_warning_unless_it_is_local() {
     assert_eq!(warning("0.0.0.0:1", &options), "");
 }
 
-/// A storage that has no room while the test says so, and tells it as the one of a directory does.
-#[derive(Clone, Default)]
-struct Narrow(Arc<Disk>);
-
-#[derive(Default)]
-struct Disk {
-    content: Mutex<Content>,
-    stuck: Notify,
-}
-
-#[derive(Default)]
-struct Content {
-    kept: MemoryStorage,
-    is_full: bool,
-    waiting: Vec<Write>,
-    persisted: Persisted,
-}
-
-impl Narrow {
-    fn content(&self) -> MutexGuard<'_, Content> {
-        self.0.content.lock().expect("no panic")
-    }
-
-    fn make_room(&self) {
-        let mut content = self.content();
-        content.is_full = false;
-        for write in std::mem::take(&mut content.waiting) {
-            let id = write.id;
-            content.kept.append(write).expect("memory takes all");
-            content.persisted.advance(id);
-        }
-    }
-}
-
-#[async_trait::async_trait]
-impl LogStorage for Narrow {
-    async fn open(&mut self, persisted: Persisted) -> Result<Restored, StorageError> {
-        self.content().persisted = persisted;
-        Ok(Restored::default())
-    }
-
-    fn append(&mut self, write: Write) -> Result<Appended, StorageError> {
-        let mut content = self.content();
-        if !content.is_full {
-            return content.kept.append(write);
-        }
-        content.waiting.push(write);
-        content.persisted.stalled(StorageError::new("the log cannot grow"));
-        self.0.stuck.notify_one();
-        Ok(Appended::Pending)
-    }
-}
-
 /// The settings of a group of one.
 fn alone() -> Options {
     let peer = vec!["0=127.0.0.1:1".parse().expect("a peer")];
@@ -143,7 +89,7 @@ async fn get(admin: SocketAddr, path: &str) -> (u16, String) {
 
 #[tokio::test]
 async fn a_replica_whose_disk_is_full_is_worth_keeping_but_not_ready_until_there_is_room() {
-    let (options, id, disk) = (alone(), ReplicaId(0), Narrow::default());
+    let (options, id, disk) = (alone(), ReplicaId(0), Disk::default());
     let config = TcpConfig::of(&options.config, id, [id]);
     let book = DnsAddresses::new([(id, "127.0.0.1:1".to_owned())]);
     let tcp = Tcp::listen(listener().await, config, book).expect("valid settings");
@@ -166,9 +112,9 @@ async fn a_replica_whose_disk_is_full_is_worth_keeping_but_not_ready_until_there
     assert_eq!(get(admin, "/readyz").await, fine);
 
     for _ in 0..2 {
-        disk.content().is_full = true;
+        disk.fill();
         let waits = client.try_submit(1).expect("the window has room");
-        disk.0.stuck.notified().await;
+        disk.wait_until_stuck().await;
         let full = get(admin, "/readyz").await;
         assert_eq!(full, (503, "the storage is stalled: the log cannot grow\n".to_owned()));
         assert_eq!(get(admin, "/healthz").await, fine, "another process would find the same disk");
@@ -186,7 +132,8 @@ async fn a_replica_whose_disk_is_full_is_worth_keeping_but_not_ready_until_there
 
 #[tokio::test]
 async fn an_embedded_replica_serves_until_one_of_its_tasks_panics() {
-    let data = std::env::temp_dir().join(format!("vsr-server-embedded-{}", std::process::id()));
+    let directory = Directory::default();
+    let data = directory.join("data");
     let any_port = || "127.0.0.1:0".to_owned();
     let options = Options {
         data: data.clone(),
@@ -215,5 +162,4 @@ async fn an_embedded_replica_serves_until_one_of_its_tasks_panics() {
     running.handle().shutdown().await.expect("the replica itself is fine");
     assert_eq!(running.failed().await.code(), 0, "a stop that the application asked for is no failure");
     running.shutdown().await.expect("it has stopped without an error");
-    std::fs::remove_dir_all(data).expect("it is ours");
 }

@@ -3,6 +3,7 @@
 use super::{OptionsError, Settings, paths};
 use crate::{
     auth::Password,
+    program::without_editor_marks,
     tls::{Tls, TlsFiles},
 };
 use std::{
@@ -126,11 +127,6 @@ pub fn parse_password(bytes: &[u8]) -> Result<Password, &'static str> {
     } else {
         Ok(Password::from(text.to_owned()))
     }
-}
-
-/// Drops a byte order mark and final line breaks.
-pub(crate) fn without_editor_marks(text: &str) -> &str {
-    text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n'])
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, OptionsError> {

@@ -3,8 +3,9 @@
 //! Their names alone prove nothing: `BANK_HTTP_PORT` may be the setting `--http-port`, or belong to a Service
 //! `bank-http`. So a variable must also have the value that a service would give it.
 
-use super::layers::Variables;
-use std::net::SocketAddr;
+use std::{ffi::OsString, net::SocketAddr};
+
+pub(super) type Variables<'a> = &'a dyn Fn(&str) -> Option<OsString>;
 
 /// Returns whether the variable `name` describes a service.
 pub(super) fn is_of_service(name: &str, variables: Variables<'_>) -> bool {

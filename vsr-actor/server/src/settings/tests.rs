@@ -1,7 +1,7 @@
 //! Tests of how flags, the environment and the configuration file are merged.
 
 use super::{
-    layers::{flags as definitions, from_variables, is_unknown},
+    loading::{flags as definitions, from_variables, is_unknown},
     *,
 };
 use crate::Program;
@@ -155,13 +155,13 @@ fn peer_and_join_override_each_other_between_layers_only() {
 
 #[test]
 fn join_in_the_file_applies_despite_the_flag_peer_as_in_released_versions() {
-    let path = std::env::temp_dir().join(format!("vsr-server-join-{}.toml", std::process::id()));
+    let directory = vsr_test_support::Directory::default();
+    let path = directory.join("settings.toml");
     std::fs::write(&path, "join = ['b:1']\npeer = ['1=b:1']").expect("writable");
     let given = |line| Settings { config: Some(path.clone()), ..flags(line) };
     let program = Program::new("my-bank");
     let (served, forced) =
         (given("--peer 0=a:1").load(&program), given("--join c:1").load_own_keys(&program));
-    std::fs::remove_file(&path).expect("it exists");
     assert_eq!(served.expect("valid"), flags("--peer 0=a:1 --join b:1"));
     assert_eq!(forced.expect("valid"), flags("--peer 1=b:1 --join c:1"), "force probes both lists");
 }

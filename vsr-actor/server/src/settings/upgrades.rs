@@ -5,7 +5,7 @@
 
 use super::{ClientPortSettings, Layer};
 use serde::Deserialize;
-use std::time::Duration;
+use std::{num::NonZeroU32, time::Duration};
 use vsr_actor::Config;
 
 /// Settings that override fields of the application's [`Config`].
@@ -76,6 +76,9 @@ pub(crate) struct ActorSettings {
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     #[serde(with = "humantime_serde")]
     handler_timeout: Option<Duration>,
+    /// The memory for the caches and the latest changes of the actors, in MiB. Default: 512.
+    #[arg(long, value_name = "N")]
+    actor_memory_mib: Option<NonZeroU32>,
 }
 
 impl Layer for ActorSettings {
@@ -90,6 +93,7 @@ impl Layer for ActorSettings {
                 self.hold_effect_type
             },
             handler_timeout: self.handler_timeout.or(lower.handler_timeout),
+            actor_memory_mib: self.actor_memory_mib.or(lower.actor_memory_mib),
         }
     }
 }
@@ -99,6 +103,8 @@ impl Overrides for ActorSettings {
         self.version.apply(config);
         config.hold_deliveries = self.hold_deliveries.unwrap_or(config.hold_deliveries);
         config.handler_timeout = self.handler_timeout.unwrap_or(config.handler_timeout);
+        config.actor_memory_bytes =
+            self.actor_memory_mib.map_or(config.actor_memory_bytes, |mib| u64::from(mib.get()) << 20);
     }
 
     fn client_port(&self) -> ClientPortSettings {
@@ -173,5 +179,7 @@ mod tests {
         let lower = "hold-version = true\nhold-deliveries = false\nhandler-timeout = '2s'";
         assert_eq!(fields("", lower), (true, false, 2));
         assert_eq!(fields("handler-timeout = '1s'", lower), (true, false, 1));
+        let memory = |upper| applied::<ActorSettings>(upper, "", config.clone()).actor_memory_bytes;
+        assert_eq!([memory(""), memory("actor-memory-mib = 64")], [512 << 20, 64 << 20]);
     }
 }

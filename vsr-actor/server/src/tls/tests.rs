@@ -5,9 +5,9 @@ use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
     ExtendedKeyUsagePurpose, IsCa, KeyIdMethod, KeyPair, RevokedCertParams, date_time_ymd,
 };
-use std::fs;
 use tokio::net::TcpListener;
 use tokio_rustls::rustls::HandshakeKind;
+use vsr_test_support::Directory;
 
 type Ca = CertifiedIssuer<'static, KeyPair>;
 type Change = fn(&mut CertificateParams);
@@ -27,23 +27,15 @@ fn ca(name: &str, parent: Option<&Ca>) -> Ca {
 
 /// A root CA, and a directory that is removed with it.
 struct Files {
-    directory: PathBuf,
+    directory: Directory,
     root: Ca,
 }
 
 impl Files {
-    fn new(name: &str) -> Self {
-        let directory = std::env::temp_dir().join(format!("vsr-server-pki-{name}-{}", std::process::id()));
-        fs::create_dir_all(&directory).expect("writable");
-        let files = Self { directory, root: ca("root", None) };
-        files.write("ca", &files.root.pem());
+    fn new() -> Self {
+        let files = Self { directory: Directory::default(), root: ca("root", None) };
+        files.directory.write("ca", files.root.pem());
         files
-    }
-
-    fn write(&self, name: &str, text: &str) -> PathBuf {
-        let path = self.directory.join(name);
-        fs::write(&path, text).expect("writable");
-        path
     }
 
     /// Writes a key, a certificate and `issuers` into one file.
@@ -54,7 +46,7 @@ impl Files {
         change(&mut params);
         let key = KeyPair::generate().expect("entropy");
         let certificate = params.signed_by(&key, ca).expect("valid").pem();
-        self.write(file, &[&key.serialize_pem(), &certificate, issuers].concat())
+        self.directory.write(file, [&key.serialize_pem(), &certificate, issuers].concat())
     }
 
     fn server(&self, asks_for_certificates: bool) -> Tls {
@@ -67,12 +59,6 @@ impl Files {
         let flags =
             ClientTls { cacert: Some(self.directory.join("ca")), cert: identity.clone(), key: identity };
         flags.connector().expect("valid").expect("with TLS")
-    }
-}
-
-impl Drop for Files {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.directory);
     }
 }
 
@@ -97,7 +83,7 @@ async fn connect(server: &Tls, client: &Connector, host: &str) -> Result<Handsha
 
 #[tokio::test]
 async fn a_certificate_that_clients_would_reject_is_not_used() {
-    let files = Files::new("renewal");
+    let files = Files::new();
     let (server, client, root) = (files.server(false), files.client(None), &files.root);
     let (foreign, namesake, intermediate) = (ca("foreign", None), ca("root", None), ca("sub", Some(root)));
     let cases: [(&str, &Ca, Change, &str); 7] = [
@@ -137,7 +123,7 @@ async fn a_certificate_that_clients_would_reject_is_not_used() {
 
 #[tokio::test]
 async fn sessions_are_not_resumed() {
-    let files = Files::new("resumption");
+    let files = Files::new();
     let server = files.server(true);
     let client = files.client(Some(files.issue("client", "app", &files.root, "", |_| ())));
     for _ in 0..2 {
@@ -147,7 +133,7 @@ async fn sessions_are_not_resumed() {
 
 #[tokio::test]
 async fn a_crl_in_the_ca_file_is_enforced_even_beside_a_bad_certificate() {
-    let files = Files::new("crl");
+    let files = Files::new();
     let server = files.server(true);
     let client = files
         .client(Some(files.issue("client", "app", &files.root, "", |it| it.serial_number = Some(2.into()))));
@@ -167,8 +153,10 @@ async fn a_crl_in_the_ca_file_is_enforced_even_beside_a_bad_certificate() {
         revoked_certs: vec![revoked],
         key_identifier_method: KeyIdMethod::Sha256,
     };
-    files.write("ca", &(files.root.pem() + &crl.signed_by(&files.root).expect("valid").pem().expect("text")));
-    files.write("server", "");
+    files
+        .directory
+        .write("ca", &(files.root.pem() + &crl.signed_by(&files.root).expect("valid").pem().expect("text")));
+    files.directory.write("server", "");
     assert!(server.renew().is_err());
     assert_eq!(
         connect(&server, &client, "db.vsr.example").await,
@@ -178,7 +166,7 @@ async fn a_crl_in_the_ca_file_is_enforced_even_beside_a_bad_certificate() {
 
 #[tokio::test]
 async fn a_failed_handshake_is_explained() {
-    let files = Files::new("explained");
+    let files = Files::new();
     let server = files.server(true);
     let expired =
         files.issue("expired", "app", &files.root, "", |it| it.not_after = date_time_ymd(2020, 1, 1));
@@ -196,7 +184,7 @@ async fn a_failed_handshake_is_explained() {
 
 #[test]
 fn the_time_until_expiry_is_that_of_the_leaf_and_of_the_ca() {
-    let files = Files::new("expiry");
+    let files = Files::new();
     let loaded = files.server(true).loaded();
     let before = SystemTime::now();
     let left: Vec<_> = loaded.identity.seconds_left(loaded.trust.as_ref()).collect();

@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_with_format_1_is_told_the_step() {
+    fn the_report_for_a_group_with_format_1_names_the_next_step() {
         let old = |members| text(&Versions { logs_results: false, ..Versions::example(1, members) });
         assert!(old("1r 1r 1r").ends_with("when that version becomes active."));
         assert!(!old("2r 2r 1r").contains("raise"), "the version has been raised");

@@ -1,6 +1,6 @@
 //! The application's function for one type of effect, without its types.
 
-use super::{Attempt, EffectError};
+use super::{Attempt, EffectError, job::Shared};
 use crate::{
     actors::{
         Effect, Encoded, Failure, GaveUp, PendingEffect,
@@ -13,26 +13,27 @@ use bytes::Bytes;
 use std::marker::PhantomData;
 
 /// The encoded message for the actor, if there is one, or why it cannot be made.
-pub(super) type Outcome = Result<Option<Bytes>, String>;
+pub(in crate::actors) type Outcome = Result<Option<Bytes>, String>;
 
 /// Why an attempt has no outcome.
-pub(super) enum Unfinished {
+pub(in crate::actors) enum Unfinished {
     Failed(EffectError),
-    /// The effect waits for a binary that knows all of it, as after a rollback. It is not given up meanwhile.
-    ForAnotherBinary(Failure),
+    /// It does not count as an attempt. For example, the effect waits for a binary that knows all of it.
+    Unable(String),
 }
 
 #[async_trait]
-pub(super) trait Function: Send + Sync {
+pub(in crate::actors) trait Function: Send + Sync {
     /// `version` is that of this binary.
     async fn run(
         &self,
+        shared: &Shared,
         effect: &PendingEffect,
         version: u32,
         attempt: Attempt,
     ) -> Result<Outcome, Unfinished>;
 
-    fn give_up(&self, effect: &Encoded, gave_up: GaveUp) -> Outcome;
+    fn give_up(&self, effect: &PendingEffect, gave_up: GaveUp) -> Outcome;
 }
 
 pub(super) struct Typed<E, R>(pub(super) R, pub(super) PhantomData<fn(E)>);
@@ -47,6 +48,7 @@ where
 {
     async fn run(
         &self,
+        _: &Shared,
         effect: &PendingEffect,
         version: u32,
         attempt: Attempt,
@@ -54,18 +56,18 @@ where
         let (writer, effect) = (effect.writer, &effect.effect);
         let running = match decode_whole(effect) {
             Ok((_, Some(Loss { field, .. }))) if writer >= version => {
-                return Err(Unfinished::ForAnotherBinary(Failure::unknown_field::<E>(&field, writer)));
+                return Err(Unfinished::Unable(Failure::unknown_field::<E>(&field, writer).to_string()));
             }
             Ok((effect, _)) => (self.0)(effect, attempt),
-            Err(failure) if writer > version => return Err(Unfinished::ForAnotherBinary(failure)),
+            Err(failure) if writer > version => return Err(Unfinished::Unable(failure.to_string())),
             Err(failure) => return Err(Unfinished::Failed(failure.into())),
         };
         let output = running.await.map_err(|error| Unfinished::Failed(error.into()))?;
         Ok(outcome::<E>(effect, Ok(output)))
     }
 
-    fn give_up(&self, effect: &Encoded, gave_up: GaveUp) -> Outcome {
-        outcome::<E>(effect, Err(gave_up))
+    fn give_up(&self, effect: &PendingEffect, gave_up: GaveUp) -> Outcome {
+        outcome::<E>(&effect.effect, Err(gave_up))
     }
 }
 

@@ -11,10 +11,11 @@ use crate::{
     ErrorChain,
     actors::{
         ActorError, GaveUp,
-        connection::{Connection, RETRY_DELAY, is_temporary},
+        connection::{GroupClient, RETRY_DELAY, is_temporary},
         limits::nanoseconds,
         operation::Command,
         state::head::shortened,
+        workflows::Replays,
     },
     observe::{AttemptCounters, effect_span},
     util::panics::{self, caught_future},
@@ -29,14 +30,16 @@ use tokio::{
 };
 use tracing::{Instrument, instrument::WithSubscriber};
 
-const NO_FUNCTION: &str = "no function is registered for it: add one with `Effects::on`";
+const NO_FUNCTION: &str =
+    "no function is registered for it: add one with `Effects::on` or `Effects::workflow`";
 
 const SET_ASIDE: &str = "it is set aside, because the primary has crashed several times in a row during its attempts, \
     which may be the cause: look for a stack overflow or a lack of memory, and then retry it";
 
 /// What the jobs of one runner share.
-pub(super) struct Shared {
-    pub(super) connection: Arc<dyn Connection>,
+pub(in crate::actors) struct Shared {
+    pub(in crate::actors) connection: Arc<dyn GroupClient>,
+    pub(in crate::actors) replays: Replays,
     pub(super) counters: AttemptCounters,
 }
 
@@ -124,16 +127,14 @@ impl Worker {
         let runtime = runtime_for(effect.kind())
             .map_err(|error| Problem::Unable(format!("cannot start its threads: {error}")))?;
         // Format 1 does not say who wrote an effect, so all count as older than this binary.
-        let version = self.version.unwrap_or(u32::MAX);
-        let run = async move { timeout(limit, function.run(&effect, version, attempt)).await };
+        let (version, shared) = (self.version.unwrap_or(u32::MAX), self.shared.clone());
+        let run = async move { timeout(limit, function.run(&shared, &effect, version, attempt)).await };
         let mut task = JoinSet::new();
         task.spawn_on(run.instrument(span).with_current_subscriber(), &runtime);
         let failed = |error| Err(Problem::Failed(error, None));
         let (counter, attempted) = match task.join_next().await.expect("one task was spawned") {
             Ok(Ok(Ok(outcome))) => (&counters.succeeded, Ok(outcome)),
-            Ok(Ok(Err(Unfinished::ForAnotherBinary(failure)))) => {
-                (&counters.failed, Err(Problem::Unable(failure.to_string())))
-            }
+            Ok(Ok(Err(Unfinished::Unable(reason)))) => (&counters.failed, Err(Problem::Unable(reason))),
             Ok(Ok(Err(Unfinished::Failed(error)))) => {
                 let problem = panics::caught(move || {
                     Problem::Failed(ErrorChain(&*error).to_string(), Advice::of(&*error))
@@ -163,7 +164,7 @@ impl Worker {
         let runtime =
             runtime_for(effect.kind()).map_err(|error| format!("cannot start its threads: {error}"))?;
         let gave_up = GaveUp { reason: shortened(reason).into() };
-        let making = runtime.spawn(async move { function.give_up(&effect.effect, gave_up) });
+        let making = runtime.spawn(async move { function.give_up(&effect, gave_up) });
         making.await.map_err(|error| error.to_string())?
     }
 
@@ -201,7 +202,7 @@ impl Worker {
 
 /// Repeats a command until it is committed. Executing one of a runner's commands twice is harmless.
 pub(super) async fn commit(
-    connection: &dyn Connection,
+    connection: &dyn GroupClient,
     command: Command,
     message: Bytes,
 ) -> Result<(), String> {

@@ -1,20 +1,26 @@
 //! Effects on the world outside the group.
 
 mod config;
-mod function;
-mod job;
+pub(super) mod function;
+pub(super) mod job;
 mod lane;
 mod runner;
 pub(super) mod scheduler;
+mod shape;
 mod threads;
 
 pub use config::{EffectConfig, Retry};
 pub(super) use runner::Listeners;
 
-use super::{Actor, ActorId, ActorTypes, Actors, Effect, state::effects::Kind};
+use super::{
+    Actor, ActorId, ActorTypes, Actors, Effect,
+    state::effects::Kind,
+    workflows::{Code, TURN, Workflow, WorkflowContext, WorkflowError, WorkflowFunction},
+};
 use crate::{Cluster, Handle, Status, TraceContext};
 use function::{Function, Typed};
 use runner::Runner;
+use shape::EffectFunction;
 use std::{
     collections::BTreeMap, error::Error, fmt, future::pending, marker::PhantomData, sync::Arc, time::Duration,
 };
@@ -36,6 +42,14 @@ pub struct Attempt {
     pub number: u32,
     /// The trace of the call that has led to the effect. Its text is the value of the header `traceparent`.
     pub trace: Option<TraceContext>,
+}
+
+impl Attempt {
+    /// Creates a first attempt without a trace, for a test of an effect function. The actor of type `A` with the key
+    /// `actor` has requested it.
+    pub fn new<A: Actor>(actor: impl AsRef<str>, key: impl Into<String>) -> Self {
+        Self { key: key.into(), actor: ActorId::of::<A>(actor.as_ref()), number: 1, trace: None }
+    }
 }
 
 /// The async functions that run a group's [effects](Effect).
@@ -72,6 +86,7 @@ pub struct Attempt {
 #[must_use = "no effect runs before `run` or `run_in`"]
 pub struct Effects {
     functions: BTreeMap<Kind, Registered>,
+    pub(super) workflows: BTreeMap<&'static str, Code>,
     shutdown_timeout: Duration,
 }
 
@@ -84,7 +99,11 @@ struct Registered {
 
 impl Default for Effects {
     fn default() -> Self {
-        Self { functions: BTreeMap::new(), shutdown_timeout: Duration::from_secs(10) }
+        Self {
+            functions: BTreeMap::new(),
+            workflows: BTreeMap::new(),
+            shutdown_timeout: Duration::from_secs(10),
+        }
     }
 }
 
@@ -100,7 +119,10 @@ impl Effects {
     ///
     /// # Panics
     /// If the actor type already has a function for an effect with this name.
-    pub fn on<E, F>(self, run: impl Fn(E, Attempt) -> F + Send + Sync + 'static) -> Self
+    pub fn on<E, F>(
+        self,
+        run: impl Fn(E, Attempt) -> F + EffectFunction<E, EffectError> + Send + Sync + 'static,
+    ) -> Self
     where
         E: Effect,
         F: Future<Output = Result<E::Output, EffectError>> + Send + 'static,
@@ -115,13 +137,13 @@ impl Effects {
     pub fn on_with<E, F>(
         self,
         config: EffectConfig,
-        run: impl Fn(E, Attempt) -> F + Send + Sync + 'static,
+        run: impl Fn(E, Attempt) -> F + EffectFunction<E, EffectError> + Send + Sync + 'static,
     ) -> Self
     where
         E: Effect,
         F: Future<Output = Result<E::Output, EffectError>> + Send + 'static,
     {
-        self.register(config, run)
+        self.register::<E, F, EffectError>(config, run)
     }
 
     /// Like [`on_with`](Self::on_with), for a function with any error type, such as `io::Error` or `anyhow::Error`.
@@ -132,7 +154,7 @@ impl Effects {
     pub fn register<E, F, X>(
         mut self,
         config: EffectConfig,
-        run: impl Fn(E, Attempt) -> F + Send + Sync + 'static,
+        run: impl Fn(E, Attempt) -> F + EffectFunction<E, X> + Send + Sync + 'static,
     ) -> Self
     where
         E: Effect,
@@ -147,6 +169,43 @@ impl Effects {
             "the actor type {actor:?} has two effects named {name:?}: change one `NAME`"
         );
         self
+    }
+
+    /// Registers the code of one type of [workflow](super::workflows). To give it a client or settings, capture them in
+    /// a closure: `move |order, cx| checkout(order, cx, client.clone())`.
+    ///
+    /// # Panics
+    /// If a workflow with this name has code already.
+    pub fn workflow<W: Workflow, F>(
+        mut self,
+        code: impl Fn(W, WorkflowContext<W>) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<W::Output, WorkflowError>> + Send + 'static,
+    {
+        let replaced = self.workflows.insert(W::NAME, Code::new(code));
+        assert!(replaced.is_none(), "two workflows are named {:?}: change one `NAME`", W::NAME);
+        self.step_config::<W>(TURN, EffectConfig::new().concurrency(TURNS_MAX))
+    }
+
+    /// Sets the timeout, the retries and the limits of the [steps](WorkflowContext::step) with this name, in all
+    /// workflows of type `W`. Other steps have the default settings.
+    ///
+    /// # Panics
+    /// Unless [`workflow`](Self::workflow) has registered the code of `W`.
+    pub fn step_config<W: Workflow>(mut self, name: &'static str, config: EffectConfig) -> Self {
+        let Some(code) = self.workflows.get(W::NAME).cloned() else {
+            panic!("the workflow {:?} has no code: call `Effects::workflow` first", W::NAME);
+        };
+        let function = Arc::new(WorkflowFunction(code));
+        self.functions.insert((W::NAME.into(), name.into()), Registered { name, config, function });
+        self
+    }
+
+    /// Steps need no registration, and share the function of their workflow's turns.
+    fn function_for(&self, (actor, name): Kind) -> Option<Arc<dyn Function>> {
+        let name = if self.workflows.contains_key(actor.as_str()) { TURN.into() } else { name };
+        self.functions.get(&(actor, name)).map(|it| it.function.clone())
     }
 
     /// Sets how long [`run_until`](Self::run_until) waits for the attempts in flight. The default is 10 s.
@@ -240,6 +299,9 @@ async fn lead_while_primary<T: ActorTypes, const VERSION: u32>(
         current = next;
     }
 }
+
+/// The most turns of one type of workflow that are in flight. Each is short, but holds its place until it is committed.
+const TURNS_MAX: usize = 1024;
 
 /// The status changes with every commit, but only the role matters here.
 const STATUS_INTERVAL: Duration = Duration::from_millis(10);

@@ -84,8 +84,11 @@ pub(super) struct Jobs {
 
 impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
     pub(super) fn new(effects: Effects, client: Client<Actors<T, VERSION>>) -> Self {
-        let shared =
-            Arc::new(Shared { connection: Arc::new(client.clone()), counters: AttemptCounters::new() });
+        let shared = Arc::new(Shared {
+            connection: Arc::new(client.clone()),
+            replays: Default::default(),
+            counters: AttemptCounters::new(),
+        });
         let scheduler = Scheduler::new(effects.functions.iter().map(|(kind, it)| (kind.clone(), it.config)));
         let (tasks, aborts, logged) = Default::default();
         Self {
@@ -128,7 +131,7 @@ impl Jobs {
         for job in plan.jobs {
             let (sender, abort) = oneshot::channel();
             self.aborts.insert(job.effect.id, sender);
-            let function = self.effects.functions.get(&job.effect.kind()).map(|it| it.function.clone());
+            let function = self.effects.function_for(job.effect.kind());
             let version = pending.has_results.then_some(version);
             let worker = Worker { job, function, version, shared: self.shared.clone() };
             self.tasks.spawn(async move {

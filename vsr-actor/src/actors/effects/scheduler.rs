@@ -8,11 +8,10 @@ use super::{
     EffectConfig,
     lane::{Lane, Ticket},
 };
-#[cfg(feature = "inject")]
-use crate::actors::inject::{self, Bug};
 use crate::{
     actors::{
         EffectStatus, PendingEffect, Position,
+        bugs::Bug,
         state::{
             State,
             effects::{EffectTable, Kind},
@@ -176,8 +175,7 @@ impl Scheduler {
         let term = self.term.unwrap_or(first);
         self.term = Some(Term { revision: table.revision, ..term });
         let mut ids = mem::take(&mut self.ended);
-        #[cfg(feature = "inject")]
-        if table.revision != term.revision && inject::has(Bug::ForgetBackoff) {
+        if table.revision != term.revision && Bug::ForgetBackoff.is_planted() {
             self.known.values_mut().for_each(|known| known.commands.0 = u32::MAX);
             self.cursor.0 = None;
         }

@@ -2,20 +2,27 @@
 //!
 //! New work is refused before accepted work waits, and accepted work fails only if messages keep multiplying.
 
-use super::engine::Stopped;
 use crate::actors::{
     ActorId, Failure,
-    context::Output,
     limits::{OVERFLOW_FACTOR, is_full},
+    outputs::Output,
     state::{Head, waiting::Cause},
+    types::Failed,
+    workflows::TURN,
 };
-use smol_str::SmolStr;
 
 /// No call may send a message once the queued and parked ones fill the queue this many times over.
 const PARKED_FACTOR: u64 = 4;
 
 /// The messages that wait for one actor may take this share of the limit, before calls that add one are refused.
 const MAILBOX_SHARE: u64 = 10;
+
+/// Why a handler's changes were dropped.
+pub(super) enum Stopped {
+    Failed(Failed),
+    /// Nothing was recorded, and the handler runs again later.
+    Waits(Cause),
+}
 
 /// Checks the outputs of a call to `actor`. It leaves the room to waiting actors if the primary `delivers`.
 pub(super) fn check_call(
@@ -27,7 +34,11 @@ pub(super) fn check_call(
     outputs.iter().try_for_each(|output| match output {
         Output::Send(to, _) => check_receiver(head, to),
         Output::Effect(name, _) => {
-            let kind = (actor.type_name.clone(), SmolStr::new_static(name));
+            // The result of a turn is a message, which waits if the workflow's next step has no room.
+            if name == TURN {
+                check_receiver(head, actor)?;
+            }
+            let kind = (actor.type_name.clone(), name.clone());
             let is_refused = head.effects.is_full(&kind, head.limits.effects_max)
                 || delivers && head.waiting.has_line(&Cause::Effects(kind));
             if is_refused { Err(Failure::overloaded("effects_max")) } else { Ok(()) }
@@ -61,7 +72,7 @@ pub(super) fn check_delivery(
     for output in outputs {
         sends += u64::from(matches!(output, Output::Send(..)));
         if let Output::Effect(name, _) = output {
-            let kind = (actor.type_name.clone(), SmolStr::new_static(name));
+            let kind = (actor.type_name.clone(), name.clone());
             if head.effects.is_full(&kind, head.limits.effects_max) {
                 return Err(Stopped::Waits(Cause::Effects(kind)));
             }

@@ -2,21 +2,26 @@
 
 use super::{
     RESULT_BYTES,
-    engine::{Engine, Message, Stopped},
-    handler::Source,
+    capacity::Stopped,
+    engine::{Engine, Message},
 };
 #[cfg(feature = "inject")]
-use crate::actors::inject::{self, Bug};
+use crate::actors::inject;
 use crate::{
     actors::{
         ActorId, Encoded,
-        context::Fired,
+        ask::Extra,
+        bugs::Bug,
         limits::is_full,
+        outputs::{Fired, Output},
         results::Step,
-        state::{Envelope, Head, head::shortened, record::Record, waiting::Cause},
+        state::{Envelope, Head, head::shortened, record::ActorRecord, store::Due, waiting::Cause},
+        types::Source,
     },
     observe::commit_span,
 };
+use std::collections::BTreeSet;
+use vsr_disk::ReadError;
 
 /// How a delivery has ended.
 #[derive(PartialEq)]
@@ -35,63 +40,65 @@ impl Engine<'_> {
     }
 
     /// Gives up to `count` turns to the actors whose wait is over.
-    pub(super) fn resume_waiting(&mut self, count: u64, is_over: &impl Fn() -> bool) {
+    pub(super) fn resume_waiting(
+        &mut self,
+        count: u64,
+        is_over: &impl Fn() -> bool,
+    ) -> Result<(), ReadError> {
         for done in 0..count {
             let next = self.fork.head.next_waiter().filter(|_| self.may_deliver(done, is_over));
-            let Some(to) = next.cloned() else { return };
+            let Some(to) = next.cloned() else { break };
             let first = self.fork.head.waiting.messages_of(&to).next().map(|(_, parked)| parked.clone());
             // The older one goes first, so that neither timers nor messages starve.
             let until = first.as_ref().map_or(self.commit.timestamp, |parked| parked.since);
-            let proceed = |takes_message| Step::Proceed((&to).into(), takes_message);
-            if self.due_by(&to, until).is_some() {
-                self.fire(&to, Some(&proceed(false)));
+            let (proceed, old) =
+                (|takes_message| Step::Proceed((&to).into(), takes_message), self.record(&to)?);
+            if due_by(old.as_ref(), until).is_some() {
+                self.fire(&to, Some(&proceed(false)))?;
             } else if let Some(parked) = first {
-                self.deliver_message(&parked.envelope, Some(&proceed(true)));
+                self.deliver_message(&parked.envelope, Some(&proceed(true)))?;
             } else {
-                self.emit(&proceed(false));
+                self.emit_move(&proceed(false), &to, old.as_deref());
             }
         }
+        Ok(())
     }
 
-    pub(super) fn fire_timers(&mut self, count: u64, is_over: &impl Fn() -> bool) {
-        let now = self.commit.timestamp;
-        #[cfg(feature = "inject")]
-        let now = if inject::has(Bug::FireEarly) { now + 1_000_000_000 } else { now };
-        let mut due = self.fork.overlay.due(self.committed, &self.fork.head.waiting, now, count);
+    pub(super) fn due(&self, now: u64, count: u64) -> Result<BTreeSet<Due>, ReadError> {
+        self.slice.reading(|| self.fork.overlay.due(self.committed, &self.fork.head.waiting, now, count))
+    }
+
+    pub(super) fn fire_timers(&mut self, count: u64, is_over: &impl Fn() -> bool) -> Result<(), ReadError> {
+        let now = self.commit.timestamp + if Bug::FireEarly.is_planted() { 1_000_000_000 } else { 0 };
+        let mut due = self.due(now, count)?;
         for fired in 0..count {
             // Timers wait for a full queue, but not forever, because it may never drain.
             let Head { queue, queue_bytes, limits, .. } = &self.fork.head;
             if !self.may_deliver(fired, is_over)
                 || fired > 0 && is_full(queue.len(), *queue_bytes, limits.queue_max, 1)
             {
-                return;
+                break;
             }
-            let Some((_, to)) = due.pop_first() else { return };
-            #[cfg(feature = "inject")]
-            if fired == 1 && inject::has(Bug::LoseTimer) {
-                let old =
-                    self.fork.overlay.record(self.committed, &to).expect("an actor with a timer exists");
-                let mut record = Record::of(&old);
+            let Some((_, to)) = due.pop_first().filter(|(due, _)| *due <= now) else { break };
+            if fired == 1 && Bug::LoseTimer.is_planted() {
+                let old = self.record(&to)?.expect("an actor with a timer exists");
+                let mut record = ActorRecord::of(&old);
                 record.timers.remove(0);
                 self.emit(&Step::Handled((&to).into()));
                 self.write(&to, Some(&old), Some(&record));
                 continue;
             }
-            if self.fire(&to, None) != Delivered::Waits {
-                due.extend(self.due_by(&to, now).map(|due| (due, to)));
+            if self.fire(&to, None)? != Delivered::Waits {
+                due.extend(due_by(self.record(&to)?.as_ref(), now).map(|due| (due, to)));
             }
         }
-    }
-
-    /// Returns the time of an actor's first timer, unless that is after `time`.
-    fn due_by(&self, actor: &ActorId, time: u64) -> Option<u64> {
-        Record::of(&self.fork.overlay.record(self.committed, actor)?).first_due().filter(|due| *due <= time)
+        Ok(())
     }
 
     /// Fires an actor's first timer.
-    fn fire(&mut self, to: &ActorId, take: Option<&Step<'_>>) -> Delivered {
-        let old = self.fork.overlay.record(self.committed, to).expect("an actor with a timer exists");
-        let mut record = Record::of(&old);
+    fn fire(&mut self, to: &ActorId, take: Option<&Step<'_>>) -> Result<Delivered, ReadError> {
+        let old = self.record(to)?.expect("an actor with a timer exists");
+        let mut record = ActorRecord::of(&old);
         let (timer, missed) = record.take_timer(self.commit.timestamp);
         let (writer, fired) =
             (record.writer_of(&timer), Fired { due: timer.due, missed, repeats: timer.period > 0 });
@@ -107,43 +114,52 @@ impl Engine<'_> {
             record.set_writer(record.writer());
             self.write(to, Some(&old), Some(&record));
         }
-        delivered
+        Ok(delivered)
     }
 
-    pub(super) fn deliver_queued(&mut self, count: u64, is_over: &impl Fn() -> bool) {
+    pub(super) fn deliver_queued(
+        &mut self,
+        count: u64,
+        is_over: &impl Fn() -> bool,
+    ) -> Result<(), ReadError> {
         for done in 0..count {
             let next = self.fork.head.queue.first().filter(|_| self.may_deliver(done, is_over));
-            let Some((_, envelope)) = next.cloned() else { return };
-            let is_behind_others = self.fork.head.waiting.get(&envelope.to).is_some();
-            #[cfg(feature = "inject")]
-            let is_behind_others = is_behind_others && !inject::has(Bug::OvertakeWaiting);
-            #[cfg(feature = "inject")]
-            if self.fork.head.queue.len() == 1 && inject::has(Bug::DoubleDelivery) {
-                self.deliver_message(&envelope, None);
+            let Some((_, envelope)) = next.cloned() else { break };
+            let is_behind_others =
+                self.fork.head.waiting.get(&envelope.to).is_some() && !Bug::OvertakeWaiting.is_planted();
+            if self.fork.head.queue.len() == 1 && Bug::DoubleDelivery.is_planted() {
+                self.deliver_message(&envelope, None)?;
             }
-            if is_behind_others || self.deliver_message(&envelope, Some(&Step::Dequeue)) == Delivered::Waits {
+            if is_behind_others || self.deliver_message(&envelope, Some(&Step::Dequeue))? == Delivered::Waits
+            {
                 self.emit(&Step::Park);
             }
         }
+        Ok(())
     }
 
-    fn deliver_message(&mut self, envelope: &Envelope, take: Option<&Step<'_>>) -> Delivered {
-        let old = self.fork.overlay.record(self.committed, &envelope.to);
-        let record = old.as_deref().map_or_else(Record::default, Record::of);
-        self.deliver(envelope, (old.as_deref(), record), None, take)
+    fn deliver_message(
+        &mut self,
+        envelope: &Envelope,
+        take: Option<&Step<'_>>,
+    ) -> Result<Delivered, ReadError> {
+        let old = self.record(&envelope.to)?;
+        let record = old.as_deref().map_or_else(ActorRecord::default, ActorRecord::of);
+        Ok(self.deliver(envelope, (old.as_deref(), record), None, take))
     }
 
     /// Handles a message, or makes its actor wait. `take` is the step that removes the message from its place.
     fn deliver(
         &mut self,
         Envelope { to, from, message, writer, trace }: &Envelope,
-        stored: (Option<&[u8]>, Record<'_>),
+        stored: (Option<&[u8]>, ActorRecord<'_>),
         timer: Option<Fired>,
         take: Option<&Step<'_>>,
     ) -> Delivered {
         let _span = trace.map(|trace| commit_span(trace, self.commit.op, self.commit.view).entered());
         #[cfg(feature = "inject")]
         inject::delivers(message, timer.is_some());
+        let old = stored.0;
         let handled = if self.fork.head.pauses(to) {
             Err(Stopped::Waits(Cause::DeadLetters))
         } else {
@@ -153,10 +169,18 @@ impl Engine<'_> {
         match handled {
             Ok(()) => Delivered::Handled,
             Err(Stopped::Waits(cause)) => {
-                self.emit(&Step::Wait(to.into(), cause));
+                self.emit_move(&Step::Wait(to.into(), cause), to, old);
                 Delivered::Waits
             }
             Err(Stopped::Failed(failed)) => {
+                if let (Some(Extra::Ask(then)), Some(asker)) = (Extra::split(message).0, from) {
+                    failed.warn_of_panic(to);
+                    let answer = Extra::Answer(Err(failed.failure)).with(&then);
+                    #[cfg(feature = "inject")]
+                    inject::answers(&answer);
+                    self.emit_outputs(&[Output::Send(asker.clone(), answer)], *trace);
+                    return Delivered::Handled;
+                }
                 let (id, reason) = (self.fork.head.failed, failed.reason());
                 let (from, reason) = (from.as_ref().map(Into::into), shortened(&reason));
                 tracing::warn!(target: "vsr::actors", actor = %to, id, reason, "a message became a dead letter");
@@ -165,4 +189,9 @@ impl Engine<'_> {
             }
         }
     }
+}
+
+/// Returns the time of an actor's first timer, unless that is after `time`.
+fn due_by(record: Option<&Encoded>, time: u64) -> Option<u64> {
+    ActorRecord::of(record?).first_due().filter(|due| *due <= time)
 }

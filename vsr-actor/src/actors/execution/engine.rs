@@ -2,28 +2,28 @@
 
 use super::{
     Buffers, Committed, Fork,
-    capacity::{check_call, check_delivery},
-    handler::{Delivery, Source},
+    capacity::{Stopped, check_call, check_delivery},
 };
 #[cfg(feature = "inject")]
-use crate::actors::inject::{self, Bug};
+use crate::actors::inject;
 use crate::{
     Commit, TraceContext,
     actors::{
-        ActorId, Failure,
-        context::{Call, Fired, Output},
+        ActorId, Encoded, Failure,
+        bugs::Bug,
         limits::{at_most, check_idempotency_key, check_key, nanoseconds},
-        operation::{Command, Idempotency, append, split_request},
-        results::{Change, Cursor, Header, Step, patch},
+        operation::{Command, Idempotency, split_request},
+        outputs::{Fired, Output},
+        results::{Before, Change, Cursor, Header, Step, patch},
         state::{
             Head,
             idempotency::{Stored, scoped},
-            record::Record,
+            record::ActorRecord,
             store::Timers,
             waiting::Cause,
         },
-        types::Failed,
-        value::encode,
+        types::{Call, Delivery, Source},
+        value::{append, encode},
     },
     encoding::results::Slice,
     observe::commit_span,
@@ -31,6 +31,7 @@ use crate::{
 };
 use smol_str::SmolStr;
 use std::time::Duration;
+use vsr_disk::ReadError;
 
 /// How long one result continues with timers and queued messages. Later ticks do the rest.
 const DELIVERY_TIME: Duration = Duration::from_millis(50);
@@ -43,6 +44,19 @@ pub(super) struct Engine<'a> {
     cursor: Cursor,
 }
 
+/// Why a request has no reply.
+enum Unanswered {
+    Refused(Failure),
+    /// It must not look like a failure of the actor, so it ends the whole work.
+    Unread(ReadError),
+}
+
+impl<F: Into<Failure>> From<F> for Unanswered {
+    fn from(failure: F) -> Self {
+        Self::Refused(failure.into())
+    }
+}
+
 /// A message for a handler.
 pub(super) struct Message<'a> {
     pub(super) to: &'a ActorId,
@@ -52,13 +66,6 @@ pub(super) struct Message<'a> {
     pub(super) timer: Option<Fired>,
     /// The step that removes it from where it is stored.
     pub(super) take: Option<&'a Step<'a>>,
-}
-
-/// Why a handler's changes were dropped.
-pub(super) enum Stopped {
-    Failed(Failed),
-    /// Nothing was recorded, and the handler runs again later.
-    Waits(Cause),
 }
 
 impl<'a> Engine<'a> {
@@ -74,9 +81,7 @@ impl<'a> Engine<'a> {
         result.push(0);
         append(&Header { distance, writer }, result);
         let cursor = Cursor::begin(&mut fork.head, commit, writer);
-        let begins_era = !std::mem::replace(&mut fork.has_era, true);
-        #[cfg(feature = "inject")]
-        let begins_era = begins_era && !inject::has(Bug::KeepEra);
+        let begins_era = !std::mem::replace(&mut fork.has_era, true) && !Bug::KeepEra.is_planted();
         let mut engine = Self { fork, committed, commit, slice, cursor };
         if begins_era {
             engine.emit(&Step::BeginEra(mix(commit.seed ^ mix(commit.view.0))));
@@ -88,17 +93,37 @@ impl<'a> Engine<'a> {
         emit(step, &mut self.cursor, &mut self.fork.head, &mut self.fork.buffers.result)
     }
 
-    pub(super) fn request(mut self, operation: &[u8], trace: Option<TraceContext>) {
+    pub(super) fn record(&self, actor: &ActorId) -> Result<Option<Encoded>, ReadError> {
+        self.fork.overlay.record(self.committed, actor, self.slice)
+    }
+
+    /// Emits a step that takes a message from its place, or that makes its actor wait. `stored` is that actor.
+    pub(super) fn emit_move(&mut self, step: &Step<'_>, actor: &ActorId, stored: Option<&[u8]>) {
+        self.emit(step);
+        if matches!(step, Step::Wait(..) | Step::Proceed(..))
+            && let Some(due) = stored.and_then(|record| ActorRecord::of(record).first_due())
+        {
+            self.emit(&Step::Reindex(actor.into(), due));
+            // The committed index does not know of this yet.
+            self.fork.overlay.put(self.commit.op.0, actor, stored);
+        }
+    }
+
+    pub(super) fn request(mut self, operation: &[u8], trace: Option<TraceContext>) -> Result<(), ReadError> {
         // A caller waits for its own messages, but hardly for those of others.
         let has_backlog = self.fork.head.has_deliveries();
         let mut reply = Vec::new();
         let span = trace.map(|trace| commit_span(trace, self.commit.op, self.commit.view).entered());
-        let executed = self.execute(operation, trace, &mut reply);
+        let executed = match self.execute(operation, trace, &mut reply) {
+            Err(Unanswered::Unread(error)) => return Err(error),
+            Err(Unanswered::Refused(failure)) => Err(failure),
+            Ok(()) => Ok(()),
+        };
         drop(span);
         if self.fork.head.has_deliveries() {
             let is_over = self.slice.timer(if has_backlog { Slice::LENGTH } else { DELIVERY_TIME });
-            self.resume_waiting(self.fork.head.limits.deliveries_per_request, &is_over);
-            self.deliver_queued(self.fork.head.limits.deliveries_per_request, &is_over);
+            self.resume_waiting(self.fork.head.limits.deliveries_per_request, &is_over)?;
+            self.deliver_queued(self.fork.head.limits.deliveries_per_request, &is_over)?;
         }
         match executed {
             Ok(()) => self.emit(&Step::Reply(&reply)),
@@ -107,16 +132,19 @@ impl<'a> Engine<'a> {
                 self.emit(&Step::Refusal(&reply))
             }
         };
+        Ok(())
     }
 
-    pub(super) fn tick(mut self) {
+    pub(super) fn tick(mut self) -> Result<(), ReadError> {
         let (count, is_over) = (self.fork.head.limits.deliveries_per_tick, self.slice.timer(DELIVERY_TIME));
         self.emit(&Step::Tick);
-        self.expire_keys(count);
-        self.resume_waiting(count, &is_over);
-        self.fire_timers(count, &is_over);
-        self.deliver_queued(count, &is_over);
+        self.resume_waiting(count, &is_over)?;
+        self.fire_timers(count, &is_over)?;
+        self.deliver_queued(count, &is_over)?;
+        let next = self.due(self.commit.timestamp, 1)?.pop_first();
+        self.emit(&Step::NextTimer(next.as_ref().map(|(due, actor)| (*due, actor.into()))));
         self.emit(&Step::Reply(&[]));
+        Ok(())
     }
 
     fn execute(
@@ -124,7 +152,7 @@ impl<'a> Engine<'a> {
         operation: &[u8],
         trace: Option<TraceContext>,
         reply: &mut Vec<u8>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), Unanswered> {
         let (command, message) =
             split_request(operation).map_err(|why| Failure::unencodable::<Command>(why.to_string()))?;
         // The message for an effect often contains the effect, so it may be twice as large.
@@ -142,7 +170,7 @@ impl<'a> Engine<'a> {
             }
             _ => {}
         }
-        encode(&self.emit(&Step::Command(command, message)), reply)
+        Ok(encode(&self.emit(&Step::Command(command, message)), reply)?)
     }
 
     fn call(
@@ -151,24 +179,20 @@ impl<'a> Engine<'a> {
         idempotency: Option<Idempotency>,
         (message, trace): (&[u8], Option<TraceContext>),
         reply: &mut Vec<u8>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), Unanswered> {
         check_key(to.key())?;
         let mut new_key = None;
         if let Some(idempotency) = idempotency {
             let Some(key) = self.check_repeat(to, &idempotency, message, reply)? else { return Ok(()) };
             new_key = Some(key);
         }
-        let old = self.fork.overlay.record(self.committed, to);
-        let record = old.as_deref().map_or_else(Record::default, Record::of);
+        let old = self.record(to).map_err(Unanswered::Unread)?;
+        let record = old.as_deref().map_or_else(ActorRecord::default, ActorRecord::of);
         let message = Message { to, from: None, bytes: message, trace, timer: None, take: None };
         if let Err(stopped) = self.handle(message, (old.as_deref(), record), Source::Caller(reply)) {
-            let Stopped::Failed(Failed { failure, panic }) = stopped else {
-                unreachable!("a call never waits")
-            };
-            if let Some(panic) = panic {
-                tracing::warn!(target: "vsr::actors", actor = %to, panic, "an actor panicked in a request");
-            }
-            return Err(failure);
+            let Stopped::Failed(failed) = stopped else { unreachable!("a call never waits") };
+            failed.warn_of_panic(to);
+            return Err(failed.failure.into());
         }
         if self.fork.head.waiting.get(to).is_some_and(|it| matches!(it.cause, Cause::Effects(_))) {
             // The call may have removed the need for the effect, as by cancelling a timer.
@@ -176,7 +200,7 @@ impl<'a> Engine<'a> {
         }
         if let Some((key, fingerprint)) = new_key {
             self.emit(&Step::Key(&key, fingerprint));
-            let stored = Stored::new(&key, fingerprint, reply, reply.len() as u64);
+            let stored = Stored::new(&key, fingerprint, reply, reply.len() as u64, self.commit.timestamp);
             self.fork.overlay.put_key(self.commit.op.0, key, stored);
         }
         Ok(())
@@ -190,45 +214,53 @@ impl<'a> Engine<'a> {
         Idempotency { key, hash }: &Idempotency,
         message: &[u8],
         reply: &mut Vec<u8>,
-    ) -> Result<Option<(SmolStr, u64)>, Failure> {
+    ) -> Result<Option<(SmolStr, u64)>, Unanswered> {
         check_idempotency_key(key)?;
-        // More keys expire than are added, so that a full table accepts new ones without a tick.
-        let makes_room = self.expire_keys(2);
+        let (now, retention) =
+            (self.commit.timestamp, nanoseconds(self.fork.head.limits.idempotency_retention));
         let (key, compare) = (scoped(to, key), (self.fork.binary.find)(&to.type_name)?.compare);
-        let first = self.fork.overlay.key(self.committed, &key);
+        let first = self.fork.overlay.key(self.committed, &key, self.slice).map_err(Unanswered::Unread)?;
+        let first = first.as_ref().filter(|first| first.time.saturating_add(retention) > now);
         // With the handler's identity, a repeat would fail while an equal message is overdue.
         self.slice.enter(!identity(to, message))?;
         let compared = caught(|| compare(message, first.map(|it| it.hash))).map_err(|_| Failure::Panicked)?;
-        let bytes = self.committed.keys.bytes + self.fork.overlay.key_bytes;
         match (first, compared?) {
             // Format 1 has stored the caller's hash.
             (Some(first), (_, is_repeat)) if is_repeat || first.hash == *hash => {
                 reply.extend_from_slice(&first.reply);
                 Ok(None)
             }
-            (Some(_), _) => Err(Failure::KeyReused),
-            (None, _) if bytes >= self.fork.head.limits.idempotency_bytes_max && !makes_room => {
-                Err(Failure::overloaded("idempotency_bytes_max"))
+            (Some(_), _) => Err(Failure::KeyReused.into()),
+            (None, (fingerprint, _)) => {
+                self.check_room_for_key(now, retention)?;
+                Ok(Some((key, fingerprint)))
             }
-            (None, (fingerprint, _)) => Ok(Some((key, fingerprint))),
         }
     }
 
-    /// Returns whether any key is old enough.
-    fn expire_keys(&mut self, count: u64) -> bool {
-        let retention = nanoseconds(self.fork.head.limits.idempotency_retention);
-        let is_due = self.committed.keys.has_expired(self.commit.timestamp, retention);
-        if is_due {
-            self.emit(&Step::ExpireKeys(count));
+    fn check_room_for_key(&self, now: u64, retention: u64) -> Result<(), Failure> {
+        let Committed { keys, below, is_on_disk, .. } = self.committed;
+        let (limit, bytes_max) = if *is_on_disk {
+            ("idempotency_disk_bytes_max", self.fork.head.disk_limits.idempotency_disk_bytes_max)
+        } else {
+            ("idempotency_bytes_max", self.fork.head.limits.idempotency_bytes_max)
+        };
+        let bytes = keys.bytes
+            + self.fork.overlay.key_bytes
+            + below.as_ref().map_or(0, |it| it.key_usage(now, retention).1);
+        // Storing a key forgets two that have expired.
+        if bytes < bytes_max || keys.has_expired(now, retention) {
+            Ok(())
+        } else {
+            Err(Failure::overloaded(limit))
         }
-        is_due
     }
 
     /// Runs a handler on `record`, which replaces the bytes `old`. Records all that it did, or nothing.
     pub(super) fn handle(
         &mut self,
         Message { to, from, bytes: message, trace, timer, take }: Message<'_>,
-        (old, mut record): (Option<&[u8]>, Record<'_>),
+        (old, mut record): (Option<&[u8]>, ActorRecord<'_>),
         source: Source<'_>,
     ) -> Result<(), Stopped> {
         let mut outputs = std::mem::take(&mut self.fork.buffers.outputs);
@@ -245,7 +277,7 @@ impl<'a> Engine<'a> {
                 actor: to,
                 sender: from,
                 limits: &head.limits,
-                find: binary.find,
+                find: Some(binary.find),
                 seed: (commit.seed ^ mix(head.handled + 1)).into(),
                 writer: Some(binary.version),
                 position: head.history.head(),
@@ -278,20 +310,24 @@ impl<'a> Engine<'a> {
         if let Some(failed) = ended {
             #[cfg(feature = "inject")]
             inject::handled(to, from, &outputs, failed, head.history.head(), Some(record.state));
-            take.into_iter().for_each(|step| _ = self.emit(step));
+            take.into_iter().for_each(|step| self.emit_move(step, to, old));
             self.emit(&if failed.is_none() { Step::Handled(to.into()) } else { Step::Failed(to.into()) });
         }
         if handled.is_ok() {
-            let record = Record { version: commit.version, state: &outputs.bytes, ..record };
+            let record = ActorRecord { version: commit.version, state: &outputs.bytes, ..record };
             self.write(to, old, Some(&record).filter(|_| !outputs.deletes));
             self.emit_outputs(&outputs.list, trace);
+            outputs
+                .status
+                .into_iter()
+                .for_each(|(before, after)| _ = self.emit(&Step::Workflow(before, after)));
         }
         outputs.clear();
         self.fork.buffers.outputs = outputs;
         handled
     }
 
-    fn emit_outputs(&mut self, outputs: &[Output], trace: Option<TraceContext>) {
+    pub(super) fn emit_outputs(&mut self, outputs: &[Output], trace: Option<TraceContext>) {
         for output in outputs {
             if self.cursor.trace != trace && matches!(output, Output::Send(..) | Output::Effect(..)) {
                 self.emit(&Step::Trace(trace));
@@ -307,7 +343,7 @@ impl<'a> Engine<'a> {
     }
 
     /// Records that an actor's bytes change from `old` to `record`, unless they stay the same.
-    pub(super) fn write(&mut self, actor: &ActorId, old: Option<&[u8]>, record: Option<&Record<'_>>) {
+    pub(super) fn write(&mut self, actor: &ActorId, old: Option<&[u8]>, record: Option<&ActorRecord<'_>>) {
         let Fork { overlay, head, buffers: Buffers { record: bytes, patch, result, .. }, .. } =
             &mut *self.fork;
         let new = record.map(|record| {
@@ -317,15 +353,21 @@ impl<'a> Engine<'a> {
         if new == old {
             return;
         }
-        let before = old.map(Record::of).filter(|it| it.written_by.is_some()).map(|it| Timers::of(&it));
-        let change = match (old.filter(|_| before.is_some()), new) {
-            (Some(old), Some(new)) if patch::write(old, new, patch) => Change::Patch(patch),
-            (_, Some(new)) => Change::Put(new),
-            (_, None) => Change::Delete,
+        let before = match old.map(ActorRecord::of) {
+            Some(old) if old.written_by.is_some() => Before::Result(Timers::of(&old)),
+            Some(old) => Before::Format1(Timers::of(&old)),
+            None => Before::Absent,
+        };
+        let change = match (before, old, new) {
+            (Before::Result(before), Some(old), Some(new)) if patch::write(old, new, patch) => {
+                let after = record.map(Timers::of).filter(|after| *after != before);
+                after.map_or(Change::Patch(patch), |after| Change::PatchWithTimers(patch, after))
+            }
+            (.., Some(new)) => Change::Put(new),
+            (.., None) => Change::Delete,
         };
         emit(&Step::Write { before, change }, &mut self.cursor, head, result);
-        #[cfg(feature = "inject")]
-        if inject::has(Bug::ForgetOverlay) {
+        if Bug::ForgetOverlay.is_planted() {
             return;
         }
         overlay.put(self.commit.op.0, actor, new);

@@ -3,41 +3,25 @@
 use crate::{
     actors::{
         Actor, ActorContext, Failure,
-        context::Call,
+        ask::Extra,
         limits::at_most,
-        state::record::Record,
-        types::{Failed, check_active, upgraded},
-        value::{Loss, decode, decode_whole, encode_checked, encode_stored},
+        outputs::Output,
+        state::record::ActorRecord,
+        types::{Call, Delivery, Failed, Source, check_active, upgraded},
+        value::{Loss, decode, decode_whole, encode_checked, encode_stored, encoded_checked},
     },
     codec::{Ignored, lost_field, with_unknown_fields},
     util::panics::caught,
 };
 
-/// Runs the handler, and updates the timers and the writer of the record. The new state is left in the call's
-/// outputs.
-pub(in crate::actors) type Handle = fn(Call<'_>, &mut Record<'_>, Delivery<'_>) -> Result<(), Failed>;
-
-/// A message for a handler.
-pub(in crate::actors) struct Delivery<'a> {
-    pub(super) message: &'a [u8],
-    /// The version of this binary.
-    pub(super) version: u32,
-    pub(super) source: Source<'a>,
-}
-
-pub(super) enum Source<'a> {
-    /// A caller, with the buffer for the reply.
-    Caller(&'a mut Vec<u8>),
-    /// A message that the binary with this version has stored.
-    Stored(u32),
-}
-
 pub(in crate::actors) fn handle<A: Actor>(
     call: Call<'_>,
-    record: &mut Record<'_>,
+    record: &mut ActorRecord<'_>,
     Delivery { message, version, source }: Delivery<'_>,
 ) -> Result<(), Failed> {
     let (active, limits) = (call.commit.version, call.limits);
+    let is_request = matches!(source, Source::Caller(_));
+    let (extra, message) = if is_request { (None, message) } else { Extra::split(message) };
     let handled = caught(|| {
         let message = match source {
             Source::Caller(_) => {
@@ -68,14 +52,22 @@ pub(in crate::actors) fn handle<A: Actor>(
             None => (A::default(), None),
         };
         let mut cx = ActorContext::new(call);
+        cx.is_request = is_request;
+        if let Some(Extra::Answer(answer)) = &extra {
+            cx.answer = Some(answer.clone());
+        }
         let replied = actor.handle_commit(&mut cx, message);
         #[cfg(feature = "inject")]
         crate::actors::inject::may_panic();
-        let Call { outputs, timer, commit, .. } = cx.call;
+        let Call { outputs, timer, commit, sender, .. } = cx.call;
         outputs.failure.take().map_or(Ok(()), Err)?;
         if let Source::Caller(reply) = source {
             encode_checked(&replied, reply)?;
             at_most("state_bytes_max", reply.len() as u64, limits.state_bytes_max)?;
+        } else if let (Some(Extra::Ask(then)), Some(asker)) = (&extra, sender) {
+            let reply = encoded_checked(&replied)?;
+            at_most("message_bytes_max", reply.len() as u64, limits.message_bytes_max)?;
+            outputs.list.push(Output::Send(asker.clone(), Extra::Answer(Ok(reply)).with(then)));
         }
         if outputs.deletes {
             return Ok(());
@@ -102,7 +94,7 @@ pub(in crate::actors) fn handle<A: Actor>(
 /// Only a higher version than the one that wrote the field may drop it, and only once there is no way back.
 fn judge<A: Actor>(
     Loss { field, known }: Loss,
-    record: &Record<'_>,
+    record: &ActorRecord<'_>,
     active: u32,
     version: u32,
 ) -> Result<Option<Vec<u8>>, Failure> {

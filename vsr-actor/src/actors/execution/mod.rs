@@ -7,13 +7,14 @@ mod capacity;
 mod deliveries;
 mod engine;
 pub(super) mod handler;
+mod loader;
 mod overlay;
 pub(super) mod repeats;
 
 pub(super) use overlay::Committed;
 
 use super::{
-    context::Outputs,
+    outputs::Outputs,
     results,
     state::{Head, State, readable::Binary},
 };
@@ -22,9 +23,11 @@ use crate::{
     encoding::results::{Executor, Lent, Slice},
 };
 use engine::Engine;
+use loader::Loader;
 use overlay::Overlay;
 use std::collections::BTreeSet;
 use vsr_core::Work;
+use vsr_disk::ReadError;
 
 /// A work ends once its results have this size, and so do the deliveries of one result.
 const RESULT_BYTES: usize = 256 << 10;
@@ -48,6 +51,7 @@ struct Buffers {
     record: Vec<u8>,
     patch: Vec<u8>,
     result: Vec<u8>,
+    loader: Loader,
 }
 
 impl Fork {
@@ -71,24 +75,25 @@ impl Fork {
         Self { head, overlay, buffers, warned, ..*self }
     }
 
-    /// Executes a request or a tick, and returns its result behind one spare byte.
+    /// Executes a request or a tick, and returns its result behind one spare byte. After an error, this fork must not
+    /// be used.
     pub(super) fn execute_one(
         &mut self,
         committed: &Committed,
         commit: &Commit,
         (operation, trace): (&[u8], Option<TraceContext>),
         slice: &Slice,
-    ) -> &mut [u8] {
+    ) -> Result<&mut [u8], ReadError> {
         if self.buffers.result.capacity() > 4 * RESULT_BYTES {
             self.buffers = Buffers::default();
         }
         let engine = Engine::begin(self, committed, commit, slice);
         if commit.request.is_some() {
-            engine.request(operation, trace)
+            engine.request(operation, trace)?;
         } else {
-            engine.tick()
+            engine.tick()?;
         }
-        &mut self.buffers.result
+        Ok(&mut self.buffers.result)
     }
 
     pub(super) fn rebase(&mut self, committed: &Committed) {
@@ -97,18 +102,20 @@ impl Fork {
 }
 
 impl Executor for Fork {
-    fn execute(&mut self, work: &mut Work, lent: Lent, slice: &Slice) {
+    fn execute(&mut self, work: &mut Work, lent: Lent, slice: &Slice) -> Result<(), ReadError> {
         let committed = lent.downcast::<Committed>().expect("the same state machine has lent it");
         self.rebase(&committed);
+        self.buffers.loader.load_ahead(work, &committed, slice);
         while let Some(item) = work.next_request() {
             let commit = Commit::of_work(work, &item);
-            let result = self.execute_one(&committed, &commit, (&item.operation, item.trace), slice);
+            let result = self.execute_one(&committed, &commit, (&item.operation, item.trace), slice)?;
             results::split(result, work.result_bytes_max(), |bytes, is_last| {
                 if is_last { work.push_result(bytes) } else { work.push_part(bytes) }
             });
             if work.result_bytes() >= RESULT_BYTES || slice.is_over() {
-                return;
+                break;
             }
         }
+        Ok(())
     }
 }

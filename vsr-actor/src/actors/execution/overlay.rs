@@ -1,26 +1,33 @@
 //! The actors and idempotency keys that results have changed, until those results are applied.
 
-use crate::actors::{
-    ActorId, Encoded,
-    state::{
-        State,
-        idempotency::{IdempotencyKeys, Stored},
-        record::Record,
-        store::Store,
-        waiting::Waiting,
+use crate::{
+    actors::{
+        ActorId, Encoded,
+        state::{
+            State,
+            idempotency::{IdempotencyKeys, Stored},
+            layers::{self, Below},
+            record::ActorRecord,
+            store::{Due, Store},
+            waiting::Waiting,
+        },
     },
+    encoding::{on_disk::Reading, results::Slice},
 };
 use smol_str::SmolStr;
 use std::{
     collections::{BTreeSet, HashMap},
     sync::Arc,
 };
+use vsr_disk::ReadError;
 
 /// The large tables of the committed state, which the replica's task lends for one work. If the task applies
 /// a result meanwhile, it writes to a copy.
 pub(in crate::actors) struct Committed {
     store: Arc<Store>,
     pub(super) keys: Arc<IdempotencyKeys>,
+    pub(super) below: Option<Arc<Below>>,
+    pub(super) is_on_disk: bool,
     /// The op-number of the last result in them.
     op: u64,
 }
@@ -30,8 +37,18 @@ impl Committed {
         Self {
             store: state.store.clone(),
             keys: state.idempotency_keys.clone(),
+            below: state.below.clone(),
+            is_on_disk: state.is_on_disk,
             op: state.head.history.head().op,
         }
+    }
+
+    pub(super) fn record(&self, actor: &ActorId) -> Reading<Option<Encoded>> {
+        layers::record(&self.store, self.below.as_ref(), actor)
+    }
+
+    pub(super) fn key(&self, key: &str) -> Reading<Option<Stored>> {
+        layers::idempotency_key(&self.keys, self.below.as_ref(), key)
     }
 }
 
@@ -66,10 +83,15 @@ impl Overlay {
         }
     }
 
-    pub(super) fn record(&self, committed: &Committed, actor: &ActorId) -> Option<Encoded> {
+    pub(super) fn record(
+        &self,
+        committed: &Committed,
+        actor: &ActorId,
+        slice: &Slice,
+    ) -> Result<Option<Encoded>, ReadError> {
         match self.records.get(actor) {
-            Some((_, record)) => record.clone(),
-            None => committed.store.bytes_of(actor).cloned(),
+            Some((_, record)) => Ok(record.clone()),
+            None => slice.wait_for(committed.record(actor)),
         }
     }
 
@@ -77,8 +99,17 @@ impl Overlay {
         self.records.insert(actor.clone(), (op, record.map(|bytes| Encoded(bytes.into()))));
     }
 
-    pub(super) fn key<'a>(&'a self, committed: &'a Committed, key: &str) -> Option<&'a Stored> {
-        self.keys.get(key).map(|(_, stored)| stored).or_else(|| committed.keys.get(key))
+    /// The key may have expired.
+    pub(super) fn key(
+        &self,
+        committed: &Committed,
+        key: &str,
+        slice: &Slice,
+    ) -> Result<Option<Stored>, ReadError> {
+        match self.keys.get(key) {
+            Some((_, stored)) => Ok(Some(stored.clone())),
+            None => slice.wait_for(committed.key(key)),
+        }
     }
 
     pub(super) fn put_key(&mut self, op: u64, key: SmolStr, stored: Stored) {
@@ -86,21 +117,43 @@ impl Overlay {
         self.keys.insert(key, (op, stored));
     }
 
-    /// Returns the first `count` actors that have a timer due at `now` and do not wait, each with the time of its first.
+    /// Returns at least the first `count` entries of the timers' index that are due at `now`. If there are fewer,
+    /// one follows that is not due, and before which no other comes. It need not be valid.
     pub(super) fn due(
         &self,
         committed: &Committed,
         waiting: &Waiting,
         now: u64,
         count: u64,
-    ) -> BTreeSet<(u64, ActorId)> {
-        let stored = committed.store.by_due().take_while(|(due, _)| *due <= now);
-        let stored = stored.filter(|(_, actor)| waiting.get(actor).is_none());
-        let stored = stored.filter(|(_, actor)| !self.records.contains_key(actor)).take(count as usize);
-        let changed = self.records.iter().filter_map(|(actor, (_, record))| {
-            let due = Record::of(record.as_ref()?).first_due().filter(|due| *due <= now)?;
-            waiting.get(actor).is_none().then(|| (due, actor.clone()))
-        });
-        stored.cloned().chain(changed).collect()
+    ) -> Result<BTreeSet<Due>, ReadError> {
+        let (store, first_below) = (&committed.store, committed.store.totals.first_below.as_ref());
+        let (stored, unread): (Box<dyn Iterator<Item = _>>, _) =
+            match committed.below.as_ref().zip(first_below) {
+                Some((below, first)) if first.0 <= now => (Box::new(below.by_due(store, first)?), None),
+                _ => (Box::new(store.by_due().cloned().map(Ok)), first_below.cloned()),
+            };
+        let mut entries = BTreeSet::from_iter(unread);
+        let is_current = |(_, actor): &Due| waiting.get(actor).is_none() && !self.records.contains_key(actor);
+        for entry in stored.filter(|it| it.as_ref().map_or(true, is_current)).take(count as usize) {
+            let entry = entry?;
+            let is_due = entry.0 <= now;
+            entries.insert(entry);
+            if !is_due {
+                break;
+            }
+        }
+        let changed = self.records.iter().filter(|(actor, _)| waiting.get(actor).is_none());
+        let changed = changed
+            .filter_map(|(actor, (_, record))| Some((ActorRecord::of(record.as_ref()?).first_due()?, actor)));
+        let mut next = None;
+        for entry in changed {
+            if entry.0 <= now {
+                entries.insert((entry.0, entry.1.clone()));
+            } else {
+                next = Some(next.map_or(entry, |next| entry.min(next)));
+            }
+        }
+        entries.extend(next.map(|(due, actor)| (due, actor.clone())));
+        Ok(entries)
     }
 }

@@ -16,9 +16,6 @@ const ADDED_FIELDS_MAX: usize = 8;
 /// A set of two elements has the same order this many times with a probability of 2^-24.
 const SHUFFLE_ATTEMPTS: usize = 24;
 
-/// Returns the fingerprint of a message, and whether it repeats the one with the given fingerprint.
-pub(in crate::actors) type Compare = fn(&[u8], Option<u64>) -> Result<(u64, bool), Failure>;
-
 #[derive(Clone, Copy, PartialEq)]
 struct Fingerprint {
     content: u32,

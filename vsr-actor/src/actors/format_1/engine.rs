@@ -1,22 +1,28 @@
 //! Executes operations and ticks. Every decision here must be the same on every replica, also while they run
 //! different binaries.
 
-use super::handler::Reply;
 #[cfg(feature = "inject")]
-use crate::actors::inject::{self, Bug};
+use crate::actors::inject;
 use crate::{
     Commit,
     actors::{
         ActorId, Encoded, Failure,
-        context::{Call, Output, Outputs},
+        bugs::Bug,
         limits::{OVERFLOW_FACTOR, at_most, check_key, nanoseconds},
-        operation::{Answer, Command, Idempotency, Request},
-        state::{Envelope, Head, State, head::shortened, idempotency::scoped, record::Record, store::Timers},
-        types::{AnyMessage, Failed, Find, check_active},
+        operation::{CheckedCommand, Command, CommandResult, Idempotency},
+        outputs::{Output, Outputs},
+        state::{
+            Envelope, Head, State,
+            events::Event,
+            head::shortened,
+            idempotency::{Stored, scoped},
+            record::ActorRecord,
+            store::Timers,
+        },
+        types::{AnyMessage, Call, Failed, Find, Format1Reply, check_active},
     },
     util::random::mix,
 };
-use smol_str::SmolStr;
 use std::sync::Arc;
 
 /// Memory that is reused from one message to the next.
@@ -45,8 +51,8 @@ impl<'a> Engine<'a> {
         Self { state, buffers, commit, find }
     }
 
-    pub(in crate::actors) fn request(mut self, request: Request) -> Answer {
-        let answer = self.execute(request).unwrap_or_else(Answer::failed);
+    pub(in crate::actors) fn request(mut self, request: CheckedCommand) -> CommandResult {
+        let answer = self.execute(request).unwrap_or_else(CommandResult::failed);
         self.deliver_queued(self.state.head.limits.deliveries_per_request);
         answer
     }
@@ -62,11 +68,9 @@ impl<'a> Engine<'a> {
             {
                 break;
             }
-            #[cfg(feature = "inject")]
-            let now = if inject::has(Bug::FireEarly) { now + 1_000_000_000 } else { now };
+            let now = if Bug::FireEarly.is_planted() { now + 1_000_000_000 } else { now };
             let Some((to, message)) = self.take_due(now) else { break };
-            #[cfg(feature = "inject")]
-            if fired == 1 && inject::has(Bug::LoseTimer) {
+            if fired == 1 && Bug::LoseTimer.is_planted() {
                 continue;
             }
             #[cfg(feature = "inject")]
@@ -76,7 +80,10 @@ impl<'a> Engine<'a> {
         self.deliver_queued(limits.deliveries_per_tick);
     }
 
-    fn execute(&mut self, Request { command, bytes, message }: Request) -> Result<Answer, Failure> {
+    fn execute(
+        &mut self,
+        CheckedCommand { command, bytes, message }: CheckedCommand,
+    ) -> Result<CommandResult, Failure> {
         let limits = &self.state.head.limits;
         match command {
             Command::Call { to, idempotency } => {
@@ -91,7 +98,7 @@ impl<'a> Engine<'a> {
         }
         let (count, mut reply) = (self.state.head.command(&command, &bytes, None), Vec::new());
         super::encode(&count, &mut reply)?;
-        Ok(Answer::replied(reply, mix(count) as u32))
+        Ok(CommandResult::replied(reply, mix(count) as u32))
     }
 
     /// Removes the first timer if it is due, and returns its actor and message.
@@ -112,7 +119,7 @@ impl<'a> Engine<'a> {
         to: &ActorId,
         idempotency: Option<Idempotency>,
         message: AnyMessage,
-    ) -> Result<Answer, Failure> {
+    ) -> Result<CommandResult, Failure> {
         check_key(to.key())?;
         check_active(message.introduced_in, self.commit.version)?;
         let mut new_key = None;
@@ -123,7 +130,9 @@ impl<'a> Engine<'a> {
             let (keys, key) = (&self.state.idempotency_keys, scoped(to, &key));
             match keys.get(&key) {
                 // Another binary may have stored the reply, so its content is not compared again.
-                Some(stored) if stored.hash == hash => return Ok(Answer::replied(stored.reply.to_vec(), 1)),
+                Some(stored) if stored.hash == hash => {
+                    return Ok(CommandResult::replied(stored.reply.to_vec(), 1));
+                }
                 Some(_) => return Err(Failure::KeyReused),
                 None if keys.bytes >= self.state.head.limits.idempotency_bytes_max => {
                     return Err(Failure::overloaded("idempotency_bytes_max"));
@@ -131,7 +140,7 @@ impl<'a> Engine<'a> {
                 None => new_key = Some((key, hash)),
             }
         }
-        let mut reply = Reply::default();
+        let mut reply = Format1Reply::default();
         self.handle(to, None, message, Some(&mut reply)).map_err(|Failed { failure, panic }| {
             if let Some(panic) = panic {
                 tracing::warn!(target: "vsr::actors", actor = %to, panic, "an actor panicked in a request");
@@ -139,10 +148,10 @@ impl<'a> Engine<'a> {
             failure
         })?;
         if let Some((key, hash)) = new_key {
-            let keys = Arc::make_mut(&mut self.state.idempotency_keys);
-            keys.insert(key, hash, &reply.bytes, reply.summary.size, self.commit.timestamp);
+            let stored = Stored::new(&key, hash, &reply.bytes, reply.summary.size, self.commit.timestamp);
+            Arc::make_mut(&mut self.state.idempotency_keys).insert(key, stored);
         }
-        Ok(Answer::replied(reply.bytes, mix(reply.summary.hash) as u32))
+        Ok(CommandResult::replied(reply.bytes, mix(reply.summary.hash) as u32))
     }
 
     fn expire_keys(&mut self, count: u64) {
@@ -155,8 +164,8 @@ impl<'a> Engine<'a> {
             let next =
                 if self.state.head.has_too_many_dead_letters() { None } else { self.state.head.dequeue() };
             let Some(envelope) = next else { return };
-            #[cfg(feature = "inject")]
-            if self.state.head.queue.len() == 0 && inject::has(Bug::DoubleDelivery) {
+            if self.state.head.queue.len() == 0 && Bug::DoubleDelivery.is_planted() {
+                #[cfg(feature = "inject")]
                 inject::delivers(&envelope.message, false);
                 self.deliver(envelope.clone());
             }
@@ -186,7 +195,7 @@ impl<'a> Engine<'a> {
         to: &ActorId,
         from: Option<&ActorId>,
         message: AnyMessage,
-        reply: Option<&mut Reply>,
+        reply: Option<&mut Format1Reply>,
     ) -> Result<(), Failed> {
         self.state.head.handled += 1;
         self.buffers.outputs.clear();
@@ -214,7 +223,7 @@ impl<'a> Engine<'a> {
         actor: &ActorId,
         sender: Option<&ActorId>,
         message: AnyMessage,
-        reply: Option<&mut Reply>,
+        reply: Option<&mut Format1Reply>,
     ) -> Result<(), Failed> {
         let Self { state, buffers: Buffers { outputs, record: bytes }, commit, find } = self;
         let (mut record, is_request) = (state.store.get(actor), reply.is_some());
@@ -224,7 +233,7 @@ impl<'a> Engine<'a> {
             actor,
             sender,
             limits: &state.head.limits,
-            find: *find,
+            find: Some(*find),
             seed,
             writer: None,
             position: state.head.history.head(),
@@ -237,7 +246,7 @@ impl<'a> Engine<'a> {
             drop(record);
             Arc::make_mut(&mut state.store).remove(actor, before);
         } else {
-            let record = Record { version: commit.version, state: &outputs.bytes, ..record };
+            let record = ActorRecord { version: commit.version, state: &outputs.bytes, ..record };
             record.write(bytes);
             let after = Timers::of(&record);
             Arc::make_mut(&mut state.store).put(actor, bytes, before, after);
@@ -262,12 +271,16 @@ impl<'a> Engine<'a> {
                     digest
                 }
                 Output::Effect(name, effect) => {
-                    state.head.add_effect(actor.clone(), (SmolStr::new_static(name), effect), 0, None);
+                    state.head.add_effect(actor.clone(), (name, effect), 0, None);
                     1
                 }
                 Output::Event(event) => {
                     let position = state.head.history.next_position();
-                    state.events.push(position, actor.clone(), event, state.head.limits.event_bytes_max);
+                    state.events.push(
+                        position,
+                        Event::new(actor.clone(), event, self.commit.timestamp),
+                        state.head.limits.event_bytes_max,
+                    );
                     2
                 }
                 Output::CancelTimer(_) => 3,

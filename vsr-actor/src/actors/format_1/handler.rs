@@ -4,11 +4,11 @@
 use crate::{
     actors::{
         Actor, ActorContext, Encoded, Failure,
-        context::Call,
+        bugs::Bug,
         limits::at_most,
-        state::record::Record,
+        state::record::ActorRecord,
         summary::{SIZE_PER_BYTE_MAX, Summary},
-        types::{AnyMessage, Failed, stored, upgraded},
+        types::{AnyMessage, Call, Failed, Format1Reply, stored, upgraded},
         value::decode,
     },
     codec,
@@ -16,22 +16,11 @@ use crate::{
 };
 use serde::{Serialize, de::DeserializeOwned};
 
-/// Runs the handler and updates the timers of the record. The new state is left in the call's outputs.
-pub(in crate::actors) type Handle =
-    fn(Call<'_>, &mut Record<'_>, AnyMessage, Option<&mut Reply>) -> Result<(), Failed>;
-
-/// The reply to a caller.
-#[derive(Default)]
-pub(in crate::actors) struct Reply {
-    pub(super) bytes: Vec<u8>,
-    pub(super) summary: Summary,
-}
-
 pub(in crate::actors) fn handle<A: Actor>(
     call: Call<'_>,
-    record: &mut Record<'_>,
+    record: &mut ActorRecord<'_>,
     message: AnyMessage,
-    reply: Option<&mut Reply>,
+    reply: Option<&mut Format1Reply>,
 ) -> Result<(), Failed> {
     let message = message.into_inner::<A>();
     let stored = record.exists().then(|| stored::<A>(record));
@@ -94,8 +83,7 @@ fn check_size<T: Serialize>(
     more: u64,
     (limit, max): (&str, u64),
 ) -> Result<(), Failure> {
-    #[cfg(feature = "inject")]
-    if crate::actors::inject::has(crate::actors::inject::Bug::LimitEncodedBytes) {
+    if Bug::LimitEncodedBytes.is_planted() {
         return at_most(limit, bytes as u64 + more, max);
     }
     // Most values are too small to need measuring.

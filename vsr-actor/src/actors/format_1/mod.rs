@@ -7,4 +7,4 @@ mod engine;
 mod handler;
 
 pub(super) use engine::{Buffers, Engine};
-pub(super) use handler::{Handle, encode, encode_output, handle};
+pub(super) use handler::{encode, encode_output, handle};

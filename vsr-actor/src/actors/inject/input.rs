@@ -1,22 +1,26 @@
 //! Creates operations and reads states without a client.
 
-use crate::actors::{
-    Actor, ActorId, ActorLimits, ActorOperation, ActorReply, ActorTypes, Actors, DeadLetter, Encoded,
-    Failure, GaveUp, PendingEffect, Position, Stats,
-    doc_example::Account,
-    execution::{self, Committed},
-    operation::{Command, Idempotency, Request},
-    state::{State, record::Record},
-    summary::Summary,
-    types::find,
-    value::encode,
-};
 use crate::{
     Commit, Payload,
-    encoding::results::{Lent, Slice},
+    actors::{
+        Actor, ActorId, ActorLimits, ActorOperation, ActorReply, ActorTypes, Actors, DeadLetter, Encoded,
+        Failure, GaveUp, PendingEffect, Position, Stats,
+        doc_example::Account,
+        execution::{self, Committed},
+        operation::{CheckedCommand, Command, Idempotency},
+        state::{State, record::ActorRecord},
+        summary::Summary,
+        type_list::find,
+        value::encode,
+    },
+    encoding::{
+        on_disk::ReadError,
+        results::{Lent, Slice},
+    },
 };
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
 
 /// An operation whose type does not depend on the actor types.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -57,14 +61,15 @@ impl Input {
     pub fn operation<T: ActorTypes>(&self) -> Result<ActorOperation<T>, Failure> {
         let (command, message) = self.clone().into_command();
         let bytes = message.map_or_else(Bytes::new, |message| Bytes::copy_from_slice(&message));
-        Request::new(command, bytes, find::<T>).map(ActorOperation::from)
+        CheckedCommand::new(command, bytes, find::<T>).map(ActorOperation::from)
     }
 
     /// Returns the bytes that a client would send, whether or not the receiver can decode its message.
     fn encode(&self) -> Vec<u8> {
         let ((command, message), mut encoded) = (self.clone().into_command(), Vec::new());
         let bytes = message.map_or_else(Bytes::new, |message| Bytes::copy_from_slice(&message));
-        ActorOperation::<Account>::from(Request { command, bytes, message: None }).encode(&mut encoded);
+        ActorOperation::<Account>::from(CheckedCommand { command, bytes, message: None })
+            .encode(&mut encoded);
         encoded
     }
 
@@ -119,15 +124,15 @@ impl Fork {
         commit: &Commit,
         input: Option<&Input>,
         part_bytes: usize,
-    ) -> Vec<Vec<u8>> {
+    ) -> Result<Vec<Vec<u8>>, ReadError> {
         let committed: &Committed = lent.downcast_ref().expect("the actors have lent it");
         self.0.rebase(committed);
         let (operation, mut parts) = (input.map(Input::encode).unwrap_or_default(), Vec::new());
-        let result = self.0.execute_one(committed, commit, (&operation, None), &Slice::default());
+        let result = self.0.execute_one(committed, commit, (&operation, None), &Slice::default())?;
         crate::actors::results::split(result, part_bytes.max(result.len() / 4), |part, _| {
             parts.push(part.to_vec())
         });
-        parts
+        Ok(parts)
     }
 }
 
@@ -162,7 +167,7 @@ pub fn result_of<T, const VERSION: u32>(reply: ActorReply<T, VERSION>) -> Result
 
 /// The state of one replica, whatever its actor types are.
 #[derive(Clone, Copy)]
-pub struct View<'a>(pub(super) &'a State);
+pub struct View<'a>(pub(in crate::actors) &'a State);
 
 impl<'a> View<'a> {
     pub fn of<T, const VERSION: u32>(actors: &'a Actors<T, VERSION>) -> Self {
@@ -188,12 +193,17 @@ impl<'a> View<'a> {
 
     /// Returns the checksum of an actor's state, if it exists.
     pub fn checksum_of(self, actor: &ActorId) -> Option<u64> {
-        Some(self.0.store.get(actor)).filter(Record::exists).map(|record| vsr_core::checksum(record.state))
+        self.0.record(actor).expect().map(|record| vsr_core::checksum(ActorRecord::of(&record).state))
     }
 
     /// Returns the encoded length of the largest actor.
     pub fn largest_actor(self) -> u64 {
-        let records = self.0.store.types.values().flatten();
-        records.map(|(_, record)| Record::of(record).state.len() as u64).max().unwrap_or(0)
+        let of_type = |name: &SmolStr| {
+            let keys = self.0.actor_keys(name.clone(), None, usize::MAX).expect();
+            keys.into_iter().map(|key| ActorId { key, type_name: name.clone() }).collect::<Vec<_>>()
+        };
+        let records =
+            self.0.store.totals.actors.keys().flat_map(of_type).filter_map(|it| self.0.record(&it).expect());
+        records.map(|record| ActorRecord::of(&record).state.len() as u64).max().unwrap_or(0)
     }
 }

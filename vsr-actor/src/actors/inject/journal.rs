@@ -3,7 +3,7 @@
 use crate::{
     actors::{
         ActorId, Encoded, Position,
-        context::{Output, Outputs},
+        outputs::{Output, Outputs},
         types::Failed,
     },
     util::random::mix,
@@ -22,6 +22,8 @@ pub struct Handling {
     pub source: Source,
     /// `None` if the handler failed.
     pub emitted: Option<Vec<Emitted>>,
+    /// What the sender receives in place of a dead letter, if it has asked.
+    pub refusal: Option<Encoded>,
     /// The text of a panic that was not simulated.
     pub panic: Option<String>,
     /// A stored field that this binary has dropped, or has refused to drop.
@@ -81,6 +83,11 @@ pub(in crate::actors) fn delivers(message: &Encoded, is_timer: bool) {
     });
 }
 
+/// Notes the answer to the last handling, which has failed.
+pub(in crate::actors) fn answers(answer: &Encoded) {
+    with_journal(|journal| journal.handlings.last_mut().map(|last| last.refusal = Some(answer.clone())));
+}
+
 /// Unwinds without calling the panic hook, which would flood the output of a test.
 pub(in crate::actors) fn may_panic() {
     let draw = |it: &mut Journal| mix(it.seed ^ it.handlings.len() as u64) % 1000 < it.panics_per_mille;
@@ -109,7 +116,7 @@ pub(in crate::actors) fn handled(
             Emitted::SetTimer { name: name.clone(), due: *due, period: *period, message: message.clone() }
         }
         Output::CancelTimer(name) => Emitted::CancelTimer(name.clone()),
-        Output::Effect(name, _) => Emitted::Effect(next_position(), SmolStr::new_static(name)),
+        Output::Effect(name, _) => Emitted::Effect(next_position(), name.clone()),
         Output::CancelEffect(id) => Emitted::CancelEffect(*id),
         Output::Event(event) => Emitted::Event(next_position(), event.clone()),
     };
@@ -122,6 +129,7 @@ pub(in crate::actors) fn handled(
             from: from.cloned(),
             source: mem::take(&mut journal.source),
             emitted: failed.is_none().then(|| outputs.list.iter().map(&mut copy).chain(deleted).collect()),
+            refusal: None,
             panic: failed.and_then(|it| it.panic.clone()).filter(|text| text != SIMULATED),
             lost_field: outputs.dropped_field.clone(),
             states: stored.filter(|_| failed.is_none()).map(states),

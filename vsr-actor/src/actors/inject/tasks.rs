@@ -84,11 +84,9 @@ pub struct Answer(Option<Batch>);
 
 impl Query {
     pub fn run(&self, View(state): View<'_>) -> Answer {
-        Answer(state.events.read(
-            &state.head.history,
-            self.after.unwrap_or(state.head.history.head()),
-            &self.filter,
-        ))
+        Answer(
+            state.read_events(self.after.unwrap_or(state.head.history.head()), self.filter.clone()).expect(),
+        )
     }
 }
 

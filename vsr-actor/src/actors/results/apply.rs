@@ -1,13 +1,15 @@
 //! Applies committed results to the state.
 
-use super::{Change, Frame, Header, Id, Parts, Step, patch};
+use super::{Before, Change, Frame, Header, Id, Parts, Step};
 use crate::{
     Commit, OpNumber, TraceContext,
     actors::{
         ActorId, Encoded, Failure, Position,
         limits::nanoseconds,
-        operation::Answer,
-        state::{Envelope, Head, State, record::Record, store::Timers},
+        operation::CommandResult,
+        state::{
+            Envelope, Head, State, events::Event, idempotency::Stored, record::ActorRecord, store::Timers,
+        },
         value::decode,
     },
     encoding::results::{Applied, PREFETCH_RESULTS},
@@ -66,7 +68,15 @@ impl Cursor {
                 head.dequeue().into_iter().for_each(|envelope| head.waiting.park(envelope, head.time))
             }
             Step::Proceed(actor, takes_message) => head.waiting.proceed(actor.into(), takes_message),
-            Step::Write { .. } | Step::Key(..) | Step::ExpireKeys(_) | Step::Reply(_) | Step::Refusal(_) => {}
+            Step::Workflow(before, after) => {
+                head.workflows.entry(self.actor.type_name.clone()).or_default().change(before, after);
+            }
+            Step::Write { .. }
+            | Step::Key(..)
+            | Step::NextTimer(_)
+            | Step::Reindex(..)
+            | Step::Reply(_)
+            | Step::Refusal(_) => {}
         }
         0
     }
@@ -95,7 +105,7 @@ impl State {
         commit: &Commit,
         operation: &[u8],
         written: Option<&mut HashSet<ActorId>>,
-    ) -> Result<Applied<Answer>, String> {
+    ) -> Result<Applied<CommandResult>, String> {
         self.has_results = true;
         let (&frame, bytes) = operation.split_first().unwrap_or((&0, &[]));
         // The parts of a result whose primary was replaced end with the next operation.
@@ -124,11 +134,13 @@ impl State {
         commit: &Commit,
         mut bytes: &[u8],
         mut written: Option<&mut HashSet<ActorId>>,
-    ) -> Result<Applied<Answer>, String> {
+    ) -> Result<Applied<CommandResult>, String> {
         let checksum = vsr_core::checksum(bytes);
         let Header { distance, writer } = take(&mut bytes)?;
         if commit.op.0.wrapping_sub(distance) != self.head.history.head().op {
-            return Ok(Applied::Ignored(Answer::failed(Failure::overloaded("the end of a run of results"))));
+            return Ok(Applied::Ignored(CommandResult::failed(Failure::overloaded(
+                "the end of a run of results",
+            ))));
         }
         let (mut cursor, mut key) = (Cursor::begin(&mut self.head, commit, writer), None);
         let answer = loop {
@@ -138,68 +150,81 @@ impl State {
                 Step::Write { before, change } => {
                     self.write_record(&cursor.actor, before, &change)?;
                     written.iter_mut().for_each(|all| _ = all.insert(cursor.actor.clone()));
-                    if self.head.waiting.get(&cursor.actor).is_some() {
-                        Arc::make_mut(&mut self.store).set_waiting(&cursor.actor, true);
-                    }
                 }
-                Step::Wait(actor, _) | Step::Proceed(actor, _) => {
-                    let actor = actor.into();
-                    Arc::make_mut(&mut self.store)
-                        .set_waiting(&actor, self.head.waiting.get(&actor).is_some());
+                Step::Reindex(actor, due) => {
+                    let actor = ActorId::from(actor);
+                    let is_indexed = self.head.waiting.get(&actor).is_none();
+                    Arc::make_mut(&mut self.store).set_indexed((due, actor), is_indexed);
+                }
+                Step::NextTimer(next) if self.store.totals.first_below.is_some() => {
+                    let first = &mut Arc::make_mut(&mut self.store).totals.first_below;
+                    *first = next
+                        .map(|(due, actor)| (due, actor.into()))
+                        .zip(first.take())
+                        .map(|(new, old)| old.max(new));
                 }
                 Step::Event(event) => {
-                    let (position, bytes_max) = (self.head.history.head(), self.head.limits.event_bytes_max);
-                    self.events.push(position, cursor.actor.clone(), Encoded(event.into()), bytes_max);
+                    let event = Event::new(cursor.actor.clone(), Encoded(event.into()), commit.timestamp);
+                    self.events.push(self.head.history.head(), event, self.budgets()[1]);
                 }
                 Step::Key(scoped, fingerprint) => key = Some((scoped, fingerprint)),
-                Step::ExpireKeys(count) => {
-                    let retention = nanoseconds(self.head.limits.idempotency_retention);
-                    Arc::make_mut(&mut self.idempotency_keys).expire(commit.timestamp, retention, count);
-                }
+                Step::Tick => self.expire_keys(self.head.limits.deliveries_per_tick),
                 Step::Reply(reply) => {
                     if let Some((scoped, fingerprint)) = key {
-                        let (keys, size) = (Arc::make_mut(&mut self.idempotency_keys), reply.len() as u64);
-                        keys.insert(scoped.into(), fingerprint, reply, size, commit.timestamp);
+                        // More keys expire than are added, so that a full table accepts new ones without a tick.
+                        self.expire_keys(2);
+                        let stored =
+                            Stored::new(scoped, fingerprint, reply, reply.len() as u64, commit.timestamp);
+                        Arc::make_mut(&mut self.idempotency_keys).insert(scoped.into(), stored);
                     }
-                    break Answer::replied(reply.to_vec(), 0);
+                    break CommandResult::replied(reply.to_vec(), 0);
                 }
                 Step::Refusal(failure) => {
-                    break Answer::failed(decode(failure).map_err(|it| it.to_string())?);
+                    break CommandResult::failed(decode(failure).map_err(|it| it.to_string())?);
                 }
                 _ => {}
             }
         };
         // The counts reveal a difference between replicas that format 1 has left behind.
-        let counts = self.head.queue.len() ^ self.head.effects.pending.len() << 20 ^ self.store.timers << 40;
+        let counts =
+            self.head.queue.len() ^ self.head.effects.pending.len() << 20 ^ self.store.totals.timers << 40;
         self.digest = mix(self.digest ^ checksum) ^ counts;
         Ok(Applied::Result(answer))
     }
 
-    fn write_record(
-        &mut self,
-        actor: &ActorId,
-        before: Option<Timers>,
-        change: &Change<'_>,
-    ) -> Result<(), String> {
-        let before = before.unwrap_or_else(|| Timers::of(&self.store.get(actor)));
+    /// Each replica decides by itself, because its newest layer began at a checkpoint of its own.
+    fn expire_keys(&mut self, count: u64) {
+        let (now, retention) = (self.head.time, nanoseconds(self.head.limits.idempotency_retention));
+        if self.idempotency_keys.has_expired(now, retention) {
+            Arc::make_mut(&mut self.idempotency_keys).expire(now, retention, count);
+        }
+    }
+
+    fn write_record(&mut self, actor: &ActorId, before: Before, change: &Change<'_>) -> Result<(), String> {
+        let before = match (before, &self.below) {
+            (Before::Result(timers), _) | (Before::Format1(timers), Some(_)) => Some(timers),
+            (Before::Absent, Some(_)) => None,
+            (_, None) => self.store.bytes_of(actor).map(|record| Timers::of(&ActorRecord::of(record))),
+        };
         let timers = |record: &[u8]| {
-            let parsed = Record::parse(record).map(|record| Timers::of(&record));
+            let parsed = ActorRecord::parse(record).map(|record| Timers::of(&record));
             parsed.map_err(|error| format!("the record of {actor} is damaged: {error}"))
         };
-        let store = Arc::make_mut(&mut self.store);
-        match *change {
-            Change::Put(record) => store.put(actor, record, before, timers(record)?),
-            Change::Patch(patch) => {
-                let patched = store
-                    .bytes_mut(actor)
-                    .and_then(|record| patch::apply(&mut record.0, patch).map(|()| record));
-                let after = timers(patched.ok_or_else(|| {
-                    format!("this replica's copy of {actor} differs from the primary's: replace its storage")
-                })?)?;
-                store.index(actor, before, after);
+        let after = match *change {
+            Change::Put(record) => {
+                Arc::make_mut(&mut self.store).write(actor, record, before.is_none());
+                Some(timers(record)?)
             }
-            Change::Delete => store.remove(actor, before),
-        }
+            Change::Patch(patch) => self.patch(actor, patch).map(|()| before)?,
+            Change::PatchWithTimers(patch, after) => self.patch(actor, patch).map(|()| Some(after))?,
+            Change::Delete => {
+                Arc::make_mut(&mut self.store).erase(actor);
+                None
+            }
+        };
+        let (store, is_waiting) = (Arc::make_mut(&mut self.store), self.head.waiting.get(actor).is_some());
+        store.count(actor, before.is_some(), after.is_some());
+        store.index(actor, before.unwrap_or_default(), after.unwrap_or_default(), is_waiting);
         Ok(())
     }
 }

@@ -12,6 +12,7 @@ use super::{
     ActorId, Encoded, Position,
     operation::Command,
     state::{record::as_bytes, store::Timers, waiting::Cause},
+    workflows::WorkflowStatus,
 };
 use crate::TraceContext;
 use serde::{Deserialize, Serialize};
@@ -78,10 +79,9 @@ pub(super) enum Step<'a> {
     Handled(#[serde(borrow)] Id<'a>),
     /// Like `Handled`, for a handler that has failed. Only the timer that it was called for is removed.
     Failed(Id<'a>),
-    /// Changes the actor's record. `before` are the timers of the old record, if a result wrote that, so a
-    /// store can update its index without reading.
+    /// Changes the actor's record.
     Write {
-        before: Option<Timers>,
+        before: Before,
         change: Change<'a>,
     },
     Send(Id<'a>, #[serde(serialize_with = "as_bytes")] &'a [u8]),
@@ -100,8 +100,8 @@ pub(super) enum Step<'a> {
     Tick,
     /// Stores a scoped idempotency key and the fingerprint of its message, with the reply of this result.
     Key(&'a str, u64),
-    /// Forgets up to this many expired idempotency keys.
-    ExpireKeys(u64),
+    /// No entry of the timers' index comes before this one, so `next_tick` need not read the disk.
+    NextTimer(Option<(u64, Id<'a>)>),
     /// Repeats a command, because its outcome has no bound in bytes.
     Command(Command, #[serde(serialize_with = "as_bytes")] &'a [u8]),
     /// The encoded reply.
@@ -119,12 +119,29 @@ pub(super) enum Step<'a> {
     Park,
     /// Ends the turn of a waiting actor, and removes its first message if the flag is set.
     Proceed(Id<'a>, bool),
+    /// Follows `Wait` and `Proceed` with the time of the actor's first timer, which leaves or enters the index.
+    Reindex(Id<'a>, u64),
+    /// The actor is a workflow, and its status has changed from the first to the second.
+    Workflow(Option<WorkflowStatus>, Option<WorkflowStatus>),
+}
+
+/// The record that a write replaces, so that a replica can update its index and its counts without reading it.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(super) enum Before {
+    Absent,
+    /// A result has written it.
+    Result(Timers),
+    /// It may differ between replicas.
+    Format1(Timers),
 }
 
 #[derive(Serialize, Deserialize)]
 pub(super) enum Change<'a> {
     Put(#[serde(serialize_with = "as_bytes")] &'a [u8]),
-    /// Only for a record that a result wrote, because format 1 lets the replicas' bytes differ.
+    /// Only for a record that a result wrote, because format 1 lets the replicas' bytes differ. It leaves the first
+    /// time and the number of the timers as they are.
     Patch(#[serde(serialize_with = "as_bytes")] &'a [u8]),
     Delete,
+    /// A patch that leads to these timers.
+    PatchWithTimers(#[serde(serialize_with = "as_bytes")] &'a [u8], Timers),
 }

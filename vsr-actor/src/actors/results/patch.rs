@@ -3,7 +3,7 @@
 //! A patch is the checksum of the new record, and a list of pieces in bincode. Each piece has new bytes,
 //! followed by a range of the old record.
 
-use crate::actors::{operation::append, state::record::as_bytes};
+use crate::actors::{state::record::as_bytes, value::append};
 use serde::{Deserialize, Serialize};
 use std::{collections::HashMap, sync::Arc};
 use vsr_core::checksum;
@@ -68,7 +68,7 @@ fn shared_prefix(one: &[u8], other: &[u8]) -> usize {
 }
 
 /// Changes a record. Returns `None` if the patch was made for other bytes, and the record is then invalid.
-pub(super) fn apply(record: &mut Arc<[u8]>, patch: &[u8]) -> Option<()> {
+pub(in crate::actors) fn apply(record: &mut Arc<[u8]>, patch: &[u8]) -> Option<()> {
     let (expected, patch) = patch.split_first_chunk()?;
     let end = pieces(patch).try_fold(0, |at, piece| {
         let start = at + piece.new.len();
@@ -90,6 +90,11 @@ pub(super) fn apply(record: &mut Arc<[u8]>, patch: &[u8]) -> Option<()> {
         }
     }
     (checksum(record) == u64::from_le_bytes(*expected)).then_some(())
+}
+
+/// Returns the length of the record that a patch leads to.
+pub(in crate::actors) fn length(patch: &[u8]) -> u64 {
+    pieces(patch.get(8..).unwrap_or_default()).map(|piece| (piece.new.len() + piece.length) as u64).sum()
 }
 
 /// Ends at a damaged piece, which the checksum then reveals.

@@ -1,16 +1,18 @@
-//! The ring of recent events.
+//! The ring of recent events. Older ones may be in [lower layers](super::layers).
 //!
 //! Its bound is in encoded bytes, so in format 1 the rings of two replicas may start at different events.
 //! Nothing that a handler or a caller sees depends on that.
 
-use super::{history::History, sorted::SortedMap};
-use crate::actors::{ActorId, Encoded, Position};
+use super::sorted::SortedMap;
+use crate::actors::{ActorId, Encoded, Position, value::append};
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 use std::{
+    borrow::Borrow,
     collections::{HashMap, VecDeque},
     sync::Arc,
 };
+use vsr_disk::{Bytes, time_of};
 
 /// The memory of an event apart from its key and its bytes.
 const EVENT_OVERHEAD: u64 = 128;
@@ -29,9 +31,28 @@ pub(in crate::actors) struct Event {
     pub(in crate::actors) actor: ActorId,
     pub(in crate::actors) bytes: Encoded,
     bucket: u16,
+    /// The timestamp of its operation, or 0 if it comes from a snapshot.
+    #[serde(skip)]
+    pub(super) time: u64,
 }
 
 impl Event {
+    pub(in crate::actors) fn new(actor: ActorId, bytes: Encoded, time: u64) -> Self {
+        Self { bucket: bucket_of(&actor) as u16, actor, bytes, time }
+    }
+
+    pub(super) fn to_record(&self, time: u64) -> Bytes {
+        let mut record = time.to_be_bytes().to_vec();
+        append(&(&self.actor, &self.bytes), &mut record);
+        record.into()
+    }
+
+    pub(super) fn from_record(record: &[u8]) -> Option<Self> {
+        let ((actor, bytes), _) =
+            bincode::serde::decode_from_slice(record.get(8..)?, bincode::config::standard()).ok()?;
+        Some(Self::new(actor, bytes, time_of(record)))
+    }
+
     pub(in crate::actors) fn size(&self) -> u64 {
         EVENT_OVERHEAD + (self.actor.key.len() + self.bytes.len()) as u64
     }
@@ -45,7 +66,7 @@ pub(in crate::actors) fn bucket_of(actor: &ActorId) -> usize {
 pub(in crate::actors) struct Events {
     pub(in crate::actors) ring: SortedMap<Position, Event>,
     pub(in crate::actors) bytes: u64,
-    last_dropped: Position,
+    pub(super) last_dropped: Position,
     /// The positions in each bucket, so that a read for one actor need not scan the ring.
     #[serde(skip)]
     buckets: HashMap<u16, Arc<VecDeque<Position>>>,
@@ -88,14 +109,12 @@ pub(in crate::actors) struct Batch {
 }
 
 impl Events {
-    pub(in crate::actors) fn push(
-        &mut self,
-        position: Position,
-        actor: ActorId,
-        bytes: Encoded,
-        bytes_max: u64,
-    ) {
-        let event = Event { bucket: bucket_of(&actor) as u16, actor, bytes };
+    /// Returns an empty ring that continues this one.
+    pub(super) fn above(&self) -> Self {
+        Self { last_dropped: self.last_dropped, ..Self::default() }
+    }
+
+    pub(in crate::actors) fn push(&mut self, position: Position, event: Event, bytes_max: u64) {
         self.bytes += event.size();
         Arc::make_mut(self.buckets.entry(event.bucket).or_default()).push_back(position);
         self.ring.insert(position, event);
@@ -120,7 +139,7 @@ impl Events {
     }
 
     /// Iterates over the events after a position that are in the bucket of `actor`.
-    pub(in crate::actors) fn near(
+    pub(super) fn near(
         &self,
         actor: &ActorId,
         after: Position,
@@ -130,44 +149,40 @@ impl Events {
         positions.filter_map(|position| Some((position, self.ring.get(position)?)))
     }
 
-    /// Returns the events behind `after`, or `None` if some may be missing. The state must be as new as that
-    /// of a linearizable read, or else a position that it does not contain could still be valid.
-    pub(in crate::actors) fn read(
+    /// Returns a [`batch`] of the events behind `after`.
+    pub(super) fn read<E>(
         &self,
-        history: &History,
         after: Position,
         filter: &Filter,
-    ) -> Option<Batch> {
-        if after < self.last_dropped || !history.contains(after) {
-            return None;
+        ends: (Position, Position),
+    ) -> Result<Batch, E> {
+        match filter {
+            Filter::Actor(actor) => {
+                batch(self.near(actor, after).map(|(at, event)| Ok((*at, event))), filter, ends)
+            }
+            _ => batch(self.ring.iter_after(Some(after)).map(|(at, event)| Ok((*at, event))), filter, ends),
         }
-        Some(match filter {
-            Filter::Actor(actor) => batch(self.near(actor, after), filter, history.head()),
-            _ => batch(
-                self.ring.iter_after(Some(after)).map(|(at, event)| (at, event)),
-                filter,
-                history.head(),
-            ),
-        })
     }
 }
 
-fn batch<'a>(
-    candidates: impl Iterator<Item = (&'a Position, &'a Event)>,
+/// Collects the first events that match. `candidates` has all that do up to `last`.
+pub(super) fn batch<E>(
+    candidates: impl Iterator<Item = Result<(Position, impl Borrow<Event>), E>>,
     filter: &Filter,
-    head: Position,
-) -> Batch {
+    (last, head): (Position, Position),
+) -> Result<Batch, E> {
     let (mut events, mut bytes) = (Vec::new(), 0);
-    for (count, (position, event)) in candidates.enumerate() {
-        if filter.matches(event) {
-            bytes += event.size();
-            events.push((*position, event.clone()));
+    for (count, candidate) in candidates.enumerate() {
+        let (position, event) = candidate?;
+        if filter.matches(event.borrow()) {
+            bytes += event.borrow().size();
+            events.push((position, event.borrow().clone()));
         }
         if bytes >= BATCH_BYTES || count + 1 >= SCANNED_MAX {
-            return Batch { events, through: *position, head };
+            return Ok(Batch { events, through: position, head });
         }
     }
-    Batch { events, through: head, head }
+    Ok(Batch { events, through: last, head })
 }
 
 #[cfg(test)]
@@ -180,11 +195,15 @@ mod tests {
         let (mut events, [quiet, busy]) = (Events::default(), ["quiet", "busy"].map(ActorId::of::<Account>));
         for op in 1..=3 * SCANNED_MAX as u64 {
             let actor = if op % 5000 == 0 { &quiet } else { &busy };
-            events.push(Position { op, index: 1, era: 0 }, actor.clone(), Encoded([].into()), 2_500_000);
+            events.push(
+                Position { op, index: 1, era: 0 },
+                Event::new(actor.clone(), Encoded([].into()), op),
+                2_500_000,
+            );
         }
-        let Batch { events, through, head } = events
-            .read(&History::ending_at(u64::MAX), events.last_dropped, &Filter::Actor(quiet))
-            .expect("it is kept");
+        let end = Position { op: u64::MAX, index: 0, era: 0 };
+        let Batch { events, through, head } =
+            events.read::<()>(events.last_dropped, &Filter::Actor(quiet), (end, end)).unwrap();
         assert!(through == head && events.iter().map(|(at, _)| at.op).eq([10_000, 15_000, 20_000]));
     }
 }

@@ -7,13 +7,15 @@ use super::{
     sorted::SortedMap,
     waiting::{Cause, Waiting},
 };
-#[cfg(feature = "inject")]
-use crate::actors::inject::{self, Bug};
 use crate::{
     Commit, TraceContext,
-    actors::{ActorId, ActorLimits, Encoded, Position, limits::OVERFLOW_FACTOR, operation::Command},
+    actors::{
+        ActorId, ActorLimits, DiskLimits, Encoded, Position, bugs::Bug, limits::OVERFLOW_FACTOR,
+        operation::Command, workflows::WorkflowCounts,
+    },
 };
 use smol_str::SmolStr;
+use std::collections::BTreeMap;
 
 /// The most characters of a failure that are stored.
 const REASON_CHARS_MAX: usize = 1000;
@@ -25,6 +27,7 @@ const DEAD_LETTER_SHARE: u64 = 100;
 #[derive(Clone, Debug, Default)]
 pub(in crate::actors) struct Head {
     pub(in crate::actors) limits: ActorLimits,
+    pub(in crate::actors) disk_limits: DiskLimits,
     /// The active version.
     pub(in crate::actors) version: u32,
     pub(in crate::actors) history: History,
@@ -42,6 +45,8 @@ pub(in crate::actors) struct Head {
     /// Their number for each receiver.
     pub(super) letters_of: SortedMap<ActorId, u64>,
     pub(in crate::actors) effects: EffectTable,
+    /// By the name of each type of workflow that was ever started.
+    pub(in crate::actors) workflows: BTreeMap<SmolStr, WorkflowCounts>,
 }
 
 impl Head {
@@ -50,11 +55,7 @@ impl Head {
         (self.version, self.time) = (commit.version, commit.timestamp);
         if self.history.advance(commit) {
             // The original group may have run these effects, or may still be running beside this copy.
-            self.effects.set_restored(true);
-            #[cfg(feature = "inject")]
-            if inject::has(Bug::RunAfterRestore) {
-                self.effects.set_restored(false);
-            }
+            self.effects.set_restored(!Bug::RunAfterRestore.is_planted());
         }
     }
 
@@ -154,6 +155,7 @@ impl Head {
             Command::DiscardEffects(id) => return self.effects.discard(*id),
             Command::RetryDeadLetters(id) => return self.take_dead_letters(*id, Self::enqueue),
             Command::DiscardDeadLetters(id) => return self.take_dead_letters(*id, |_, _| ()),
+            Command::SetDiskLimits(limits) => self.disk_limits = *limits,
             Command::SetLimits(limits) => {
                 self.limits = **limits;
                 self.waiting.release_paused();
@@ -166,9 +168,8 @@ impl Head {
     fn finish_effect(&mut self, id: Position, type_name: &str, message: &[u8], writer: u32) -> u64 {
         let message = (!message.is_empty()).then(|| Encoded(message.into()));
         let is_pending = self.effects.pending.get(&id).is_some_and(|it| it.actor.type_name == type_name);
-        #[cfg(feature = "inject")]
         if !is_pending
-            && inject::has(Bug::DeliverSecondResult)
+            && Bug::DeliverSecondResult.is_planted()
             && let Some(message) = message
         {
             let to = ActorId { key: "late".into(), type_name: type_name.into() };

@@ -20,11 +20,6 @@ pub(in crate::actors) struct History {
 }
 
 impl History {
-    #[cfg(test)]
-    pub(super) fn ending_at(op: u64) -> Self {
-        Self { earlier: Vec::new(), head: Position { op, index: 0, era: 0 } }
-    }
-
     /// Moves to the next operation. Returns whether it is the first after a restore or a force.
     pub(super) fn advance(&mut self, commit: &Commit) -> bool {
         let is_first = self.head == Position::START;

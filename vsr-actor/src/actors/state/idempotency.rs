@@ -7,12 +7,10 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 use smol_str::{SmolStr, format_smolstr};
+use vsr_disk::{Bytes, time_of};
 
 /// The memory of an entry apart from its key and its reply.
 const ENTRY_OVERHEAD: u64 = 192;
-
-/// A tick for expired keys waits this many nanoseconds, so that it finds many.
-const EXPIRY_DELAY: u64 = 1_000_000_000;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(in crate::actors) struct Stored {
@@ -20,12 +18,35 @@ pub(in crate::actors) struct Stored {
     pub(in crate::actors) hash: u64,
     pub(in crate::actors) reply: Encoded,
     pub(in crate::actors) size: u64,
+    /// The timestamp of its operation. A snapshot has it in `by_time`.
+    #[serde(skip)]
+    pub(in crate::actors) time: u64,
 }
 
 impl Stored {
     /// `reply_size` is what the reply counts towards the limit.
-    pub(in crate::actors) fn new(key: &str, hash: u64, reply: &[u8], reply_size: u64) -> Self {
-        Self { hash, reply: Encoded(reply.into()), size: ENTRY_OVERHEAD + key.len() as u64 + reply_size }
+    pub(in crate::actors) fn new(key: &str, hash: u64, reply: &[u8], reply_size: u64, time: u64) -> Self {
+        Self {
+            hash,
+            reply: Encoded(reply.into()),
+            size: ENTRY_OVERHEAD + key.len() as u64 + reply_size,
+            time,
+        }
+    }
+
+    pub(super) fn to_record(&self) -> Bytes {
+        [&self.time.to_be_bytes()[..], &self.hash.to_le_bytes(), &self.reply].concat().into()
+    }
+
+    pub(super) fn from_record(key: &[u8], record: &[u8]) -> Option<Self> {
+        let (hash, reply) = record.get(8..)?.split_first_chunk()?;
+        Some(Self::new(
+            str::from_utf8(key.get(1..)?).ok()?,
+            u64::from_le_bytes(*hash),
+            reply,
+            reply.len() as u64,
+            time_of(record),
+        ))
     }
 }
 
@@ -47,11 +68,26 @@ impl IdempotencyKeys {
         self.by_key.get(key)
     }
 
-    pub(in crate::actors) fn insert(&mut self, key: SmolStr, hash: u64, reply: &[u8], size: u64, now: u64) {
-        let stored = Stored::new(&key, hash, reply, size);
+    pub(in crate::actors) fn iter(&self) -> impl Iterator<Item = (&SmolStr, &Stored)> {
+        self.by_key.iter()
+    }
+
+    /// Replaces a key that has expired, but is not forgotten yet.
+    pub(in crate::actors) fn insert(&mut self, key: SmolStr, stored: Stored) {
+        let time = stored.time;
         self.bytes += stored.size;
-        self.by_time.insert(now, key.clone());
-        self.bytes -= self.by_key.insert(key, stored).map_or(0, |replaced| replaced.size);
+        if let Some(replaced) = self.by_key.insert(key.clone(), stored) {
+            self.bytes -= replaced.size;
+            self.by_time.remove(&replaced.time);
+        }
+        self.by_time.insert(time, key);
+    }
+
+    /// Completes a table that was just decoded.
+    pub(super) fn finish_restore(&mut self) {
+        for (time, key) in self.by_time.iter() {
+            self.by_key.get_mut(key.as_str()).into_iter().for_each(|stored| stored.time = *time);
+        }
     }
 
     pub(in crate::actors) fn has_expired(&self, now: u64, retention: u64) -> bool {
@@ -67,7 +103,8 @@ impl IdempotencyKeys {
         }
     }
 
-    pub(in crate::actors) fn next_expiry(&self, retention: u64) -> Option<u64> {
-        self.by_time.first().map(|(time, _)| time.saturating_add(retention).saturating_add(EXPIRY_DELAY))
+    /// Returns the time of the oldest key.
+    pub(super) fn oldest(&self) -> Option<u64> {
+        self.by_time.first().map(|(time, _)| *time)
     }
 }

@@ -1,12 +1,17 @@
 //! The replicated state of the actor layer.
 
+mod checkpoint;
 pub(super) mod effects;
 pub(super) mod events;
 pub(super) mod head;
 mod history;
 pub(super) mod idempotency;
+pub(super) mod keys;
+pub(super) mod layers;
+mod patched;
 pub(super) mod readable;
 pub(super) mod record;
+mod scans;
 mod snapshot;
 mod sorted;
 pub(super) mod store;
@@ -15,9 +20,12 @@ pub(super) mod waiting;
 pub(super) use head::Head;
 
 use super::{ActorId, Encoded, limits::nanoseconds, results::Parts};
-use crate::TraceContext;
+use crate::{TraceContext, actors::bugs::Bug};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+
+/// A tick for expired keys waits this many nanoseconds, so that it finds many.
+const EXPIRY_DELAY: u64 = 1_000_000_000;
 
 /// A message that waits for delivery.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -71,6 +79,10 @@ pub(super) struct State {
     pub(super) store: Arc<store::Store>,
     pub(super) idempotency_keys: Arc<idempotency::IdempotencyKeys>,
     pub(super) events: events::Events,
+    /// With it, the three tables above have only what has changed since the last checkpoint.
+    pub(super) below: Option<Arc<layers::Below>>,
+    /// Whether checkpoints go to a disk, whose limits then apply.
+    pub(super) is_on_disk: bool,
     /// Whether a result was ever applied.
     pub(super) has_results: bool,
     pub(super) parts: Option<Parts>,
@@ -79,14 +91,11 @@ pub(super) struct State {
 impl State {
     pub(super) fn next_tick(&self) -> Option<u64> {
         let head = &self.head;
-        let delivery = if head.has_deliveries() { Some(0) } else { self.store.first_due() };
-        #[cfg(feature = "inject")]
-        let delivery = if super::inject::has(super::inject::Bug::ForgetQueue) {
-            self.store.first_due()
-        } else {
-            delivery
-        };
-        let expiry = self.idempotency_keys.next_expiry(nanoseconds(head.limits.idempotency_retention));
+        let is_queued = head.has_deliveries() && !Bug::ForgetQueue.is_planted();
+        let delivery = if is_queued { Some(0) } else { self.store.first_due() };
+        let retention = nanoseconds(head.limits.idempotency_retention);
+        let oldest = self.idempotency_keys.oldest().into_iter().chain(self.next_stored_keys(retention)).min();
+        let expiry = oldest.map(|time| time.saturating_add(retention).saturating_add(EXPIRY_DELAY));
         let is_paused = if self.has_results { head.is_paused() } else { head.has_too_many_dead_letters() };
         let due = delivery.filter(|_| !is_paused).into_iter().chain(expiry).min()?;
         // A replica asks for another tick only if this value has changed.

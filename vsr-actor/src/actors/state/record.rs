@@ -1,13 +1,13 @@
 //! The stored form of one actor.
 
-use crate::actors::{context::Output, operation::append};
+use crate::actors::{outputs::Output, value::append};
 use serde::{Deserialize, Serialize, Serializer};
 use smol_str::SmolStr;
 use std::borrow::Cow;
 
 /// An actor and its timers. They are stored in one allocation, because there may be millions.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(in crate::actors) struct Record<'a> {
+pub(in crate::actors) struct ActorRecord<'a> {
     /// The version that was active when the state was written.
     pub(in crate::actors) version: u32,
     /// Ordered by due time and name.
@@ -42,7 +42,7 @@ pub(in crate::actors) fn as_bytes<S: Serializer>(bytes: &[u8], serializer: S) ->
     serializer.serialize_bytes(bytes)
 }
 
-impl<'a> Record<'a> {
+impl<'a> ActorRecord<'a> {
     pub(in crate::actors) fn parse(bytes: &'a [u8]) -> Result<Self, bincode::error::DecodeError> {
         let config = bincode::config::standard();
         let (mut record, mut length): (Self, _) = bincode::serde::borrow_decode_from_slice(bytes, config)?;

@@ -1,7 +1,8 @@
 //! The snapshot of the state.
 //!
-//! Format 1 is a header and the tables in bincode. Format 2 appends what only results add. A state is written
-//! in format 1 until it has applied a result, so that release `34a88bf` can still read it.
+//! Format 1 is a header and the tables in bincode. Format 2 appends what only results add, format 3 the limits and
+//! totals of actors on disk, and format 4 the counts of workflows. A state is written in format 1 until it has applied
+//! a result, so that release `34a88bf` can still read it.
 
 use super::{
     DeadLetter, Envelope, Head, State,
@@ -13,10 +14,12 @@ use crate::{
     actors::{ActorId, Encoded, Position, results::Parts},
 };
 use bincode::{config::standard, serde::decode_from_std_read};
+use serde::{Serialize, Serializer, ser::SerializeSeq};
 use smol_str::SmolStr;
 use std::{
     io::{self, BufReader, BufWriter, Read, Write},
     iter,
+    sync::Arc,
 };
 
 /// Starts a snapshot, followed by the format number.
@@ -36,25 +39,28 @@ impl State {
     pub(in crate::actors) fn write(&self, to: &mut dyn Write) -> io::Result<()> {
         let mut to = BufWriter::with_capacity(64 << 10, to);
         to.write_all(&MAGIC)?;
-        to.write_all(&[if self.has_results { 2 } else { 1 }])?;
+        to.write_all(&[if self.has_results { 4 } else { 1 }])?;
         let Head {
             limits, version, history, last_tick, handled, failed, queue, dead_letters, effects, ..
         } = &self.head;
         let counters = (limits, version, history, last_tick, self.digest, handled, failed);
-        let queued: Vec<_> =
-            queue.iter().map(|(number, it)| (number, &it.to, &it.from, &it.message)).collect();
-        let pending: Vec<_> =
-            effects.iter().map(|it| (it.id, it.id, &it.actor, &it.effect, &it.status, &it.name)).collect();
+        let (messages, count) = (queue.len(), effects.pending.len());
+        let queued =
+            List(messages, || queue.iter().map(|(number, it)| (number, &it.to, &it.from, &it.message)));
+        let pending = List(count, || {
+            effects.iter().map(|it| (it.id, it.id, &it.actor, &it.effect, &it.status, &it.name))
+        });
         let pending = (pending, effects.is_restored, effects.failed, effects.revision);
         let tables = (&self.store, queued, dead_letters, pending, &self.idempotency_keys, &self.events);
         put(&(counters, tables), &mut to)?;
         if self.has_results {
-            let additions: (Vec<_>, Vec<_>, Vec<_>) = (
-                queue.iter().map(|(_, it)| (it.writer, it.trace)).collect(),
-                dead_letters.iter().map(|(_, it)| it.writer).collect(),
-                effects.iter().map(|it| (it.writer, &it.progress)).collect(),
+            let additions = (
+                List(messages, || queue.iter().map(|(_, it)| (it.writer, it.trace))),
+                List(dead_letters.len(), || dead_letters.iter().map(|(_, it)| it.writer)),
+                List(count, || effects.iter().map(|it| (it.writer, &it.progress))),
             );
             put(&(additions, &effects.holds, &self.head.waiting, &self.parts), &mut to)?;
+            put(&(&self.head.disk_limits, &self.store.totals, &self.head.workflows), &mut to)?;
         }
         to.flush()
     }
@@ -66,13 +72,11 @@ impl State {
         if magic != MAGIC {
             return Err("the state was not written by `Actors`: check the data directory".into());
         }
-        if !(1..=2).contains(&format) {
-            return Err(format!(
-                "the actors have format {format}, but this binary reads 1 and 2: upgrade it"
-            ));
+        if !(1..=4).contains(&format) {
+            return Err(format!("the actors have format {format}, but this binary reads 1 to 4: upgrade it"));
         }
         let damaged = |error| format!("the state of the actors is damaged: {error}");
-        let mut state = Self { has_results: format == 2, ..Self::default() };
+        let mut state = Self { has_results: format >= 2, ..Self::default() };
         let head = &mut state.head;
         let (queue, letters, effects): (Queue, Vec<(u64, DeadLetter)>, Effects);
         (
@@ -90,6 +94,13 @@ impl State {
         let mut appendix: (Additions, Holds, Waiting, Option<Parts>) = Default::default();
         if state.has_results {
             appendix = decode_from_std_read(&mut from, standard()).map_err(damaged)?;
+        }
+        if format >= 3 {
+            (head.disk_limits, Arc::make_mut(&mut state.store).totals) =
+                decode_from_std_read(&mut from, standard()).map_err(damaged)?;
+        }
+        if format >= 4 {
+            head.workflows = decode_from_std_read(&mut from, standard()).map_err(damaged)?;
         }
         let ((of_queue, of_letters, of_effects), holds, waiting, parts) = appendix;
         for ((_, to, from, message), (writer, trace)) in queue.into_iter().zip(or_default(of_queue)) {
@@ -114,7 +125,19 @@ impl State {
         (head.effects.holds, head.waiting, state.parts) = (holds, waiting, parts);
         head.waiting.finish_restore();
         state.events.finish_restore();
+        Arc::make_mut(&mut state.idempotency_keys).finish_restore();
         Ok(state)
+    }
+}
+
+/// A list with this length, which is written without a copy of it in memory.
+struct List<F>(u64, F);
+
+impl<F: Fn() -> I, I: Iterator<Item: Serialize>> Serialize for List<F> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut list = serializer.serialize_seq(Some(self.0 as usize))?;
+        self.1().try_for_each(|item| list.serialize_element(&item))?;
+        list.end()
     }
 }
 
@@ -123,7 +146,7 @@ fn or_default<T: Default>(additions: Vec<T>) -> impl Iterator<Item = T> {
     additions.into_iter().chain(iter::repeat_with(T::default))
 }
 
-fn put(value: &impl serde::Serialize, to: &mut impl Write) -> io::Result<()> {
+fn put(value: &impl Serialize, to: &mut impl Write) -> io::Result<()> {
     match bincode::serde::encode_into_std_write(value, to, standard()) {
         Ok(_) => Ok(()),
         // The replica retries later if the error says that the disk is full.

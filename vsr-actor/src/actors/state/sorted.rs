@@ -5,6 +5,8 @@ use std::{collections::VecDeque, fmt, marker::PhantomData, sync::Arc};
 
 const CHUNK_MAX: usize = if cfg!(test) { 4 } else { 128 };
 
+const TAIL_CHUNKS: usize = 8;
+
 /// A map of sorted chunks that clones share. A write copies one chunk at most. Unlike
 /// [`CowMap`](crate::CowMap) it is ordered by key, and it is fastest as a queue.
 #[derive(Clone, Debug)]
@@ -35,7 +37,14 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
 
     /// Returns the chunk for `key`, and the index at which the key is or belongs.
     fn search(&self, key: &K) -> (usize, Result<usize, usize>) {
-        let chunk = self.chunks.partition_point(|chunk| chunk[0].0 <= *key).saturating_sub(1);
+        let is_before = |chunk: &Arc<VecDeque<(K, V)>>| chunk[0].0 <= *key;
+        // Behind a backlog, the newest entries are the busy ones, and a full search would miss the CPU's cache.
+        let tail = self.chunks.len().saturating_sub(TAIL_CHUNKS);
+        let chunk = if self.chunks.get(tail).is_some_and(is_before) {
+            tail + self.chunks.range(tail + 1..).take_while(|chunk| is_before(chunk)).count()
+        } else {
+            self.chunks.partition_point(is_before).saturating_sub(1)
+        };
         (
             chunk,
             self.chunks.get(chunk).map_or(Err(0), |chunk| chunk.binary_search_by(|(own, _)| own.cmp(key))),
@@ -153,7 +162,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     #[test]
-    fn it_behaves_like_a_btree_map_and_leaves_its_clones_unchanged() {
+    fn a_sorted_map_behaves_like_a_btree_map_and_leaves_its_clones_unchanged() {
         let (mut map, mut model, mut clones) = (SortedMap::default(), BTreeMap::new(), Vec::new());
         for step in 0..5000 {
             let (choice, key) = (mix(step) % 8, mix(!step) % 80);

@@ -1,9 +1,8 @@
 //! Distributes the events of one reader to many watchers, without I/O.
 
-#[cfg(feature = "inject")]
-use crate::actors::inject::{self, Bug};
 use crate::actors::{
     ActorId, Encoded, Position,
+    bugs::Bug,
     read::Read,
     state::events::{BUCKETS, Batch, Event, Filter, bucket_of},
 };
@@ -131,9 +130,8 @@ impl Fanout {
             *self = Self { new: mem::take(&mut self.new), ..Self::default() };
             return true;
         };
-        #[cfg(feature = "inject")]
-        let events = events[usize::from(events.len() > 1 && inject::has(Bug::SkipEvent))..].to_vec();
-        for (position, event) in &events {
+        let skipped = usize::from(events.len() > 1 && Bug::SkipEvent.is_planted());
+        for (position, event) in &events[skipped..] {
             let topics = [self.actors.get_mut(&event.actor), self.types.get_mut(&event.actor.type_name)];
             topics.into_iter().flatten().for_each(|topic| topic.events.push((*position, event.clone())));
         }
@@ -184,7 +182,10 @@ impl Fanout {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::actors::{doc_example::Account, state::events::Events as Ring};
+    use crate::actors::{
+        doc_example::Account,
+        state::events::{Event, Events as Ring},
+    };
 
     #[test]
     fn a_watcher_that_is_not_polled_keeps_no_events_in_memory() {
@@ -200,8 +201,7 @@ mod tests {
             fanout.on_batch(batch(Vec::new(), 2 * op));
             ring.push(
                 Position { op: 2 * op + 1, index: 1, era: 0 },
-                actor,
-                Encoded(vec![0; 250_000].into()),
+                Event::new(actor, Encoded(vec![0; 250_000].into()), 0),
                 u64::MAX,
             );
             fanout.on_batch(batch(ring.ring.last().cloned().into_iter().collect(), 2 * op + 1));

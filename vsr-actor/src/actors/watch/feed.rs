@@ -3,10 +3,9 @@
 use super::fanout::{Fanout, NOTICES_MAX, Notice};
 use crate::actors::{
     ActorError,
-    connection::{Commits, Connection, READ_INTERVAL, RETRY_DELAY},
+    connection::{Commits, GroupClient, READ_INTERVAL, RETRY_DELAY, wrong_answer},
     read::{Read, ReadAnswer},
     state::events::{Batch, Filter},
-    system::wrong_answer,
 };
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -23,13 +22,13 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 type Subscription = (Filter, mpsc::Sender<Notice>);
 
 pub(in crate::actors) struct Feed {
-    pub(super) connection: Arc<dyn Connection>,
+    pub(super) connection: Arc<dyn GroupClient>,
     /// The task starts with the first subscription, and ends when this sender is dropped.
     task: Mutex<Option<mpsc::UnboundedSender<Subscription>>>,
 }
 
 impl Feed {
-    pub(in crate::actors) fn new(connection: Arc<dyn Connection>) -> Self {
+    pub(in crate::actors) fn new(connection: Arc<dyn GroupClient>) -> Self {
         Self { connection, task: Mutex::default() }
     }
 
@@ -50,7 +49,7 @@ impl Feed {
 
 /// Reads events. Returns `None` if some may be missing.
 pub(super) async fn read_events(
-    connection: &dyn Connection,
+    connection: &dyn GroupClient,
     read: Read,
 ) -> Result<Option<Batch>, ActorError> {
     match connection.read(read).await? {
@@ -59,7 +58,7 @@ pub(super) async fn read_events(
     }
 }
 
-async fn run(connection: Arc<dyn Connection>, mut subscriptions: mpsc::UnboundedReceiver<Subscription>) {
+async fn run(connection: Arc<dyn GroupClient>, mut subscriptions: mpsc::UnboundedReceiver<Subscription>) {
     let (mut fanout, mut commits) = (Fanout::default(), Commits::new(connection.clone()));
     let (mut has_more, mut progress_at) = (false, Instant::now());
     loop {

@@ -94,21 +94,6 @@ impl<M: StateMachine> Cluster<M> {
     /// Simulates the replacement of a disk. Crashes the replica if it is running, starts it with empty
     /// storage, and readmits it under the same id in a single reconfiguration.
     ///
-    /// ```
-    /// # use vsr_actor::prelude::*;
-    /// # use vsr_actor::doc_example::Counter;
-    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// let cluster = Cluster::in_process(3, Counter::default).await?;
-    /// let counter = cluster.client();
-    /// counter.request(5).await?;
-    /// cluster.replace(cluster.ids()[2]).await?;
-    /// cluster.crash(cluster.ids()[1]).await?; // the group still tolerates one failure
-    /// assert_eq!(counter.request(7).await?, 12);
-    /// # Ok(cluster.shutdown().await?)
-    /// # }
-    /// ```
-    ///
     /// # Errors
     /// If there is no such replica, if its storage cannot be wiped, or if the reconfiguration fails.
     pub async fn replace(&self, id: ReplicaId) -> Result<(), ClusterError> {

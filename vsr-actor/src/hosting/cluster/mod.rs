@@ -11,13 +11,13 @@ mod waiting;
 use crate::{
     Client, ClusterError, Config, Handle, Health, Observer, PrimaryChanges, ReplicaBuilder, ReplicaError,
     StateMachine, Status, Transport, VsrServer,
+    callbacks::{Hooks, hooks_of},
     client::{
         Preference,
         endpoints::{Endpoints, endpoints},
     },
     observe::Listeners,
     replica::builder::Place,
-    server::{Hooks, hooks_of},
     transport::in_process::{InProcess, Network},
     util::{clock::Clock, panics::called},
 };
@@ -45,15 +45,7 @@ use vsr_core::{Message, ReplicaId, StatusName, StopReason};
 ///
 /// ```
 /// use vsr_actor::prelude::*;
-///
-/// #[derive(Default, Serialize, Deserialize)]
-/// struct Counter { total: i64 }
-///
-/// impl StateMachine for Counter {
-///     type Operation = i64;
-///     type Reply = i64;
-///     fn handle_commit(&mut self, _commit: &Commit, add: i64) -> i64 { self.total += add; self.total }
-/// }
+/// # use vsr_actor::doc_example::Counter;
 ///
 /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -68,7 +60,7 @@ use vsr_core::{Message, ReplicaId, StatusName, StopReason};
 pub struct Cluster<M: StateMachine> {
     config: Config,
     factory: Arc<dyn Fn() -> M + Send + Sync>,
-    hooks: Option<&'static dyn Hooks<M>>,
+    hooks: Option<&'static Hooks<M>>,
     wrap: Option<Wrap>,
     listeners: Listeners,
     /// The members that the cluster was started with.
@@ -78,7 +70,7 @@ pub struct Cluster<M: StateMachine> {
     data_dir: Option<PathBuf>,
     slots: List<Slot<M>>,
     network: Arc<Network>,
-    endpoints: Endpoints<M::Reply>,
+    endpoints: Endpoints,
     clock: Clock,
     runtime: Runtime,
 }
@@ -426,31 +418,11 @@ impl<M: StateMachine> Slot<M> {
 }
 
 /// Configures and starts a [`Cluster`].
-///
-/// ```
-/// use vsr_actor::{ClusterBuilder, Config, observe::Record, prelude::*};
-///
-/// # use vsr_actor::doc_example::Counter;
-/// # #[tokio::main(flavor = "current_thread", start_paused = true)]
-/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// // For a plain state machine, use `Cluster::builder`.
-/// let builder: ClusterBuilder<Counter> = Cluster::server_builder(3, Counter::default);
-/// let cluster = builder
-///     .config(Config::default())
-///     .seed(7)
-///     .transport(|_id, network| network) // the result replaces the transport
-///     .observer(|record: &Record<'_>| println!("{}", record.name()))
-///     .start()
-///     .await?;
-/// assert_eq!(cluster.client().request(5).await?, 5);
-/// # Ok(cluster.shutdown().await?)
-/// # }
-/// ```
 #[must_use = "nothing runs before `start`"]
 pub struct ClusterBuilder<M: StateMachine> {
     n: usize,
     factory: Arc<dyn Fn() -> M + Send + Sync>,
-    hooks: Option<&'static dyn Hooks<M>>,
+    hooks: Option<&'static Hooks<M>>,
     config: Config,
     wrap: Option<Wrap>,
     listeners: Listeners,

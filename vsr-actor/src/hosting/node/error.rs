@@ -5,16 +5,6 @@ use std::path::PathBuf;
 use vsr_core::{ChangeError, GroupId, ReplicaId};
 
 /// The reason why a method of a [`Node`](crate::Node) failed.
-///
-/// ```
-/// # use vsr_actor::{ReplicaBuilder, Handle, Node, NodeError, StateMachine, vsr_core::GroupId};
-/// # async fn restart<M: StateMachine>(node: &Node, group: GroupId, builder: ReplicaBuilder<M>) -> Result<Handle<M>, NodeError> {
-/// match node.stop(group).await {
-///     Ok(()) | Err(NodeError::NotHosted { .. }) => node.start(group, builder).await,
-///     Err(error) => Err(error),
-/// }
-/// # }
-/// ```
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum NodeError {

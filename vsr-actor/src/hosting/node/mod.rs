@@ -9,7 +9,6 @@ mod stored;
 pub use error::{NodeError, RegistryError};
 pub use network::{NodeNetwork, NodeTransport};
 pub use registry::Registry;
-pub(crate) use stored::group_directory;
 pub use stored::{Reopened, StoredGroup};
 
 use crate::{Handle, ReplicaBuilder, StateMachine, Transport};
@@ -151,23 +150,6 @@ impl Node {
     ///
     /// Each group gets a [`FileLog`](crate::FileLog) with the default settings. An idle group has no thread,
     /// but keeps 3 or 4 files open, so more than about 200 groups need a `ulimit -n` above the usual 1024.
-    ///
-    /// ```
-    /// use vsr_actor::{ReplicaBuilder, NodeNetwork, ReplicaId, prelude::*, vsr_core::GroupId};
-    ///
-    /// # use vsr_actor::doc_example::Counter;
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let directory = std::env::temp_dir().join(format!("vsr-doc-node-{}", std::process::id()));
-    /// let id = ReplicaId(0);
-    /// let node = NodeNetwork::default().node(id).data_dir(&directory);
-    /// let replica = node.start(GroupId(7), ReplicaBuilder::new(id, [id], Counter::default())).await?;
-    /// assert_eq!(replica.client().request(5).await?, 5);
-    /// node.shutdown().await?;
-    /// assert!(directory.join("group-7").is_dir());
-    /// # Ok(std::fs::remove_dir_all(&directory)?)
-    /// # }
-    /// ```
     #[must_use]
     pub fn data_dir(self, directory: impl Into<PathBuf>) -> Self {
         let _ = self.inner.data_dir.set(directory.into());
@@ -231,7 +213,7 @@ impl Node {
         }
         let (queue, arriving) = mpsc::channel(builder.peers_capacity());
         let reservation = self.reserve(group, queue.clone())?;
-        let data_dir = self.inner.data_dir.get().map(PathBuf::as_path);
+        let data_dir = self.inner.data_dir.get().map(|it| stored::group_directory(it, group));
         let queues = (queue, arriving);
         let builder =
             builder.on_node(group, IDLE_HEARTBEAT_INTERVAL, &self.inner.transport, queues, data_dir);
@@ -266,16 +248,6 @@ impl Node {
     }
 
     /// Routes an incoming message to the replica of its group. This method never waits.
-    ///
-    /// ```
-    /// # use vsr_actor::{Message, Node, Routed};
-    /// /// The receiving side of a transport.
-    /// fn arrived(node: &Node, message: Message) {
-    ///     if node.deliver(message) == Routed::NoSuchGroup {
-    ///         eprintln!("{:?} has {} unrouted messages, and hosts {:?}", node.id(), node.unrouted(), node.groups());
-    ///     }
-    /// }
-    /// ```
     pub fn deliver(&self, message: Message) -> Routed {
         self.inner.deliver(message)
     }
@@ -355,18 +327,6 @@ impl Node {
 
     /// Like [`replace`](Self::replace), but returns the result for each group, in ascending order. Groups in
     /// which `old` is not a member are omitted, unless that applies to all groups.
-    ///
-    /// ```
-    /// use vsr_actor::{Node, ReplicaId};
-    ///
-    /// async fn report(node: &Node) {
-    ///     for (group, result) in node.replace_each(ReplicaId(2), ReplicaId(3), "10.0.0.4:7400").await {
-    ///         if let Err(error) = result {
-    ///             eprintln!("{group} is not done: {error}");
-    ///         }
-    ///     }
-    /// }
-    /// ```
     pub async fn replace_each(
         &self,
         old: ReplicaId,

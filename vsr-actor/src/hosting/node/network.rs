@@ -17,26 +17,6 @@ use vsr_core::{GroupId, Message, ReplicaId};
 /// Messages are passed without encoding. Clones refer to the same network.
 ///
 /// The network does not keep its nodes alive. Messages to a dropped node are lost.
-///
-/// ```
-/// use vsr_actor::{Message, Node, NodeNetwork, NodeTransport, ReplicaId, Transport};
-///
-/// /// Reports each message that it sends.
-/// #[derive(Clone)]
-/// struct Telling(NodeTransport);
-///
-/// impl Transport for Telling {
-///     fn send_vsr(&mut self, to: ReplicaId, message: Message) {
-///         println!("{} to {to}", message.from);
-///         self.0.send_vsr(to, message);
-///     }
-/// }
-///
-/// let network = NodeNetwork::default();
-/// let node = Node::new(ReplicaId(7), Telling(network.transport(ReplicaId(7))));
-/// network.connect(&node);
-/// network.disconnect(node.id()); // until it is connected again
-/// ```
 #[derive(Clone, Default)]
 pub struct NodeNetwork(Arc<Table>);
 

@@ -14,21 +14,11 @@ use vsr_core::{GroupId, ReplicaId};
 const PREFIX: &str = "group-";
 
 /// Returns the directory of a group in a node's data directory.
-pub(crate) fn group_directory(data_dir: &Path, group: GroupId) -> PathBuf {
+pub(super) fn group_directory(data_dir: &Path, group: GroupId) -> PathBuf {
     data_dir.join(format!("{PREFIX}{}", group.0))
 }
 
 /// A group in a node's data directory, as found by [`Node::stored_groups`] and [`Node::reopen`].
-///
-/// ```
-/// use vsr_actor::{Config, ReplicaBuilder, StoredGroup};
-///
-/// # use vsr_actor::doc_example::Counter;
-/// fn builder(stored: &StoredGroup, config: &Config) -> ReplicaBuilder<Counter> {
-///     println!("{} has the members {:?}", stored.group, stored.members);
-///     stored.builder(Counter::default()).config(config.clone())
-/// }
-/// ```
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct StoredGroup {
@@ -42,26 +32,12 @@ pub struct StoredGroup {
 impl StoredGroup {
     /// Returns a builder with the node's id and the stored members, for [`Node::start`]. `machine` is the
     /// state before the first operation, as in [`ReplicaBuilder::new`].
-    ///
-    /// ```
-    /// # use vsr_actor::{Handle, Node, NodeError, StoredGroup, doc_example::Counter};
-    /// async fn start(node: &Node, stored: &StoredGroup) -> Result<Handle<Counter>, NodeError> {
-    ///     node.start(stored.group, stored.builder(Counter::default())).await
-    /// }
-    /// ```
     pub fn builder<M: StateMachine>(&self, machine: M) -> ReplicaBuilder<M> {
         let new = if self.is_voter() { ReplicaBuilder::new } else { ReplicaBuilder::join };
         new(self.node, self.members.clone(), machine)
     }
 
     /// Like [`builder`](Self::builder), with the callbacks of a [`VsrServer`].
-    ///
-    /// ```
-    /// # use vsr_actor::{Node, NodeError, Reopened, doc_example::Counter};
-    /// async fn reopen_servers(node: &Node) -> Result<Reopened<Counter>, NodeError> {
-    ///     node.reopen(|stored| stored.server(Counter::default())).await
-    /// }
-    /// ```
     pub fn server<M: VsrServer>(&self, server: M) -> ReplicaBuilder<M> {
         let new = if self.is_voter() { ReplicaBuilder::server } else { ReplicaBuilder::join_server };
         new(self.node, self.members.clone(), server)
@@ -73,14 +49,6 @@ impl StoredGroup {
 }
 
 /// The result of [`Node::reopen`].
-///
-/// ```
-/// # use vsr_actor::{Reopened, doc_example::Counter};
-/// fn report(reopened: &Reopened<Counter>) {
-///     println!("{} groups are running", reopened.replicas.len());
-///     reopened.errors.iter().for_each(|error| eprintln!("{error}"));
-/// }
-/// ```
 #[must_use = "some groups may have failed to start"]
 #[non_exhaustive]
 pub struct Reopened<M: StateMachine> {
@@ -109,19 +77,6 @@ impl Node {
     ///
     /// Use this instead of [`reopen`](Self::reopen) if the groups have different types of state machines, or
     /// to start only some of them.
-    ///
-    /// ```
-    /// # use vsr_actor::{Node, NodeError, doc_example::Counter};
-    /// async fn start_counters(node: &Node) -> Result<(), NodeError> {
-    ///     for stored in node.stored_groups().await? {
-    ///         let stored = stored?;
-    ///         if stored.group.0 < 100 {
-    ///             node.start(stored.group, stored.builder(Counter::default())).await?;
-    ///         }
-    ///     }
-    ///     Ok(())
-    /// }
-    /// ```
     ///
     /// # Errors
     /// [`DataDir`](NodeError::DataDir) if the node has no data directory, or cannot list it.

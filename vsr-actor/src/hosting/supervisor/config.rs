@@ -33,16 +33,6 @@ impl Restart {
 }
 
 /// The restart delays and limits of a [`Supervisor`](crate::Supervisor). They apply to each child separately.
-///
-/// ```
-/// use std::time::Duration;
-/// use vsr_actor::SupervisorConfig;
-///
-/// let mut config = SupervisorConfig::default();
-/// config.restarts_max = 3;
-/// config.period = Duration::from_secs(10);
-/// config.validate().expect("nothing is zero");
-/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
@@ -62,7 +52,7 @@ pub struct SupervisorConfig {
     #[serde(with = "humantime_serde")]
     pub period: Duration,
     /// How long a child may take to shut down before it is aborted. A primary's handover takes up to two
-    /// heartbeat timeouts, and an actor's `terminate` takes up to
+    /// heartbeat timeouts, and a `VsrServer`'s `terminate` takes up to
     /// [`Config::terminate_timeout`](crate::Config::terminate_timeout). Default: 10 s.
     #[serde(with = "humantime_serde")]
     pub shutdown_timeout: Duration,

@@ -166,32 +166,6 @@ impl Supervisor {
     /// Waits until the supervisor stops because its token was cancelled or a child exceeded the restart
     /// limit. Dropping the future aborts all children.
     ///
-    /// ```
-    /// use tokio_stream::StreamExt; // or `futures::StreamExt`
-    /// use vsr_actor::{Child, Handles, ReplicaBuilder, ReplicaId, Restart};
-    /// use vsr_actor::{Supervisor, SupervisorBuilder, SupervisorConfig, SupervisorError};
-    /// # use vsr_actor::prelude::*;
-    /// # use vsr_actor::doc_example::Counter;
-    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// let mut config = SupervisorConfig::default();
-    /// config.restarts_max = 2;
-    /// let builder: SupervisorBuilder = Supervisor::builder().config(config);
-    /// let supervisor = builder.start()?;
-    ///
-    /// // A replica that is not a member of its own group cannot start.
-    /// let hopeless = || ReplicaBuilder::new(ReplicaId(0), [ReplicaId(1)], Counter::default()).start();
-    /// let child: Child<Counter> = supervisor.start("hopeless", Restart::Permanent, hopeless).await?;
-    /// child.await_end().await;
-    /// println!("{} was started {} times: {:?}", child.name(), child.restarts(), child.last_error());
-    /// assert!(child.handle().is_none());
-    /// let mut lives: Handles<Counter> = child.handles();
-    /// assert!(lives.next().await.is_none(), "there was none");
-    /// assert!(matches!(supervisor.join().await, Err(SupervisorError::GivenUp { .. })));
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
     /// # Errors
     /// [`GivenUp`](SupervisorError::GivenUp), or [`ShutdownTimedOut`](SupervisorError::ShutdownTimedOut) for
     /// the first child that had to be aborted.

@@ -213,7 +213,7 @@ async fn every_event_reaches_tracing_metrics_and_observers_with_all_its_fields()
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_of_the_protocols_events_is_told_by_itself() {
+async fn every_protocol_event_reaches_the_observer() {
     let _alone = alone().await;
     let capture = Capture::default();
     let clock = Clock::new();
@@ -228,7 +228,7 @@ async fn each_of_the_protocols_events_is_told_by_itself() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_view_change_and_a_leadership_are_told_with_their_true_durations() {
+async fn a_view_change_and_a_leadership_are_reported_with_their_true_durations() {
     let _alone = alone().await;
     let capture = Capture::default();
     let _subscriber = tracing::subscriber::set_default(capture.clone());
@@ -254,7 +254,7 @@ async fn a_view_change_and_a_leadership_are_told_with_their_true_durations() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_nobody_wants_is_not_even_looked_at() {
+async fn events_that_no_observer_wants_are_skipped() {
     let _alone = alone().await;
     let clock = Clock::new();
     let core = replica(clock).await;
@@ -285,7 +285,7 @@ async fn what_nobody_wants_is_not_even_looked_at() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_recorder_is_told_together_what_nobody_hears_one_by_one() {
+async fn metrics_are_recorded_in_batches_when_no_observer_wants_single_operations() {
     let _alone = alone().await;
     let capture = Capture::default();
     let recorder = capture.clone();

@@ -214,7 +214,7 @@ const UNSEEN: &[(&str, &str)] = &[
 const BY_CHANCE: &str = "vsr.snapshot.skipped";
 
 #[tokio::test(start_paused = true)]
-async fn what_groups_live_through_is_told_as_the_table_says() {
+async fn running_groups_emit_the_events_and_metrics_that_the_tables_define() {
     let _alone = alone().await;
     let capture = Capture::default();
     let _subscriber = tracing::subscriber::set_default(capture.clone());
@@ -288,7 +288,7 @@ async fn counted(observer: Option<Capture>) -> BTreeMap<Series, u64> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn metrics_are_the_same_whether_or_not_somebody_hears_of_each_operation() {
+async fn metrics_are_the_same_with_and_without_an_observer_of_each_operation() {
     let _alone = alone().await;
     let capture = Capture::default();
     let (heard, unheard) = (counted(Some(capture.clone())).await, counted(None).await);
@@ -318,7 +318,7 @@ async fn an_observer_that_panics_ends_its_replica_and_is_not_called_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_primary_that_lost_its_quorum_is_none_in_the_metrics() {
+async fn the_metrics_show_a_primary_without_a_quorum_as_neither_primary_nor_ready() {
     let _alone = alone().await;
     let capture = Capture::default();
     let recorder = capture.clone();

@@ -148,7 +148,7 @@ const ORIGINALS: &[&str] = &[
 ];
 
 #[test]
-fn every_event_of_the_original_has_one_that_answers_to_it() {
+fn every_event_of_the_original_has_exactly_one_counterpart() {
     let answered: Vec<_> = EVENTS.iter().filter_map(|definition| definition.original).collect();
     let set: BTreeSet<_> = answered.iter().copied().collect();
     assert_eq!(set, ORIGINALS.iter().copied().collect());

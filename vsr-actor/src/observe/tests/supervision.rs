@@ -23,7 +23,7 @@ fn listed() -> BTreeSet<String> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_page_lists_what_supervisors_tell() {
+async fn the_page_lists_the_events_that_supervisors_log() {
     let _alone = alone().await;
     let capture = Capture::default();
     let _listening = tracing::subscriber::set_default(capture.clone());

@@ -58,7 +58,7 @@ async fn a_request_at_a_backup_is_one_trace_from_the_client_to_all_commits() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_callers_own_trace_is_kept_and_without_one_nobody_makes_one_up_unheard() {
+async fn the_callers_trace_is_kept_and_observers_alone_do_not_start_a_trace() {
     let _alone = alone().await;
     let capture = Capture::default();
     // Observers alone are no reason to draw ids: there is no span at the client to share them with.

@@ -81,7 +81,7 @@ async fn every_event_reaches_tracing_metrics_and_observers_with_all_its_fields()
 }
 
 #[tokio::test]
-async fn an_observer_that_panics_is_not_called_again_and_disturbs_nobody() {
+async fn an_observer_that_panics_is_not_called_again_and_other_observers_continue() {
     let _alone = alone().await;
     let telemetry = TransportTelemetry::new(ClusterId(7), ReplicaId(0));
     let heard = Arc::new(Mutex::new((0, 0)));

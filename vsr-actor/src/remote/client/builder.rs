@@ -11,8 +11,8 @@ use crate::{
     client::{Preference, endpoints::endpoints},
     observe::ClientTelemetry,
     remote::{
-        frames::Stream,
         schema::{Schema, default_name},
+        security::Stream,
         wire::Hello,
     },
     util::{tasks::Work, timers::after},
@@ -27,21 +27,6 @@ use tokio::{
 use vsr_core::{ClusterId, GroupId, ReplicaId};
 
 /// The settings of a [`RemoteClient`] that is not connected yet.
-///
-/// ```
-/// use std::time::Duration;
-/// use vsr_actor::{ClientConfig, ClientSecurity, ConnectError, RemoteClient, RemoteClientBuilder};
-/// use vsr_actor::vsr_core::{ClusterId, GroupId};
-///
-/// # use vsr_actor::doc_example::Counter;
-/// async fn connect(security: ClientSecurity) -> Result<RemoteClient<Counter>, ConnectError> {
-///     let mut config = ClientConfig::default();
-///     config.deadline = Duration::from_secs(2);
-///     let builder: RemoteClientBuilder<Counter> = RemoteClient::builder().config(config).name("counter");
-///     let builder = builder.lazy().seed(1);
-///     builder.cluster(ClusterId(7)).group(GroupId(1)).connect(["a:7500", "b:7500"], security).await
-/// }
-/// ```
 #[must_use]
 pub struct RemoteClientBuilder<M> {
     config: ClientConfig,

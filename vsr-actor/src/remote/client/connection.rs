@@ -8,13 +8,14 @@ use crate::{
         SessionReady,
         endpoints::version,
         read_job::ReadJob,
-        source::{Rejection, Report, Source, Stamp},
+        source::{Callers, FailedRequests, Rejection, Report, Source, Stamp},
     },
     remote::{
-        frames::{Output, Reader, Writer, report_to},
+        frames::{FrameQueue, Reader, Writer, report_to},
+        uploads::{UploadId, Uploads},
         wire::{
-            Consistency, Failure, MESSAGE_BYTES_MAX, NoAnswer, NoReply, REPLY_BYTES_MAX, ToClient, ToPort,
-            Welcome,
+            CloseReason, Consistency, KEEPS_UPLOADS, MESSAGE_BYTES_MAX, NoAnswer, NoReply, REPLY_BYTES_MAX,
+            ToClient, ToPort, Welcome,
         },
     },
     util::panics::caught,
@@ -24,7 +25,10 @@ use std::{
     any::type_name,
     collections::BTreeMap,
     convert::Infallible,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{
+        Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 use tokio::{select, sync::mpsc, time::Instant};
 use vsr_core::{OpNumber, Origin, Refusal, Request};
@@ -38,7 +42,7 @@ pub(super) type DecodeReply<R> = fn(Bytes) -> Result<R, PayloadError>;
 /// What the port sent for a query. The query's job receives it in place of a state machine.
 pub(super) type QueryResult = Result<Bytes, RequestError>;
 
-type Inboxes<R> = (mpsc::Receiver<SessionReady<R>>, mpsc::Receiver<ReadJob>);
+type Inboxes = (mpsc::Receiver<SessionReady>, mpsc::Receiver<ReadJob>);
 
 /// Serves a connection, and returns why it ended.
 ///
@@ -47,15 +51,16 @@ type Inboxes<R> = (mpsc::Receiver<SessionReady<R>>, mpsc::Receiver<ReadJob>);
 pub(super) async fn serve<R: Send + 'static>(
     mut reader: Reader,
     mut writer: Writer,
-    inboxes: Inboxes<R>,
+    inboxes: Inboxes,
     welcome: &Welcome,
     directory: &Directory<R>,
     entry: &Entry<'_, R>,
     decode: DecodeReply<R>,
-) -> Failure {
+) -> CloseReason {
     report_to(&entry.activity, &mut reader, &mut writer);
-    let (output, queries) = (Output::default(), Mutex::default());
-    let connection = Connection { welcome, directory, entry, decode, output, queries };
+    let (output, queries, uploads, port_keeps_uploads) = Default::default();
+    let connection =
+        OpenConnection { welcome, directory, entry, decode, output, queries, uploads, port_keeps_uploads };
     select! {
         biased;
         Err(failure) = connection.receive(&mut reader) => failure,
@@ -64,23 +69,29 @@ pub(super) async fn serve<R: Send + 'static>(
     }
 }
 
-struct Connection<'a, R> {
+struct OpenConnection<'a, R> {
     welcome: &'a Welcome,
     directory: &'a Directory<R>,
     entry: &'a Entry<'a, R>,
     decode: DecodeReply<R>,
-    output: Output,
+    output: FrameQueue,
     /// The unanswered queries by id, and when each was sent. The port answers each, so none stays forever.
     queries: Mutex<BTreeMap<u64, (ReadJob, Instant)>>,
+    uploads: Mutex<Uploads>,
+    port_keeps_uploads: AtomicBool,
 }
 
-impl<R: Send + 'static> Connection<'_, R> {
+impl<R: Send + 'static> OpenConnection<'_, R> {
     fn queries(&self) -> MutexGuard<'_, BTreeMap<u64, (ReadJob, Instant)>> {
         self.queries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn send(&self, (mut sessions, mut reads): Inboxes<R>) -> Failure {
-        let (mut batch, mut last_query, mut ready) = (Vec::new(), 0, None::<SessionReady<R>>);
+    fn uploads(&self) -> MutexGuard<'_, Uploads> {
+        self.uploads.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn send(&self, (mut sessions, mut reads): Inboxes) -> CloseReason {
+        let (mut batch, mut last_query, mut ready) = (Vec::new(), 0, None::<SessionReady>);
         loop {
             self.output.wait_for_backlog_of(BACKLOG_BYTES_MAX).await;
             let job = match ready {
@@ -93,7 +104,7 @@ impl<R: Send + 'static> Connection<'_, R> {
                         reads.try_recv().ok()
                     }
                     Some(job) = reads.recv() => Some(job),
-                    else => return Failure::temporary("the client closed the connection"),
+                    else => return CloseReason::temporary("the client closed the connection"),
                 },
             };
             if let Some(job) = job {
@@ -126,8 +137,16 @@ impl<R: Send + 'static> Connection<'_, R> {
                 }
                 Origin::Request { session, request, acked_below, .. } => {
                     let (number, acked_below, trace) = (request.0, acked_below.0, trace.as_deref().copied());
-                    let message = ToPort::Request { stamp, session, number, acked_below, trace };
-                    self.output.push(&message, &operation);
+                    if sent == 0 {
+                        self.entry.activity.sends_from(number);
+                    }
+                    if let Some(upload) = self.earlier_upload(stamp, number, &operation) {
+                        let message = ToPort::Repeat { stamp, session, number, acked_below, trace, upload };
+                        self.output.push(&message, &[]);
+                    } else {
+                        let message = ToPort::Request { stamp, session, number, acked_below, trace };
+                        self.output.push(&message, &operation);
+                    }
                     sent += 1;
                 }
                 Origin::Tick | Origin::Change => {}
@@ -136,6 +155,23 @@ impl<R: Send + 'static> Connection<'_, R> {
         if sent > 0 {
             self.entry.activity.sent(sent);
         }
+    }
+
+    /// Records an operation that is about to be sent. Returns its id if the port has it from an evicted session.
+    fn earlier_upload(
+        &self,
+        Stamp { generation, .. }: Stamp,
+        number: u64,
+        operation: &Bytes,
+    ) -> Option<UploadId> {
+        if !Uploads::is_large(operation) {
+            return None;
+        }
+        let mut uploads = self.uploads();
+        let earlier = uploads.find(generation, operation);
+        earlier.and_then(|id| uploads.take(id));
+        uploads.keep(UploadId { generation, number }, operation);
+        earlier.filter(|_| self.port_keeps_uploads.load(Ordering::Relaxed))
     }
 
     fn send_query(&self, id: u64, job: ReadJob) {
@@ -148,11 +184,11 @@ impl<R: Send + 'static> Connection<'_, R> {
         self.queries().insert(id, (job, Instant::now()));
     }
 
-    async fn receive(&self, reader: &mut Reader) -> Result<Infallible, Failure> {
+    async fn receive(&self, reader: &mut Reader) -> Result<Infallible, CloseReason> {
         let kept_bytes = self.welcome.session_reply_bytes_max as usize;
         // The size of the largest recent reply.
         let mut reply_bytes = kept_bytes / FIRST_IN_FLIGHT;
-        let mut callers = Vec::new();
+        let mut callers = Callers::<R>::new();
         loop {
             let (message, payload) = reader.next(MESSAGE_BYTES_MAX + REPLY_BYTES_MAX).await?;
             let (stamp, number, op, reply) = match message {
@@ -164,7 +200,7 @@ impl<R: Send + 'static> Connection<'_, R> {
                 }
                 // This short answer may have overtaken the reply to an earlier copy.
                 ToClient::NoReply { stamp, number, why: NoReply::Gone, .. }
-                    if self.entry.another_may_answer() =>
+                    if self.entry.another_may_answer(stamp, number) =>
                 {
                     self.entry.activity.unanswered.remove(1);
                     self.directory.session.ignore_outcome(stamp, number);
@@ -184,6 +220,7 @@ impl<R: Send + 'static> Connection<'_, R> {
                 }
             };
             self.entry.activity.replied();
+            self.uploads().answered(number);
             let session = &self.directory.session;
             // The session table keeps the replies in flight, in case the connection breaks.
             session.limit_in_flight(kept_bytes / reply_bytes.max(1));
@@ -195,12 +232,16 @@ impl<R: Send + 'static> Connection<'_, R> {
     }
 
     /// Handles any message but the outcome of an executed request.
-    fn handle(&self, message: ToClient, payload: Bytes) -> Result<(), Failure> {
+    fn handle(&self, message: ToClient, payload: Bytes) -> Result<(), CloseReason> {
         match message {
             ToClient::Goodbye(failure) => return Err(failure),
             ToClient::Status(status) => self.entry.update(&status),
             ToClient::Report(stamp, report) => {
                 self.entry.activity.unanswered.remove(report.copies());
+                self.port_keeps_uploads.fetch_or(payload == KEEPS_UPLOADS, Ordering::Relaxed);
+                if let Report::Rejected(number, _) = report {
+                    self.entry.activity.rejected(stamp, number);
+                }
                 self.report(stamp, report);
             }
             ToClient::Answer { id, op } => self.answer(id, Ok(payload), op),
@@ -215,7 +256,7 @@ impl<R: Send + 'static> Connection<'_, R> {
                 self.answer(id, Err(RequestError::ReadPanicked { reason }), OpNumber(0));
             }
             ToClient::Welcome(_) | ToClient::Reply { .. } | ToClient::NoReply { .. } => {
-                return Err(Failure::refusal("the server sent a message out of order"));
+                return Err(CloseReason::refusal("the server sent a message out of order"));
             }
         }
         Ok(())
@@ -230,13 +271,16 @@ impl<R: Send + 'static> Connection<'_, R> {
                 Report::Refused(number, Refusal::Behind)
             }
             // Another replica may accept its copy. A new session could then overtake that request.
-            Report::Rejected(number, _) if self.entry.another_may_answer() => {
+            Report::Rejected(number, _) if self.entry.another_may_answer(stamp, number) => {
                 Report::Refused(number, Refusal::Behind)
             }
             other => other,
         };
-        let failed = self.directory.session.report(stamp, report).errors;
-        failed.into_iter().for_each(|(to, error)| to.send(Err(error)));
+        let failed = self.directory.session.report(stamp, report);
+        failed
+            .into_iter()
+            .flat_map(FailedRequests::into_errors::<R>)
+            .for_each(|(to, error)| to.send(Err(error)));
     }
 
     fn answer(&self, id: u64, result: QueryResult, op: OpNumber) {

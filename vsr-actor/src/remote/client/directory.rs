@@ -7,11 +7,12 @@ use crate::{
         endpoints::{Endpoints, closed},
         read_job::ReadJob,
         session::Session,
+        source::Stamp,
     },
     observe::{ClientEvent, ClientTelemetry},
     remote::{
         frames::TIMEOUT,
-        wire::{Failure, GroupStatus, MemberInfo, Welcome},
+        wire::{CloseReason, GroupStatus, MemberInfo, Welcome},
     },
 };
 use std::{
@@ -36,7 +37,7 @@ pub(super) enum Address {
 pub(super) struct Directory<R> {
     known: Mutex<Known>,
     /// One endpoint per open connection. A closed one is reused.
-    pub(super) endpoints: Endpoints<R>,
+    pub(super) endpoints: Endpoints,
     pub(super) session: Arc<Session<R>>,
     /// Notified when the [wanted](Self::wanted) addresses may have changed.
     pub(super) addresses_changed: Notify,
@@ -53,16 +54,16 @@ struct Known {
     /// The first handshake, with the status that has the newest membership.
     group: Option<Welcome>,
     /// By the index of their endpoints.
-    connections: BTreeMap<usize, Connection>,
+    connections: BTreeMap<usize, ConnectionInfo>,
     /// The members as each replica has last described them, in the newest epoch. Their addresses may differ.
     reports: BTreeMap<ReplicaId, Vec<MemberInfo>>,
     /// The last failure of each address, until it connects.
-    failures: BTreeMap<Address, Failure>,
+    failures: BTreeMap<Address, CloseReason>,
     /// The wanted addresses that have led to the group at some time.
     proven: BTreeSet<Address>,
 }
 
-struct Connection {
+struct ConnectionInfo {
     address: Address,
     replica: ReplicaId,
     /// Cancelled when its group is replaced.
@@ -78,13 +79,13 @@ pub(super) struct Entry<'a, R> {
     pub(super) activity: Arc<Activity>,
 }
 
-pub(super) type Queues<R> = (mpsc::Sender<SessionReady<R>>, mpsc::Sender<ReadJob>);
+pub(super) type Queues = (mpsc::Sender<SessionReady>, mpsc::Sender<ReadJob>);
 
 impl<R> Directory<R> {
     pub(super) fn new(
         seeds: Vec<Address>,
         cluster: Option<ClusterId>,
-        (endpoints, session): (Endpoints<R>, Arc<Session<R>>),
+        (endpoints, session): (Endpoints, Arc<Session<R>>),
         telemetry: Arc<ClientTelemetry>,
     ) -> Self {
         let known = Mutex::new(Known { seeds, cluster, ..Known::default() });
@@ -143,7 +144,7 @@ impl<R> Directory<R> {
     }
 
     /// Returns `None` after the first handshake, and until then the last failure of each seed.
-    pub(super) fn attempts(&self) -> Option<Vec<(Address, Option<Failure>)>> {
+    pub(super) fn attempts(&self) -> Option<Vec<(Address, Option<CloseReason>)>> {
         let known = self.known();
         let failures = known.seeds.iter().map(|seed| (seed.clone(), known.failures.get(seed).cloned()));
         known.group.is_none().then(|| failures.collect())
@@ -154,7 +155,7 @@ impl<R> Directory<R> {
         self.known().refusal()
     }
 
-    pub(super) fn failed(&self, address: &Address, failure: Failure) {
+    pub(super) fn failed(&self, address: &Address, failure: CloseReason) {
         let before = {
             let mut known = self.known();
             let before = known.failures.insert(address.clone(), failure.clone());
@@ -163,8 +164,8 @@ impl<R> Directory<R> {
         };
         let (is_new, address) = (before.as_ref() != Some(&failure), address.to_string());
         self.telemetry.report(&match failure {
-            Failure { is_refusal: true, reason } if is_new => ClientEvent::Refused { address, reason },
-            Failure { reason, .. } => ClientEvent::DialFailed { address, reason },
+            CloseReason { is_refusal: true, reason } if is_new => ClientEvent::Refused { address, reason },
+            CloseReason { reason, .. } => ClientEvent::DialFailed { address, reason },
         });
         self.attempted.notify_one();
     }
@@ -174,8 +175,8 @@ impl<R> Directory<R> {
         &self,
         address: &Address,
         welcome: &Welcome,
-        queues: Queues<R>,
-    ) -> Result<Entry<'_, R>, Failure> {
+        queues: Queues,
+    ) -> Result<Entry<'_, R>, CloseReason> {
         let mut known = self.known();
         let is_replaced = known.check(welcome)?;
         let mut old_queues = Vec::new();
@@ -201,7 +202,7 @@ impl<R> Directory<R> {
         let activity = Arc::new(Activity::default());
         let index = (0..).find(|index| !known.connections.contains_key(index)).unwrap_or_default();
         let (outdated, replica) = (CancellationToken::new(), welcome.replica);
-        let connection = Connection { address: address.clone(), replica, outdated: outdated.clone() };
+        let connection = ConnectionInfo { address: address.clone(), replica, outdated: outdated.clone() };
         known.connections.insert(index, connection);
         self.explain(&known);
         self.endpoints.send_modify(|endpoints| {
@@ -229,7 +230,7 @@ impl<R> Directory<R> {
     }
 
     /// Returns the queues, which must be dropped without a lock.
-    fn close_endpoint(&self, index: usize) -> Option<Queues<R>> {
+    fn close_endpoint(&self, index: usize) -> Option<Queues> {
         let mut queues = None;
         self.endpoints.send_modify(|endpoints| {
             let endpoint = &mut endpoints[index];
@@ -261,10 +262,10 @@ impl Known {
     }
 
     /// Checks a handshake, and returns whether its group replaces the one that the client has used.
-    fn check(&self, welcome: &Welcome) -> Result<bool, Failure> {
+    fn check(&self, welcome: &Welcome) -> Result<bool, CloseReason> {
         let (cluster, group): (ClusterId, GroupId) = (welcome.cluster, welcome.group);
         if let Some(own) = self.cluster.filter(|own| *own != cluster) {
-            return Err(Failure::refusal(format!(
+            return Err(CloseReason::refusal(format!(
                 "the replica belongs to {cluster}, but this client to {own}: check the address, or create a new \
                  client if the group was restored"
             )));
@@ -272,7 +273,7 @@ impl Known {
         let Some(known) = &self.group else { return Ok(false) };
         if known.group != group {
             let own = known.group;
-            return Err(Failure::refusal(format!(
+            return Err(CloseReason::refusal(format!(
                 "the replica belongs to {group}, but this client to {own}"
             )));
         }
@@ -282,7 +283,7 @@ impl Known {
         if welcome.status.replaces(&known.status) {
             return Ok(true);
         }
-        Err(Failure::refusal(
+        Err(CloseReason::refusal(
             "the replica has the same cluster id, but belongs to another group: check the address, or create a \
              new client if the group was founded again",
         ))
@@ -290,11 +291,11 @@ impl Known {
 }
 
 impl<R> Entry<'_, R> {
-    /// Returns whether another connection has unanswered requests, and has not been idle for long.
-    pub(super) fn another_may_answer(&self) -> bool {
+    /// Returns whether another connection may still bring the reply to a request.
+    pub(super) fn another_may_answer(&self, stamp: Stamp, number: u64) -> bool {
         let endpoints = self.directory.endpoints.borrow();
         let mut all = endpoints.iter().filter_map(|endpoint| endpoint.activity.as_ref());
-        all.any(|it| !Arc::ptr_eq(it, &self.activity) && it.may_answer(TIMEOUT))
+        all.any(|it| !Arc::ptr_eq(it, &self.activity) && it.may_answer(stamp, number, TIMEOUT))
     }
 
     /// Records a new status of the connection's replica.

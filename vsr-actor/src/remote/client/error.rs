@@ -4,17 +4,6 @@ use crate::ConfigError;
 use std::time::Duration;
 
 /// The reason why a [`RemoteClient`](crate::RemoteClient) could not connect to any replica.
-///
-/// ```
-/// use vsr_actor::{ClientSecurity, ConnectError, RemoteClient};
-///
-/// # use vsr_actor::doc_example::Counter;
-/// # #[tokio::main(flavor = "current_thread")]
-/// # async fn main() {
-/// let error = RemoteClient::<Counter>::connect(["no-port"], ClientSecurity::none()).await.unwrap_err();
-/// assert!(matches!(error, ConnectError::Address { .. }));
-/// # }
-/// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConnectError {

@@ -8,9 +8,9 @@ use crate::{
     ClientConfig, ClientSecurity,
     observe::ClientEvent,
     remote::{
-        frames::{Reader, Stream, TIMEOUT, Writer, split},
-        security::Protected,
-        wire::{Failure, Hello, MESSAGE_BYTES_MAX, ToClient, ToPort, VERSION, Welcome},
+        frames::{Reader, TIMEOUT, Writer, split},
+        security::{Protected, Stream},
+        wire::{CloseReason, Hello, MESSAGE_BYTES_MAX, ToClient, ToPort, VERSION, Welcome},
     },
     util::{panics::caught_future, tasks::Work},
 };
@@ -95,10 +95,10 @@ impl<R: Send + 'static> Links<R> {
         loop {
             let began = Instant::now();
             let served = caught_future(self.connect_and_serve(&address, false)).await;
-            match served
-                .unwrap_or_else(|panic| Err(Failure::temporary(format!("the transport panicked: {panic}"))))
-            {
-                Ok(Failure { reason, .. }) => {
+            match served.unwrap_or_else(|panic| {
+                Err(CloseReason::temporary(format!("the transport panicked: {panic}")))
+            }) {
+                Ok(CloseReason { reason, .. }) => {
                     let address = address.to_string();
                     self.directory.telemetry.report(&ClientEvent::Disconnected { address, reason });
                     if began.elapsed() > self.config.retry_max {
@@ -114,12 +114,12 @@ impl<R: Send + 'static> Links<R> {
 
     /// Returns why the connection ended, or as the error why it could not be established. A probe is kept only
     /// if it reaches a replica to which there is no connection yet.
-    async fn connect_and_serve(&self, address: &Address, is_probe: bool) -> Result<Failure, Failure> {
-        let too_slow = |_| Failure::temporary(format!("no handshake within {TIMEOUT:?}"));
+    async fn connect_and_serve(&self, address: &Address, is_probe: bool) -> Result<CloseReason, CloseReason> {
+        let too_slow = |_| CloseReason::temporary(format!("no handshake within {TIMEOUT:?}"));
         let (reader, writer, welcome, renewed) =
             timeout(TIMEOUT, self.handshake(address)).await.map_err(too_slow)??;
         if is_probe && self.directory.is_connected_to(welcome.replica) {
-            return Err(Failure::temporary("the client is already connected to this replica"));
+            return Err(CloseReason::temporary("the client is already connected to this replica"));
         }
         let ((requests, ready), (reads, jobs)) = (mpsc::channel(1), mpsc::channel(READS_MAX));
         let entry = self.directory.open(address, &welcome, (requests, reads))?;
@@ -129,14 +129,14 @@ impl<R: Send + 'static> Links<R> {
             connection::serve(reader, writer, (ready, jobs), &welcome, &self.directory, &entry, self.decode);
         Ok(select! {
             biased;
-            () = entry.outdated.cancelled() => Failure::temporary("another group has replaced the replica's"),
-            () = renewed => Failure::temporary("the client has new certificates"),
+            () = entry.outdated.cancelled() => CloseReason::temporary("another group has replaced the replica's"),
+            () = renewed => CloseReason::temporary("the client has new certificates"),
             failure = serving => failure,
         })
     }
 
-    async fn handshake(&self, address: &Address) -> Result<(Reader, Writer, Welcome, Work), Failure> {
-        let stream = (self.dial)(address).await.map_err(|error| Failure::temporary(error.to_string()))?;
+    async fn handshake(&self, address: &Address) -> Result<(Reader, Writer, Welcome, Work), CloseReason> {
+        let stream = (self.dial)(address).await.map_err(|error| CloseReason::temporary(error.to_string()))?;
         let Protected { stream, proof, renewed } = self.security.protect(stream, false).await?;
         let (mut reader, mut writer) = split(stream, TIMEOUT);
         // A port that has refused the client may have closed already, so its answer is read in any case.
@@ -151,7 +151,7 @@ impl<R: Send + 'static> Links<R> {
                 written.and_then(|()| proof.check(&addresses, welcome.cluster, welcome.replica))?;
                 Ok((reader, writer, *welcome, renewed))
             }
-            _ => Err(Failure::refusal("the server's handshake is not valid")),
+            _ => Err(CloseReason::refusal("the server's handshake is not valid")),
         }
     }
 }

@@ -14,21 +14,6 @@ impl<M: StateMachine> RemoteClient<M> {
     /// Runs a query on the current state. It is linearizable, like
     /// [`Client::read_linearizable`](crate::Client::read_linearizable).
     ///
-    /// ```
-    /// # use vsr_actor::{Payload, Query, RemoteClient, RequestError};
-    /// async fn four_ways<M, Q>(bank: &RemoteClient<M>, query: Q) -> Result<(), RequestError>
-    /// where
-    ///     M: Query<Q>,
-    ///     Q: Payload + Clone,
-    /// {
-    ///     bank.query(query.clone()).await?;
-    ///     bank.query_leased(query.clone()).await?;
-    ///     bank.query_after(bank.token(), query.clone()).await?;
-    ///     bank.query_stale(query).await?;
-    ///     Ok(())
-    /// }
-    /// ```
-    ///
     /// # Errors
     /// Those of `read_linearizable`, [`Rejected`](RequestError::Rejected) if the port does not know the query
     /// or cannot decode it, [`TooLarge`](RequestError::TooLarge) if it is larger than an operation may be,

@@ -8,11 +8,6 @@ use std::time::Duration;
 ///
 /// The port stops reading from a client while 4 MiB of replies wait for it. So only the replies to requests
 /// that are already in flight can reach `reply_bytes_max`.
-///
-/// ```
-/// let mut config = vsr_actor::PortConfig::default();
-/// config.connections_max = 100;
-/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]

@@ -14,16 +14,17 @@ use crate::{
     },
     observe::{PortEvent, PortTelemetry},
     remote::{
-        frames::{Output, Reader, Writer},
+        frames::{FrameQueue, Reader, Writer},
         schema::Agreement,
-        wire::{Consistency, Failure, NoAnswer, ToClient, ToPort},
+        uploads::{UploadId, Uploads},
+        wire::{CloseReason, Consistency, NoAnswer, ToClient, ToPort},
     },
     util::tasks::Work,
 };
 use bytes::Bytes;
 use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
 use tokio::{select, sync::mpsc, time::timeout};
-use vsr_core::{Origin, Refusal, Request, RequestNumber};
+use vsr_core::{Origin, Refusal, Request, RequestNumber, SessionId, TraceContext};
 
 /// The bytes of a frame beyond its operation or query.
 const HEADER_BYTES_MAX: usize = 1024;
@@ -36,7 +37,7 @@ pub(super) struct Accepted {
     pub(super) reader: Reader,
     pub(super) writer: Writer,
     /// Completes with the reason when the port wants the connection to end.
-    pub(super) stop: std::pin::Pin<Box<dyn Future<Output = Failure> + Send>>,
+    pub(super) stop: std::pin::Pin<Box<dyn Future<Output = CloseReason> + Send>>,
     pub(super) address: String,
     pub(super) config: PortConfig,
     pub(super) telemetry: Arc<PortTelemetry>,
@@ -44,7 +45,7 @@ pub(super) struct Accepted {
 
 /// The parts of a connection that depend on the state machine.
 pub(super) struct Target<R> {
-    pub(super) replica: Replica<R>,
+    pub(super) replica: Replica,
     pub(super) agreement: Agreement,
     pub(super) check: Check,
     pub(super) encode: EncodeReply<R>,
@@ -57,12 +58,12 @@ type Check = fn(&Agreement, &Bytes, u32) -> Result<Option<Bytes>, Rejection>;
 pub(super) fn serve<R: Send + 'static>(
     accepted: Accepted,
     target: Target<R>,
-    ended: Box<dyn FnOnce(Failure) + Send>,
+    ended: Box<dyn FnOnce(CloseReason) + Send>,
 ) -> Work {
     let Accepted { mut reader, mut writer, stop, address, config, telemetry } = accepted;
     let Target { replica: Replica { requests, reads, welcome, watcher }, agreement, check, encode, queries } =
         target;
-    let output = Arc::new(Output::default());
+    let output = Arc::new(FrameQueue::default());
     let mut input = Input {
         relay: Arc::new(Relay::new(output.clone(), encode, config.reply_bytes_max)),
         output: output.clone(),
@@ -71,7 +72,7 @@ pub(super) fn serve<R: Send + 'static>(
         operation_bytes_max: welcome.operation_bytes_max,
         backlog_max: BACKLOG_BYTES_MAX.min(config.reply_bytes_max / 2),
         arrived: Vec::new(),
-        rejected: None,
+        gap: None,
         reads,
         agreement,
         check,
@@ -92,7 +93,7 @@ pub(super) fn serve<R: Send + 'static>(
             writer.run(&output).await
         });
         let announce = |status: &_| output.push(&ToClient::Status(Box::new(Clone::clone(status))), &[]);
-        let stopped = || Failure::temporary("the replica has stopped");
+        let stopped = || CloseReason::temporary("the replica has stopped");
         let failure = select! {
             biased;
             failure = output.closed() => failure,
@@ -117,11 +118,20 @@ impl<R> Drop for CloseOnDrop<R> {
     }
 }
 
+/// A request without its operation.
+struct Header {
+    stamp: Stamp,
+    session: SessionId,
+    number: u64,
+    acked_below: u64,
+    trace: Option<TraceContext>,
+}
+
 /// The receiving half of a connection.
 struct Input<R> {
     relay: Arc<Relay<R>>,
-    output: Arc<Output>,
-    requests: mpsc::Sender<SessionReady<R>>,
+    output: Arc<FrameQueue>,
+    requests: mpsc::Sender<SessionReady>,
     reads: mpsc::Sender<ReadJob>,
     agreement: Agreement,
     check: Check,
@@ -132,36 +142,44 @@ struct Input<R> {
     backlog_max: usize,
     /// The requests of the frames that were read together.
     arrived: Vec<(Stamp, Request)>,
-    /// The last request, if it was rejected. The requests behind it are refused until the client has
-    /// renumbered them, because a session cannot skip a number.
-    rejected: Option<(Stamp, u64)>,
+    /// A request that the port has not passed on. The requests behind it are refused until the client sends that
+    /// number again, because a session cannot skip a number.
+    gap: Option<(Stamp, u64)>,
     address: String,
     telemetry: Arc<PortTelemetry>,
 }
 
 impl<R: Send + 'static> Input<R> {
-    async fn run(&mut self, reader: &mut Reader, version: impl Fn() -> u32) -> Result<Infallible, Failure> {
+    async fn run(
+        &mut self,
+        reader: &mut Reader,
+        version: impl Fn() -> u32,
+    ) -> Result<Infallible, CloseReason> {
         let frame_bytes_max = self.operation_bytes_max.saturating_add(HEADER_BYTES_MAX);
         loop {
             let version = version();
             while let Some((message, payload)) = reader.buffered(frame_bytes_max)? {
                 match message {
-                    ToPort::Hello(_) => return Err(Failure::refusal("the client repeated its handshake")),
+                    ToPort::Hello(_) => {
+                        return Err(CloseReason::refusal("the client repeated its handshake"));
+                    }
                     ToPort::Register { stamp, client } => {
                         self.arrived.push((stamp, Request::new(Origin::Register { client }, Bytes::new())));
                     }
                     ToPort::Request { stamp, session, number, acked_below, trace } => {
-                        if number == 0 || number > u64::MAX / 2 || acked_below > number {
-                            return Err(Failure::refusal(format!("{number} is not a valid request number")));
-                        }
-                        // The checksum is that of the client's bytes, so that every port computes the same.
-                        let checksum = vsr_core::checksum(&payload);
-                        if let Some(operation) = self.admit(stamp, number, payload, version) {
-                            let (request, acked_below) = (RequestNumber(number), RequestNumber(acked_below));
-                            let origin = Origin::Request { session, request, acked_below, checksum };
-                            let trace = trace.map(Arc::new);
-                            self.arrived.push((stamp, Request { origin, operation, trace }));
-                        }
+                        self.request(
+                            Header { stamp, session, number, acked_below, trace },
+                            Some(payload),
+                            version,
+                        )?;
+                    }
+                    ToPort::Repeat { stamp, session, number, acked_below, trace, upload } => {
+                        let operation = self.relay.uploads().take(upload);
+                        self.request(
+                            Header { stamp, session, number, acked_below, trace },
+                            operation,
+                            version,
+                        )?;
                     }
                     ToPort::Query { id, consistency, name } => {
                         self.query(id, consistency, &name, payload).await
@@ -178,17 +196,45 @@ impl<R: Send + 'static> Input<R> {
         }
     }
 
-    /// Returns the operation if the request may go to the replica. If not, reports that to the client.
-    fn admit(&mut self, stamp: Stamp, number: u64, operation: Bytes, version: u32) -> Option<Bytes> {
-        self.rejected.take_if(|(of, rejected)| *of != stamp || number <= *rejected);
-        let checked = if !self.relay.expect_outcome() {
-            Err(Report::Refused(number, Refusal::NoPrimary))
-        } else if self.rejected.is_some() {
-            Err(Report::Refused(number, Refusal::Overloaded))
-        } else {
-            self.checked(operation, version).map_err(|why| self.reject(stamp, number, why))
+    /// Passes a request on, or reports why it cannot go to the replica. `operation` is `None` if the client
+    /// repeats an upload that the port no longer has.
+    fn request(&mut self, header: Header, operation: Option<Bytes>, version: u32) -> Result<(), CloseReason> {
+        let Header { stamp, session, number, acked_below, trace } = header;
+        if number == 0 || number > u64::MAX / 2 || acked_below > number {
+            return Err(CloseReason::refusal(format!("{number} is not a valid request number")));
+        }
+        if let Some(operation) = operation.as_ref().filter(|it| Uploads::is_large(it)) {
+            self.relay.uploads().keep(UploadId { generation: stamp.generation, number }, operation);
+        }
+        // The checksum is that of the client's bytes, so that every port computes the same.
+        let checksum = operation.as_deref().map_or(0, vsr_core::checksum);
+        match self.admit(stamp, number, operation, version) {
+            Ok(operation) => {
+                let (request, acked_below) = (RequestNumber(number), RequestNumber(acked_below));
+                let origin = Origin::Request { session, request, acked_below, checksum };
+                self.arrived.push((stamp, Request { origin, operation, trace: trace.map(Arc::new) }));
+            }
+            Err(report) => drop(self.relay.report(stamp, report)),
+        }
+        Ok(())
+    }
+
+    fn admit(
+        &mut self,
+        stamp: Stamp,
+        number: u64,
+        operation: Option<Bytes>,
+        version: u32,
+    ) -> Result<Bytes, Report> {
+        self.gap.take_if(|(of, gap)| *of != stamp || number <= *gap);
+        if !self.relay.expect_outcome() {
+            return Err(Report::Refused(number, Refusal::NoPrimary));
+        }
+        let Some(operation) = operation.filter(|_| self.gap.is_none()) else {
+            self.gap.get_or_insert((stamp, number));
+            return Err(Report::Refused(number, Refusal::Overloaded));
         };
-        checked.map_err(|report| self.relay.report(stamp, report)).ok()
+        self.checked(operation, version).map_err(|why| self.reject(stamp, number, why))
     }
 
     fn checked(&self, operation: Bytes, version: u32) -> Result<Bytes, Rejection> {
@@ -204,7 +250,7 @@ impl<R: Send + 'static> Input<R> {
             Rejection::Unreadable(reason) => Rejection::Unreadable(shortened(reason)),
             other => other,
         };
-        self.rejected = Some((stamp, number));
+        self.gap = Some((stamp, number));
         self.report_rejection(format!("{rejection:?}"));
         Report::Rejected(number, rejection)
     }

@@ -7,9 +7,9 @@ use crate::{
     ClientSecurity,
     observe::{PortEvent, PortTelemetry},
     remote::{
-        frames::{KEEP_ALIVE, Reader, Stream, Writer, split},
-        security::Protected,
-        wire::{Failure, Hello, MESSAGE_BYTES_MAX, ToClient, ToPort, VERSION},
+        frames::{KEEP_ALIVE, Reader, Writer, split},
+        security::{Protected, Stream},
+        wire::{CloseReason, Hello, MESSAGE_BYTES_MAX, ToClient, ToPort, VERSION},
     },
     util::{panics::caught, tasks::Work},
 };
@@ -57,7 +57,8 @@ impl Port {
         shutdown: CancellationToken,
     ) -> Option<Work> {
         let config = PortConfig { timeout: self.config.timeout.max(KEEP_ALIVE * 2), ..self.config };
-        let too_slow = || Failure::temporary(format!("the handshake took more than {:?}", config.timeout));
+        let too_slow =
+            || CloseReason::temporary(format!("the handshake took more than {:?}", config.timeout));
         let secured = timeout(config.timeout, security.protect(stream, true)).await;
         let Protected { stream, renewed, .. } = secured
             .unwrap_or_else(|_| Err(too_slow()))
@@ -70,7 +71,7 @@ impl Port {
         let (serve, mut counted) = match opened {
             Ok(opened) => opened,
             Err(failure) => {
-                let failure = Failure { reason: shortened(failure.reason), ..failure };
+                let failure = CloseReason { reason: shortened(failure.reason), ..failure };
                 self.lost(&address, failure.clone());
                 let _ = timeout(config.timeout, say_goodbye(&mut reader, &mut writer, failure)).await;
                 return None;
@@ -79,11 +80,11 @@ impl Port {
         let stop = Box::pin(async move {
             select! {
                 biased;
-                () = shutdown.cancelled() => Failure::temporary("the port is shutting down"),
-                () = renewed => Failure::temporary("the port has new certificates"),
+                () = shutdown.cancelled() => CloseReason::temporary("the port is shutting down"),
+                () = renewed => CloseReason::temporary("the port has new certificates"),
             }
         });
-        let ended = Box::new(move |Failure { is_refusal, reason }| {
+        let ended = Box::new(move |CloseReason { is_refusal, reason }| {
             if is_refusal {
                 let (address, reason) = (counted.address.clone(), reason.clone());
                 counted.telemetry.report(&PortEvent::Refused { address, reason });
@@ -95,14 +96,14 @@ impl Port {
         Some(serve(Accepted { reader, writer, stop, address, config, telemetry }, ended))
     }
 
-    fn open(&self, hello: &Hello) -> Result<super::service::Serve, Failure> {
+    fn open(&self, hello: &Hello) -> Result<super::service::Serve, CloseReason> {
         let found = caught(|| {
             let answers = self.services.iter().filter_map(|service| service.open(hello, &self.addresses));
             answers.reduce(|first, next| first.or_else(|failure| next.map_err(|_| failure)))
         });
-        let found = found.map_err(|panic| Failure::temporary(format!("the port panicked: {panic}")))?;
+        let found = found.map_err(|panic| CloseReason::temporary(format!("the port panicked: {panic}")))?;
         found.unwrap_or_else(|| {
-            Err(Failure::temporary(match hello.group {
+            Err(CloseReason::temporary(match hello.group {
                 Some(group) => format!("the port has no running replica of {group}"),
                 None => {
                     "the port has no running replica, or serves a node and the client names no `group`".into()
@@ -111,22 +112,22 @@ impl Port {
         })
     }
 
-    fn count(&self, address: &str) -> Result<Counted, Failure> {
+    fn count(&self, address: &str) -> Result<Counted, CloseReason> {
         let max = self.config.connections_max;
         let one_more = |open| (open < max).then_some(open + 1);
         let before =
             self.open.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_more).map_err(|_| {
                 let reason = format!("the port has {max} connections already: raise `connections_max`");
                 // The operator must learn of it, but the client should keep trying.
-                self.lost(address, Failure::refusal(&reason));
-                Failure::temporary(reason)
+                self.lost(address, CloseReason::refusal(&reason));
+                CloseReason::temporary(reason)
             })?;
         self.telemetry.report(&PortEvent::Connected { address: address.into(), open: before + 1 });
         let (open, telemetry) = (self.open.clone(), self.telemetry.clone());
         Ok(Counted { open, telemetry, address: address.into(), reason: "the port was dropped".into() })
     }
 
-    fn lost(&self, address: &str, Failure { is_refusal, reason }: Failure) {
+    fn lost(&self, address: &str, CloseReason { is_refusal, reason }: CloseReason) {
         let address = address.to_owned();
         self.telemetry.report(&if is_refusal {
             PortEvent::Refused { address, reason }
@@ -136,21 +137,25 @@ impl Port {
     }
 }
 
-async fn read_hello(reader: &mut Reader) -> Result<Hello, Failure> {
+async fn read_hello(reader: &mut Reader) -> Result<Hello, CloseReason> {
     let version = reader.preamble("client").await?;
     if version != VERSION {
-        return Err(Failure::refusal(format!(
+        return Err(CloseReason::refusal(format!(
             "the client speaks version {version} of the client protocol, and the port speaks version {VERSION}: \
              upgrade the older one"
         )));
     }
     match reader.next(MESSAGE_BYTES_MAX).await? {
         (ToPort::Hello(hello), _) => Ok(*hello),
-        _ => Err(Failure::refusal("the client did not begin with a handshake")),
+        _ => Err(CloseReason::refusal("the client did not begin with a handshake")),
     }
 }
 
-async fn say_goodbye(reader: &mut Reader, writer: &mut Writer, failure: Failure) -> Result<(), Failure> {
+async fn say_goodbye(
+    reader: &mut Reader,
+    writer: &mut Writer,
+    failure: CloseReason,
+) -> Result<(), CloseReason> {
     writer.begin(&ToClient::Goodbye(failure)).await?;
     writer.end().await?;
     reader.drain().await;

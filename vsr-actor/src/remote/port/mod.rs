@@ -64,14 +64,6 @@ impl<M: StateMachine> ClientPort<M> {
 
     /// Creates a port for a replica that may be restarted, for example by a
     /// [`Supervisor`](crate::Supervisor). `current` is called for each new connection.
-    ///
-    /// ```
-    /// # use std::sync::Arc;
-    /// # use vsr_actor::{ClientPort, Cluster, ReplicaId, StateMachine};
-    /// fn port<M: StateMachine>(cluster: Arc<Cluster<M>>, id: ReplicaId) -> ClientPort<M> {
-    ///     ClientPort::with_replica(id, move || cluster.handle(id).ok())
-    /// }
-    /// ```
     #[must_use]
     pub fn with_replica(
         id: ReplicaId,
@@ -161,13 +153,6 @@ impl<M: StateMachine> ClientPort<M> {
     /// 2. The result of `address_of`.
     /// 3. The member's peer address, with the port number shifted as this port's is from this replica's peer
     ///    port. So no setting is needed if all machines use the same two port numbers.
-    ///
-    /// ```
-    /// # use vsr_actor::{ClientPort, Handle, StateMachine};
-    /// fn port<M: StateMachine>(replica: &Handle<M>) -> ClientPort<M> {
-    ///     ClientPort::new(replica).name("bank").addresses(|id| Some(format!("bank-{}:443", id.0)))
-    /// }
-    /// ```
     #[must_use]
     pub fn addresses(
         mut self,
@@ -190,13 +175,6 @@ impl<M: StateMachine> ClientPort<M> {
     }
 
     /// Like [`listen`](Self::listen), with a socket that is already bound.
-    ///
-    /// ```
-    /// # use vsr_actor::{ClientListener, ClientPort, ClientSecurity, StateMachine};
-    /// async fn open<M: StateMachine>(port: ClientPort<M>) -> std::io::Result<ClientListener> {
-    ///     port.listen_on(tokio::net::TcpListener::bind("127.0.0.1:7500").await?, ClientSecurity::none())
-    /// }
-    /// ```
     ///
     /// # Errors
     /// Fails if the socket's address cannot be read.

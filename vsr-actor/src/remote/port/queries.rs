@@ -2,9 +2,10 @@
 
 use crate::{
     Payload, Query, StateMachine,
-    client::read_job::Work,
+    client::read_job::{Work, finish_read},
+    encoding::on_disk::Reading,
     remote::{
-        frames::Output,
+        frames::FrameQueue,
         wire::{NoAnswer, REPLY_BYTES_MAX, ToClient},
     },
     util::panics::caught,
@@ -23,15 +24,6 @@ use std::{
 use vsr_core::{OpNumber, Refusal};
 
 /// A set of [queries](Query), for several ports of the same state machine.
-///
-/// ```
-/// use vsr_actor::{ClientPort, Handle, Payload, Queries, Query};
-///
-/// fn ports<M: Query<Q>, Q: Payload>(replicas: &[Handle<M>]) -> Vec<ClientPort<M>> {
-///     let queries = Queries::new().query::<Q>();
-///     replicas.iter().map(|replica| ClientPort::new(replica).queries(queries.clone())).collect()
-/// }
-/// ```
 pub struct Queries<M> {
     pub(super) table: QueryTable,
     machine: PhantomData<fn(&M)>,
@@ -43,7 +35,7 @@ pub(super) struct QueryTable(BTreeMap<&'static str, (&'static str, Decode)>);
 
 type Decode = fn(&Bytes) -> Result<Run, String>;
 /// Runs a decoded query on the state machine, and encodes the answer.
-type Run = Box<dyn FnOnce(&dyn Any) -> Result<Vec<u8>, String> + Send>;
+type Run = Box<dyn FnOnce(&dyn Any) -> Reading<Result<Vec<u8>, String>> + Send>;
 
 impl<M: StateMachine> Queries<M> {
     /// Creates an empty set.
@@ -65,9 +57,11 @@ impl<M: StateMachine> Queries<M> {
             let query = Q::decode_named(bytes, 0..bytes.len()).map_err(|error| error.to_string())?;
             Ok(Box::new(|machine| {
                 let machine: &M = machine.downcast_ref().expect("a port knows replicas of its own type only");
-                let mut answer = Vec::new();
-                machine.query(query).encode_named(&mut answer).map_err(|error| error.to_string())?;
-                Ok(answer)
+                machine.start_query(query).map(|answer| {
+                    let mut bytes = Vec::new();
+                    answer.encode_named(&mut bytes).map_err(|error| error.to_string())?;
+                    Ok(bytes)
+                })
             }))
         });
         self
@@ -125,7 +119,7 @@ impl Drop for Share {
 pub(super) struct PendingQuery {
     pub(super) id: u64,
     pub(super) run: Run,
-    pub(super) output: Arc<Output>,
+    pub(super) output: Arc<FrameQueue>,
     /// An answer is refused while more bytes than this wait for the client.
     pub(super) backlog_max: usize,
     pub(super) _share: Share,
@@ -137,22 +131,26 @@ impl Work for PendingQuery {
     }
 
     fn run(self: Box<Self>, machine: &dyn Any, op: OpNumber) {
-        let Self { id, run, output, backlog_max, .. } = *self;
+        let Self { id, run, output, backlog_max, _share: share } = *self;
         // A query can be repeated, so a slow reader does not have to be disconnected.
-        let answer = output.has_room(backlog_max).then(|| caught(|| run(machine)));
-        let why = match answer {
-            None => NoAnswer::Refused(Refusal::Overloaded),
-            Some(Ok(Ok(answer))) if answer.len() <= REPLY_BYTES_MAX => {
-                return output.push(&ToClient::Answer { id, op }, &answer);
-            }
-            Some(Ok(Ok(answer))) => NoAnswer::Rejected(format!(
-                "the answer has {} bytes, but the limit is {REPLY_BYTES_MAX}",
-                answer.len()
-            )),
-            Some(Ok(Err(reason))) => NoAnswer::Rejected(shortened(reason)),
-            Some(Err(panic)) => NoAnswer::Panicked(shortened(panic)),
-        };
-        output.push(&ToClient::NoAnswer { id, why }, &[]);
+        let reading = output.has_room(backlog_max).then(|| caught(|| run(machine)));
+        finish_read(matches!(reading, Some(Ok(Reading::Later(_)))), move || {
+            let (answer, _share) =
+                (reading.map(|it| it.and_then(|reading| caught(|| reading.wait()))), share);
+            let why = match answer {
+                None | Some(Ok(Err(_))) => NoAnswer::Refused(Refusal::Overloaded),
+                Some(Ok(Ok(Ok(answer)))) if answer.len() <= REPLY_BYTES_MAX => {
+                    return output.push(&ToClient::Answer { id, op }, &answer);
+                }
+                Some(Ok(Ok(Ok(answer)))) => NoAnswer::Rejected(format!(
+                    "the answer has {} bytes, but the limit is {REPLY_BYTES_MAX}",
+                    answer.len()
+                )),
+                Some(Ok(Ok(Err(reason)))) => NoAnswer::Rejected(shortened(reason)),
+                Some(Err(panic)) => NoAnswer::Panicked(shortened(panic)),
+            };
+            output.push(&ToClient::NoAnswer { id, why }, &[]);
+        });
     }
 
     fn refuse(self: Box<Self>, reason: Refusal) {

@@ -5,18 +5,19 @@ use super::queries::shortened;
 use crate::{
     PayloadError, ReplyTo, RequestError,
     client::{
-        Released,
         activity::Unanswered,
         scratch::Scratch,
-        source::{Report, Source, Stamp},
+        source::{FailedRequests, Report, Source, Stamp, callers_of},
     },
     remote::{
-        frames::Output,
-        wire::{Failure, NoReply, REPLY_BYTES_MAX, ToClient},
+        frames::FrameQueue,
+        uploads::Uploads,
+        wire::{CloseReason, KEEPS_UPLOADS, NoReply, REPLY_BYTES_MAX, ToClient},
     },
     state_machine::replies::Waiting,
 };
 use std::{
+    any::Any,
     collections::VecDeque,
     ops::Range,
     sync::{
@@ -36,6 +37,7 @@ pub(super) struct Relay<R> {
     waiting: Mutex<WaitingRequests>,
     /// Notified when the replica has taken requests.
     taken: Notify,
+    uploads: Mutex<Uploads>,
     replies: Arc<ReplyWriter<R>>,
 }
 
@@ -48,7 +50,7 @@ struct WaitingRequests {
 }
 
 struct ReplyWriter<R> {
-    output: Arc<Output>,
+    output: Arc<FrameQueue>,
     encode: EncodeReply<R>,
     bytes_max: usize,
     /// Requests that were executed, and whose replies are not in the output yet.
@@ -64,12 +66,12 @@ fn size(request: &Request) -> usize {
     size_of::<(Stamp, Request)>() + request.operation.len()
 }
 
-pub(super) fn close(output: &Output, failure: Failure) {
+pub(super) fn close(output: &FrameQueue, failure: CloseReason) {
     output.close(&failure, &ToClient::Goodbye(failure.clone()));
 }
 
 impl<R> Relay<R> {
-    pub(super) fn new(output: Arc<Output>, encode: EncodeReply<R>, reply_bytes_max: usize) -> Self {
+    pub(super) fn new(output: Arc<FrameQueue>, encode: EncodeReply<R>, reply_bytes_max: usize) -> Self {
         let replies = ReplyWriter {
             output,
             encode,
@@ -79,12 +81,21 @@ impl<R> Relay<R> {
             is_draining: AtomicBool::new(false),
             answered: Notify::new(),
         };
-        Self { waiting: Mutex::default(), taken: Notify::new(), replies: Arc::new(replies) }
+        Self {
+            waiting: Mutex::default(),
+            taken: Notify::new(),
+            uploads: Mutex::default(),
+            replies: Arc::new(replies),
+        }
     }
 
     fn waiting(&self) -> MutexGuard<'_, WaitingRequests> {
         // No user code runs under this lock.
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn uploads(&self) -> MutexGuard<'_, Uploads> {
+        self.uploads.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Takes the requests out of `arrived`, and returns whether the replica must be notified.
@@ -111,8 +122,9 @@ impl<R> Relay<R> {
 
     /// Closes the output, and frees all that was not sent or taken.
     pub(super) fn discard(&self) {
-        close(&self.replies.output, Failure::temporary("the connection has ended"));
+        close(&self.replies.output, CloseReason::temporary("the connection has ended"));
         self.replies.output.discard();
+        *self.uploads() = Uploads::default();
         let waiting = &mut *self.waiting();
         (waiting.requests, waiting.bytes) = Default::default();
     }
@@ -124,7 +136,7 @@ impl<R> Relay<R> {
     }
 }
 
-impl<R: Send + 'static> Source<R> for Relay<R> {
+impl<R: Send + 'static> Source for Relay<R> {
     fn take(
         &self,
         _connection: u32,
@@ -164,41 +176,38 @@ impl<R: Send + 'static> Source<R> for Relay<R> {
     }
 
     fn abandon(&self, _connection: u32) {
-        close(&self.replies.output, Failure::temporary("the replica has stopped"));
+        close(&self.replies.output, CloseReason::temporary("the replica has stopped"));
     }
 
     fn is_open(&self) -> bool {
         !self.replies.output.is_closed()
     }
 
-    fn complete(
-        &self,
-        stamp: Stamp,
-        numbers: Range<u64>,
-        op: OpNumber,
-        callers: &mut Vec<Option<ReplyTo<R>>>,
-    ) {
-        callers.extend(numbers.map(|number| {
+    fn complete(&self, stamp: Stamp, numbers: Range<u64>, op: OpNumber, callers: &mut dyn Any) {
+        self.uploads().answered(numbers.end - 1);
+        callers_of::<R>(callers).extend(numbers.map(|number| {
             self.replies.unsent.fetch_add(1, Ordering::Relaxed);
             let due = DueReply { writer: self.replies.clone(), stamp, number, op, is_sent: false };
             Some(ReplyTo::Waiter(Waiting::callback(move |reply| due.send(reply))))
         }));
     }
 
-    fn report(&self, stamp: Stamp, mut report: Report) -> Released<R> {
+    fn report(&self, stamp: Stamp, mut report: Report) -> Option<FailedRequests> {
         let output = &self.replies.output;
+        let mut payload = &[][..];
         if let Report::Evicted { saw_all, .. } = &mut report {
+            payload = KEEPS_UPLOADS;
             // The user's `Replies` may still hold a reply, which would then arrive after this report.
             *saw_all &= self.replies.unsent.load(Ordering::Acquire) == 0;
         }
         match report {
-            Report::Superseded => close(output, Failure::temporary("the client has a newer connection")),
+            Report::Superseded => close(output, CloseReason::temporary("the client has a newer connection")),
             report => {
                 let copies = report.copies();
-                self.replies.push(&ToClient::Report(stamp, report), &[], copies);
+                self.replies.push(&ToClient::Report(stamp, report), payload, copies);
             }
         }
-        Released::default()
+        None
     }
 }
 
@@ -212,7 +221,7 @@ impl<R> ReplyWriter<R> {
                  flight, or raise `reply_bytes_max`",
                 self.bytes_max
             );
-            close(&self.output, Failure::refusal(reason));
+            close(&self.output, CloseReason::refusal(reason));
         }
         self.unanswered.remove(copies);
         if self.is_draining.load(Ordering::SeqCst) {
@@ -259,7 +268,7 @@ impl<R> DueReply<R> {
 impl<R> Drop for DueReply<R> {
     fn drop(&mut self) {
         if !self.is_sent {
-            close(&self.writer.output, Failure::temporary("the replica dropped a reply"));
+            close(&self.writer.output, CloseReason::temporary("the replica dropped a reply"));
         }
     }
 }

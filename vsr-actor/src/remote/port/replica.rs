@@ -3,7 +3,7 @@
 use crate::{
     Handle, Members, StateMachine, WatchMembers,
     client::{SessionReady, endpoints::EndpointsView, read_job::ReadJob},
-    remote::wire::{Failure, GroupStatus, MemberInfo, Welcome},
+    remote::wire::{CloseReason, GroupStatus, MemberInfo, Welcome},
     replica::control::{Control, MembersCommand, PeerAddresses},
 };
 use std::sync::Arc;
@@ -21,33 +21,30 @@ pub(super) struct Addresses {
 }
 
 /// One run of a replica. It does not keep the replica alive.
-pub(super) struct Replica<R> {
-    pub(super) requests: mpsc::Sender<SessionReady<R>>,
+pub(super) struct Replica {
+    pub(super) requests: mpsc::Sender<SessionReady>,
     pub(super) reads: mpsc::Sender<ReadJob>,
     pub(super) welcome: Welcome,
-    pub(super) watcher: StatusWatcher<R>,
+    pub(super) watcher: StatusWatcher,
 }
 
-pub(super) struct StatusWatcher<R> {
-    endpoints: EndpointsView<R>,
+pub(super) struct StatusWatcher {
+    endpoints: EndpointsView,
     index: usize,
     members: WatchMembers,
-    control: mpsc::Sender<Control<R>>,
+    control: mpsc::Sender<Control>,
     addresses: Addresses,
 }
 
-impl<R: Send + 'static> Replica<R> {
-    pub(super) fn of<M: StateMachine<Reply = R>>(
-        handle: &Handle<M>,
-        addresses: Addresses,
-    ) -> Result<Self, Failure> {
+impl Replica {
+    pub(super) fn of<M: StateMachine>(handle: &Handle<M>, addresses: Addresses) -> Result<Self, CloseReason> {
         let local = handle.local_client();
         let (requests, reads) = {
             let endpoint = &local.endpoints.borrow()[local.index];
             endpoint.queue.clone().zip(endpoint.reads.clone())
         }
         .filter(|_| !handle.has_ended())
-        .ok_or_else(|| Failure::temporary("the replica has stopped"))?;
+        .ok_or_else(|| CloseReason::temporary("the replica has stopped"))?;
         let mut watcher = StatusWatcher {
             endpoints: local.endpoints.clone(),
             index: local.index,
@@ -57,7 +54,7 @@ impl<R: Send + 'static> Replica<R> {
         };
         let members = watcher.members.latest();
         if members.now.members.is_empty() {
-            return Err(Failure::temporary("the replica has not joined a group yet"));
+            return Err(CloseReason::temporary("the replica has not joined a group yet"));
         }
         let welcome = Welcome {
             cluster: local.config.cluster,
@@ -72,9 +69,9 @@ impl<R: Send + 'static> Replica<R> {
     }
 }
 
-impl<R> StatusWatcher<R> {
+impl StatusWatcher {
     /// Returns a function that reads the active version of the state machine.
-    pub(super) fn version(&self) -> impl Fn() -> u32 + use<R> {
+    pub(super) fn version(&self) -> impl Fn() -> u32 + use<> {
         let members = self.members.clone();
         move || members.0.see(|members| members.now.version)
     }

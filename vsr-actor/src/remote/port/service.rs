@@ -9,7 +9,7 @@ use crate::{
     Handle, Payload, StateMachine,
     remote::{
         schema::{Agreement, Schema},
-        wire::{Failure, Hello},
+        wire::{CloseReason, Hello},
     },
     util::tasks::Work,
 };
@@ -17,12 +17,12 @@ use std::sync::Arc;
 use vsr_core::GroupId;
 
 /// Starts to serve a connection. The second argument receives the reason for its end.
-pub(super) type Serve = Box<dyn FnOnce(Accepted, Box<dyn FnOnce(Failure) + Send>) -> Work + Send>;
+pub(super) type Serve = Box<dyn FnOnce(Accepted, Box<dyn FnOnce(CloseReason) + Send>) -> Work + Send>;
 
 /// The groups of one state machine type.
 pub(super) trait Service: Send + Sync {
     /// Returns `None` if the client's group is not one of these.
-    fn open(&self, hello: &Hello, addresses: &Addresses) -> Option<Result<Serve, Failure>>;
+    fn open(&self, hello: &Hello, addresses: &Addresses) -> Option<Result<Serve, CloseReason>>;
 }
 
 pub(super) type Find<M> = Arc<dyn Fn(Option<GroupId>) -> Option<Handle<M>> + Send + Sync>;
@@ -34,7 +34,7 @@ pub(super) struct Machine<M: StateMachine> {
 }
 
 impl<M: StateMachine> Service for Machine<M> {
-    fn open(&self, hello: &Hello, addresses: &Addresses) -> Option<Result<Serve, Failure>> {
+    fn open(&self, hello: &Hello, addresses: &Addresses) -> Option<Result<Serve, CloseReason>> {
         let handle = (self.find)(hello.group)?;
         let is_asked_for = hello.group.is_none_or(|group| group == handle.local_client().config.group);
         is_asked_for.then(|| self.open_replica(&handle, hello, addresses))
@@ -47,9 +47,9 @@ impl<M: StateMachine> Machine<M> {
         handle: &Handle<M>,
         hello: &Hello,
         addresses: &Addresses,
-    ) -> Result<Serve, Failure> {
+    ) -> Result<Serve, CloseReason> {
         if hello.machine != self.name {
-            return Err(Failure::refusal(format!(
+            return Err(CloseReason::refusal(format!(
                 "the port serves the state machine {:?}, but the client asks for {:?}: check the address, or \
                  give both the same `name`",
                 self.name, hello.machine
@@ -57,7 +57,7 @@ impl<M: StateMachine> Machine<M> {
         }
         let replica = Replica::of(handle, addresses.clone())?;
         let version = replica.welcome.status.version;
-        let agreement = Schema::of::<M>().agree(&hello.schema, version).map_err(Failure::refusal)?;
+        let agreement = Schema::of::<M>().agree(&hello.schema, version).map_err(CloseReason::refusal)?;
         let target = Target {
             encode: if agreement.replies_are_named {
                 M::Reply::encode_named

@@ -48,7 +48,7 @@ fn the_frames_of_this_version_have_not_changed() {
         status: status.clone(),
     };
     let mut to_client = vec![
-        ToClient::Goodbye(Failure::refusal(text())),
+        ToClient::Goodbye(CloseReason::refusal(text())),
         ToClient::Welcome(Box::new(welcome)),
         ToClient::Status(Box::new(status)),
         ToClient::Reply { stamp, number, op },
@@ -71,8 +71,11 @@ fn the_frames_of_this_version_have_not_changed() {
         Report::Evicted { saw_all: true, returned: vec![number] },
     ];
     to_client.extend(reports.map(|report| ToClient::Report(stamp, report)));
+    let upload = UploadId { generation: 28, number: 29 };
+    let repeat = ToPort::Repeat { stamp, session, number, acked_below: 2, trace: None, upload };
 
     let frames: String = to_port.iter().chain(&queries).map(line).chain(to_client.iter().map(line)).collect();
+    let frames = frames + &line(&repeat);
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("src/remote/wire/version-{VERSION}.hex"));
     if !file.exists() && std::env::var_os("UPDATE_EXPECT").is_some() {
         fs::write(&file, &frames).unwrap();

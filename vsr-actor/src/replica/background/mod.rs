@@ -11,7 +11,7 @@ use chunks::ChunkReader;
 pub(crate) use job::Job;
 use replaced::Replaced;
 use snapshots::Snapshots;
-pub(crate) use snapshots::write_state;
+pub(crate) use snapshots::{Prepare, write_state};
 use staging::Staging;
 use std::{
     future::{Future, poll_fn},

@@ -33,26 +33,35 @@ struct Writing {
 /// temporary.
 type Written<T = Arc<Snapshot>> = Result<Result<T, BlobError>, ReplicaError>;
 
+/// Returns the state to write. For a checkpoint, it also returns the whole state, and it may block.
+pub(crate) type Prepare = Box<dyn FnOnce() -> Result<(Frozen, Option<State>), BlobError> + Send>;
+
 impl Snapshots {
-    /// Starts writing `frozen`, and cancels the previous snapshot if it is unfinished.
+    /// Starts writing a snapshot, and cancels the previous one if it is unfinished.
     pub(crate) fn write(
         &mut self,
         part: ProtocolPart,
-        frozen: Frozen,
+        prepare: Prepare,
         stage: Box<dyn Stage>,
         types: TypeCheck,
     ) {
         let wanted = Arc::new(());
         let is_wanted = Arc::downgrade(&wanted);
-        let (op, stored_type) = (part.op(), frozen.stored_type);
+        let op = part.op();
         let job = Job::start(move || {
+            let (frozen, whole) = match called("snapshot", prepare)? {
+                Ok(prepared) => prepared,
+                Err(error) => return Ok(Err(error)),
+            };
+            let stored_type = frozen.stored_type;
             let state = write_out(frozen, Watched { stage, failed: None, is_wanted })?;
             // The description must be durable before the snapshot replaces the log.
             let described = |state| types.check_written(&state, stored_type).map(|()| state);
             let state = state.and_then(|state| {
                 described(state).map_err(|error| BlobError::new(ErrorChain(&error).to_string()))
             });
-            Ok(state.map(|state| Arc::new(part.with(state))))
+            Ok(state
+                .map(|state| Arc::new(whole.into_iter().fold(part.with(state), Snapshot::with_whole_state))))
         });
         self.writing = Some(Writing { op, job, _wanted: wanted });
     }

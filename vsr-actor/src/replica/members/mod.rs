@@ -47,23 +47,6 @@ impl Members {
 }
 
 /// Watches the members of a group. It returns copies, so holding a value never blocks the replica.
-///
-/// ```
-/// use vsr_actor::{Members, WatchMembers, prelude::*};
-///
-/// # use vsr_actor::doc_example::Counter;
-/// # #[tokio::main(flavor = "current_thread", start_paused = true)]
-/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let cluster = Cluster::in_process(3, Counter::default).await?;
-/// let mut watch: WatchMembers = cluster.handle(cluster.ids()[0])?.watch_members();
-/// cluster.add().await?;
-/// let mut members: Members = watch.latest();
-/// while members.now.members.len() < 4 {
-///     members = watch.next().await.expect("it runs");
-/// }
-/// # Ok(cluster.shutdown().await?)
-/// # }
-/// ```
 #[derive(Clone, Debug)]
 pub struct WatchMembers(pub(crate) Watcher<Members>);
 

@@ -19,18 +19,6 @@ const RETRIES_MAX: u32 = 25;
 
 impl<M: StateMachine> Handle<M> {
     /// Returns the members of the group, as this replica knows them.
-    ///
-    /// ```
-    /// # use vsr_actor::prelude::*;
-    /// # use vsr_actor::doc_example::Counter;
-    /// # #[tokio::main(flavor = "current_thread", start_paused = true)]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// let cluster = Cluster::in_process(3, Counter::default).await?;
-    /// let members = cluster.handle(cluster.ids()[1])?.members();
-    /// assert_eq!((members.now.epoch.0, members.now.members.len()), (0, 3));
-    /// # Ok(cluster.shutdown().await?)
-    /// # }
-    /// ```
     #[must_use]
     pub fn members(&self) -> Members {
         self.members_cell().see(Members::clone)

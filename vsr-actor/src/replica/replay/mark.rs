@@ -97,7 +97,8 @@ mod tests {
 
     #[test]
     fn the_largest_mark_fits_and_any_damage_makes_it_missing() {
-        let file = std::env::temp_dir().join(format!("vsr-mark-{}", std::process::id()));
+        let directory = vsr_test_support::Directory::default();
+        let file = directory.join("mark");
         let digests = Digests { schema: u32::MAX, replies: u64::MAX, state: Some(u128::MAX) };
         let last = OpNumber(u64::MAX);
         let mark = Mark { op: last, hash: Hash(u128::MAX), digests, binary: (u32::MAX, last) };
@@ -112,6 +113,5 @@ mod tests {
                 assert_eq!(Mark::read(&file).unwrap(), None, "byte {at}");
             }
         }
-        fs::remove_file(file).unwrap();
     }
 }

@@ -1,4 +1,4 @@
-//! Checks the state of an actor whose hand-written `Snapshot` forwards to a serde value.
+//! Checks the state of a `VsrServer` whose hand-written `Snapshot` forwards to a serde value.
 //!
 //! Its type is only known from what `snapshot` returns and `restore` reads. It is checked while that is
 //! always one and the same type. Anything else is a custom encoding, which may migrate between types on its

@@ -7,8 +7,8 @@
 //! A founder may never fetch anything. A primary therefore sends its description once per view, and a replica
 //! without data accepts no entries until it has seen a description.
 
-use super::{Description, TypeCheck};
-use crate::{ReplicaError, StateMachine, StorageError, replica::state_machine::Machine};
+use super::TypeCheck;
+use crate::{ReplicaError, StorageError, codec::Description, replica::machine::Machine};
 use std::collections::BTreeMap;
 use vsr_core::{
     Body, ClusterId, DescriptionMessage, Effect, GroupId, Message, Nonce, Replica, ReplicaId, ViewNumber,
@@ -46,11 +46,11 @@ impl Exchange {
     }
 
     /// Returns the messages that give a primary's description to the other members, if they need it.
-    pub(crate) fn announcements<M: StateMachine>(
+    pub(crate) fn announcements(
         &mut self,
         view: ViewNumber,
         core: &Replica,
-        machine: &mut Machine<M>,
+        machine: &mut Machine,
     ) -> Vec<(ReplicaId, Message)> {
         if self.announced == Some(view) && !machine.types_have_grown {
             return Vec::new();
@@ -67,11 +67,11 @@ impl Exchange {
     }
 
     /// Handles the messages about descriptions in `messages`, and leaves the others to the protocol.
-    pub(crate) fn incoming<M: StateMachine>(
+    pub(crate) fn incoming(
         &mut self,
         messages: &mut Vec<Message>,
         core: &Replica,
-        machine: &mut Machine<M>,
+        machine: &mut Machine,
         founders: &[ReplicaId],
         effects: &mut Vec<Effect>,
     ) -> Result<(), ReplicaError> {
@@ -117,12 +117,12 @@ impl Exchange {
         Ok(())
     }
 
-    fn on_description<M: StateMachine>(
+    fn on_description(
         &mut self,
         message: &Message,
         bytes: Option<&[u8]>,
         is_member: bool,
-        machine: &mut Machine<M>,
+        machine: &mut Machine,
         messages: &mut Vec<Message>,
         effects: &mut Vec<Effect>,
     ) -> Result<(), ReplicaError> {

@@ -1,9 +1,9 @@
 //! Keeps the file `types` up to date. The replica's task never waits for it, because the disk may be full or hang.
 
-use super::{TypeCheck, description};
+use super::TypeCheck;
 use crate::{
     StorageError,
-    storage::{Pinned, failed_at},
+    storage::{Pinned, failed_at, types_file},
 };
 use std::{
     fs,
@@ -39,7 +39,7 @@ impl TypeCheck {
         let encoded = description.encode();
         if file.content != encoded {
             file.directory.check().map_err(|error| failed_at(&file.path.display(), "write", error))?;
-            description::write(&file.path, &encoded)?;
+            types_file::write(&file.path, &encoded)?;
             file.content = encoded;
         }
         Ok(())

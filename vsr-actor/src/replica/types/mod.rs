@@ -6,16 +6,14 @@
 //! examined before they are used, until the layout is complete.
 
 mod by_hand;
-mod description;
 pub(crate) mod exchange;
 mod file;
 
 use crate::{
     Payload, Persisted, StateMachine, StorageError,
-    codec::{Layout, MARK_BYTES, StoredType, is_named},
+    codec::{Description, Layout, MARK_BYTES, StoredType, is_named},
 };
 use bytes::Bytes;
-pub(crate) use description::Description;
 use std::{
     ops::Range,
     sync::{Arc, Mutex, MutexGuard, PoisonError},

@@ -1,21 +1,13 @@
-//! Writes and reads backup files, and seeds a new group with a state. A backup has the format of a replica's
-//! snapshot file.
+//! Writes and reads backup files. A backup has the format of a replica's snapshot file.
 
 use super::{
-    FileLog,
     files::{Directory, Files, failed_at},
     format::Identity,
-    snapshots::{complete, read_alone},
+    snapshots::{complete, header_of, read_alone},
     stage::{FileBlob, FileStage},
 };
-use crate::{
-    Config, Frozen, ReplicaError, Stage, StateMachine, StorageError,
-    replica::{
-        background::write_state,
-        force_new_group::Source,
-        types::{Description, TypeCheck},
-    },
-};
+use crate::{ReplicaError, Stage, StorageError, codec::Description};
+use bytes::Bytes;
 use std::{
     any::Any,
     io::{self, Write},
@@ -24,16 +16,16 @@ use std::{
     thread::sleep,
     time::{Duration, Instant},
 };
-use vsr_core::{ClusterId, ProtocolPart, Record, ReplicaId, Snapshot, State};
+use vsr_core::{ClusterId, ProtocolPart, Record, Snapshot, State};
 
 /// Writes a frozen state to a backup file, durably. Stops and leaves no file once `is_wanted` has no strong
 /// reference.
+/// `write` stages the state, and returns it with its encoded description.
 pub(crate) fn write_alone(
     to: &Path,
     owner: &Record,
     part: ProtocolPart,
-    frozen: Frozen,
-    types: &TypeCheck,
+    write: impl FnOnce(Box<dyn Stage>) -> Result<(State, Vec<u8>), ReplicaError>,
     progress: impl FnMut(u64) + Send + 'static,
     is_wanted: Weak<()>,
 ) -> Result<Snapshot, ReplicaError> {
@@ -44,14 +36,7 @@ pub(crate) fn write_alone(
     let files: Arc<dyn Files> = Arc::new(Directory(directory.into()));
     let stage =
         Counted { stage: FileStage::new(files), bytes: 0, progress, is_wanted, rested: Instant::now() };
-    let stored_type = frozen.stored_type;
-    let state = write_state(frozen, Box::new(stage)).map_err(|error| match error {
-        ReplicaError::Storage(error) => {
-            StorageError::caused_by(format!("cannot write {}", to.display()), error).into()
-        }
-        other => other,
-    })?;
-    let description = types.describe_backup(&state, stored_type)?;
+    let (state, description) = write(Box::new(stage))?;
     let snapshot = part.with(state);
     let blob: &dyn Any = &**snapshot.state().blob();
     let blob = blob.downcast_ref::<FileBlob>().expect("it was staged here");
@@ -61,6 +46,46 @@ pub(crate) fn write_alone(
     }
     complete(blob, &snapshot, &Identity::of(owner), &description, name).map_err(failed)?;
     Ok(snapshot)
+}
+
+/// The bytes of a backup file, made from a durable snapshot as they are read.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct BackupReader {
+    /// The header, the state and the protocol's part. The next comes last.
+    parts: Vec<State>,
+    offset: u64,
+}
+
+impl BackupReader {
+    pub(crate) fn new(owner: &Record, snapshot: &Snapshot) -> Self {
+        let (header, state) = (header_of(snapshot, Identity::of(owner)), snapshot.state().clone());
+        state.blob().will_be_read();
+        // The digests of the small parts are not used.
+        let part = |bytes: Bytes| State::new(Arc::new(bytes), 0);
+        Self { parts: vec![part(snapshot.protocol().clone()), state, part(header.into())], offset: 0 }
+    }
+
+    /// Returns how many bytes are left.
+    #[must_use]
+    pub fn left(&self) -> u64 {
+        self.parts.iter().map(State::len).sum::<u64>() - self.offset
+    }
+
+    /// Returns the next bytes, or none at the end. It blocks, and then pauses for as long as it has worked.
+    ///
+    /// # Errors
+    /// If the state cannot be read.
+    pub fn next_chunk(&mut self, bytes_max: usize) -> io::Result<Bytes> {
+        while self.parts.pop_if(|part| part.len() == self.offset).is_some() {
+            self.offset = 0;
+        }
+        let (Some(part), began) = (self.parts.last(), Instant::now()) else { return Ok(Bytes::new()) };
+        let chunk = part.read(self.offset, bytes_max).map_err(io::Error::other)?;
+        self.offset += chunk.len() as u64;
+        sleep(began.elapsed().min(REST_MAX));
+        Ok(chunk)
+    }
 }
 
 /// Reads and verifies a backup file. Returns its cluster, its snapshot and the description of its types.
@@ -119,42 +144,5 @@ impl<F: FnMut(u64) + Send + 'static> Stage for Counted<F> {
     fn finish(self: Box<Self>) -> io::Result<State> {
         self.check()?;
         self.stage.finish_file()
-    }
-}
-
-impl FileLog {
-    /// Creates a new group whose initial state is that of `machine`, so that a large data set need not pass
-    /// through the log. The directory must be empty. `replica` is the only member: start it with the same
-    /// `config`, and [let other replicas join](crate::ReplicaBuilder::join).
-    ///
-    /// ```
-    /// use vsr_actor::{Config, FileLog, ReplicaBuilder, ReplicaId, prelude::*};
-    ///
-    /// # use vsr_actor::doc_example::Counter;
-    /// # #[tokio::main(flavor = "current_thread")]
-    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let directory = std::env::temp_dir().join(format!("vsr-doc-seed-{}", std::process::id()));
-    /// let id = ReplicaId(0);
-    /// FileLog::new(&directory).seed(id, &Config::default(), Counter { total: 1_000_000 }).await?;
-    /// let replica = ReplicaBuilder::new(id, [id], Counter::default()).data_dir(&directory).start().await?;
-    /// assert_eq!(replica.client().request(1).await?, 1_000_001);
-    /// # replica.shutdown().await?;
-    /// # Ok(std::fs::remove_dir_all(&directory)?)
-    /// # }
-    /// ```
-    ///
-    /// # Errors
-    /// Returns an error if the directory is in use or the state cannot be written. After a failed write or an
-    /// interruption, no replica starts in the directory until the call is repeated: see
-    /// [`is_interrupted`](Self::is_interrupted).
-    pub async fn seed<M: StateMachine>(
-        &self,
-        replica: ReplicaId,
-        config: &Config,
-        machine: M,
-    ) -> Result<Record, ReplicaError> {
-        let mut core = config.core(replica, Vec::new(), 0);
-        (core.version, core.can_log_results) = (M::VERSION, M::RESULT_HOOKS.is_some());
-        self.create_group(|_| Ok((Source::empty(&core), config.cluster)), replica, machine).await
     }
 }

@@ -191,6 +191,12 @@ impl Drop for Engine {
     }
 }
 
+impl Options {
+    pub(super) fn cache(&self) -> marker::Cache<'_> {
+        marker::Cache(self.boot.as_deref(), self.mount.as_deref())
+    }
+}
+
 impl Engine {
     /// Makes a batch of writes durable atomically.
     pub(super) fn write(&mut self, batch: &[Write]) -> Result<(), Fault> {

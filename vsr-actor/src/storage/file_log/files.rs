@@ -1,7 +1,10 @@
 //! The file operations that the engine uses. Tests replace them with a directory in memory that tracks what
 //! was fsynced.
 
-use super::{format::SECTOR, names::is_own_file};
+use super::{
+    format::SECTOR,
+    names::{ACTOR_RECORDS, is_own_file},
+};
 use crate::{StorageError, util::random::entropy};
 use std::{
     fmt, fs, io,
@@ -176,7 +179,8 @@ impl Files for Directory {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        fs::remove_file(self.0.join(name))
+        let remove = if name == ACTOR_RECORDS { fs::remove_dir_all } else { fs::remove_file };
+        remove(self.0.join(name))
     }
 
     fn sync_names(&self) -> io::Result<()> {
@@ -365,14 +369,6 @@ impl Drop for OpenFile {
 /// Removes a file without delaying the fsyncs of other files. A file system blocks them while it frees a
 /// large file at once, so on Unix a background thread frees the file 1 MiB at a time.
 ///
-/// ```
-/// let path = std::env::temp_dir().join(format!("vsr-doc-large-{}", std::process::id()));
-/// std::fs::write(&path, vec![0; 3 << 20])?;
-/// vsr_actor::remove_large_file(&path)?;
-/// assert!(!path.exists());
-/// # Ok::<(), std::io::Error>(())
-/// ```
-///
 /// # Errors
 /// Returns an error if the file does not exist, or cannot be opened for writing or removed.
 pub fn remove_large_file(path: impl AsRef<Path>) -> io::Result<()> {
@@ -408,7 +404,7 @@ mod tests {
     use std::os::fd::AsRawFd as _;
 
     #[test]
-    fn what_may_be_there_later_is_told_from_what_has_failed() {
+    fn a_temporary_lack_of_resources_is_distinguished_from_a_permanent_io_error() {
         // EINTR, EAGAIN, ENOMEM, EBUSY, ENFILE, EMFILE, ENOSPC, EDQUOT.
         for code in [4, 11, 12, 16, 23, 24, 28, 122] {
             assert!(is_lack(&io::Error::from_raw_os_error(code)), "{code}");

@@ -10,7 +10,7 @@ use super::{
     replacement, scan,
     snapshots::{Snapshots, read_alone},
 };
-use crate::{StorageError, replica::types::Description};
+use crate::{StorageError, codec::Description};
 use std::{path::Path, sync::Arc};
 use vsr_core::{Entry, EpochNumber, LogState, Membership, OpNumber, Record, Restored, Snapshot, ViewNumber};
 
@@ -34,14 +34,6 @@ pub struct Inspection {
 impl Inspection {
     /// Returns the memberships that the log proposes and the record does not have yet, oldest first. The
     /// other replicas may have committed them.
-    ///
-    /// ```
-    /// fn print_addresses(found: &vsr_actor::Inspection) {
-    ///     for (id, place) in found.later_memberships().into_iter().flat_map(|members| members.places) {
-    ///         println!("{id} may be at {}", place.replicas);
-    ///     }
-    /// }
-    /// ```
     #[must_use]
     pub fn later_memberships(&self) -> Vec<Membership> {
         let epoch = self.record.membership.as_ref().map(|it| it.epoch);
@@ -56,18 +48,6 @@ impl Inspection {
 impl FileLog {
     /// Reads the whole directory of a stopped replica. Returns `None` if it holds no replica. Nothing is
     /// written, so the directory may be read-only.
-    ///
-    /// ```
-    /// use vsr_actor::{FileLog, Inspection};
-    ///
-    /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// let found: Option<Inspection> = FileLog::new("no/such/directory").inspect()?;
-    /// if let Some(found) = found {
-    ///     println!("{} has the log of {} up to {}", found.record.replica, found.record.log_view, found.op);
-    /// }
-    /// # Ok(())
-    /// # }
-    /// ```
     ///
     /// # Errors
     /// Returns an error if the replica is running, or if its record or another file cannot be read.

@@ -3,7 +3,7 @@
 //!
 //! Format 1 is the boot id alone. Format 2 has three lines: `unflushed 2`, the boot id and the mount.
 
-use super::{engine::Options, files::Files, names::UNFLUSHED};
+use super::{files::Files, names::UNFLUSHED};
 use std::{fs, io};
 
 pub(super) const UNTRUSTED: &str =
@@ -12,12 +12,6 @@ pub(super) const UNTRUSTED: &str =
 /// The boot and the mount that hold the page cache. Either may be unknown.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Cache<'a>(pub(super) Option<&'a str>, pub(super) Option<&'a str>);
-
-impl Options {
-    pub(super) fn cache(&self) -> Cache<'_> {
-        Cache(self.boot.as_deref(), self.mount.as_deref())
-    }
-}
 
 impl Cache<'_> {
     pub(super) fn text(self) -> Option<String> {

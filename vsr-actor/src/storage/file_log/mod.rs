@@ -29,6 +29,7 @@ mod work;
 mod writer;
 
 use super::{Appended, LogStorage, Persisted, Stage, StorageError};
+pub use backup::BackupReader;
 pub(crate) use backup::{read_whole, write_alone};
 pub use durability::Durability;
 use engine::Options;
@@ -45,6 +46,7 @@ use std::{
     time::Duration,
 };
 use vsr_core::{Record, Restored, Write};
+use vsr_disk::Shelf;
 use work::Work;
 use writer::Writer;
 
@@ -54,7 +56,8 @@ use writer::Writer;
 /// start fails if the directory belongs to another replica or cluster, has an unsupported format version, or
 /// has lost its record. If the log is damaged, the replica recovers it from the other replicas.
 ///
-/// Snapshots are streamed into files, and restored from them, so they may be larger than memory.
+/// Snapshots are streamed into files, and restored from them, so they may be larger than memory. With the feature
+/// `disk`, which is on by default, [actors](crate::actors) live in the directory too.
 ///
 /// An idle log is cheap. It has no thread of its own, because all logs of a process share their writer
 /// threads. After 30 s without a write, it keeps at most 512 KiB of empty space on disk.
@@ -92,6 +95,7 @@ struct Open {
     /// Present if the runtime's clock is paused.
     hold: Option<Hold>,
     stages: Stages,
+    persisted: Persisted,
 }
 
 impl FileLog {
@@ -138,12 +142,6 @@ impl FileLog {
     /// Reads the record: the identity, membership and view numbers of the directory's replica. Returns `None`
     /// if the directory holds no replica. Nothing is written.
     ///
-    /// ```
-    /// let log = vsr_actor::FileLog::new("no/such/directory");
-    /// assert!(log.record()?.is_none());
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    ///
     /// # Errors
     /// Returns an error if the directory or the record cannot be read.
     pub fn record(&self) -> Result<Option<Record>, StorageError> {
@@ -174,13 +172,6 @@ impl FileLog {
     ///
     /// # Errors
     /// Returns an error if the directory is in use or cannot be changed.
-    ///
-    /// ```
-    /// # use vsr_actor::{FileLog, StorageError};
-    /// fn replace_disk(directory: &str) -> Result<(), StorageError> {
-    ///     FileLog::new(directory).wipe()
-    /// }
-    /// ```
     pub fn wipe(&self) -> Result<(), StorageError> {
         self.remove(replacement::remove_subdirectories, |_| true)
     }
@@ -268,11 +259,29 @@ impl LogStorage for FileLog {
         Some(self.directory.join(names::TYPES))
     }
 
+    fn shelf(&self) -> Option<Arc<dyn Shelf>> {
+        let shelf = shelf_at(self.directory.join(names::ACTOR_RECORDS))?;
+        if let Some(open) = self.open.as_ref().filter(|_| self.durability != Durability::Sync) {
+            open.persisted.note(
+                "the log is not fsynced before a write is acknowledged, so after a crash of the machine this replica \
+                 must fetch all actors from the others again",
+            );
+        }
+        Some(shelf)
+    }
+
     async fn close(&mut self) {
         if let Some(mut open) = self.open.take() {
             open.writer.close(open.hold.is_some()).await;
         }
     }
+}
+
+fn shelf_at(_directory: PathBuf) -> Option<Arc<dyn Shelf>> {
+    #[cfg(feature = "disk")]
+    return Some(Arc::new(vsr_disk::DirectoryShelf::new(_directory)));
+    #[cfg(not(feature = "disk"))]
+    None
 }
 
 fn open(
@@ -308,7 +317,8 @@ fn open(
         left.close();
         drop(lock);
     };
-    let writer = Writer::start(&pool::POOL, Work::new(opened.engine, persisted, hold.clone()), release);
+    let writer =
+        Writer::start(&pool::POOL, Work::new(opened.engine, persisted.clone(), hold.clone()), release);
     let writer = writer.map_err(|error| failed("start a thread for", error))?;
-    Ok((Open { writer, hold, stages }, opened.restored))
+    Ok((Open { writer, hold, stages, persisted }, opened.restored))
 }

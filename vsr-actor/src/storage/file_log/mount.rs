@@ -101,7 +101,7 @@ mod tests {
 
     #[test]
     fn the_identity_changes_with_the_superblock_only() {
-        let sysfs = std::env::temp_dir().join(format!("vsr-sysfs-{}", std::process::id()));
+        let sysfs = vsr_test_support::Directory::default();
         let create = |path: &str| fs::create_dir_all(sysfs.join(path)).expect("there is room");
         ["dev/block", "fs/btrfs/features"].into_iter().for_each(create);
         std::os::unix::fs::symlink("../../devices/sdb1", sysfs.join("dev/block/8:17")).expect("it is new");
@@ -122,6 +122,5 @@ mod tests {
             create(&format!("{superblock}/{inside}"));
             assert_ne!(identity(30).expect("it is in sysfs"), first, "{source} after a remount");
         }
-        fs::remove_dir_all(sysfs).expect("it exists");
     }
 }

@@ -15,6 +15,9 @@ pub(super) const NEW_RECORD: &str = "record.new";
 /// The layout of the state machine's types.
 pub(super) const TYPES: &str = "types";
 
+/// The directory with the engines of actors on disk.
+pub(super) const ACTOR_RECORDS: &str = "actor-records";
+
 /// Exists while the log may hold writes that were not flushed.
 pub(super) const UNFLUSHED: &str = "unflushed";
 
@@ -31,7 +34,7 @@ const STAGE_PREFIX: &str = "stage-";
 pub(super) fn is_own_file(name: &str) -> bool {
     let replaced = name.strip_suffix(".new").unwrap_or(name);
     [RECORD, TYPES].contains(&replaced)
-        || [UNFLUSHED, APPLIED_FILE].contains(&name)
+        || [UNFLUSHED, APPLIED_FILE, ACTOR_RECORDS].contains(&name)
         || segment_number(name).is_some()
         || is_spare(name)
         || is_snapshot(name)

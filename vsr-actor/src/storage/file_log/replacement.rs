@@ -33,7 +33,7 @@ const OLD: &str = "old";
 const ASIDE: &str = "before-";
 
 /// A new group that is being built. It holds the directory's lock; if it is dropped, `forced.new` stays.
-pub(super) struct Replacement {
+pub(crate) struct Replacement {
     directory: PathBuf,
     _lock: Lock,
 }
@@ -53,17 +53,17 @@ impl Replacement {
     }
 
     /// The storage for the new group.
-    pub(super) fn log(&self) -> FileLog {
+    pub(crate) fn log(&self) -> FileLog {
         FileLog::new(self.directory.join(UNFINISHED))
     }
 
     /// Removes `forced.new`. Errors are ignored, because the caller has a more important one to report.
-    pub(super) fn abandon(self) {
+    pub(crate) fn abandon(self) {
         let _ = fs::remove_dir_all(self.directory.join(UNFINISHED));
     }
 
     /// Puts the new group in place.
-    pub(super) fn commit(self) -> Result<(), StorageError> {
+    pub(crate) fn commit(self) -> Result<(), StorageError> {
         let (directory, unfinished) = (&self.directory, self.directory.join(UNFINISHED));
         let commit = || {
             if !Directory(directory.clone()).list()?.is_empty() {

@@ -6,7 +6,7 @@ use super::{
     names::{self, TYPES},
     stage::{FileBlob, FileStage, STATE_AT},
 };
-use crate::{StorageError, replica::types::Description};
+use crate::{StorageError, codec::Description, storage::types_file};
 use bytes::{Buf, BufMut, Bytes};
 use std::{
     any::Any,
@@ -199,6 +199,11 @@ pub(super) fn complete(
     blob.files.sync_names()
 }
 
+/// Returns the first sector of a snapshot's file.
+pub(super) fn header_of(snapshot: &Snapshot, owner: Identity) -> Vec<u8> {
+    Header::of(snapshot, owner).encode()
+}
+
 /// Reads and checks a snapshot file of any name, without needing write access. A pipe is first copied to an
 /// unnamed file in `scratch`.
 ///
@@ -253,7 +258,7 @@ pub(super) fn read_alone(
     file.read_at(header.types_at(), &mut types).map_err(failed)?;
     let description = if types.is_empty() && names::is_snapshot(&name) {
         // The snapshot of a replica is described by the file beside it.
-        Description::read(&path.with_file_name(TYPES))?
+        types_file::read(&path.with_file_name(TYPES))?
     } else {
         Description::decode(&types).map_err(refused)?
     };

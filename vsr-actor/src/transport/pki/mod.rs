@@ -1,16 +1,18 @@
-//! Reads and checks certificate files. The peer transport and the client ports of `vsr-kv` share this module;
+//! Reads and checks certificate files. The peer transport and the ports of `vsr-server` share this module;
 //! it is not public API.
 
 mod crypto;
 mod error;
 mod explain;
 mod pem;
+mod reloading;
 mod trust;
 mod x509;
 
 pub use crypto::provider;
 pub use error::FileError;
 pub use explain::{explain_alert, explain_rejection};
+pub use reloading::{Reloaded, keep_reloading};
 pub use trust::{Trust, Verifier};
 pub use x509::Certificate;
 

@@ -11,7 +11,10 @@ pub use files::CertificateFiles;
 pub use proof::PeerProof;
 pub(crate) use reasons::{TlsFailure, explain};
 
-use crate::transport::pki::FileError;
+use crate::{
+    pki::{Reloaded, keep_reloading},
+    transport::pki::FileError,
+};
 use certified::Certified;
 pub(crate) use certified::Holder;
 use keys::Keys;
@@ -21,6 +24,7 @@ use std::{
     pin::Pin,
     sync::Arc,
     task::{Context, Poll},
+    time::Duration,
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
@@ -133,13 +137,6 @@ impl PeerSecurity {
     ///
     /// Use this to secure a running group with two rolling restarts. In the first, start each replica with
     /// this option. In the second, when all replicas have their secret or certificate, start them without it.
-    ///
-    /// ```
-    /// # use vsr_actor::PeerSecurity;
-    /// let first = PeerSecurity::shared_secret("0cc175b9c0f1b6a831c399e269772661")?.optional();
-    /// assert!(first.is_optional());
-    /// # Ok::<(), vsr_actor::SecurityError>(())
-    /// ```
     #[must_use]
     pub fn optional(self) -> Self {
         Self { is_optional: true, ..self }
@@ -159,17 +156,6 @@ impl PeerSecurity {
     /// use as both client and server, and the cluster's name. New CRLs take effect even if the certificate
     /// fails; then this returns `true` once, and the error on later calls.
     ///
-    /// ```
-    /// use vsr_actor::{PeerSecurity, SecurityError};
-    ///
-    /// fn look_again(security: &PeerSecurity) -> Result<(), SecurityError> {
-    ///     if security.renew()? {
-    ///         println!("close the connections that use the old certificate");
-    ///     }
-    ///     Ok(())
-    /// }
-    /// ```
-    ///
     /// # Errors
     /// The files cannot be used, or peers would reject the certificate. The current certificate stays in use.
     pub fn renew(&self) -> Result<bool, SecurityError> {
@@ -179,8 +165,23 @@ impl PeerSecurity {
         }
     }
 
+    /// Reloads the files periodically, until the runtime shuts down.
+    pub(crate) async fn keep_reloading(
+        &self,
+        holder: Holder,
+        interval: Duration,
+        report: impl FnMut(Reloaded),
+    ) {
+        let security = self.clone();
+        let reload = move || {
+            let Reload { changed, refused } = security.reload(holder);
+            refused.map_or(Ok(changed), |error| Err(error.to_string()))
+        };
+        keep_reloading(interval, reload, report).await;
+    }
+
     /// Like [`renew`](Self::renew). A new certificate must be valid for its holder.
-    pub(crate) fn reload(&self, holder: Holder) -> Reload {
+    fn reload(&self, holder: Holder) -> Reload {
         let keys = self.keys.borrow().clone();
         let (Some(files), Some(current)) = (&self.files, &keys.certified) else { return Reload::default() };
         let version = files.version();

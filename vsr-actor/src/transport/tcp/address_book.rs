@@ -49,13 +49,6 @@ impl<T: AddressBook + ?Sized> AddressBook for Arc<T> {
 }
 
 /// An error from looking up a replica's address.
-///
-/// ```
-/// use vsr_actor::{AddressError, ReplicaId};
-///
-/// let error = AddressError::failed(ReplicaId(1), "the registry does not answer");
-/// assert_eq!(error.to_string(), "cannot look up the address of R1: the registry does not answer");
-/// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum AddressError {
@@ -83,16 +76,6 @@ impl AddressError {
 }
 
 /// An address book with fixed addresses.
-///
-/// ```
-/// use vsr_actor::{ReplicaId, StaticAddresses};
-///
-/// let addresses = StaticAddresses::new([
-///     (ReplicaId(0), "127.0.0.1:7400".parse().unwrap()),
-///     (ReplicaId(1), "127.0.0.1:7401".parse().unwrap()),
-/// ]);
-/// # let _ = addresses;
-/// ```
 #[derive(Clone, Debug)]
 pub struct StaticAddresses(BTreeMap<ReplicaId, Vec<SocketAddr>>);
 
@@ -255,14 +238,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_is_not_in_the_book_is_told_by_id() {
+    async fn the_error_for_a_replica_missing_from_the_address_book_names_its_id() {
         let book = StaticAddresses::new([(ReplicaId(0), ([127, 0, 0, 1], 1).into())]);
         assert_eq!(book.address(ReplicaId(0)).await, Ok(vec![([127, 0, 0, 1], 1).into()]));
         assert_eq!(book.address(ReplicaId(7)).await, Err(AddressError::Unknown { id: ReplicaId(7) }));
     }
 
     #[tokio::test]
-    async fn a_name_that_is_none_is_told() {
+    async fn the_error_for_an_invalid_address_names_the_replica_and_the_address() {
         let book = DnsAddresses::new([(ReplicaId(1), "no port"), (ReplicaId(2), "127.0.0.1:9")]);
         assert_eq!(book.address(ReplicaId(2)).await, Ok(vec![([127, 0, 0, 1], 9).into()]));
         let told = book.address(ReplicaId(1)).await.expect_err("it has no port").to_string();

@@ -6,27 +6,6 @@ use vsr_core::Message;
 
 /// A receiver for the incoming messages of a [`Tcp`](crate::Tcp): a replica's [`Handle`], a [`Node`], or a
 /// custom function wrapped in a [`Delivery`].
-///
-/// ```
-/// use vsr_actor::{Deliver, Delivery, Handle, Node, StateMachine, Tcp};
-///
-/// fn into_replica<M: StateMachine>(tcp: &Tcp, replica: &Handle<M>) {
-///     tcp.deliver_to(replica);
-/// }
-///
-/// fn into_node(tcp: &Tcp, node: &Node) {
-///     tcp.deliver_to(node);
-/// }
-///
-/// /// Logs each message before it reaches the wrapped receiver.
-/// fn told(inner: &impl Deliver) -> Delivery {
-///     let inner = inner.delivery();
-///     Delivery::new(move |message| {
-///         println!("from {}", message.from);
-///         inner.deliver(message);
-///     })
-/// }
-/// ```
 pub trait Deliver {
     /// Returns a function that delivers messages to this receiver. It does not keep the receiver alive.
     fn delivery(&self) -> Delivery;

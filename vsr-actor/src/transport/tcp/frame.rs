@@ -57,6 +57,28 @@ pub(super) fn put(message: &Message, bytes_max: usize, buffer: &mut Vec<u8>) -> 
     true
 }
 
+fn announced(buffer: &[u8]) -> Option<usize> {
+    buffer.first_chunk().map(|length| u32::from_le_bytes(*length) as usize)
+}
+
+/// Skips keep-alives. If a whole frame follows, consumes its length and returns it. A length above `bytes_max`
+/// is the error. The client protocol has the same frames.
+pub(crate) fn next_length(buffer: &mut BytesMut, bytes_max: usize) -> Result<Option<usize>, usize> {
+    while let Some(bytes) = announced(buffer) {
+        if bytes > bytes_max {
+            return Err(bytes);
+        }
+        if buffer.len() - LENGTH_BYTES < bytes {
+            break;
+        }
+        buffer.advance(LENGTH_BYTES);
+        if bytes > 0 {
+            return Ok(Some(bytes));
+        }
+    }
+    Ok(None)
+}
+
 /// Splits a stream into frames. Buffers at most one frame and one read.
 #[derive(Debug)]
 pub(super) struct Frames {
@@ -74,14 +96,11 @@ impl Frames {
     pub(super) async fn fill(&mut self, stream: &mut (impl AsyncRead + Unpin)) -> io::Result<usize> {
         // The buffer at most doubles with what has arrived, so an announced length cannot force a large
         // allocation.
-        let missing = self.announced().map_or(0, |len| (LENGTH_BYTES + len).saturating_sub(self.read.len()));
+        let missing =
+            announced(&self.read).map_or(0, |len| (LENGTH_BYTES + len).saturating_sub(self.read.len()));
         let more = missing.min(self.read.len().max(READ_BYTES)).max(READ_BYTES);
         self.read.reserve(more);
         stream.read_buf(&mut self.read).await
-    }
-
-    fn announced(&self) -> Option<usize> {
-        self.read.first_chunk().map(|length| u32::from_le_bytes(*length) as usize)
     }
 
     /// Returns the capacity of the read buffer.
@@ -92,19 +111,10 @@ impl Frames {
 
     /// Returns the next complete message, if there is one.
     pub(super) fn next(&mut self) -> Result<Option<Message>, FrameError> {
-        loop {
-            let Some(bytes) = self.announced() else { return Ok(None) };
-            if bytes > self.bytes_max {
-                return Err(FrameError::TooLong { bytes, bytes_max: self.bytes_max });
-            }
-            if self.read.len() < LENGTH_BYTES + bytes {
-                return Ok(None);
-            }
-            self.read.advance(LENGTH_BYTES);
-            if bytes > 0 {
-                return Ok(Some(Message::decode(self.take(bytes))?));
-            }
-        }
+        let bytes_max = self.bytes_max;
+        let length = next_length(&mut self.read, bytes_max)
+            .map_err(|bytes| FrameError::TooLong { bytes, bytes_max })?;
+        length.map(|bytes| Ok(Message::decode(self.take(bytes))?)).transpose()
     }
 
     fn take(&mut self, bytes: usize) -> Bytes {

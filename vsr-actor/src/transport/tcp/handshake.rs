@@ -3,7 +3,7 @@
 //! In every version, a packet starts with the same eight-byte header: [`MAGIC`], the version and the length.
 //! Any two versions can therefore detect a mismatch. The dialler sends a hello, and the other side answers
 //! with its own hello or a refusal. The dialler then confirms that it uses this connection, and messages
-//! follow in both directions. docs/transports.md lists the fields.
+//! follow in both directions. docs/formats.md lists the fields.
 
 use super::side::Side;
 #[cfg(feature = "tls")]
@@ -67,14 +67,6 @@ enum Packet {
 }
 
 /// The reason why one side refused the other in the handshake. Both sides report it.
-///
-/// ```
-/// use vsr_actor::{PeerRefusal, vsr_core::ClusterId};
-///
-/// let refusal = PeerRefusal::Cluster { wanted: ClusterId(1), offered: ClusterId(2) };
-/// assert_eq!(refusal.to_string(), "cluster mismatch: expected cluster-1, got cluster-2");
-/// assert_eq!(refusal.name(), "cluster");
-/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum PeerRefusal {

@@ -48,16 +48,6 @@ pub async fn identify(
 
 /// Like [`identify`], but takes the caller's id, group and security settings from `config`.
 ///
-/// ```
-/// use vsr_actor::{ConnectionError, TcpConfig, identify_for};
-///
-/// async fn who_is_there(config: &TcpConfig) -> Result<(), ConnectionError> {
-///     let (cluster, member) = identify_for("db-1.example.org:7400", config).await?;
-///     println!("{member} of {cluster}");
-///     Ok(())
-/// }
-/// ```
-///
 /// # Errors
 /// Fails as [`identify`] does.
 pub async fn identify_for(

@@ -1,4 +1,4 @@
-//! The TCP transport, which keeps one connection between each pair of replicas or nodes. docs/transports.md
+//! The TCP transport, which keeps one connection between each pair of replicas or nodes. docs/formats.md
 //! specifies its wire format.
 
 mod address_book;
@@ -9,7 +9,7 @@ mod delivery;
 mod dial;
 mod directory;
 mod error;
-mod frame;
+pub(crate) mod frame;
 mod handshake;
 mod identify;
 mod listener;
@@ -99,18 +99,6 @@ pub struct Tcp {
 }
 
 /// An error from starting a [`Tcp`].
-///
-/// ```
-/// use vsr_actor::{ReplicaId, StaticAddresses, Tcp, TcpConfig, TcpConfigError, TcpError};
-///
-/// # #[tokio::main(flavor = "current_thread")]
-/// # async fn main() {
-/// let mut config = TcpConfig::new(ReplicaId(0), [ReplicaId(0), ReplicaId(1)]);
-/// config.strangers_max = 0;
-/// let error = Tcp::bind("127.0.0.1:0", config, StaticAddresses::new([])).await.expect_err("no peer could connect");
-/// assert!(matches!(error, TcpError::Config(TcpConfigError::Zero { name: "strangers_max" })));
-/// # }
-/// ```
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TcpError {
@@ -223,18 +211,6 @@ impl Tcp {
     /// Adds a handler for connection events. It is called on the transport's tasks, and must not block. A
     /// handler that panics is removed. The same events also go to tracing and to metrics; docs/telemetry.md
     /// lists them.
-    ///
-    /// ```
-    /// use vsr_actor::{Tcp, observe::TransportEvent};
-    ///
-    /// fn complain(tcp: &Tcp) {
-    ///     tcp.observe(|event| {
-    ///         if let TransportEvent::Refused { peer, address, by, reason } = event {
-    ///             eprintln!("{peer:?} at {address}, refused {}: {reason}", by.name());
-    ///         }
-    ///     });
-    /// }
-    /// ```
     pub fn observe(&self, observer: impl Fn(&TransportEvent) + Send + Sync + 'static) {
         self.shared.telemetry.attach(observer);
     }

@@ -1,34 +1,22 @@
 //! Reloads the certificate files while the transport runs, and reports when the certificates expire.
 
 use super::state::TransportState;
-use crate::{PeerSecurity, observe::TransportEvent, transport::security::Holder};
-use std::{path::Path, sync::Arc};
-use tokio::{task::spawn_blocking, time::sleep};
+use crate::{PeerSecurity, observe::TransportEvent, pki::Reloaded, transport::security::Holder};
+use std::sync::Arc;
 
 /// Checks the files periodically, until the transport shuts down.
 pub(super) async fn keep(security: PeerSecurity, shared: Arc<TransportState>) {
-    let replica = (shared.config.cluster, shared.config.id);
-    let mut reported = None;
-    loop {
-        shared.telemetry.certificates(security.seconds_left(), reported.is_some());
-        sleep(shared.config.renewal_interval).await;
-        let reloading = security.clone();
-        // This fails only when the runtime shuts down.
-        let Ok(reload) = spawn_blocking(move || reloading.reload(Holder::Peer(Some(replica)))).await else {
-            return;
-        };
-        let reason = reload.refused.map(|error| error.to_string());
-        match &reason {
-            None if reload.changed => {
-                let certificate = security.certificate().map(Path::display).map(|it| it.to_string());
-                let certificate = certificate.unwrap_or_default();
-                shared.telemetry.tell(&TransportEvent::CertificatesRenewed { certificate });
-            }
-            Some(new) if reason != reported => {
-                shared.telemetry.tell(&TransportEvent::CertificatesUnusable { reason: new.clone() });
-            }
-            _ => {}
+    let (holder, telemetry) =
+        (Holder::Peer(Some((shared.config.cluster, shared.config.id))), &shared.telemetry);
+    let report = |reloaded: Reloaded| {
+        if reloaded.is_renewed {
+            let certificate = security.certificate().map(|it| it.display().to_string()).unwrap_or_default();
+            telemetry.tell(&TransportEvent::CertificatesRenewed { certificate });
         }
-        reported = reason;
-    }
+        if let Some(reason) = reloaded.new_reason {
+            telemetry.tell(&TransportEvent::CertificatesUnusable { reason });
+        }
+        telemetry.certificates(security.seconds_left(), reloaded.is_failing);
+    };
+    security.keep_reloading(holder, shared.config.renewal_interval, report).await;
 }

@@ -15,27 +15,6 @@ use tokio::time::Instant;
 use vsr_core::{GroupId, Incarnation, ReplicaId};
 
 /// The status of a peer, as [`Tcp::peers`](crate::Tcp::peers) returns it. The value does not update.
-///
-/// ```
-/// use vsr_actor::{ConnectionError, FrameError, HandshakeError, Side, TcpConnection, TcpPeer};
-///
-/// /// Describes the problem with a peer, if there is one.
-/// fn advice(peer: &TcpPeer) -> String {
-///     let TcpConnection::Trying { failed } = peer.connection else { return "all is well".into() };
-///     match &peer.last_error {
-///         Some(ConnectionError::Handshake { error: HandshakeError::Refused { by, refusal }, .. }) => match by {
-///             Side::Here => format!("{} is configured differently: {refusal}", peer.id),
-///             Side::There => format!("{} refused this side: {refusal}", peer.id),
-///         },
-///         Some(ConnectionError::Frame(FrameError::TooLong { bytes_max, .. })) => {
-///             format!("{} sends frames of more than {bytes_max} bytes: give both the same limits", peer.id)
-///         }
-///         Some(error) => format!("{failed} attempts failed: {error}"),
-///         None => "connecting".into(),
-///     }
-/// }
-/// # let _ = advice;
-/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct TcpPeer {

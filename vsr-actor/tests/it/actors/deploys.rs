@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::{
-    file_log::Directory,
-    upgrades::{IDS, Machines},
+    state_machine::upgrades::{IDS, Machines},
+    storage::file_log::Directory,
 };
 use std::{
     collections::HashSet,

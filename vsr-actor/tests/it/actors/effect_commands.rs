@@ -75,7 +75,7 @@ async fn a_discard_waits_for_no_hanging_attempt() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_discarded_effect_stays_until_its_actor_is_told_or_it_is_deleted() {
+async fn a_discarded_effect_stays_until_its_actor_is_notified_or_it_is_deleted() {
     let (cluster, system) = start().await;
     let runner = tokio::spawn(Effects::new().run_in(&cluster));
     system.run("ada", [Charge(0), Charge(1)]).await;

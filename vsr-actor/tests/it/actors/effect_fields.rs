@@ -4,7 +4,7 @@ use super::{
     fields::{Long, Short, Value, long, started},
     *,
 };
-use crate::file_log::Directory;
+use crate::storage::file_log::Directory;
 use vsr_actor::actors::EffectConfig;
 
 /// Emits its message as an effect.

@@ -1,7 +1,7 @@
 //! The formats of the actor layer. A stored directory must keep opening, and its log must keep its meaning.
 
 use super::{effects::Gateway, *};
-use crate::file_log::Directory;
+use crate::storage::file_log::Directory;
 use std::{fs, path::Path};
 use vsr_actor::{FileLog, Handle, ReplicaBuilder, ReplicaId, Snapshot, actors::EffectStatus};
 
@@ -183,10 +183,10 @@ fn a_snapshot_of_another_format_or_machine_or_a_short_one_is_refused() {
         |mut bytes: &[u8]| Machine::default().restore(&mut bytes).map_err(|error| error.to_string());
     assert_eq!((&bytes[..11], restore(&bytes)), (&b"vsr-actors\x01"[..], Ok(())));
     assert!((0..bytes.len()).all(|length| restore(&bytes[..length]).is_err()));
-    bytes[10] = 3;
+    bytes[10] = 5;
     assert_eq!(
         restore(&bytes).unwrap_err(),
-        "the actors have format 3, but this binary reads 1 and 2: upgrade it"
+        "the actors have format 5, but this binary reads 1 to 4: upgrade it"
     );
     assert!(restore(b"any other state").unwrap_err().contains("not written by `Actors`"));
 }

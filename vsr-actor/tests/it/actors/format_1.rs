@@ -2,8 +2,8 @@
 
 use super::{fields::Cell, limits::too_large, *};
 use crate::{
-    file_log::Directory,
-    upgrades::{IDS, Machines},
+    state_machine::upgrades::{IDS, Machines},
+    storage::file_log::Directory,
 };
 use std::{collections::HashSet, io};
 use vsr_actor::{Commit, ErrorChain, Frozen, Handle, Payload, Snapshot, StateMachine};

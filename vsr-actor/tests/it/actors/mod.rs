@@ -1,8 +1,13 @@
 //! Durable actors. Most tests use one actor type whose message is a script.
 
+mod asks;
 mod backpressure;
 mod calls;
 mod deploys;
+#[cfg(feature = "disk")]
+mod disk;
+#[cfg(feature = "disk")]
+mod disk_faults;
 mod effect_commands;
 mod effect_fields;
 mod effect_scheduling;
@@ -17,8 +22,10 @@ mod messages;
 mod released;
 mod restores;
 mod slow;
+mod test_actor;
 mod timers;
 mod upgrades;
+mod workflows;
 
 use std::{
     sync::Arc,

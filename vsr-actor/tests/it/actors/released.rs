@@ -5,7 +5,7 @@
 //! still there when a test looks for them.
 
 use super::{effects::Gateway, *};
-use crate::file_log::Directory;
+use crate::storage::file_log::Directory;
 use std::{fs, path::Path};
 use vsr_actor::{
     FileLog, Handle, ReplicaBuilder, ReplicaId, Snapshot, StateMachine,
@@ -201,6 +201,7 @@ async fn the_directory_opens_whole() {
     finish_the_work(&replica, &system).await;
     assert!(!replica.members().now.logs_results(), "it can still be rolled back");
     replica.shutdown().await.unwrap();
+    assert!(!copy.0.join("actor-records").exists());
 }
 
 #[tokio::test(start_paused = true)]
@@ -255,7 +256,11 @@ async fn the_next_version_switches_to_format_2_and_keeps_everything() {
     let (replica, system) = switch(&copy.0, cluster).await;
     assert_whole(&system).await;
     finish_the_work(&replica, &system).await;
+    super::disk::pass_checkpoints(&system).await;
+    let stats = system.stats().await.unwrap();
+    assert!(stats.is_on_disk && stats.stored_bytes > 2 * TEXT_BYTES as u64, "{stats:?}");
     crash(replica).await;
+    assert!(copy.0.join("actor-records").exists());
 
     let (replica, system) = open::<(Changed, Counter), 2>(&copy.0, cluster).await;
     assert_finished(&system).await;

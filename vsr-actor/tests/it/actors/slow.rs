@@ -102,7 +102,7 @@ async fn a_primary_serves_reads_while_a_handler_blocks() {
 }
 
 #[tokio::test]
-async fn a_call_whose_handler_never_returns_fails_and_others_go_on() {
+async fn a_call_whose_handler_never_returns_fails_and_other_calls_continue() {
     let (cluster, system) = start(SECOND).await;
     let ada = system.actor::<Slow>("ada");
     assert_eq!(ada.request(Ask::Count).await, Ok(1));

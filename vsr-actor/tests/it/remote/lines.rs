@@ -171,3 +171,41 @@ async fn queries_do_not_keep_a_session_blocked() {
     client.request(NewerWrite::Unknown).await.unwrap_err();
     assert_eq!(client.request(NewerWrite::Add(1)).await.map(drop), Ok(()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_upload_that_outlasts_every_session_crosses_the_line_once() {
+    const BYTES: usize = 500_000;
+    let ((cluster, network), line) = (start(3, config(2)).await, Line::new(1, ms(20)));
+    let client = settled(&network.over(&line)).await;
+    let uploads = [0; 2].map(|_| client.try_submit(Write::Pad("x".repeat(BYTES))).unwrap());
+    let evict = async {
+        loop {
+            sleep(ms(500)).await;
+            cluster.client().request(Write::Pad(String::new())).await.unwrap();
+        }
+    };
+    let [first, second] = uploads;
+    let replies = tokio::select! {
+        replies = async { (first.await.map(drop), second.await.map(drop)) } => replies,
+        never = evict => never,
+    };
+    assert_eq!((replies, line.carried() / BYTES), ((Ok(()), Ok(())), 2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rejection_counts_while_another_replica_only_gets_the_upload_behind_it() {
+    let (_cluster, network) = start(3, Config::default()).await;
+    let client = connect_newer(&network.over(&Line::new(1, ms(120)))).await.unwrap();
+    client.request(NewerWrite::Add(0)).await.unwrap();
+    sleep(ms(1000)).await;
+    // The connection times out before the first rejection arrives, so that copy has no known outcome.
+    let mut delay = Some(Fault::Delay(ms(7000)));
+    network.set_rule(move |frame| delay.take_if(|_| !frame.to_port).unwrap_or(Fault::None));
+    let client = client.with_deadline(Duration::from_secs(120));
+    let (unknown, _) = tokio::join!(
+        client.request(NewerWrite::Unknown),
+        client.request(NewerWrite::Pad("x".repeat(450_000)))
+    );
+    assert_eq!(unknown, Err(RequestError::SessionEvicted));
+    assert_eq!(client.request(NewerWrite::Add(1)).await.map(|reply| reply.0), Ok(1));
+}

@@ -15,7 +15,7 @@ use vsr_actor::{
     ClientPort, Cluster, ConnectError, RemoteClient, RemoteClientBuilder, ReplicaId, StateMachine,
 };
 
-/// The tags of the messages, from docs/client-protocol.md.
+/// The tags of the messages, from docs/formats.md.
 pub(super) const REQUEST: u32 = 2;
 pub(super) const REPLY: u32 = 3;
 

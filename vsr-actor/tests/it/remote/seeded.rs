@@ -20,26 +20,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 use vsr_actor::{Cluster, Outcome, RemoteClient, RequestError, Verdict, vsr_core::ClusterId};
-
-/// splitmix64.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let z = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (z ^ (z >> 31)) % bound
-    }
-
-    fn millis(&mut self, bound: u64) -> Duration {
-        ms(self.below(bound))
-    }
-
-    fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
-        choices[self.below(choices.len() as u64) as usize]
-    }
-}
+use vsr_test_support::Random;
 
 /// What disturbs a run. Only a storm breaks connections, so in the others every call must get its reply.
 #[derive(Clone, Copy, Debug, PartialEq)]

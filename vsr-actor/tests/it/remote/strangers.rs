@@ -1,4 +1,4 @@
-//! Peers that violate the protocol or its limits. The frames are built from docs/client-protocol.md.
+//! Peers that violate the protocol or its limits. The frames are built from docs/formats.md.
 
 use super::{Items, Ledger, Write, items, network::Network, start, until};
 use std::{sync::Arc, time::Duration};

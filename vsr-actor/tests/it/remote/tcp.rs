@@ -144,7 +144,7 @@ async fn a_client_learns_the_address_of_each_new_member() {
 
 #[tokio::test]
 async fn a_client_continues_in_a_forced_group_and_refuses_a_restored_one() {
-    let directory = std::env::temp_dir().join(format!("vsr-remote-restore-{}", std::process::id()));
+    let directory = vsr_test_support::Directory::default();
     let (id, current) = (ReplicaId(0), Arc::new(Mutex::new(None::<Handle<Ledger>>)));
     let start = async |name: &str, cluster| {
         let mut config = vsr_actor::Config::default();
@@ -179,7 +179,6 @@ async fn a_client_continues_in_a_forced_group_and_refuses_a_restored_one() {
     client.request(Write::Add(5)).await.unwrap();
     assert_eq!(client.query(Items).await.unwrap(), [1, 5]);
     replica.shutdown().await.unwrap();
-    std::fs::remove_dir_all(directory).unwrap();
 }
 
 #[tokio::test]

@@ -125,7 +125,7 @@ fn a_view_that_begins_without_what_is_committed_here_stops_a_backup() {
 }
 
 #[test]
-fn what_became_committed_while_a_view_arrived_must_be_in_it() {
+fn a_backup_stops_if_a_new_view_lacks_an_entry_committed_during_its_transfer() {
     let mut replica = restarted(2, log(&[1, 2]), 1);
     let theirs = log(&[1, 9, 3]);
     // The log is incomplete, so it is only staged.

@@ -149,7 +149,7 @@ fn the_log_is_never_more_than_half_full_when_a_snapshot_is_taken() {
 }
 
 #[test]
-fn an_interval_that_was_chosen_is_kept_to_whatever_the_state_weighs() {
+fn a_configured_snapshot_interval_applies_regardless_of_the_state_size() {
     let limits = Limits { snapshot_interval_ops: 1000, ..Limits::default() };
     let mut host = Host::new(limits, 64 << 30, 8);
     host.overwrite(10_000);

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_key_ends_when_its_time_has_come_and_not_before() {
+fn a_key_expires_exactly_at_its_expiry_time() {
     conversation(&[
         (1000, "SET k v PX 10", "OK"),
         (1009, "GET k", "'v'"),
@@ -20,7 +20,7 @@ fn a_key_ends_when_its_time_has_come_and_not_before() {
 }
 
 #[test]
-fn each_way_to_give_a_key_an_end() {
+fn each_expiry_command_and_option_sets_the_expiry_time() {
     for (line, ends) in [
         ("SET k v EX 5", 6000),
         ("SET k v PX 5", 1005),
@@ -47,7 +47,7 @@ fn each_way_to_give_a_key_an_end() {
 }
 
 #[test]
-fn each_way_to_let_a_key_stay_and_each_that_keeps_its_end() {
+fn commands_clear_or_keep_the_expiry_of_a_key_as_expected() {
     for line in ["SET k 7", "SETNX x 7", "MSET k 7", "GETSET k 7", "PERSIST k", "GETEX k PERSIST"] {
         let mut bench = Bench::default();
         bench.ask("SET k 7 PX 10");
@@ -104,7 +104,7 @@ fn conditions_of_expire() {
 }
 
 #[test]
-fn a_time_that_is_over_removes_the_key_at_once() {
+fn an_expiry_time_in_the_past_removes_the_key_immediately() {
     for line in [
         "EXPIRE k 0",
         "EXPIRE k -1",
@@ -169,7 +169,7 @@ fn only_the_time_of_the_log_counts_and_it_does_not_go_back() {
 }
 
 #[test]
-fn ticks_remove_what_has_ended_a_bounded_number_at_a_time() {
+fn each_tick_removes_a_bounded_number_of_expired_keys() {
     let mut bench = Bench::default();
     bench.at(1000);
     for number in 0..2500 {

@@ -49,7 +49,7 @@ fn keys_that_look_like_a_pattern() {
 }
 
 #[test]
-fn a_walk_returns_what_is_there_throughout_once_and_nothing_that_never_was() {
+fn a_scan_returns_each_lasting_key_once_and_no_key_that_never_existed() {
     let mut bench = Bench::default();
     for number in 0..3000 {
         bench.store.apply(Moment::default(), &operation(&format!("SET stays:{number} v")));
@@ -104,7 +104,7 @@ fn one_call_of_scan_does_bounded_work() {
 }
 
 #[test]
-fn any_key_is_one_that_is_there_and_every_key_is_any_key() {
+fn randomkey_returns_only_live_keys_and_can_return_each_of_them() {
     let mut bench = Bench::default();
     assert_eq!(bench.ask("RANDOMKEY"), "nil");
     bench.ask("SET gone 5 PX 1");
@@ -120,7 +120,7 @@ fn any_key_is_one_that_is_there_and_every_key_is_any_key() {
 }
 
 #[test]
-fn keys_refuses_what_would_keep_everybody_waiting() {
+fn the_keys_command_refuses_a_result_that_is_too_large() {
     let mut bench = Bench::default();
     let long = "k".repeat(1000);
     for number in 0..3000 {

@@ -250,7 +250,7 @@ fn execute(bench: &mut Bench, naive: &mut Naive, watched: Vec<Watched>, lines: &
     }
 }
 
-fn restored(store: &Store) -> Store {
+pub(super) fn restored(store: &Store) -> Store {
     let mut bytes = Vec::new();
     store.snapshot().write(&mut bytes).expect("a Vec takes all");
     let mut restored = Store::default();

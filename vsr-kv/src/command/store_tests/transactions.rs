@@ -1,7 +1,6 @@
 //! MULTI and WATCH.
 
 use super::*;
-use vsr_actor::Snapshot;
 
 fn transaction(watched: Vec<(Bytes, Version)>, lines: &[&str]) -> Operation {
     Operation::Transaction { watched, commands: lines.iter().map(|line| operation(line)).collect() }
@@ -24,7 +23,7 @@ type Case<'a> = (&'a str, &'a [(u64, &'a str)], bool);
 
 /// What happens to the key between the watch and the transaction, at which times, and whether it is noticed.
 #[test]
-fn whatever_happens_to_a_watched_key_is_noticed() {
+fn every_change_of_a_watched_key_aborts_the_transaction() {
     let at_ten = |line: &'static str| (10, line);
     let cases: &[Case] = &[
         // Nothing, or nothing that changes it.
@@ -74,7 +73,7 @@ fn whatever_happens_to_a_watched_key_is_noticed() {
                 }
             }
             if restored {
-                bench.store = through_a_snapshot(&bench.store);
+                bench.store = model::restored(&bench.store);
             }
             let wanted = if *noticed { "aborted" } else { "OK" };
             let reply = bench.apply(&transaction(watched, &["SET done 1"]));
@@ -85,16 +84,8 @@ fn whatever_happens_to_a_watched_key_is_noticed() {
     }
 }
 
-fn through_a_snapshot(store: &Store) -> Store {
-    let mut bytes = Vec::new();
-    store.snapshot().write(&mut bytes).expect("a Vec takes all");
-    let mut restored = Store::default();
-    restored.restore(&mut bytes.as_slice()).expect("a good snapshot");
-    restored
-}
-
 #[test]
-fn a_key_that_had_ended_when_it_was_watched_may_be_taken_out() {
+fn removing_a_key_that_expired_before_the_watch_does_not_abort_the_transaction() {
     let mut bench = Bench::default();
     bench.ask("SET k v PX 5");
     bench.at(10).ask("DBSIZE");
@@ -104,7 +95,7 @@ fn a_key_that_had_ended_when_it_was_watched_may_be_taken_out() {
 }
 
 #[test]
-fn the_replies_of_a_transaction_fit_into_one_and_what_does_not_is_not_done() {
+fn a_command_that_exceeds_the_reply_limit_of_its_transaction_is_not_executed() {
     let mut bench = Bench::default();
     let value = "v".repeat(VALUE_BYTES_MAX - 100);
     for key in ["a", "b", "c"] {

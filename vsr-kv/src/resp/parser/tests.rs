@@ -33,7 +33,7 @@ fn whole(bytes: &[u8]) -> (Vec<Vec<Bytes>>, Option<ProtocolError>) {
 }
 
 #[test]
-fn requests_and_lines_and_nothing_between_them() {
+fn arrays_and_inline_commands_are_parsed_and_empty_requests_are_skipped() {
     let (requests, error) = whole(
         b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\nPING\r\n*0\r\n\r\n*-1\r\n*1\r\n$0\r\n\r\n ECHO 'a b'\n*1\r\n$2\r\nx",
     );
@@ -144,7 +144,7 @@ impl Draw {
 }
 
 #[test]
-fn any_bytes_in_any_pieces_give_the_same_requests() {
+fn random_input_gives_the_same_requests_for_any_chunk_size() {
     let mut draw = Draw(0x9e37_79b9_7f4a_7c15);
     let (mut requests, mut errors) = (0, 0);
     for _ in 0..20_000 {
@@ -205,7 +205,7 @@ fn all_with_too_large<'a>(
 }
 
 #[test]
-fn what_is_too_large_is_thrown_away_and_the_next_request_is_read() {
+fn an_oversized_request_is_discarded_and_the_next_request_is_parsed() {
     let (long, half) = ("x".repeat(101), "x".repeat(76));
     let ping = Ok(vec![Bytes::from_static(b"PING")]);
     for (request, reason) in [
@@ -228,7 +228,7 @@ fn what_is_too_large_is_thrown_away_and_the_next_request_is_read() {
 }
 
 #[test]
-fn what_is_thrown_away_takes_no_memory() {
+fn a_discarded_argument_is_not_buffered() {
     let mut parser = Parser::new(Limits::default());
     let mut buffer = BytesMut::from(&b"*2\r\n$3\r\nGET\r\n$20000000\r\n"[..]);
     for _ in 0..20_000_000 / 10_000 {

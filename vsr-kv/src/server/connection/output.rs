@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn what_all_keep_together_is_bounded_and_each_may_keep_a_little() {
+    fn total_buffered_output_is_bounded_and_each_connection_keeps_a_minimum() {
         let together = Arc::new(AtomicUsize::new(0));
         let (mut much, mut little) = (output(PIECE_BYTES, &together), output(PIECE_BYTES, &together));
         little.end().resize(PIECE_BYTES - 1, 0);

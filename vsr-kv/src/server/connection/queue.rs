@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn after_a_large_reply_fewer_requests_are_under_way() {
+    async fn after_a_large_reply_fewer_requests_are_in_flight() {
         let (reply_bytes, bytes_max) = (1 << 20, 4 << 20);
         let mut queue = ReplyQueue::new();
         assert_eq!(room(&mut queue, bytes_max).await, bytes_max.div_ceil(REPLY_BYTES + 10));
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn reads_begin_when_nothing_is_under_way_one_look_at_a_time_and_answer_in_their_places() {
+    async fn reads_wait_for_commands_in_flight_run_one_batch_at_a_time_and_reply_in_order() {
         let reads = std::cell::Cell::new(0);
         let read_batch = |operations: Vec<Operation>| -> ReadFuture {
             reads.set(reads.get() + 1);

@@ -14,6 +14,7 @@ use tokio_rustls::{
         pki_types::{CertificateDer, pem::PemObject as _},
     },
 };
+use vsr_test_support::{Directory, certificates::self_signed};
 
 const NOAUTH: &str = "-NOAUTH Authentication required.";
 const WRONG: &str = "-WRONGPASS invalid username-password pair or user is disabled.";
@@ -71,13 +72,9 @@ async fn a_reader_reads_and_changes_nothing() {
 }
 
 #[tokio::test]
-async fn a_port_with_tls_serves_nobody_without() {
-    let directory = std::env::temp_dir().join(format!("vsr-kv-tls-{}", std::process::id()));
-    std::fs::create_dir_all(&directory).expect("there is room");
-    let (certificate, key) = (directory.join("cert.pem"), directory.join("key.pem"));
-    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a name");
-    std::fs::write(&certificate, made.cert.pem()).expect("there is room");
-    std::fs::write(&key, made.signing_key.serialize_pem()).expect("there is room");
+async fn a_tls_port_refuses_plaintext_clients_and_serves_tls_clients() {
+    let (directory, made) = (Directory::default(), self_signed());
+    let (certificate, key) = (directory.write("cert.pem", &made.0), directory.write("key.pem", &made.1));
     let files = TlsFiles { certificate: certificate.clone(), key, authorities: None };
     let server = guarded_with(Some(Tls::new(files).expect("they belong together"))).await;
 
@@ -108,11 +105,10 @@ async fn a_port_with_tls_serves_nobody_without() {
     let mut answer = String::new();
     client.read_to_string(&mut answer).await.expect("an orderly end");
     assert_eq!(answer, format!("+OK\r\n+OK\r\n${}\r\n{value}\r\n+OK\r\n", value.len()));
-    std::fs::remove_dir_all(directory).expect("it is there");
 }
 
 #[tokio::test]
-async fn strangers_are_told_nothing_and_change_nothing() {
+async fn unauthenticated_clients_can_neither_read_nor_write() {
     let server = guarded().await;
     let mut peer = server.connect().await;
     for line in [
@@ -180,7 +176,7 @@ async fn pipelined_guesses_end_at_the_auth_timeout() {
 }
 
 #[tokio::test]
-async fn whoever_knows_the_password_is_served_until_reset() {
+async fn an_authenticated_client_is_served_until_reset() {
     let server = guarded().await;
     for admits in ["AUTH secret", "AUTH default secret"] {
         let mut peer = server.connect().await;
@@ -201,7 +197,7 @@ async fn whoever_knows_the_password_is_served_until_reset() {
 }
 
 #[tokio::test]
-async fn strangers_cannot_make_the_port_keep_much() {
+async fn requests_have_small_size_limits_before_auth() {
     let server = guarded().await;
     let mut peer = server.connect().await;
     peer.send("*2\r\n$4\r\nAUTH\r\n$20000\r\n").await;

@@ -7,7 +7,7 @@ fn set(value: &str) -> String {
 }
 
 #[tokio::test]
-async fn who_reads_only_after_a_whole_pipeline_gets_all_replies() {
+async fn a_client_that_reads_only_after_sending_its_pipeline_receives_all_replies() {
     let fake = Fake::default();
     // Less than one reply: all that the sockets do not take is kept beyond it.
     let settings = Settings { pending_bytes_max: 512 << 10, ..Settings::default() };
@@ -25,7 +25,7 @@ async fn who_reads_only_after_a_whole_pipeline_gets_all_replies() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_never_reads_is_closed_at_the_bound_and_others_go_on() {
+async fn a_client_that_never_reads_is_disconnected_at_the_limit_and_others_are_served() {
     let fake = Fake::default();
     let settings = Settings { pending_bytes_max: 64 << 10, ..Settings::default() };
     let server = start_with(&fake, settings).await;

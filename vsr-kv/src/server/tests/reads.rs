@@ -33,7 +33,7 @@ async fn a_write_waits_for_the_reads_before_it_and_a_read_sees_the_writes_before
 }
 
 #[tokio::test]
-async fn a_read_behind_a_write_under_way_takes_its_place_in_the_log() {
+async fn a_read_behind_a_write_in_flight_goes_through_the_log() {
     let fake = Fake::default();
     let mut peer = start(&fake).await.connect().await;
     peer.send("INCR held\r\nGET k\r\n").await;
@@ -59,7 +59,7 @@ async fn a_walk_over_the_keys_waits_for_the_writes_before_it_and_never_goes_thro
 }
 
 #[tokio::test]
-async fn reads_go_on_where_nothing_can_be_written_and_say_so_where_they_cannot() {
+async fn reads_continue_when_writes_fail_and_a_refused_read_reports_the_cause() {
     let mut fake = Fake::default();
     let mut peer = start(&fake).await.connect().await;
     peer.exchange("SET k v", "+OK").await;
@@ -84,7 +84,7 @@ async fn reads_go_on_where_nothing_can_be_written_and_say_so_where_they_cannot()
 }
 
 #[tokio::test]
-async fn other_reads_are_asked_for_and_say_their_op() {
+async fn a_client_selects_the_read_mode_and_vsr_read_reports_mode_and_op() {
     let fake = Fake::default();
     let mut peer = start(&fake).await.connect().await;
     peer.exchange("VSR.READ", "*2\r\n$12\r\nlinearizable\r\n:0").await;

@@ -6,7 +6,7 @@ const RELEASE: &str =
     "\"if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end\"";
 
 #[tokio::test]
-async fn a_lock_is_released_by_who_holds_it() {
+async fn a_script_releases_a_lock_only_for_its_holder() {
     let fake = Fake::default();
     let mut peer = start(&fake).await.connect().await;
     peer.exchange("SET lock token NX PX 60000", "+OK").await;

@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn a_transaction_is_one_operation_whoever_answers_its_commands() {
+async fn a_transaction_with_store_and_connection_commands_is_one_operation() {
     let fake = Fake::default();
     let mut peer = start(&fake).await.connect().await;
     peer.send("MULTI\r\nSET k v\r\nPING\r\nGET k\r\nINCR k\r\nECHO hi\r\nINCR n\r\nEXEC\r\n").await;
@@ -58,7 +58,7 @@ async fn refusals_have_the_words_of_redis() {
 }
 
 #[tokio::test]
-async fn a_watched_key_that_changed_calls_the_transaction_off() {
+async fn a_watched_key_that_changed_aborts_the_transaction() {
     let fake = Fake::default();
     let server = start(&fake).await;
     let (mut peer, mut other) = (server.connect().await, server.connect().await);
@@ -85,7 +85,7 @@ async fn a_watched_key_that_changed_calls_the_transaction_off() {
 }
 
 #[tokio::test]
-async fn a_key_is_watched_after_the_own_writes_before_and_seen_by_the_own_writes_after() {
+async fn watch_waits_for_earlier_writes_of_its_connection_and_detects_later_ones() {
     let fake = Fake::default();
     let mut peer = start(&fake).await.connect().await;
     // All in one piece.
@@ -102,7 +102,7 @@ async fn a_key_is_watched_after_the_own_writes_before_and_seen_by_the_own_writes
 }
 
 #[tokio::test]
-async fn what_is_queued_and_watched_is_bounded() {
+async fn queued_commands_and_watched_keys_are_bounded() {
     let fake = Fake::default();
     let mut peer = start(&fake).await.connect().await;
     let value = "v".repeat(1 << 20);
@@ -130,7 +130,7 @@ async fn what_is_queued_and_watched_is_bounded() {
 }
 
 #[tokio::test]
-async fn who_could_not_watch_executes_nothing_until_told_that_it_does_not_watch() {
+async fn a_failed_watch_aborts_the_transaction_unless_unwatch_or_reset_follows() {
     let mut fake = Fake::default();
     fake.refuses_looks = true;
     let mut peer = start(&fake).await.connect().await;
@@ -160,7 +160,7 @@ async fn a_command_that_fails_spoils_no_other() {
 }
 
 #[tokio::test]
-async fn what_is_queued_is_executed_when_its_turn_comes() {
+async fn queued_connection_commands_take_effect_in_order_during_exec() {
     let fake = Fake::default();
     let server = start(&fake).await;
     let (mut peer, mut other) = (server.connect().await, server.connect().await);

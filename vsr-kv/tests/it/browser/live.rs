@@ -1,6 +1,5 @@
 //! The live page of `vsr-kv dev`.
 
-use super::driver::{Browser, Page};
 use crate::patient_dev;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
@@ -11,6 +10,7 @@ use tokio::{
 };
 use vsr_actor::{ReplicaId, Verdict, observe::prometheus};
 use vsr_kv::dev::Dev;
+use vsr_test_support::browser::{Browser, Page};
 
 const REPLICA: &str = "document.querySelector('[data-role=primary]')?.dataset.replica";
 
@@ -40,10 +40,10 @@ fn ask(page: &mut Page<'_>, line: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Chromium: see .ci/browser"]
-async fn a_click_crashes_the_primary_and_the_page_shows_who_takes_over() {
+async fn a_click_crashes_the_primary_and_the_page_shows_the_new_primary() {
     let (dev, address) = shown().await;
     let seen = spawn_blocking(move || {
-        let mut browser = Browser::start("crash");
+        let mut browser = Browser::start();
         let mut page = browser.open(&format!("http://{address}/"));
         page.set_viewport(1200, 900, false);
         let first = page.until(REPLICA);
@@ -84,7 +84,7 @@ async fn a_click_crashes_the_primary_and_the_page_shows_who_takes_over() {
 async fn a_replica_is_paused_and_cut_off_and_comes_back() {
     let (dev, address) = shown().await;
     let seen = spawn_blocking(move || {
-        let mut browser = Browser::start("pause");
+        let mut browser = Browser::start();
         let mut page = browser.open(&format!("http://{address}/"));
         // The others do not wait for a primary that stands still, nor does the page.
         let first = page.until(REPLICA);
@@ -116,7 +116,7 @@ async fn a_replica_is_paused_and_cut_off_and_comes_back() {
 async fn the_chart_has_labelled_axes_and_shows_p50_and_p99() {
     let (dev, address) = shown().await;
     let seen = spawn_blocking(move || {
-        let mut browser = Browser::start("chart");
+        let mut browser = Browser::start();
         let mut page = browser.open(&format!("http://{address}/"));
         page.until(REPLICA);
         // From here on, only this test updates the page.
@@ -173,7 +173,7 @@ async fn the_chart_has_labelled_axes_and_shows_p50_and_p99() {
 async fn no_control_moves_when_updates_arrive() {
     let (dev, address) = shown().await;
     let seen = spawn_blocking(move || {
-        let mut browser = Browser::start("still");
+        let mut browser = Browser::start();
         let mut page = browser.open(&format!("http://{address}/"));
         page.until(REPLICA);
         // From here on the page hears only this test.
@@ -219,10 +219,10 @@ async fn no_control_moves_when_updates_arrive() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs Chromium: see .ci/browser"]
-async fn what_users_type_stays_text() {
+async fn user_input_is_shown_as_text_and_not_as_html() {
     let (dev, address) = shown().await;
     let seen = spawn_blocking(move || {
-        let mut browser = Browser::start("text");
+        let mut browser = Browser::start();
         let mut page = browser.open(&format!("http://{address}/"));
         page.until(REPLICA);
         let key = "<script>document.title='owned'</script><img/src=x/onerror=document.title='owned'>";
@@ -256,7 +256,7 @@ async fn the_page_of_another_site_changes_nothing() {
         }
     });
     let tried = spawn_blocking(move || {
-        let mut browser = Browser::start("other");
+        let mut browser = Browser::start();
         let mut page = browser.open(&format!("http://{site}/"));
         // Without a look at the answer the browser asks nobody for leave.
         for (path, text) in [("do", "crash 0"), ("ask", "0 SET a b")] {
@@ -283,7 +283,7 @@ async fn the_page_names_a_missing_link_until_it_is_healed() {
     let cut =
         dev.cluster().rule(|from, to, _| if from.0 + to.0 == 3 { Verdict::Drop } else { Verdict::Deliver });
     let seen = spawn_blocking(move || {
-        let mut browser = Browser::start("tolerance");
+        let mut browser = Browser::start();
         let mut page = browser.open(&format!("http://{address}/"));
         page.set_viewport(1200, 900, false);
         let shows = |text: &str| format!("document.querySelector('#tolerance')?.textContent === '{text}'");

@@ -1,42 +1,35 @@
 //! The HTML pages that show simulator runs.
 
-use super::driver::Browser;
-use std::{fs, path::PathBuf};
+use std::fs;
 use vsr_test::{
     disk::Switches,
     scenario,
     simulation::{self, Options},
 };
+use vsr_test_support::{Directory, browser::Browser};
 
 /// A page in a file of its own, which goes with this value.
-struct Page(PathBuf);
+struct Page(Directory);
 
 impl Page {
-    fn new(name: &str, text: &str) -> Self {
-        let path = std::env::temp_dir().join(format!("vsr-{name}-{}.html", std::process::id()));
-        fs::write(&path, text).expect("a directory for temporary files");
-        Self(path)
+    fn new(text: &str) -> Self {
+        let directory = Directory::default();
+        directory.write("page.html", text);
+        Self(directory)
     }
 
     fn url(&self) -> String {
-        format!("file://{}", self.0.display())
-    }
-}
-
-impl Drop for Page {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(&self.0);
+        format!("file://{}/page.html", self.0.display())
     }
 }
 
 #[test]
 #[ignore = "needs Chromium: see .ci/browser"]
-fn a_short_failure_is_seen_whole_and_what_clients_said_stays_text() {
+fn a_short_failure_fits_without_scrolling_and_client_input_is_shown_as_text() {
     let text = "# What <b>it</b> is about.\ncluster 3\nclients c1\nrequest R0 c1 put <script>document.title='owned'</script> 1\nsettle\n\
                 expect R2 applied 9\n";
-    let file =
-        Page::new("short", &scenario::picture("a <i>title</i>", text, Switches::default()).expect("a group"));
-    let mut browser = Browser::start("short");
+    let file = Page::new(&scenario::picture("a <i>title</i>", text, Switches::default()).expect("a group"));
+    let mut browser = Browser::start();
     let mut page = browser.open(&file.url());
     page.set_viewport(1200, 900, false);
     assert_eq!(page.value("document.querySelector('h1').textContent"), "a <i>title</i>");
@@ -60,13 +53,13 @@ fn a_short_failure_is_seen_whole_and_what_clients_said_stays_text() {
 
 #[test]
 #[ignore = "needs Chromium: see .ci/browser"]
-fn a_story_without_a_failure_has_nothing_to_complain_of() {
+fn the_diagram_of_a_passing_scenario_shows_no_failure_and_can_be_filtered() {
     let name = "operation_in_flight_commits_in_the_next_view";
     let text =
         fs::read_to_string(scenario::directory().join(name).with_extension("txt")).expect("a scenario");
     let title = name.replace('_', " ");
-    let file = Page::new("story", &scenario::picture(&title, &text, Switches::default()).expect("a group"));
-    let mut browser = Browser::start("story");
+    let file = Page::new(&scenario::picture(&title, &text, Switches::default()).expect("a group"));
+    let mut browser = Browser::start();
     let mut page = browser.open(&file.url());
     page.set_viewport(1200, 800, false);
     assert_eq!(page.value("document.querySelector('#wrong').hidden"), true);
@@ -87,8 +80,8 @@ fn a_hundred_thousand_steps_open_and_scroll() {
         Options { operations: 2_500, changes: Some(false), replicas: Some(3), ..Options::default() };
     let (report, text) = simulation::picture(7, options);
     assert_eq!(report.violation, None);
-    let file = Page::new("long", &text);
-    let mut browser = Browser::start("long");
+    let file = Page::new(&text);
+    let mut browser = Browser::start();
     let mut page = browser.open(&file.url());
     let steps = page.until("document.querySelector('#moment h2') && moments.length");
     let opened = page.value("performance.getEntriesByType('navigation')[0].domInteractive");

@@ -150,7 +150,7 @@ async fn unknown_types_and_wrong_shapes_are_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_cannot_be_answered_is_ignored() {
+async fn input_that_cannot_be_answered_is_ignored() {
     let mut net = Net::new(1).await;
     let garbage: [&[u8]; 12] = [
         b"",

@@ -18,7 +18,7 @@ async fn requests_at_any_node_are_served_in_real_time_order() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn of_many_at_once_one_wins() {
+async fn exactly_one_of_many_concurrent_compare_and_sets_succeeds() {
     let mut net = Net::new(3).await;
     assert_eq!(net.ask(0, write("k", "free")).await, write_ok());
     for client in 0..300 {
@@ -35,7 +35,7 @@ async fn of_many_at_once_one_wins() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_a_majority_nothing_is_done_and_that_is_certain() {
+async fn requests_fail_with_a_definite_error_while_no_majority_has_formed() {
     let mut net = Net::started(3);
     net.cut_off.extend([0, 1, 2]);
     for node in 0..3 {
@@ -51,7 +51,7 @@ async fn without_a_majority_nothing_is_done_and_that_is_certain() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_change_that_may_still_happen_is_a_time_out() {
+async fn a_write_that_may_still_take_effect_returns_a_timeout() {
     let mut net = Net::new(3).await;
     for node in [0, 1] {
         assert_eq!(net.ask(node, write(node, "before")).await, write_ok());
@@ -73,7 +73,7 @@ async fn a_change_that_may_still_happen_is_a_time_out() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_others_go_on_without_the_primary() {
+async fn the_majority_continues_when_the_primary_is_cut_off() {
     let mut net = Net::new(5).await;
     assert_eq!(net.ask(0, write("k", 1)).await, write_ok());
     net.cut_off = HashSet::from([0, 4]);
@@ -105,7 +105,7 @@ async fn no_answer_is_lost_when_there_are_too_many_requests() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_has_lost_its_memory_is_kept_out_and_says_so() {
+async fn a_node_that_has_lost_its_memory_is_rejected_and_exits_with_an_error() {
     let mut net = Net::new(3).await;
     assert_eq!(net.ask(0, write("k", 1)).await, write_ok());
     net.inputs[2] = None;

@@ -1,12 +1,12 @@
 //! The `vsr-kv maelstrom` process writes only protocol messages to standard output.
 
-use super::super::directory::Directory;
 use serde_json::{Value, json};
 use std::io::Write;
 use std::process::{Command, Stdio};
+use vsr_test_support::Directory;
 
 #[test]
-fn it_answers_what_it_is_told_logs_the_rest_and_ends_with_its_input() {
+fn the_node_answers_requests_logs_invalid_lines_and_exits_at_the_end_of_input() {
     let mut node = Command::new(env!("CARGO_BIN_EXE_vsr-kv"))
         .args([
             "maelstrom",
@@ -83,8 +83,8 @@ fn answers(arguments: &[&str], script: &[&str]) -> Vec<Value> {
 }
 
 #[test]
-fn a_node_with_a_directory_goes_on_where_it_was() {
-    let directory = Directory::new("maelstrom");
+fn a_node_with_a_directory_keeps_its_data_across_a_restart() {
+    let directory = Directory::default();
     let data = directory.join("data").display().to_string();
     let arguments = ["--data", &data, "--deadline", "20s"];
     let init = r#"{"id":0,"src":"c0","dest":"n1","body":{"type":"init","msg_id":1,"node_id":"n1","node_ids":["n1"]}}"#;

@@ -3,9 +3,8 @@
 
 use super::{
     lost_majority::told,
-    process::{Group, Replica, port, until},
+    process::{Group, Replica},
 };
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use std::{
     fs,
     io::{Read, Write},
@@ -14,12 +13,7 @@ use std::{
     path::{Path, PathBuf},
     process::Command,
 };
-
-fn group_of_one(name: &str) -> Group {
-    let mut group = Group::new(name);
-    group.peers.truncate(1);
-    group
-}
+use vsr_test_support::{certificates::with_authority, free_ports, until_some};
 
 fn start(group: &Group) -> Replica {
     let replica = group.start(0);
@@ -33,7 +27,7 @@ fn mode(path: &Path) -> u32 {
 
 #[test]
 fn other_users_can_read_neither_the_log_nor_a_backup() {
-    let group = group_of_one("modes");
+    let group = Group::alone();
     let replica = start(&group);
     replica.set("card", "4111");
     let backup = group.directory.join("backup");
@@ -57,7 +51,7 @@ fn other_users_can_read_neither_the_log_nor_a_backup() {
 
 #[test]
 fn a_backup_is_refused_through_a_proxy() {
-    let group = group_of_one("proxied");
+    let group = Group::alone();
     let replica = start(&group);
     let get = |version: &str, header: &str| {
         let mut stream = TcpStream::connect(replica.admin).expect("it listens");
@@ -82,10 +76,10 @@ fn a_backup_is_refused_through_a_proxy() {
 
 #[test]
 fn sighup_does_not_end_the_process() {
-    let group = group_of_one("hangup");
+    let group = Group::alone();
     let replica = start(&group);
     replica.signal(&["HUP"]);
-    until(|| replica.log().contains("SIGHUP is ignored").then_some(()), || replica.log());
+    until_some(|| replica.log().contains("SIGHUP is ignored").then_some(()), || replica.log());
     replica.set("a", "1");
     assert_eq!(replica.terminate(), Some(0));
 }
@@ -103,23 +97,17 @@ fn an_empty_password_is_refused() {
 
 #[test]
 fn backup_and_top_present_a_client_certificate() {
-    let group = group_of_one("mutual");
+    let group = Group::alone();
     let write = |name: &str, text: String| {
         let path = group.directory.join(name);
         fs::write(&path, text).expect("writable");
         path.display().to_string()
     };
-    let key = || KeyPair::generate().expect("entropy");
-    let mut params = CertificateParams::default();
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let issuer = CertifiedIssuer::self_signed(params, key()).expect("valid");
-    let ca = write("ca", issuer.pem());
     // This name resolves everywhere, but the admin port takes it for a host name like any other.
-    let [server, client] = ["LocalHost", "app"].map(|name| {
-        let (params, key) = (CertificateParams::new([name.to_owned()]).expect("a name"), key());
-        write(name, params.signed_by(&key, &issuer).expect("valid").pem() + &key.serialize_pem())
-    });
-    let (port, data) = (port(), group.data(0).display().to_string());
+    let (ca, [server, client]) = with_authority(["LocalHost", "app"]);
+    let [ca, server, client] =
+        [("ca", ca), ("server", server), ("client", client)].map(|(name, text)| write(name, text));
+    let (port, data) = (free_ports(1), group.data(0).display().to_string());
     let (listen, admin) = (format!("127.0.0.1:{port}"), format!("LocalHost:{port}"));
     let flags = [
         ["--id", "0"],
@@ -137,7 +125,7 @@ fn backup_and_top_present_a_client_certificate() {
     for command in [&["backup", "--to", &backup][..], &["top", "--once"]] {
         let anonymous = [command, &["--admin", &admin, "--cacert", &ca]].concat();
         let certified = [&anonymous[..], &["--cert", &client, "--key", &client]].concat();
-        until(|| told(&certified).0.then_some(()), || told(&certified).1 + &replica.log());
+        until_some(|| told(&certified).0.then_some(()), || told(&certified).1 + &replica.log());
         let _ = fs::remove_file(&backup);
         let (done, text) = told(&anonymous);
         assert!(!done && text.contains("give --cert and --key"), "{text}");

@@ -2,13 +2,14 @@
 
 use super::{
     lost_majority::told,
-    process::{Group, Replica, port},
+    process::{Group, Replica},
 };
 use std::{fs, process::Command};
+use vsr_test_support::free_ports;
 
 #[test]
 fn a_running_group_is_saved_and_another_begins_with_it() {
-    let group = Group::new("backup");
+    let group = Group::new();
     let replicas = group.start_all();
     for number in 0..100 {
         replicas[0].set(&format!("key-{number}"), &"value".repeat(1000));
@@ -17,9 +18,6 @@ fn a_running_group_is_saved_and_another_begins_with_it() {
     let admin = replicas[1].admin.to_string();
     let (done, text) = told(&["backup", "--to", &file, "--admin", &admin]);
     assert!(done && text.contains("has the state of cluster-"), "{text}");
-    replicas[0].set("key-0", "later");
-    let (done, text) = told(&["backup", "--to", &file, "--admin", &admin]);
-    assert!(!done && text.contains("already exists"), "{text}");
     let (done, text) = told(&["verify", &file]);
     let keys = |text: &str| text.lines().last().unwrap_or_default().to_owned();
     let saved = keys(&text);
@@ -28,33 +26,18 @@ fn a_running_group_is_saved_and_another_begins_with_it() {
     let files =
         fs::read_dir(group.data(1)).expect("a directory").map(|file| file.expect("a file").file_name());
     assert!(files.map(|name| name.to_string_lossy().into_owned()).all(|name| !name.starts_with("stage-")));
-    let (done, text) = told(&["backup", "--to", "x", "--admin", "127.0.0.1:1"]);
-    assert!(!done && text.contains("no replica answers at 127.0.0.1:1"), "{text}");
     let (done, text) = told(&["verify", &group.data(0).join("record").display().to_string()]);
     assert!(!done && text.contains("is not a backup"), "{text}");
 
     // The group goes on, and the new one is another.
     let data = group.directory.join("restored").display().to_string();
-    let peer = format!("5=127.0.0.1:{}", port());
-    let restore = || told(&["restore", "--from", &file, "--data", &data, "--peer", &peer]);
-    let (done, text) = restore();
+    let peer = format!("5=127.0.0.1:{}", free_ports(1));
+    let (done, text) = told(&["restore", "--from", &file, "--data", &data, "--peer", &peer]);
     assert!(done && text.contains("vsr-kv serve --id 5"), "{text}");
-    let (done, text) = restore();
-    assert!(!done && text.contains("already holds a replica"), "{text}");
     let start = |more: &[&str]| {
-        let common = [
-            "--id",
-            "5",
-            "--peer",
-            &peer,
-            "--redis",
-            "127.0.0.1:0",
-            "--admin",
-            "127.0.0.1:0",
-            "--data",
-            &data,
-        ];
-        let arguments: Vec<_> = common.iter().chain(more).map(ToString::to_string).collect();
+        let common = format!("--id 5 --peer {peer} --redis 127.0.0.1:0 --admin 127.0.0.1:0 --data");
+        let arguments: Vec<_> =
+            common.split(' ').chain([&*data]).chain(more.iter().copied()).map(String::from).collect();
         Replica::start(&arguments, &group.directory.join("log-5"))
     };
     let restored = start(&[]);

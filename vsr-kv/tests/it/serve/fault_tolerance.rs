@@ -3,10 +3,11 @@
 use super::{
     lost_majority::told,
     members::order,
-    process::{Group, Replica, until},
+    process::{Group, Replica},
 };
 use serde_json::{Value, json};
 use std::net::TcpListener;
+use vsr_test_support::until_some;
 
 /// Waits until `/status`, `VSR.MEMBERS`, `/metrics` and `top` of a replica all report this.
 fn await_report(replica: &Replica, status: &Value, members: &str, metrics: &[&str], top: &str) {
@@ -23,12 +24,12 @@ fn await_report(replica: &Replica, status: &Value, members: &str, metrics: &[&st
         let has_metrics = metrics.iter().all(|wanted| series.iter().any(|line| line.ends_with(wanted)));
         (in_status == *status && reply.ends_with(members) && has_metrics && shown.contains(top)).then_some(())
     };
-    until(agree, || format!("{:#?}", reports()));
+    until_some(agree, || format!("{:#?}", reports()));
 }
 
 #[test]
 fn a_missing_link_between_backups_is_named_until_it_is_healed() {
-    let mut group = Group::new("fault-tolerance");
+    let mut group = Group::new();
     let right = group.peers.clone();
     // R1 and R2 look for each other at a port that never answers.
     let silent = TcpListener::bind("127.0.0.1:0").expect("a free port");

@@ -1,16 +1,13 @@
 //! `vsr-kv force` proceeds only if no replica of the group can still serve.
 
-use super::{
-    lost_majority::told,
-    offline::alone,
-    process::{Group, port},
-};
+use super::{lost_majority::told, process::Group};
 use std::{fs, net::TcpListener};
 use vsr_actor::{
     Cluster, FileLog, ReplicaId, Verdict,
     vsr_core::{Body, ClusterId},
 };
 use vsr_kv::store::{Operation, Store};
+use vsr_test_support::free_ports;
 
 impl Group {
     fn force(&self, id: usize, more: &[&str]) -> (bool, String) {
@@ -30,8 +27,8 @@ impl Group {
 
 #[test]
 fn a_serving_group_stops_force_although_it_is_a_minority_of_the_old_record() {
-    let mut group = Group::new("beside-a-group");
-    group.peers.extend((3..5).map(|id| format!("{id}=127.0.0.1:{}", port())));
+    let mut group = Group::new();
+    group.peers.extend((3..5).map(|id| format!("{id}=127.0.0.1:{}", free_ports(1))));
     group.form_and_stop(&[]);
     let (done, text) = group.force(0, &[]);
     assert!(done, "{text}");
@@ -50,7 +47,7 @@ fn a_serving_group_stops_force_although_it_is_a_minority_of_the_old_record() {
 
 #[test]
 fn wiped_replicas_do_not_stop_force() {
-    let group = Group::new("wiped");
+    let group = Group::new();
     group.form_and_stop(&[]);
     let _wiped = [1, 2].map(|id| {
         fs::remove_dir_all(group.data(id)).expect("it exists");
@@ -63,7 +60,7 @@ fn wiped_replicas_do_not_stop_force() {
 
 #[test]
 fn a_process_that_does_not_identify_itself_stops_force() {
-    let group = Group::new("unidentified");
+    let group = Group::new();
     let secret = group.directory.join("secret").display().to_string();
     fs::write(&secret, "s".repeat(64)).expect("writable");
     group.form_and_stop(&["--peer-secret-file".to_owned(), secret.clone()]);
@@ -83,13 +80,13 @@ fn a_process_that_does_not_identify_itself_stops_force() {
 #[tokio::test]
 async fn an_address_that_is_only_in_the_log_is_asked() {
     // R1 has moved to an address at which a replica of the cluster serves.
-    let moved = alone("only-in-the-log");
+    let moved = Group::alone();
     let serving = moved.start_with(0, &["--cluster-id".to_owned(), "7".to_owned()]);
     serving.await_ready();
     let address = moved.peers[0].split_once('=').expect("an id").1;
 
     // The primary has the change in its log, and never learns that it is committed.
-    let (group, mut config) = (Group::new("only-in-the-log-old"), vsr_actor::Config::default());
+    let (group, mut config) = (Group::new(), vsr_actor::Config::default());
     config.cluster = ClusterId(7);
     let cluster = Cluster::builder(3, Store::default).config(config).data_dir(group.directory.join(""));
     let cluster = cluster.start().await.expect("a valid configuration");
@@ -110,7 +107,7 @@ async fn an_address_that_is_only_in_the_log_is_asked() {
     }
     let id = primary.id().0 as usize;
     cluster.shutdown().await.expect("healthy replicas");
-    fs::rename(group.directory.join(&format!("replica-{id}")), group.data(id)).expect("it exists");
+    fs::rename(group.directory.join(format!("replica-{id}")), group.data(id)).expect("it exists");
     let record = FileLog::new(group.data(id)).record().expect("readable").expect("a replica");
     assert!(record.membership.is_some_and(|it| it.places.is_empty()));
 

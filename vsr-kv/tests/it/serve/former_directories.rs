@@ -2,10 +2,10 @@
 
 use super::{
     members::remove,
-    offline::alone,
-    process::{FIXTURE_PORTS, Group, Replica, until},
+    process::{Group, Replica},
 };
 use std::{fs, net::TcpListener, path::Path, process::Command};
+use vsr_test_support::until_some;
 
 /// Keys that all of them have.
 const VALUES: [(&str, &str); 6] = [
@@ -47,11 +47,12 @@ fn directories_of_format_3_start_with_their_old_flags() {
     let turn = fs::File::open(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/members.tar.gz"))
         .expect("it exists");
     turn.lock().expect("files can be locked");
-    let addresses = FIXTURE_PORTS.map(|port| format!("127.0.0.1:{port}"));
+    // The directories of the fixtures store these ports.
+    let addresses = [24_500, 24_501, 24_502].map(|port| format!("127.0.0.1:{port}"));
     for (name, more, keys) in [("members", "", 255), ("restored", " --cluster-id 6694764529502817141", 256)] {
         let are_free = || addresses.iter().all(|address| TcpListener::bind(address).is_ok()).then_some(());
-        until(are_free, || format!("another program uses one of {addresses:?}"));
-        let group = Group::new(&format!("format-3-{name}"));
+        until_some(are_free, || format!("another program uses one of {addresses:?}"));
+        let group = Group::new();
         unpack(name, &group);
         let replicas = [0, 1, 2].map(|id| {
             let flags = match id {
@@ -59,9 +60,9 @@ fn directories_of_format_3_start_with_their_old_flags() {
                 _ => format!("--join {} --listen {}", addresses[0], addresses[id]),
             };
             let line = format!("--id {id} {flags} --redis 127.0.0.1:0 --admin 127.0.0.1:0 --data");
-            let data = group.directory.join(&format!("{name}/d{id}")).display().to_string();
+            let data = group.directory.join(format!("{name}/d{id}")).display().to_string();
             let arguments: Vec<_> = line.split(' ').map(str::to_owned).chain([data]).collect();
-            Replica::start(&arguments, &group.directory.join(&format!("log-{id}")))
+            Replica::start(&arguments, &group.directory.join(format!("log-{id}")))
         });
         replicas.iter().for_each(|replica| assert_keys_of_format_3(replica, keys));
         let [first, second, third] = replicas;
@@ -73,7 +74,7 @@ fn directories_of_format_3_start_with_their_old_flags() {
 
 #[test]
 fn a_backup_of_format_3_is_restored_whole() {
-    let group = alone("format-3-backup");
+    let group = Group::alone();
     group.restore(0);
     assert_keys_of_format_3(&group.start(0), 255);
 }
@@ -81,14 +82,14 @@ fn a_backup_of_format_3_is_restored_whole() {
 #[test]
 fn directories_of_format_2_open_and_their_members_change() {
     for (name, keys) in [("fresh", 8), ("snapshot", 259), ("torn", 139)] {
-        let group = Group::new(name);
+        let group = Group::new();
         unpack(name, &group);
         let start = |id: usize| {
-            fs::rename(group.directory.join(&format!("d{id}")), group.data(id)).expect("it was unpacked");
+            fs::rename(group.directory.join(format!("d{id}")), group.data(id)).expect("it was unpacked");
             let mut arguments = group.arguments(id);
             let data = group.data(id).display().to_string();
             arguments.extend(["--data".to_owned(), data, "--cluster-id".to_owned(), "4242".to_owned()]);
-            Replica::start(&arguments, &group.directory.join(&format!("log-{id}")))
+            Replica::start(&arguments, &group.directory.join(format!("log-{id}")))
         };
         let replicas = [0, 1, 2].map(start);
         for replica in &replicas {

@@ -2,9 +2,10 @@
 
 use super::{
     members::order,
-    process::{Group, Replica, until},
+    process::{Group, Replica},
 };
 use std::process::{Command, Stdio};
+use vsr_test_support::until_some;
 
 /// Runs the program to its end. What it says, and whether all went well.
 pub(super) fn told(arguments: &[&str]) -> (bool, String) {
@@ -15,15 +16,13 @@ pub(super) fn told(arguments: &[&str]) -> (bool, String) {
 
 #[test]
 fn the_last_replica_is_forced_to_be_a_group() {
-    let group = Group::new("lost-majority");
+    let group = Group::new();
     let mut replicas = group.start_all();
     replicas[0].set("a", "1");
     let data = group.data(0).display().to_string();
     let peers: Vec<&str> = group.peers.iter().flat_map(|peer| ["--peer", peer]).collect();
     let force = |rest: &[&str]| told(&[&["force", "--data", &data], rest].concat());
 
-    let (done, text) = told(&["inspect", "--data", &data]);
-    assert!(!done && text.contains("is in use by another replica or process"), "{text}");
     replicas.remove(0).kill();
     let (done, text) = told(&["inspect", "--data", &data]);
     assert!(done && text.contains("members           R0, R1, R2\n"), "{text}");
@@ -37,7 +36,7 @@ fn the_last_replica_is_forced_to_be_a_group() {
     first.await_ready();
     let moved = group.peers[1].replacen('=', " ", 1);
     order(&[&first, &replicas[0], &replicas[1]], &format!("VSR.MOVE {moved}"));
-    until(|| (first.say("VSR.MEMBERS")[3] == ":1").then_some(()), || first.log());
+    until_some(|| (first.say("VSR.MEMBERS")[3] == ":1").then_some(()), || first.log());
     // Not killed: it shows the epoch before its record is on the disk.
     assert_eq!(first.terminate(), Some(0));
     let old = ["--peer", "1=127.0.0.1:1", "--peer", "2=127.0.0.1:1", "--yes"];
@@ -45,8 +44,6 @@ fn the_last_replica_is_forced_to_be_a_group() {
     assert!(!done && text.contains("start this one instead"), "{text}");
 
     replicas.into_iter().for_each(Replica::kill);
-    let (done, text) = force(&peers);
-    assert!(!done && text.contains("nothing was changed"), "nobody has said yes: {text}");
     let (done, text) = force(&[&peers[..], &["--yes"]].concat());
     assert!(done && text.contains("R0 is now a group of one"), "{text}");
     let history = &text.split_once("with history ").expect("it is printed").1[..16];

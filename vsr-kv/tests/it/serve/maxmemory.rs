@@ -1,17 +1,18 @@
 //! `--maxmemory` in a group whose replicas have different limits.
 
-use super::process::{Group, Replica, until};
+use super::process::{Group, Replica};
 use std::fs;
+use vsr_test_support::until_some;
 
 fn await_metric(replica: &Replica, name: &str, value: u64) {
     let metrics = || replica.get("/metrics").1;
     let is_it = |line: &str| line.starts_with(name) && line.ends_with(&format!(" {value}"));
-    until(|| metrics().lines().any(is_it).then_some(()), metrics);
+    until_some(|| metrics().lines().any(is_it).then_some(()), metrics);
 }
 
 #[test]
 fn each_replica_applies_its_own_limit_and_all_keep_the_same_data() {
-    let group = Group::new("maxmemory");
+    let group = Group::new();
     let file = group.directory.join("settings.toml").display().to_string();
     fs::write(&file, "maxmemory = '1kb'").expect("writable");
     let flags = [&["--config", &file][..], &["--config", &file, "--maxmemory", "1m"], &["--maxmemory", "0"]];

@@ -1,12 +1,13 @@
 //! Members are added, removed and replaced while three processes serve clients.
 
-use super::process::{Group, Replica, port, refused, until};
+use super::process::{Group, Replica, refused};
 use std::fs;
+use vsr_test_support::{free_ports, until_some};
 
 impl Group {
     /// One that is to join, at a port of its own.
     pub(super) fn join(&self, id: usize, port: u16, through: &str) -> Replica {
-        Replica::start(&self.joining(id, port, through), &self.directory.join(&format!("log-{id}")))
+        Replica::start(&self.joining(id, port, through), &self.directory.join(format!("log-{id}")))
     }
 
     pub(super) fn joining(&self, id: usize, port: u16, through: &str) -> Vec<String> {
@@ -28,7 +29,7 @@ pub(super) fn order(replicas: &[&Replica], order: &str) {
         told = replicas.iter().flat_map(|replica| replica.say(order)).collect();
         told.iter().any(|line| line == "+OK").then_some(())
     };
-    until(done, || format!("{order}: nobody does it"));
+    until_some(done, || format!("no replica has executed {order}"));
 }
 
 /// Has the others remove a member. Where it leads, as it may on a busy machine, it hands over first.
@@ -46,12 +47,12 @@ pub(super) fn remove(id: usize, member: &Replica, others: &[&Replica]) {
         }
         None
     };
-    until(done, || format!("nobody removes R{id}"));
+    until_some(done, || format!("no replica has removed R{id}"));
 }
 
 #[test]
 fn a_lost_disk_is_replaced_and_members_come_and_go() {
-    let group = Group::new("members");
+    let group = Group::new();
     let mut replicas = group.start_all();
     replicas[1].set("a", "1");
     let (first, own) = (address(&group.peers[0]), address(&group.peers[2]));
@@ -66,7 +67,7 @@ fn a_lost_disk_is_replaced_and_members_come_and_go() {
     assert_eq!(third.value("a"), "1");
 
     // A fourth comes, leads, and the first goes.
-    let place = port();
+    let place = free_ports(1);
     let fourth = group.join(3, place, &first);
     order(&[&replicas[0], &replicas[1], &third], &format!("VSR.ADD 3 127.0.0.1:{place}"));
     fourth.await_ready();
@@ -76,7 +77,7 @@ fn a_lost_disk_is_replaced_and_members_come_and_go() {
         let answer = replicas[1].say("VSR.PROMOTE 3").remove(0);
         (answer.starts_with("-NOTPRIMARY") && answer.contains("R3")).then_some(())
     };
-    until(sent_on, || fourth.log());
+    until_some(sent_on, || fourth.log());
     remove(0, &replicas[0], &[&replicas[1], &third, &fourth]);
     // Done already is done.
     order(&[&replicas[1], &third, &fourth], "VSR.REMOVE 0");
@@ -105,16 +106,15 @@ fn a_lost_disk_is_replaced_and_members_come_and_go() {
 /// with it.
 #[test]
 fn a_founder_that_lost_its_disk_does_not_begin_a_second_group() {
-    let mut group = Group::new("founder");
-    group.peers.truncate(1);
+    let group = Group::alone();
     let own = group.peers[0].split_once('=').expect("an id").1.to_owned();
     let first = group.start(0);
     first.set("a", "1");
-    let place = port();
+    let place = free_ports(1);
     let second = group.join(1, place, &own);
     // It is heard before anybody has said who it is.
     let waits = || first.say("VSR.MEMBERS").iter().any(|line| line == "outside").then_some(());
-    until(waits, || first.log());
+    until_some(waits, || first.log());
     let wrong = first.say(&format!("VSR.ADD 1 {own}"));
     assert!(
         wrong[0].starts_with("-ERR R1 does not answer at") || wrong[0].contains("listens at"),
@@ -140,13 +140,13 @@ fn await_addresses(replica: &Replica, wanted: &[String]) {
         let lines = replica.say("VSR.MEMBERS");
         wanted.iter().all(|address| lines.contains(address)).then_some(())
     };
-    until(has_all, || format!("{wanted:?} are not in {:?}", replica.say("VSR.MEMBERS")));
+    until_some(has_all, || format!("{wanted:?} are not in {:?}", replica.say("VSR.MEMBERS")));
 }
 
 /// Gives two of three seats to joiners at new addresses with `VSR.REPLACE` alone, and then stops the third
 /// replica.
-fn replace_both_backups(name: &str, new_ids: [usize; 2]) {
-    let group = Group::new(name);
+fn replace_both_backups(new_ids: [usize; 2]) {
+    let group = Group::new();
     let mut founders = group.start_all();
     let first = founders.remove(0);
     order(&[&first, &founders[0], &founders[1]], "VSR.LEAD 0");
@@ -154,7 +154,7 @@ fn replace_both_backups(name: &str, new_ids: [usize; 2]) {
     for (old, new) in (1..).zip(new_ids) {
         founders.remove(0).kill();
         fs::remove_dir_all(group.data(old)).expect("it was there");
-        let port = port();
+        let port = free_ports(1);
         joiners.push(group.join(new, port, &address(&group.peers[0])));
         addresses.push(format!("127.0.0.1:{port}"));
         let running: Vec<_> = [&first].into_iter().chain(&founders).chain(&joiners).collect();
@@ -168,19 +168,17 @@ fn replace_both_backups(name: &str, new_ids: [usize; 2]) {
 
 #[test]
 fn voters_that_were_never_added_have_addresses() {
-    replace_both_backups("never-added", [3, 4]);
+    replace_both_backups([3, 4]);
 }
 
 #[test]
 fn new_disks_at_new_addresses_find_each_other() {
-    replace_both_backups("new-addresses", [1, 2]);
+    replace_both_backups([1, 2]);
 }
 
 #[test]
 fn an_address_is_refused_unless_the_replica_answers_there() {
-    let [mut group, mut other] = ["own-cluster", "other-cluster"].map(Group::new);
-    group.peers.truncate(1);
-    other.peers.truncate(1);
+    let (group, other) = (Group::alone(), Group::alone());
     let (first, namesake) = (group.start(0), other.start(0));
     [&first, &namesake].into_iter().for_each(Replica::await_ready);
     let refused = first.say(&format!("VSR.MOVE 0 {}", address(&other.peers[0]))).remove(0);
@@ -192,7 +190,7 @@ fn an_address_is_refused_unless_the_replica_answers_there() {
 
 #[test]
 fn a_group_that_was_forced_before_its_first_change_stores_the_founders_address() {
-    let group = Group::new("forced-addresses");
+    let group = Group::new();
     let replicas = group.start_all();
     replicas[0].set("a", "1");
     replicas.into_iter().for_each(Replica::kill);
@@ -202,7 +200,7 @@ fn a_group_that_was_forced_before_its_first_change_stores_the_founders_address()
     let forced = force.output().expect("it runs");
     assert!(forced.status.success(), "{forced:?}");
     let (first, own) = (group.start(0), address(&group.peers[0]));
-    let ports = [port(), port()];
+    let ports = [free_ports(1), free_ports(1)];
     let second = group.join(3, ports[0], &own);
     order(&[&first], &format!("VSR.ADD 3 127.0.0.1:{}", ports[0]));
     // Its flags do not name the founder, so it shows what the group has stored.

@@ -10,18 +10,12 @@ use std::{
     path::Path,
     process::{Command, Output, Stdio},
 };
+use vsr_test_support::until_some;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_vsr-kv");
 
 /// A backup with 255 keys.
 pub(super) const BACKUP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/backup-ba03735.bin");
-
-/// A group that has only R0.
-pub(super) fn alone(name: &str) -> Group {
-    let mut group = Group::new(name);
-    group.peers.truncate(1);
-    group
-}
 
 impl Group {
     /// Restores [`BACKUP`] as one replica. Returns the output.
@@ -57,7 +51,7 @@ fn run_with_input(directory: &Path, arguments: &[&str], input: &[u8]) -> Output 
 #[cfg(unix)]
 #[test]
 fn a_backup_goes_through_pipes() {
-    let (group, restored) = (alone("pipes"), alone("pipes-restored"));
+    let (group, restored) = (Group::alone(), Group::alone());
     let replica = group.start(0);
     replica.set("a", "1");
     let (admin, here) = (replica.admin.to_string(), restored.directory.join(""));
@@ -75,7 +69,7 @@ fn a_backup_goes_through_pipes() {
 
 #[test]
 fn a_backup_leaves_other_files_alone() {
-    let group = alone("part");
+    let group = Group::alone();
     let replica = group.start(0);
     replica.await_ready();
     let here = group.directory.join("backups");
@@ -89,14 +83,14 @@ fn a_backup_leaves_other_files_alone() {
 #[cfg(unix)]
 #[test]
 fn a_killed_restore_stops_serve_until_it_is_repeated() {
-    let group = alone("killed-restore");
+    let group = Group::alone();
     let data = group.data(0).display().to_string();
     // It waits for a backup that never comes.
     let arguments = ["restore", "--from", "-", "--data", &data, "--peer", &group.peers[0]];
     let restore = Command::new(PROGRAM).args(arguments).stdin(Stdio::piped()).stdout(Stdio::null()).spawn();
     let mut restore = restore.expect("the program starts");
     let has_begun = || group.data(0).join("forced.new").exists().then_some(());
-    super::process::until(has_begun, || "the restore leaves no mark".to_owned());
+    until_some(has_begun, || "the restore leaves no mark".to_owned());
     restore.kill().expect("it runs");
     restore.wait().expect("it ends");
 
@@ -113,7 +107,7 @@ fn a_killed_restore_stops_serve_until_it_is_repeated() {
 fn read_only_backups_and_directories_can_be_read() {
     use std::os::unix::{fs::MetadataExt as _, process::CommandExt as _};
     const NOBODY: u32 = 65_534;
-    let group = alone("read-only");
+    let group = Group::alone();
     let here = group.directory.join("");
     let chmod = |arguments: &[&str]| {
         assert!(Command::new("chmod").args(arguments).current_dir(&here).status().expect("chmod").success());

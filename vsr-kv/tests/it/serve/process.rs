@@ -1,34 +1,12 @@
 //! Helpers that start `vsr-kv serve` processes and query their ports.
 
-use super::super::directory::Directory;
 use std::{
-    fs::{File, OpenOptions},
     io::{BufRead, BufReader, Read, Write},
-    net::{SocketAddr, TcpListener, TcpStream},
+    net::{SocketAddr, TcpStream},
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
-    sync::atomic::{AtomicU16, Ordering},
-    time::{Duration, Instant},
+    process::{Command, Stdio},
 };
-
-/// How long anything may take on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(30);
-
-/// The ports that are stored in the directories of the fixtures.
-pub(super) const FIXTURE_PORTS: [u16; 3] = [24_500, 24_501, 24_502];
-
-/// A port that must be known before anybody listens there: below those that the system gives to whoever asks
-/// for any.
-pub(super) fn port() -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let first = (std::process::id() % 1000) as u16 * 12;
-    loop {
-        let port = 20_000 + (first + NEXT.fetch_add(1, Ordering::Relaxed)) % 12_000;
-        if !FIXTURE_PORTS.contains(&port) && TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            return port;
-        }
-    }
-}
+use vsr_test_support::{Directory, PATIENCE, Process, free_ports, http, until_some};
 
 /// Three replicas and their directories.
 pub(super) struct Group {
@@ -37,13 +15,20 @@ pub(super) struct Group {
 }
 
 impl Group {
-    pub(super) fn new(name: &str) -> Self {
-        let peers = (0..3).map(|id| format!("{id}=127.0.0.1:{}", port())).collect();
-        Self { directory: Directory::new(name), peers }
+    pub(super) fn new() -> Self {
+        let peers = (0..3).map(|id| format!("{id}=127.0.0.1:{}", free_ports(1))).collect();
+        Self { directory: Directory::default(), peers }
+    }
+
+    /// A group that has only R0.
+    pub(super) fn alone() -> Self {
+        let mut group = Self::new();
+        group.peers.truncate(1);
+        group
     }
 
     pub(super) fn data(&self, id: usize) -> PathBuf {
-        self.directory.join(&format!("data-{id}"))
+        self.directory.join(format!("data-{id}"))
     }
 
     /// The arguments of a replica, but for its data.
@@ -66,7 +51,7 @@ impl Group {
         let mut arguments = self.arguments(id);
         arguments.extend(["--data".to_owned(), self.data(id).display().to_string()]);
         arguments.extend_from_slice(more);
-        Replica::start(&arguments, &self.directory.join(&format!("log-{id}")))
+        Replica::start(&arguments, &self.directory.join(format!("log-{id}")))
     }
 
     pub(super) fn start_all(&self) -> Vec<Replica> {
@@ -84,29 +69,19 @@ fn program() -> Command {
 
 /// A running replica. Killed, if the test fails before it ends.
 pub(super) struct Replica {
-    child: Child,
-    log: PathBuf,
+    process: Process,
     pub(super) redis: SocketAddr,
     pub(super) admin: SocketAddr,
 }
 
-fn spawn(mut program: Command, arguments: &[String], log: &Path) -> Child {
-    let log = OpenOptions::new().create(true).append(true).open(log).expect("a file for what it logs");
-    program
-        .arg("serve")
-        .args(arguments)
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::from(log))
-        .spawn()
-        .expect("the program starts")
+fn spawn(mut program: Command, arguments: &[String], log: &Path) -> Process {
+    Process::logging_to(program.arg("serve").args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()), log)
 }
 
 /// How a replica ends that is refused: its exit code, and all it logged.
 pub(super) fn refused(arguments: &[String], log: &Path) -> (Option<i32>, String) {
-    let mut child = spawn(program(), arguments, log);
-    let status = until(|| child.try_wait().expect("it is our child"), || "it did not end".to_owned());
-    (status.code(), read(log))
+    let mut process = spawn(program(), arguments, log);
+    (process.wait().code(), process.output())
 }
 
 impl Replica {
@@ -124,33 +99,29 @@ impl Replica {
     /// Returns without waiting until it listens. Only its admin port, which the arguments fix, can be used.
     pub(super) fn start_without_banner(arguments: &[String], log: &Path, admin: &str) -> Self {
         let admin = admin.parse().expect("an address");
-        Self { child: spawn(program(), arguments, log), log: log.to_owned(), redis: admin, admin }
+        Self { process: spawn(program(), arguments, log), redis: admin, admin }
     }
 
     fn start_as(program: Command, arguments: &[String], log: &Path) -> Self {
-        let mut child = spawn(program, arguments, log);
+        let mut process = spawn(program, arguments, log);
         let mut line = String::new();
-        let output = child.stdout.take().expect("it is piped");
+        let output = process.child.stdout.take().expect("it is piped");
         BufReader::new(output).read_line(&mut line).expect("text");
         let address = |before: &str| {
-            let rest = line.split(before).nth(1).unwrap_or_else(|| panic!("{line:?}\n{}", read(log)));
+            let rest = line.split(before).nth(1).unwrap_or_else(|| panic!("{line:?}\n{}", process.output()));
             rest.split([',', '/', '\n']).next().and_then(|address| address.parse().ok()).expect(before)
         };
         let (redis, admin) = (address("redis "), address("admin http://"));
-        Self { child, log: log.to_owned(), redis, admin }
+        Self { process, redis, admin }
     }
 
     pub(super) fn log(&self) -> String {
-        read(&self.log)
+        self.process.output()
     }
 
     /// The status code and the body of an answer of the admin port; the head, too.
     pub(super) fn ask(&self, method: &str, path: &str) -> std::io::Result<(u16, String, String)> {
-        let mut stream = TcpStream::connect(self.admin)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
-        write!(stream, "{method} {path} HTTP/1.1\r\nHost: test\r\n\r\n")?;
-        let mut text = String::new();
-        stream.read_to_string(&mut text)?;
+        let text = http(self.admin, &format!("{method} {path} HTTP/1.1\r\nHost: test\r\n\r\n"), None)?;
         let (head, body) = text.split_once("\r\n\r\n").expect("a head");
         let code = head.split(' ').nth(1).and_then(|code| code.parse().ok()).expect("a code");
         Ok((code, head.to_lowercase(), body.to_owned()))
@@ -171,7 +142,7 @@ impl Replica {
 
     pub(super) fn await_ready(&self) {
         let ready = || (self.get("/readyz").0 == 200).then_some(());
-        until(ready, || format!("{}\n{}", self.get("/readyz").1, self.log()));
+        until_some(ready, || format!("{}\n{}", self.get("/readyz").1, self.log()));
     }
 
     /// Writes a value, and waits until it is acknowledged.
@@ -211,56 +182,22 @@ impl Replica {
     }
 
     pub(super) fn kill(mut self) {
-        self.child.kill().expect("it runs");
+        self.process.child.kill().expect("it runs");
     }
 
     /// Sends it signals, by their names, one right after the other.
     pub(super) fn signal(&self, names: &[&str]) {
-        let child = self.child.id();
-        let kills: Vec<_> = names.iter().map(|name| format!("kill -{name} {child}")).collect();
-        let told = Command::new("sh").args(["-c", &kills.join(" && ")]).status();
-        assert!(told.expect("sh runs").success());
+        self.process.signal(names);
     }
 
     /// Tells it to end, and returns its exit code.
     pub(super) fn terminate(mut self) -> Option<i32> {
         self.signal(&["TERM"]);
-        self.wait()
+        self.process.wait().code()
     }
 
     /// Waits until it has ended by itself.
     pub(super) fn ended(mut self) -> (Option<i32>, String) {
-        (self.wait(), self.log())
-    }
-
-    fn wait(&mut self) -> Option<i32> {
-        let Self { child, log, .. } = self;
-        until(|| child.try_wait().expect("it is our child"), || read(log)).code()
-    }
-}
-
-impl Drop for Replica {
-    fn drop(&mut self) {
-        // It has ended already, unless something went wrong.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-fn read(path: &Path) -> String {
-    let mut text = String::new();
-    let _ = File::open(path).and_then(|mut file| file.read_to_string(&mut text));
-    text
-}
-
-/// Asks again and again until there is an answer.
-pub(super) fn until<T>(mut ask: impl FnMut() -> Option<T>, told: impl Fn() -> String) -> T {
-    let began = Instant::now();
-    loop {
-        if let Some(answer) = ask() {
-            return answer;
-        }
-        assert!(began.elapsed() < PATIENCE, "{}", told());
-        std::thread::sleep(Duration::from_millis(5));
+        (self.process.wait().code(), self.log())
     }
 }

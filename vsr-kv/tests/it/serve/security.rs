@@ -6,10 +6,11 @@ use super::{
     refuse,
 };
 use std::fs;
+use vsr_test_support::until_some;
 
 #[test]
 fn a_group_gets_its_secret_in_two_rounds_of_restarts_and_does_not_forget_it() {
-    let group = Group::new("secret");
+    let group = Group::new();
     let secret = group.directory.join("secret");
     fs::write(&secret, "0cc175b9c0f1b6a831c399e269772661\n").expect("there is room");
     let with_secret = ["--peer-secret-file".to_owned(), secret.display().to_string()];
@@ -41,7 +42,7 @@ fn a_group_gets_its_secret_in_two_rounds_of_restarts_and_does_not_forget_it() {
     fs::write(&secret, "of somebody who is no member of this group").expect("there is room");
     let stranger = group.start_with(0, &with_secret);
     let has_told = || stranger.log().contains("the other side has another secret").then_some(());
-    super::until(has_told, || stranger.log());
+    until_some(has_told, || stranger.log());
     assert_eq!(stranger.get("/readyz").0, 503);
 
     // Nor does it take for dead who only does not trust it.

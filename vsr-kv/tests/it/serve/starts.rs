@@ -2,10 +2,10 @@
 
 use super::{
     members::order,
-    offline::alone,
-    process::{Group, Replica, port, refused, until},
+    process::{Group, Replica, refused},
 };
 use std::fs;
+use vsr_test_support::{free_ports, until_some};
 
 fn address(peer: &str) -> &str {
     peer.split_once('=').expect("an id").1
@@ -13,7 +13,7 @@ fn address(peer: &str) -> &str {
 
 #[test]
 fn no_new_group_refuses_only_an_empty_directory() {
-    let group = alone("no-new-group");
+    let group = Group::alone();
     let file = group.directory.join("settings.toml").display().to_string();
     fs::write(&file, "no-new-group = true").expect("writable");
     for setting in [&["--no-new-group"][..], &["--config", &file]] {
@@ -28,7 +28,7 @@ fn no_new_group_refuses_only_an_empty_directory() {
     let first = group.start_with(0, &["--no-new-group".to_owned()]);
     assert_eq!(first.value("a"), "1");
 
-    let listen = port();
+    let listen = free_ports(1);
     let mut arguments = group.joining(1, listen, address(&group.peers[0]));
     arguments.push("--no-new-group".to_owned());
     let second = Replica::start(&arguments, &group.directory.join("log-1"));
@@ -41,7 +41,7 @@ fn no_new_group_refuses_only_an_empty_directory() {
 
 #[test]
 fn a_restored_directory_does_not_serve_with_the_list_of_a_larger_group() {
-    let mut group = Group::new("restored-thrice");
+    let mut group = Group::new();
     let text = group.restore(0);
     assert!(text.contains("with history "), "{text}");
     let cluster = text
@@ -62,16 +62,19 @@ fn a_restored_directory_does_not_serve_with_the_list_of_a_larger_group() {
 
 #[test]
 fn cluster_id_is_not_advised_where_it_cannot_help() {
-    let (mut group, other) = (Group::new("advice"), alone("advice-other"));
+    let (mut group, other) = (Group::new(), Group::alone());
     let three = group.peers.clone();
     group.peers.truncate(1);
     let (first, wrong) = (group.start(0), other.start(0));
     first.await_ready();
 
     // --join named the wrong group, and is corrected before the replica was added.
-    let listen = port();
+    let listen = free_ports(1);
     let joining = group.join(1, listen, address(&other.peers[0]));
-    until(|| wrong.say("VSR.MEMBERS").iter().any(|line| line == "outside").then_some(()), || joining.log());
+    until_some(
+        || wrong.say("VSR.MEMBERS").iter().any(|line| line == "outside").then_some(()),
+        || joining.log(),
+    );
     assert_eq!(joining.terminate(), Some(0));
     let (code, text) =
         refused(&group.joining(1, listen, address(&three[0])), &group.directory.join("corrected"));
@@ -89,13 +92,13 @@ fn cluster_id_is_not_advised_where_it_cannot_help() {
 
 #[test]
 fn probes_are_answered_while_join_waits() {
-    let group = alone("join-waits");
-    let (admin, listen) = (format!("127.0.0.1:{}", port()), port());
+    let group = Group::alone();
+    let (admin, listen) = (format!("127.0.0.1:{}", free_ports(1)), free_ports(1));
     let mut arguments = group.joining(1, listen, address(&group.peers[0]));
     let flag = arguments.iter().position(|it| it == "--admin").expect("it has one");
     arguments[flag + 1].clone_from(&admin);
     let waiting = Replica::start_without_banner(&arguments, &group.directory.join("log-1"), &admin);
-    assert_eq!(until(|| waiting.ask("GET", "/healthz").ok(), || waiting.log()).0, 200);
+    assert_eq!(until_some(|| waiting.ask("GET", "/healthz").ok(), || waiting.log()).0, 200);
     let (code, reason) = waiting.get("/readyz");
     assert!(
         code == 503 && reason.starts_with("outside") && reason.contains(address(&group.peers[0])),

@@ -6,10 +6,11 @@ use super::{
 };
 use crate::{
     http::{await_value, post, try_get},
-    process::{CURRENT, NEXT, Process, Site, until},
+    process::{CURRENT, NEXT, Site},
 };
 use serde_json::json;
 use std::{collections::BTreeSet, sync::atomic::Ordering::SeqCst, time::Instant};
+use vsr_test_support::{Process, until};
 
 /// Processes 0 to 2 are the servers.
 pub(super) const FRONTS: [usize; 2] = [3, 4];

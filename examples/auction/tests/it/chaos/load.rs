@@ -1,10 +1,7 @@
 //! The users of the site: a seller, bidders and watchers. They use only the HTTP API.
 
 use super::Random;
-use crate::{
-    http::{Events, Frame, HOSTILE, post},
-    process::PATIENCE,
-};
+use crate::http::{Events, Frame, HOSTILE, post};
 use serde_json::{Value, json};
 use std::{
     sync::{
@@ -14,6 +11,7 @@ use std::{
     thread::sleep,
     time::{Duration, Instant},
 };
+use vsr_test_support::PATIENCE;
 
 pub(super) const BIDDERS: u64 = 6;
 

@@ -8,7 +8,7 @@ mod load;
 
 use crate::{
     http::{Events, get},
-    process::{Site, until},
+    process::Site,
 };
 use check::{History, Violation};
 use faults::{FRONTS, Faults};
@@ -16,22 +16,7 @@ use load::{BIDDERS, LAST, Load, wallet};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::{sync::atomic::Ordering::SeqCst, thread};
-
-/// SplitMix64.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ self.0 >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (mixed ^ mixed >> 31) % bound
-    }
-
-    fn fork(&mut self) -> Self {
-        Self(self.below(u64::MAX))
-    }
-}
+use vsr_test_support::{Random, until};
 
 /// A wallet of either release.
 #[derive(Serialize, Deserialize)]

@@ -28,7 +28,7 @@ fn segments(disk: &Memory) -> BTreeSet<String> {
 
 /// Without a snapshot, too, and then nothing that was there before keeps its files.
 #[test]
-fn a_log_that_takes_the_place_of_another_leaves_nothing_of_it() {
+fn a_reset_replaces_the_log_and_frees_its_old_segments() {
     let before = asked([2000, 2000, 2000]);
     let entries = asked([10, 20]).into_iter().flat_map(|write| write.entries).collect();
     let mut writes: Vec<_> = before.into_iter().filter(|write| write.snapshot.is_none()).collect();

@@ -133,7 +133,7 @@ fn no_crash_in_the_frame_that_replaces_an_unfinished_one_loses_anything() {
 /// What a dead process has not flushed is still with the operating system. The next one builds on it, so it
 /// flushes all of that first; then the machine goes down.
 #[test]
-fn what_a_dead_process_has_left_is_flushed_before_it_counts() {
+fn unflushed_writes_of_a_crashed_process_are_flushed_before_they_are_trusted() {
     for sizing in sizings() {
         let batches = script::story();
         let models = models(&batches);
@@ -149,7 +149,7 @@ fn what_a_dead_process_has_left_is_flushed_before_it_counts() {
 /// It fails once, and what it was for can be read as before: the operating system has it, takes it for
 /// written, and writes it no more.
 #[test]
-fn what_a_flush_has_failed_for_is_written_again_before_it_counts() {
+fn data_whose_flush_failed_is_rewritten_before_it_is_trusted() {
     for sizing in sizings() {
         let batches = script::story();
         let models = models(&batches);

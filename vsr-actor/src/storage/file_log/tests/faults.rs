@@ -56,7 +56,7 @@ fn an_error_of_the_disk_is_final() {
 }
 
 #[test]
-fn without_room_nothing_is_written_and_with_room_it_goes_on() {
+fn a_write_stalls_on_a_full_disk_and_succeeds_once_there_is_space() {
     for sizing in sizings() {
         let batches = script::story();
         let models = models(&batches);
@@ -101,7 +101,7 @@ fn without_room_nothing_is_written_and_with_room_it_goes_on() {
 /// Room, memory or descriptors may be missing at every step. The same batch then goes on, and what the
 /// operating system takes for written after a flush that failed is written again.
 #[test]
-fn what_is_missing_is_waited_for_at_every_step() {
+fn a_batch_can_be_retried_after_a_full_disk_at_any_step() {
     for sizing in sizings() {
         let batches = script::story();
         let model = models(&batches).pop().expect("there is one");
@@ -148,7 +148,7 @@ fn what_is_missing_is_waited_for_at_every_step() {
 }
 
 #[test]
-fn a_full_disk_at_the_first_start_is_told_at_once() {
+fn a_full_disk_at_the_first_start_is_reported_immediately() {
     let disk = Memory::default();
     disk.rule(|is, _| (is == Step::Write).then_some(ErrorKind::StorageFull));
     let told = open(&disk).map(|_| ()).unwrap_err().to_string();
@@ -226,7 +226,7 @@ fn unflushed(durability: Durability) -> (Memory, Engine, Options) {
 }
 
 #[test]
-fn what_was_not_flushed_counts_only_as_long_as_the_machine_is_up() {
+fn unflushed_writes_are_trusted_only_until_the_machine_reboots() {
     let model = models(&script::story()).pop().expect("there is one");
     for durability in [Durability::Interval(Duration::from_secs(1)), Durability::None] {
         let (disk, engine, options) = unflushed(durability);
@@ -256,7 +256,7 @@ fn what_was_not_flushed_counts_only_as_long_as_the_machine_is_up() {
 }
 
 #[test]
-fn a_flush_is_for_all_that_waits_and_a_later_one_only_where_it_is_wanted() {
+fn a_batch_is_flushed_once_and_only_if_the_durability_or_a_record_requires_it() {
     let flushes = |durability, record: bool| {
         let options = Options { durability, segment_bytes: 1 << 20, ..options() };
         let disk = Memory::default();
@@ -337,7 +337,7 @@ fn files_that_go_by_themselves_are_no_failure() {
 }
 
 #[test]
-fn what_a_crash_left_of_unfinished_files_is_removed() {
+fn unfinished_files_left_by_a_crash_are_removed() {
     let (disk, engine) = written();
     drop(engine);
     let mut files = disk.contents();

@@ -1,31 +1,12 @@
 //! Forcing and restoring replace a directory's files with those of a new group (rule R10).
 
 use super::super::FileLog;
-use crate::{ReplicaBuilder, ReplicaError, ReplicaId, doc_example::Counter, util::random::entropy};
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use crate::{ReplicaBuilder, ReplicaError, ReplicaId, doc_example::Counter};
+use std::{fs, path::Path};
 use vsr_core::{ClusterId, EpochNumber, Record};
+use vsr_test_support::Directory as Scratch;
 
 pub(super) const ID: ReplicaId = ReplicaId(0);
-
-/// Removed with all that is in it.
-pub(super) struct Scratch(pub(super) PathBuf);
-
-impl Scratch {
-    pub(super) fn new() -> Self {
-        let path = std::env::temp_dir().join(format!("vsr-forcing-{:016x}", entropy()));
-        fs::create_dir_all(&path).expect("there is room");
-        Self(path)
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
-}
 
 /// Starts a replica that is alone, adds a number, and ends it. What comes of the number.
 pub(super) async fn add(directory: &Path, number: i64) -> Result<i64, ReplicaError> {
@@ -52,8 +33,8 @@ pub(super) fn epoch(record: &Record) -> EpochNumber {
 
 #[tokio::test(flavor = "current_thread")]
 async fn a_crash_while_files_are_moved_costs_nothing() {
-    let scratch = Scratch::new();
-    let directory = &scratch.0;
+    let scratch = Scratch::default();
+    let directory = &*scratch;
     assert_eq!(add(directory, 5).await.expect("it is new"), 5);
     let log = FileLog::new(directory);
     let mut sum = 5;
@@ -88,9 +69,9 @@ async fn a_crash_while_files_are_moved_costs_nothing() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_log_that_nobody_may_trust_is_better_than_none() {
-    let scratch = Scratch::new();
-    let directory = &scratch.0;
+async fn force_accepts_a_log_that_may_have_lost_unflushed_writes() {
+    let scratch = Scratch::default();
+    let directory = &*scratch;
     assert_eq!(add(directory, 5).await.expect("it is new"), 5);
     // The machine went down, and part of the log may be missing.
     fs::write(directory.join("unflushed"), "another boot").expect("there is room");
@@ -105,8 +86,8 @@ async fn a_log_that_nobody_may_trust_is_better_than_none() {
 
 #[tokio::test(flavor = "current_thread")]
 async fn a_damaged_log_counts_up_to_the_damage() {
-    let scratch = Scratch::new();
-    let directory = &scratch.0;
+    let scratch = Scratch::default();
+    let directory = &*scratch;
     assert_eq!(add(directory, 5).await.expect("it is new"), 5);
     // After a crash, the log ends with an operation instead of a snapshot.
     let replica = ReplicaBuilder::new(ID, [ID], Counter::default()).data_dir(directory).start().await;
@@ -129,8 +110,8 @@ async fn a_damaged_log_counts_up_to_the_damage() {
 
 #[tokio::test(flavor = "current_thread")]
 async fn a_copy_becomes_a_group_of_another_cluster() {
-    let scratch = Scratch::new();
-    let (original, copy) = (scratch.0.join("original"), scratch.0.join("copy"));
+    let scratch = Scratch::default();
+    let (original, copy) = (scratch.join("original"), scratch.join("copy"));
     assert_eq!(add(&original, 5).await.expect("it is new"), 5);
     let record = FileLog::new(&original).record().expect("it can be read").expect("it was used");
     let log = FileLog::new(&copy);
@@ -146,10 +127,10 @@ async fn a_copy_becomes_a_group_of_another_cluster() {
     assert_eq!(add(&original, 1).await.expect("it was not touched"), 6);
     let snapshot =
         files(&copy).into_iter().find(|name| name.starts_with("snapshot-")).expect("it began with one");
-    let third = FileLog::new(scratch.0.join("third"));
+    let third = FileLog::new(scratch.join("third"));
     third.force_from(copy.join(snapshot), ID, ClusterId(77), Counter::default()).await.expect("it is whole");
-    let fourth = FileLog::new(scratch.0.join("fourth"));
+    let fourth = FileLog::new(scratch.join("fourth"));
     let nothing =
-        fourth.force_from(scratch.0.join("third/record"), ID, ClusterId(78), Counter::default()).await;
+        fourth.force_from(scratch.join("third/record"), ID, ClusterId(78), Counter::default()).await;
     assert!(nothing.is_err_and(|error| format!("{error:?}").contains("is not a backup")));
 }

@@ -38,7 +38,7 @@ fn of_cluster_77(header: &mut [u8]) {
 }
 
 #[test]
-fn files_of_somebody_else_are_refused() {
+fn files_of_another_cluster_are_refused() {
     let files = written(&script::story());
     let refused = |mixed: &Contents| {
         let told = open(&Memory::with(mixed)).map(|_| ()).unwrap_err().to_string();

@@ -123,7 +123,7 @@ fn seal(header: &mut [u8]) {
 }
 
 #[test]
-fn what_was_written_is_there_after_each_write() {
+fn reopening_the_log_after_each_write_returns_all_written_data() {
     let disk = Memory::default();
     let batches = script::story();
     let models = models(&batches);

@@ -3,7 +3,7 @@
 
 use super::{
     super::FileLog,
-    forcing::{ID, Scratch, add, epoch, files, moved},
+    forcing::{ID, add, epoch, files, moved},
 };
 use crate::{Backup, Config, ErrorChain, ReplicaError, doc_example::Counter};
 use std::{
@@ -12,6 +12,7 @@ use std::{
     path::{Path, PathBuf},
 };
 use vsr_core::{ClusterId, Record};
+use vsr_test_support::Directory as Scratch;
 
 /// Most of them start like the name of one of the log's files.
 const FOREIGN: [&str; 8] = [
@@ -58,15 +59,15 @@ async fn seed(directory: &Path, total: i64) -> Result<Record, ReplicaError> {
 
 /// A snapshot file whose counter is 5.
 async fn snapshot(scratch: &Scratch) -> PathBuf {
-    let directory = scratch.0.join("source");
+    let directory = scratch.join("source");
     seed(&directory, 5).await.expect("an empty directory");
     directory.join(files(&directory).iter().find(|name| name.starts_with("snapshot-")).expect("a snapshot"))
 }
 
 #[tokio::test]
 async fn foreign_files_stay_in_place() {
-    let scratch = Scratch::new();
-    let (directory, log) = (&scratch.0, FileLog::new(&scratch.0));
+    let scratch = Scratch::default();
+    let (directory, log) = (&*scratch, FileLog::new(&*scratch));
     write_foreign(directory, &FOREIGN);
     seed(directory, 5).await.expect("foreign files are ignored");
     assert_foreign(directory, &FOREIGN, "seed");
@@ -86,8 +87,8 @@ async fn foreign_files_stay_in_place() {
 async fn an_interrupted_seed_stops_the_replica_until_it_is_repeated() {
     // The second file is what earlier releases leave.
     for left in ["forced.new/stage-1", "stage-1"] {
-        let scratch = Scratch::new();
-        let directory = &scratch.0;
+        let scratch = Scratch::default();
+        let directory = &*scratch;
         write_foreign(directory, &[left]);
         for _ in 0..2 {
             let error = add(directory, 1).await.expect_err("the state is incomplete");
@@ -103,20 +104,20 @@ async fn an_interrupted_seed_stops_the_replica_until_it_is_repeated() {
 
 #[tokio::test]
 async fn a_cancelled_seed_stops_the_replica() {
-    let scratch = Scratch::new();
+    let scratch = Scratch::default();
     // It is polled once, and dropped where it first waits.
     tokio::select! {
         biased;
-        seeded = seed(&scratch.0, 5) => panic!("{seeded:?}"),
+        seeded = seed(&scratch, 5) => panic!("{seeded:?}"),
         () = async {} => {}
     }
-    add(&scratch.0, 1).await.expect_err("the state is incomplete");
+    add(&scratch, 1).await.expect_err("the state is incomplete");
 }
 
 #[tokio::test]
 async fn a_restore_that_cannot_read_its_source_leaves_no_mark() {
-    let scratch = Scratch::new();
-    let (cut, directory) = (scratch.0.join("cut"), scratch.0.join("new"));
+    let scratch = Scratch::default();
+    let (cut, directory) = (scratch.join("cut"), scratch.join("new"));
     let bytes = fs::read(snapshot(&scratch).await).expect("readable");
     fs::write(&cut, &bytes[..bytes.len() - 1]).expect("writable");
     let log = FileLog::new(&directory);
@@ -129,8 +130,8 @@ async fn a_restore_that_cannot_read_its_source_leaves_no_mark() {
 
 #[tokio::test]
 async fn a_second_force_keeps_the_files_of_the_first() {
-    let scratch = Scratch::new();
-    let directory = &scratch.0;
+    let scratch = Scratch::default();
+    let directory = &*scratch;
     add(directory, 5).await.expect("an empty directory");
     let (log, old) = (FileLog::new(directory), files(directory));
     let first = log.force(Counter::default()).await.expect("a whole log");
@@ -149,8 +150,8 @@ async fn a_second_force_keeps_the_files_of_the_first() {
 
 #[tokio::test]
 async fn a_force_that_an_earlier_release_left_half_done_is_finished() {
-    let scratch = Scratch::new();
-    let directory = &scratch.0;
+    let scratch = Scratch::default();
+    let directory = &*scratch;
     add(directory, 5).await.expect("an empty directory");
     let (log, old) = (FileLog::new(directory), files(directory));
     let record = log.force(Counter::default()).await.expect("a whole log");
@@ -172,12 +173,12 @@ async fn a_force_that_an_earlier_release_left_half_done_is_finished() {
 
 #[tokio::test]
 async fn reading_a_copy_creates_no_lock_file() {
-    let scratch = Scratch::new();
-    let copy = scratch.0.join("copy");
+    let scratch = Scratch::default();
+    let copy = scratch.join("copy");
     add(&copy, 5).await.expect("an empty directory");
     fs::remove_file(copy.join("lock")).expect("it exists");
     let before = tree(&copy);
-    let log = FileLog::new(scratch.0.join("new"));
+    let log = FileLog::new(scratch.join("new"));
     log.force_from(&copy, ID, ClusterId(7), Counter::default()).await.expect("a whole log");
     assert_eq!(tree(&copy), before);
 }
@@ -186,7 +187,7 @@ async fn reading_a_copy_creates_no_lock_file() {
 #[tokio::test]
 async fn a_backup_is_read_from_a_pipe() {
     use std::{io::Write as _, os::fd::AsRawFd as _};
-    let scratch = Scratch::new();
+    let scratch = Scratch::default();
     let bytes = fs::read(snapshot(&scratch).await).expect("readable");
     let through_a_pipe = |bytes: &[u8]| {
         let (reader, mut writer) = std::io::pipe().expect("a pipe");
@@ -201,14 +202,14 @@ async fn a_backup_is_read_from_a_pipe() {
 
 #[tokio::test]
 async fn a_group_that_never_had_an_operation_is_forced_but_a_lost_log_is_not() {
-    let scratch = Scratch::new();
-    let cluster = crate::Cluster::builder(2, Counter::default).data_dir(&scratch.0).start().await;
+    let scratch = Scratch::default();
+    let cluster = crate::Cluster::builder(2, Counter::default).data_dir(&*scratch).start().await;
     let cluster = cluster.expect("a valid configuration");
     for id in cluster.ids() {
         cluster.handle(*id).expect("it runs").client().read_linearizable(|_| ()).await.expect("a quorum");
     }
     cluster.shutdown().await.expect("healthy replicas");
-    let [first, second] = ["replica-0", "replica-1"].map(|name| FileLog::new(scratch.0.join(name)));
+    let [first, second] = ["replica-0", "replica-1"].map(|name| FileLog::new(scratch.join(name)));
     assert_eq!(first.inspect().expect("readable").expect("a replica").op.0, 0);
     first.force(Counter::default()).await.expect("its log is whole");
     assert_eq!(add(first.directory(), 1).await.expect("it starts"), 1);

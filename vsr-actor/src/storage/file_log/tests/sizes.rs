@@ -11,38 +11,28 @@ use super::{
     memory::{Memory, Moment},
     models, open, open_with, script,
 };
-use std::{collections::BTreeSet, fs, io::ErrorKind, path::PathBuf, slice, sync::Arc};
+use std::{collections::BTreeSet, fs, io::ErrorKind, slice, sync::Arc};
 use vsr_core::{Restored, Write};
 
 const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
 
 /// A log with the default settings on the real disk.
-struct OnDisk(PathBuf);
+#[derive(Default)]
+struct OnDisk(vsr_test_support::Directory);
 
 impl OnDisk {
-    fn new(name: &str) -> Self {
-        let path = std::env::temp_dir().join(format!("vsr-sizes-{name}-{}", std::process::id()));
-        fs::create_dir_all(&path).expect("the disk has room");
-        Self(path)
-    }
-
     fn open(&self) -> (Engine, Restored) {
-        let opened = opening::open(Arc::new(Directory(self.0.clone())), FileLog::new(&self.0).options());
+        let opened =
+            opening::open(Arc::new(Directory(self.0.to_path_buf())), FileLog::new(&*self.0).options());
         opened.map(|opened| (opened.engine, opened.restored)).expect("the log is intact")
     }
 
     fn segments(&self) -> Vec<u64> {
-        let mut names = Directory(self.0.clone()).list().expect("the directory exists");
+        let mut names = Directory(self.0.to_path_buf()).list().expect("the directory exists");
         names.retain(|name| names::segment_number(name).is_some());
         names.sort();
         names.iter().map(|name| fs::metadata(self.0.join(name)).expect("the file exists").len()).collect()
-    }
-}
-
-impl Drop for OnDisk {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
     }
 }
 
@@ -62,7 +52,7 @@ fn model(writes: &[Write]) -> Restored {
 
 #[test]
 fn segments_grow_to_their_full_size_and_an_idle_log_keeps_only_its_data() {
-    let (disk, writes) = (OnDisk::new("busy"), traffic(160, 20_000));
+    let (disk, writes) = (OnDisk::default(), traffic(160, 20_000));
     let (mut engine, _) = disk.open();
     write_all(&mut engine, &writes[..3]);
     assert_eq!(disk.segments(), [32 * KIB]);
@@ -88,7 +78,7 @@ fn segments_grow_to_their_full_size_and_an_idle_log_keeps_only_its_data() {
 
 #[test]
 fn a_copy_of_several_chunks_is_complete_or_discarded() {
-    let (disk, writes) = (OnDisk::new("chunks"), traffic(100, 20_000));
+    let (disk, writes) = (OnDisk::default(), traffic(100, 20_000));
     let (mut engine, _) = disk.open();
     write_all(&mut engine, &writes);
     let mut answers = [false, true].into_iter();
@@ -186,7 +176,7 @@ fn only_segments_for_small_frames_are_filled_with_zeros() {
     use std::os::unix::fs::MetadataExt;
 
     for (bytes, is_sparse) in [(16 << 10, false), (256 << 10, true)] {
-        let (disk, writes) = (OnDisk::new(&format!("sparse-{bytes}")), traffic((4 << 20) / bytes, bytes));
+        let (disk, writes) = (OnDisk::default(), traffic((4 << 20) / bytes, bytes));
         let (mut engine, _) = disk.open();
         for write in &writes {
             engine.write(slice::from_ref(write)).expect("the disk is good");

@@ -52,7 +52,7 @@ fn a_large_state_is_flushed_as_it_is_written() {
 
 /// It would take for ever by small pieces, each as slow as a large one.
 #[test]
-fn a_slow_disk_is_given_more_at_a_time() {
+fn a_slow_disk_gets_larger_chunks_per_flush() {
     let (quick, slow) = (Duration::from_millis(1), Duration::from_millis(10));
     let after =
         |took: &[Duration]| took.iter().fold(FLUSHED_AT_ONCE, |chunk, took| after_a_flush(chunk, *took));

@@ -69,7 +69,7 @@ fn a_write_is_reported_with_its_batch_when_that_was_flushed() {
 }
 
 #[test]
-fn what_waits_is_written_in_its_order_and_a_clean_end_flushes_it() {
+fn queued_writes_are_written_in_order_and_flushed_at_a_clean_shutdown() {
     let (batches, model) = story();
     for durability in [Durability::Sync, Durability::Interval(Duration::from_secs(3600)), Durability::None] {
         let disk = Memory::default();
@@ -90,7 +90,7 @@ fn what_waits_is_written_in_its_order_and_a_clean_end_flushes_it() {
 
 /// It has nothing to do in between: the flush is what ends it here.
 #[test]
-fn what_was_not_flushed_is_flushed_after_the_interval() {
+fn unflushed_writes_are_flushed_after_the_interval() {
     let disk = Memory::default();
     let options = Options { durability: Durability::Interval(Duration::ZERO), ..options() };
     let (writes, waiting) = channel();
@@ -158,7 +158,7 @@ fn after_an_error_nothing_is_tried_again() {
 }
 
 #[test]
-fn who_waits_for_room_is_told_why_and_nothing_is_reported() {
+fn a_write_stalled_by_a_full_disk_reports_the_cause_and_is_not_acknowledged() {
     let disk = Memory::default();
     let (mut work, persisted) = work(&disk, options());
     let (batches, _) = story();

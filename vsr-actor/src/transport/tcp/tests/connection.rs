@@ -60,7 +60,7 @@ fn framed(messages: impl IntoIterator<Item = Message>) -> Vec<u8> {
 const ROOM: usize = 1 << 20;
 
 #[tokio::test(start_paused = true)]
-async fn what_is_queued_is_written_in_order_and_what_comes_is_delivered() {
+async fn queued_messages_are_written_in_order_and_incoming_messages_are_delivered() {
     let mut pair = connect(ROOM);
     (0..100).for_each(|number| pair.send(numbered(number)));
     pair.there.write_all(&framed((0..10).map(numbered))).await.expect("there is room");
@@ -112,7 +112,7 @@ async fn bytes_that_are_no_message_end_the_connection_with_a_reason() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_peer_that_takes_nothing_is_given_up_and_one_that_takes_little_is_not() {
+async fn a_peer_that_stops_reading_times_out_but_a_slow_reader_does_not() {
     let mut pair = connect(64);
     let patience = pair.shared.config.write_timeout;
     pair.send(message(10_000));
@@ -147,7 +147,7 @@ impl Pair {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_silent_peer_is_given_up_and_one_that_only_says_that_it_lives_is_not() {
+async fn a_silent_peer_times_out_but_a_peer_that_sends_keep_alives_does_not() {
     let mut pair = connect(ROOM);
     let interval = pair.shared.config.keep_alive;
     for _ in 0..20 {
@@ -164,7 +164,7 @@ async fn a_silent_peer_is_given_up_and_one_that_only_says_that_it_lives_is_not()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_side_with_nothing_to_say_says_that_it_lives() {
+async fn an_idle_connection_sends_keep_alives() {
     let mut pair = connect(ROOM);
     let begun = Instant::now();
     let mut frame = [1; 4];
@@ -196,7 +196,7 @@ async fn a_delivery_that_panics_ends_the_connection_with_its_words() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn closed_it_writes_what_waits_and_ends() {
+async fn a_closing_connection_writes_its_queued_messages_and_ends() {
     let mut pair = connect(64);
     (0..50).for_each(|number| pair.send(numbered(number)));
     pair.shared.close();

@@ -67,7 +67,7 @@ fn a_message_that_is_too_long_leaves_no_trace() {
 }
 
 #[tokio::test]
-async fn no_bytes_do_harm() {
+async fn damaged_frames_never_panic_and_use_bounded_memory() {
     let mut good = Vec::new();
     [10, 200].map(message).iter().for_each(|message| assert!(put(message, MAX, &mut good)));
     let mut random = 1;

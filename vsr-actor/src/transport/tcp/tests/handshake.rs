@@ -42,7 +42,7 @@ async fn meet(
 }
 
 #[tokio::test]
-async fn both_sides_hear_who_the_other_is() {
+async fn each_side_receives_the_identity_of_the_other() {
     let (a, b) = (identity(A), identity(B));
     let (called, answered, caller) = meet(&a, B, &b).await;
     assert_eq!(called, Ok(hello(&b, A, 0)));
@@ -85,19 +85,19 @@ async fn another_group_is_refused() {
 }
 
 #[tokio::test]
-async fn who_wants_somebody_else_is_refused() {
+async fn a_dialler_that_expects_another_replica_is_refused() {
     let refusal = PeerRefusal::Receiver { wanted: B, offered: ReplicaId(6) };
     refused(identity(A), ReplicaId(6), identity(B), refusal).await;
 }
 
 #[tokio::test]
-async fn who_is_no_member_is_refused() {
+async fn a_dialler_that_is_not_a_member_is_refused() {
     let stranger = ReplicaId(17);
     refused(identity(stranger), B, identity(B), PeerRefusal::NotAMember { id: stranger }).await;
 }
 
 #[tokio::test]
-async fn who_has_the_own_id_is_refused() {
+async fn a_dialler_with_the_id_of_the_listener_is_refused() {
     refused(identity(B), B, identity(B), PeerRefusal::OwnId { id: B }).await;
 }
 
@@ -211,7 +211,7 @@ async fn bytes_of_refusals_are_golden() {
 /// A later version may say anything after the first eight bytes: it hears which version is spoken here, and
 /// so does its owner.
 #[tokio::test]
-async fn another_version_is_told_which_one_is_spoken_here() {
+async fn another_protocol_version_is_refused_with_the_supported_version() {
     let (result, told) = answered(&bytes("56535274 0900 0300 aabbcc")).await;
     let refusal = PeerRefusal::Version { wanted: 1, offered: 9 };
     assert_eq!(result.expect_err("it is another"), HandshakeError::Refused { by: Side::Here, refusal });
@@ -226,7 +226,7 @@ async fn another_version_is_told_which_one_is_spoken_here() {
 }
 
 #[tokio::test]
-async fn whatever_comes_instead_of_a_handshake_is_told_and_does_no_harm() {
+async fn an_invalid_or_truncated_handshake_returns_an_error_and_never_panics() {
     let (result, told) = answered(b"GET / HTTP/1.1\r\n\r\n").await;
     let error = result.expect_err("it is no handshake").to_string();
     assert!(error.contains("GET / HT") && told.is_empty(), "{error}");
@@ -257,7 +257,7 @@ async fn whatever_comes_instead_of_a_handshake_is_told_and_does_no_harm() {
 }
 
 #[tokio::test]
-async fn who_answers_for_another_is_refused_by_the_dialler() {
+async fn the_dialler_refuses_a_listener_that_answers_with_another_id() {
     let (mut near, mut far): (DuplexStream, DuplexStream) = duplex(1024);
     let (a, other) = (identity(A), identity(ReplicaId(6)));
     let answering = async {

@@ -17,7 +17,7 @@ use vsr_core::ReplicaId;
 const BOOT: u64 = 7;
 
 #[test]
-fn the_side_that_does_not_decide_goes_with_whatever_the_other_chose() {
+fn the_side_that_is_not_the_arbiter_accepts_every_incoming_connection() {
     for dialled in [None, Some(1), Some(9)] {
         assert!(goes_with(false, BOOT, 0, Some(Current { boot: BOOT, dialled })));
     }
@@ -25,7 +25,7 @@ fn the_side_that_does_not_decide_goes_with_whatever_the_other_chose() {
 }
 
 #[test]
-fn the_arbiter_goes_with_what_is_dialled_to_it_unless_its_own_is_on_its_way() {
+fn the_arbiter_accepts_an_incoming_connection_unless_both_sides_dialled_at_once() {
     let current = |boot, dialled| Some(Current { boot, dialled });
     assert!(goes_with(true, BOOT, 0, None), "there is no other");
     assert!(goes_with(true, BOOT, 0, current(BOOT, None)), "the peer dialled both: it has lost the first");
@@ -82,7 +82,7 @@ async fn waits_double_up_to_the_bound_and_are_a_function_of_the_seed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_was_refused_waits_as_long_as_it_may_at_once() {
+async fn a_refused_dialler_uses_the_maximum_backoff_immediately() {
     let _alone = alone().await;
     let first = waits(&mut peer_task(1, FROM).0, 3, &refused());
     assert!(first.iter().all(|wait| *wait >= Duration::from_millis(7500)), "{first:?}");
@@ -107,7 +107,7 @@ async fn a_peer_whose_connection_lasted_is_dialled_again_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_waited_for_a_failed_attempt_is_dropped() {
+async fn queued_messages_are_dropped_when_a_connection_attempt_fails() {
     let _alone = alone().await;
     let (mut peer_task, shared) = peer_task(1, FROM);
     (0..5)

@@ -18,7 +18,7 @@ async fn popped(queue: &SendQueue, bytes_max: usize) -> Vec<u64> {
 }
 
 #[tokio::test]
-async fn the_newest_are_kept() {
+async fn a_full_queue_drops_its_oldest_messages() {
     let full = queue(3, usize::MAX);
     (0..10).for_each(|number| full.push(numbered(number)));
     assert_eq!(full.depth(), Depth { messages: 3, bytes: 3 * numbered(0).size_hint(), dropped: 7 });
@@ -51,7 +51,7 @@ async fn a_batch_ends_where_it_is_long_enough() {
 }
 
 #[tokio::test]
-async fn whoever_waits_is_woken_by_the_first_message_and_by_the_end() {
+async fn a_waiting_task_is_woken_by_the_first_message_and_when_the_queue_closes() {
     let shared = std::sync::Arc::new(queue(10, usize::MAX));
     let other = shared.clone();
     let waiting = spawn(async move {
@@ -71,7 +71,7 @@ async fn whoever_waits_is_woken_by_the_first_message_and_by_the_end() {
 }
 
 #[test]
-fn what_is_cleared_is_dropped_and_the_incarnation_stays_known() {
+fn clearing_the_queue_drops_its_messages_and_keeps_the_incarnation() {
     let old = queue(10, usize::MAX);
     assert_eq!(old.incarnation(), None);
     old.push(numbered(1));

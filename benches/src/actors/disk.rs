@@ -1,0 +1,278 @@
+//! Actors on disk, beyond the size of memory. It prints each figure beside its target.
+
+use super::{
+    accounts::{Totals, WithTotals, key},
+    measurement::wait,
+    replicas::Replicas,
+};
+use crate::{
+    group::{said, seconds},
+    options::Places,
+};
+use serde::{Deserialize, Serialize};
+use std::{
+    ops::Range,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::{Duration, Instant},
+};
+use tokio::{runtime::Runtime, task::JoinSet, time::sleep};
+use vsr_actor::{
+    ReplicaId,
+    actors::{Actor, ActorContext, ActorSystem, Actors},
+};
+use vsr_benches::{
+    callers::{self, Caller, WARM_UP},
+    deployment::{Fallible, IN_MEMORY, log_of},
+    results::{Machine, median},
+};
+
+const CALLERS: usize = 256;
+const CREATORS: u64 = 1024;
+const HOT_SET: u64 = 100_000;
+const ROUNDS: usize = 3;
+const ROUND: Duration = Duration::from_secs(5);
+
+/// The calls per second during a backup and a repair.
+const STEADY_RATE: u32 = 3000;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Options {
+    /// Number of actors of 130 bytes, or 0 to skip all that needs them. A restart is also measured at a tenth.
+    #[arg(long, default_value_t = 50_000_000)]
+    actors: u64,
+    /// How long calls with a new idempotency key each are made, or 0 to skip that.
+    #[arg(long, default_value_t = 600.0)]
+    key_seconds: f64,
+    #[command(flatten)]
+    places: Places,
+}
+
+pub(super) type Orders = Actors<Order>;
+
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Order {
+    changes: u64,
+    text: String,
+}
+
+/// Makes the encoded order 130 bytes long.
+const TEXT_BYTES: usize = 113;
+
+impl Actor for Order {
+    const NAME: &str = "order";
+    type Message = ();
+    type Reply = u64;
+
+    fn handle_commit(&mut self, cx: &mut ActorContext<Self>, (): ()) -> u64 {
+        if self.text.is_empty() {
+            self.text = format!("{:016x}", cx.random()).repeat(8)[..TEXT_BYTES].into();
+        }
+        self.changes += 1;
+        self.changes
+    }
+}
+
+impl WithTotals for Orders {
+    const NAME: &str = "orders";
+
+    /// Reads no actor, because that would block the replica for minutes.
+    fn totals(&self) -> Totals {
+        let stats = self.stats();
+        Totals::after_deposits(stats.actors.values().sum(), stats.messages_total)
+    }
+}
+
+#[derive(Clone)]
+struct Shopper {
+    system: ActorSystem,
+    orders: u64,
+    uses_keys: bool,
+    /// Counts the acknowledged calls of all clones.
+    calls: Arc<AtomicU64>,
+}
+
+impl Caller for Shopper {
+    async fn call(&mut self, random: u64) -> Result<(), String> {
+        let mut order = self.system.actor::<Order>(key(random % self.orders));
+        if self.uses_keys {
+            static COUNT: AtomicU64 = AtomicU64::new(0);
+            order = order.with_idempotency_key(format!("{random:016x}-{:019x}", COUNT.fetch_add(1, Relaxed)));
+        }
+        order.request(()).await.map_err(said)?;
+        self.calls.fetch_add(1, Relaxed);
+        Ok(())
+    }
+}
+
+struct Shop {
+    replicas: Replicas<Orders>,
+    shopper: Shopper,
+}
+
+impl Shop {
+    async fn start(directory: &Path) -> Fallible<Self> {
+        let replicas = Replicas::<Orders>::start(directory).await?;
+        let shopper = Shopper {
+            system: ActorSystem::new(replicas.client()),
+            orders: 0,
+            uses_keys: false,
+            calls: Arc::default(),
+        };
+        Ok(Self { replicas, shopper })
+    }
+
+    async fn create(&mut self, orders: Range<u64>) -> Fallible<()> {
+        self.shopper.orders = orders.end;
+        let mut tasks = JoinSet::new();
+        for first in 0..CREATORS {
+            let (mut shopper, numbers) =
+                (self.shopper.clone(), (orders.start + first..orders.end).step_by(CREATORS as usize));
+            tasks.spawn(async move {
+                for number in numbers {
+                    shopper.call(number).await?;
+                }
+                Ok::<_, String>(())
+            });
+        }
+        Ok(tasks.join_all().await.into_iter().collect::<Result<(), _>>()?)
+    }
+
+    /// Returns the calls per second to the first orders.
+    async fn rate(&self, orders: u64, uses_keys: bool, time: Duration) -> Fallible<f64> {
+        let shoppers = vec![Shopper { orders, uses_keys, ..self.shopper.clone() }; CALLERS];
+        let (figures, _) = callers::run_during(shoppers, WARM_UP, wait(time), None).await?;
+        Ok(figures.operations as f64 / figures.seconds)
+    }
+
+    /// Calls random orders at a steady rate, until the tasks are dropped.
+    fn keep_calling(&self) -> JoinSet<String> {
+        let call = |caller: u64| {
+            let (mut shopper, mut random) = (self.shopper.clone(), caller + 1);
+            let mut interval = tokio::time::interval(Duration::from_secs(1) * CALLERS as u32 / STEADY_RATE);
+            async move {
+                loop {
+                    interval.tick().await;
+                    random = random
+                        .wrapping_mul(6_364_136_223_846_793_005)
+                        .wrapping_add(1_442_695_040_888_963_407);
+                    if let Err(error) = shopper.call(random >> 16).await {
+                        return error;
+                    }
+                }
+            }
+        };
+        (0..CALLERS as u64).map(call).collect()
+    }
+
+    /// Kills a backup, and returns the time until it is ready and has applied what it had.
+    async fn restart(&mut self, meanwhile: impl FnOnce() -> Fallible<()>) -> Fallible<f64> {
+        let (applied, took) =
+            (self.replicas.samples()?[2].applied, self.replicas.0.restart_backup(meanwhile)?);
+        let begun = Instant::now();
+        while self.replicas.samples()?[2].applied < applied {
+            sleep(Duration::from_millis(5)).await;
+        }
+        Ok((took + begun.elapsed()).as_secs_f64())
+    }
+
+    fn print_memory(&mut self) -> Fallible<()> {
+        let samples = self.replicas.samples()?;
+        let (now, peak) = (samples.map(|it| it.resident_mib.round()), samples.map(|it| it.peak_mib.round()));
+        println!("  MiB by replica: {now:?}, at the peak {peak:?}; {} view changes", samples[0].view_changes);
+        Ok(())
+    }
+
+    /// Checks that every replica has handled each call once.
+    async fn check(&mut self) -> Fallible<()> {
+        self.replicas
+            .check(Totals::after_deposits(self.shopper.orders, self.shopper.calls.load(Relaxed)))
+            .await
+    }
+}
+
+pub(crate) fn run(options: &Options) -> Fallible<()> {
+    println!(
+        "{}\n3 processes, TCP, FileLog, default settings; the first also has the callers",
+        Machine::this()
+    );
+    // Not spawned: questions to the backups block, and must not hold up a worker thread.
+    Runtime::new()?.block_on(async {
+        if options.actors > 0 {
+            many_actors(options.places.fresh()?.path(), options.actors.max(10 * HOT_SET)).await?;
+        }
+        if options.key_seconds > 0.0 {
+            keys(options.places.fresh()?.path(), seconds(options.key_seconds)?).await?;
+        }
+        Ok(())
+    })
+}
+
+async fn many_actors(directory: &Path, count: u64) -> Fallible<()> {
+    let mut shop = Shop::start(directory).await?;
+    for orders in [0..count / 10, count / 10..count] {
+        let (begun, created) = (Instant::now(), orders.end - orders.start);
+        shop.create(orders.clone()).await?;
+        let rate = created as f64 / begun.elapsed().as_secs_f64();
+        println!(
+            "{} actors, created at {rate:.0} a second; target at most 1024 MiB and no view change",
+            orders.end
+        );
+        shop.print_memory()?;
+        println!(
+            "  serving {:.2} s after kill -9, target at most 5, and twice that for a tenth",
+            shop.restart(|| Ok(())).await?
+        );
+    }
+    shop.check().await?;
+
+    let mut in_memory = Shop::start(&directory.join(IN_MEMORY)).await?;
+    in_memory.create(0..HOT_SET).await?;
+    shop.rate(HOT_SET, false, 2 * ROUND).await?;
+    let (mut rates, mut ratios) = (Vec::new(), Vec::new());
+    for _ in 0..ROUNDS {
+        let rate = shop.rate(HOT_SET, false, ROUND).await?;
+        ratios.push(rate / in_memory.rate(HOT_SET, false, ROUND).await?);
+        rates.push(rate);
+    }
+    drop(in_memory);
+    println!(
+        "a hot set of {HOT_SET}: {:.0} calls a second, {ratios:.2?} of actors in memory, target 0.7",
+        median(rates)
+    );
+    println!("all actors evenly: {:.0} calls a second", shop.rate(count, false, 2 * ROUND).await?);
+    shop.check().await?;
+
+    let (mut callers, calls, begun) = (shop.keep_calling(), shop.shopper.calls.load(Relaxed), Instant::now());
+    let file = directory.join("backup");
+    let megabytes = shop.replicas.primary().backup(&file, |_| ()).await?.bytes / 1_000_000;
+    println!("a backup of {megabytes} MB took {:.1?}", begun.elapsed());
+    std::fs::remove_file(file)?;
+    let repair = shop.restart(|| Ok(log_of(directory, ReplicaId(2)).lose_log()?)).await?;
+    let rate = (shop.shopper.calls.load(Relaxed) - calls) as f64 / begun.elapsed().as_secs_f64();
+    println!(
+        "a replica that lost its data served after {repair:.1} s; both under {rate:.0} calls a second, target no view change"
+    );
+    callers.try_join_next().transpose()?.map_or(Ok(()), Err)?;
+    shop.print_memory()
+}
+
+async fn keys(directory: &Path, time: Duration) -> Fallible<()> {
+    const PARTS: u32 = 5;
+    let mut shop = Shop::start(directory).await?;
+    shop.create(0..HOT_SET).await?;
+    println!(
+        "calls with a new idempotency key each; target none refused, level memory, and 0.25 of those without"
+    );
+    for _ in 0..PARTS {
+        let (with, without) =
+            (shop.rate(HOT_SET, true, time / PARTS).await?, shop.rate(HOT_SET, false, ROUND).await?);
+        let keys = shop.shopper.system.stats().await?.idempotency_keys;
+        println!("{with:.0} a second, {:.2} of the {without:.0} without; {keys} keys", with / without);
+        shop.print_memory()?;
+    }
+    shop.check().await
+}

@@ -1,0 +1,239 @@
+//! Workflows: their rate beside Restate's, the cost of a step in long journals, and the memory of sleeping ones.
+
+use super::{
+    accounts::{Totals, WithTotals},
+    measurement::{Restate, Subject, wait},
+    replicas::Replicas,
+};
+use crate::{group::said, options::Places};
+use serde::{Deserialize, Serialize};
+use std::{
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::{Duration, Instant},
+};
+use tokio::{runtime::Runtime, task::JoinSet};
+use vsr_actor::actors::{
+    ActorSystem, Actors, Effects,
+    workflows::{Run, Workflow, WorkflowContext, WorkflowError},
+};
+use vsr_benches::{
+    callers::{self, Caller, WARM_UP},
+    deployment::Fallible,
+    results::{Machine, median},
+};
+
+/// The steps of a workflow in the comparison.
+pub(super) const STEPS: u64 = 3;
+const CALLERS: usize = 256;
+const ROUND: Duration = Duration::from_secs(5);
+
+/// The workflows that run at once, and all their steps, for each length of a journal.
+const CHAINS: u64 = 64;
+const CHAIN_STEPS: u64 = 64_000;
+
+const RESTATE_DIFFERS: &str = "\
+Restate has 3 nodes, replication 2, 4 partitions and otherwise default settings. It is a separate server, built for far
+larger machines: its callers use HTTP, and its workflows run in a service process. Here callers and workflows run in the
+primary's process. In both, a step returns a number at once, and a caller awaits the result.";
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Options {
+    /// Number of interleaved rounds.
+    #[arg(long, default_value_t = 3)]
+    rounds: usize,
+    /// Number of sleeping workflows, or 0 to skip them.
+    #[arg(long, default_value_t = 1_000_000)]
+    sleepers: u64,
+    #[command(flatten)]
+    restate: Restate,
+    #[command(flatten)]
+    places: Places,
+}
+
+pub(super) type Chains = Actors<Run<Chain>>;
+
+/// Takes this many steps, or for 0 sleeps for a month.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Chain(u64);
+
+impl Workflow for Chain {
+    const NAME: &str = "chain";
+    type Signal = ();
+    type Output = u64;
+}
+
+async fn chain(Chain(steps): Chain, cx: WorkflowContext<Chain>) -> Result<u64, WorkflowError> {
+    if steps == 0 {
+        cx.sleep(Duration::from_secs(30 * 86_400)).await?;
+    }
+    let mut sum = 0;
+    for _ in 0..steps {
+        sum += cx.step("work", async |_| Ok(1)).await?;
+    }
+    Ok(sum)
+}
+
+impl WithTotals for Chains {
+    const NAME: &str = "chains";
+
+    /// Counts each workflow as an account, and each that has completed as a deposit.
+    fn totals(&self) -> Totals {
+        let stats = self.stats();
+        Totals::after_deposits(stats.actors[Chain::NAME], stats.workflows[Chain::NAME].completed)
+    }
+}
+
+#[derive(Clone)]
+struct Starter {
+    system: ActorSystem,
+    steps: u64,
+    started: Arc<AtomicU64>,
+}
+
+impl Caller for Starter {
+    async fn call(&mut self, _: u64) -> Result<(), String> {
+        let workflow = self.system.workflow::<Chain>(self.started.fetch_add(1, Relaxed).to_string());
+        workflow.start(Chain(self.steps)).await.map_err(said)?;
+        let sum = if self.steps > 0 { workflow.result().await.map_err(said)?.map_err(said)? } else { 0 };
+        if sum == self.steps { Ok(()) } else { Err(format!("{} steps add up to {sum}", self.steps)) }
+    }
+}
+
+struct Group {
+    replicas: Replicas<Chains>,
+    starter: Starter,
+    _runner: JoinSet<()>,
+}
+
+impl Group {
+    async fn start(directory: &Path, steps: u64) -> Fallible<Self> {
+        let replicas = Replicas::<Chains>::start(directory).await?;
+        let starter = Starter { system: ActorSystem::new(replicas.client()), steps, started: Arc::default() };
+        let runner = JoinSet::from_iter([Effects::new().workflow(chain).run(replicas.primary())]);
+        Ok(Self { replicas, starter, _runner: runner })
+    }
+
+    /// Lets each caller run this many workflows, and returns the seconds that this takes.
+    async fn run_each(&self, callers: u64, count: u64) -> Fallible<f64> {
+        let caller = |_| {
+            let mut starter = self.starter.clone();
+            async move {
+                for _ in 0..count {
+                    starter.call(0).await?;
+                }
+                Ok::<_, String>(())
+            }
+        };
+        let begun = Instant::now();
+        (0..callers)
+            .map(caller)
+            .collect::<JoinSet<_>>()
+            .join_all()
+            .await
+            .into_iter()
+            .collect::<Result<(), _>>()?;
+        Ok(begun.elapsed().as_secs_f64())
+    }
+
+    /// Checks that every replica has every workflow.
+    async fn finish(mut self) -> Fallible<()> {
+        let started = self.starter.started.load(Relaxed);
+        self.replicas
+            .check(Totals::after_deposits(started, if self.starter.steps > 0 { started } else { 0 }))
+            .await
+    }
+}
+
+pub(crate) fn run(options: &Options) -> Fallible<()> {
+    println!(
+        "{}\n3 processes, TCP, FileLog, default settings; medians of interleaved rounds",
+        Machine::this()
+    );
+    // Not spawned: questions to the backups block, and must not hold up a worker thread.
+    Runtime::new()?.block_on(async {
+        if options.rounds > 0 {
+            rates(options).await?;
+            lengths(options).await?;
+        }
+        if options.sleepers > 0 {
+            sleepers(options.places.fresh()?.path(), options.sleepers).await?;
+        }
+        Ok(())
+    })
+}
+
+async fn rates(options: &Options) -> Fallible<()> {
+    let has_restate =
+        options.restate.check().inspect_err(|reason| println!("Restate is skipped: {reason}")).is_ok();
+    let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+    for _ in 0..options.rounds {
+        let directory = options.places.fresh()?;
+        let group = Group::start(directory.path(), STEPS).await?;
+        let (figures, _) =
+            callers::run_during(vec![group.starter.clone(); CALLERS], WARM_UP, wait(ROUND), None).await?;
+        ours.push(figures.operations as f64 / figures.seconds);
+        group.finish().await?;
+        if has_restate {
+            let directory = options.places.fresh()?;
+            let (subject, path, seconds) =
+                (Subject::RestateWorkflows.name(), directory.path().display(), ROUND.as_secs());
+            let flags = format!(
+                "actors-once --subject={subject} --accounts=2 --watchers=0 --clients={CALLERS} --seconds={seconds}"
+            );
+            let arguments = flags.split(' ').map(String::from).chain([format!("--directory={path}")]);
+            theirs.push(options.restate.figures(arguments.collect())?["operations_per_second"]);
+        }
+    }
+    println!("workflows of {STEPS} steps, {CALLERS} callers: {:.0} a second", median(ours.clone()));
+    if has_restate {
+        let ratios: Vec<_> = ours.iter().zip(&theirs).map(|(ours, theirs)| ours / theirs).collect();
+        println!(
+            "Restate: {:.0} a second; ratios {ratios:.1?}, target 10\n{RESTATE_DIFFERS}",
+            median(theirs)
+        );
+    }
+    Ok(())
+}
+
+async fn lengths(options: &Options) -> Fallible<()> {
+    let mut costs = [10, 100, 1000].map(|steps| (steps, Vec::new(), Vec::new()));
+    for _ in 0..options.rounds {
+        for (steps, rates, micros) in &mut costs {
+            let directory = options.places.fresh()?;
+            let mut group = Group::start(directory.path(), *steps).await?;
+            let before = group.replicas.cpu_seconds()?;
+            rates.push(CHAIN_STEPS as f64 / group.run_each(CHAINS, CHAIN_STEPS / CHAINS / *steps).await?);
+            micros.push((group.replicas.cpu_seconds()? - before) * 1e6 / CHAIN_STEPS as f64);
+            group.finish().await?;
+        }
+    }
+    for (steps, rates, micros) in costs {
+        println!(
+            "{CHAINS} workflows of {steps} steps at once: {:.0} steps a second, {:.0} µs of CPU each",
+            median(rates),
+            median(micros)
+        );
+    }
+    Ok(())
+}
+
+async fn sleepers(directory: &Path, count: u64) -> Fallible<()> {
+    const STARTERS: u64 = 250;
+    let mut group = Group::start(directory, 0).await?;
+    let (seconds, count) = (group.run_each(STARTERS, count / STARTERS).await?, count / STARTERS * STARTERS);
+    while group.starter.system.stats().await?.timers < count {
+        wait(Duration::from_millis(100)).await?;
+    }
+    let samples = group.replicas.samples()?;
+    println!(
+        "{count} sleeping workflows, started at {:.0} a second: MiB by replica at the peak {:?}; {} view changes",
+        count as f64 / seconds,
+        samples.map(|it| it.peak_mib.round()),
+        samples[0].view_changes
+    );
+    group.finish().await
+}

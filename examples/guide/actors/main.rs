@@ -1,0 +1,13 @@
+//! Chapter 4: the bank as a service.
+#![expect(unreachable_pub, reason = "the reader types `pub`, and gets no such warning")]
+mod account;
+mod payouts;
+#[cfg(test)]
+mod tests;
+
+use vsr_actor::actors::Effects;
+use vsr_server::Server;
+
+fn main() -> std::process::ExitCode {
+    Server::<account::Bank>::with_actors("bank", Effects::new().on(payouts::pay_out)).run()
+}

@@ -1,0 +1,12 @@
+//! The server of chapter 4, with the account of chapter 6.
+#![expect(unreachable_pub, reason = "the reader types `pub`, and gets no such warning")]
+mod account;
+#[path = "../payouts.rs"]
+mod payouts;
+
+use vsr_actor::actors::Effects;
+use vsr_server::Server;
+
+fn main() -> std::process::ExitCode {
+    Server::<account::Bank>::with_actors("bank", Effects::new().on(payouts::pay_out)).run()
+}

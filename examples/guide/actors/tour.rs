@@ -1,0 +1,34 @@
+//! Chapter 3: timers, effects and events.
+#![expect(unreachable_pub, reason = "the reader types `pub`, and gets no such warning")]
+mod account;
+mod payouts;
+
+use account::{Account, Balance, Bank, Message};
+use std::time::Duration;
+use vsr_actor::actors::prelude::*;
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let cluster = Cluster::in_process(3, Bank::default).await?;
+    tokio::spawn(Effects::new().on(payouts::pay_out).run_in(&cluster));
+    let ada = ActorSystem::new(cluster.client()).actor::<Account>("ada");
+    let (_account, position) = ada.state().await?;
+
+    ada.request(Message::Deposit(500)).await??;
+    let (name, after) = ("rent".into(), Duration::from_secs(1));
+    ada.request(Message::PayLater { name, after, to: "bob".into(), cents: 100 }).await??;
+    cluster.crash(cluster.primary().await?).await?;
+
+    let mut watch = ada.watch(position);
+    let mut next_balance = async || loop {
+        match watch.next().await.ok_or("the watch has ended")?? {
+            Watched::Event { event: Balance(cents), .. } => return Ok(cents),
+            Watched::Progress(_) => {}
+            Watched::Reset => return Err::<_, Box<dyn std::error::Error>>("events were missed".into()),
+        }
+    };
+    println!("the rent: {:?}", [next_balance().await?, next_balance().await?, next_balance().await?]);
+    ada.request(Message::Withdraw { iban: "closed".into(), cents: 200 }).await??;
+    println!("the payout: {:?}", [next_balance().await?, next_balance().await?]);
+    Ok(cluster.shutdown().await?)
+}

@@ -1,0 +1,93 @@
+//! The demo, and the command `workflows`.
+
+use crate::shop::{CURRENT, NEXT, Shop};
+use vsr_test_support::{get, until};
+
+const START_DESK: &str = r#"{"Start":{"product":"desk","count":1}}"#;
+
+#[test]
+fn the_demo_prints_what_the_readme_shows() {
+    let shop = Shop::new(0);
+    let mut demo = shop.spawn(CURRENT, "dev --admin-port 0");
+    let (_, expected) = include_str!("../../README.md").split_once("```text\n").unwrap();
+    let (expected, _) = expected.split_once("```").unwrap();
+    until(|| if demo.output().contains(expected) { Ok(()) } else { Err(demo.output()) });
+    demo.stop();
+}
+
+#[test]
+fn an_operator_lists_shows_cancels_and_deletes_workflows() {
+    let (shop, _server) = Shop::small();
+    for key in ["a", "b", "c"] {
+        shop.ok(&format!("actors send order {key} {START_DESK}"));
+        shop.await_output(&format!("workflows show order {key}"), "wait for a signal pending due 2");
+    }
+    shop.await_output("workflows show order a", r#"step charge done"#);
+    shop.await_output(
+        "workflows show order a",
+        r#" 2 null "the provider answered 500 Internal Server Error""#,
+    );
+    shop.await_output("workflows show order a --json", r#""input":{"product":"desk","count":1}"#);
+    assert_eq!(shop.ok("workflows cancel order a"), "requested the cancellation of order a\n");
+    shop.ok(r#"actors send order b {"Signal":true}"#);
+    shop.await_output("workflows list", "order 1 0 0 1 0 1\n");
+    shop.await_output("workflows show order a", "undo: step refund done");
+    assert_eq!(
+        shop.ok("workflows list order --json --status completed --status cancelled").lines().count(),
+        2
+    );
+    shop.await_output("workflows list order --version 0", "reason\nc running 0 2");
+    assert_eq!(shop.ok("workflows delete order c"), "deleted order c\n");
+    for (line, message) in [
+        ("workflows show order c", "no workflow has this key"),
+        ("workflows retry order c", "no workflow has this key"),
+        ("workflows cancel order b", "the workflow has ended"),
+        (
+            "workflows cancel product pen",
+            "there is no workflow type \"product\": use one of order, subscription",
+        ),
+        ("workflows list order --status broken", "possible values: running, stuck"),
+        (r#"actors send order b {"Internal":"Wake"}"#, "callers may only start"),
+    ] {
+        let (has_succeeded, output) = shop.run(line);
+        assert!(!has_succeeded && output.contains(message), "{line}: {output}");
+    }
+}
+
+#[test]
+fn a_careless_deploy_is_found_in_a_backup_or_undone_by_a_rollback() {
+    let (shop, mut server) = Shop::small();
+    shop.ok(&format!("actors send order a {START_DESK}"));
+    shop.await_output("workflows show order a", "wait for a signal");
+    shop.ok("backup --to backup");
+    let reason = "operation 0 was `call product desk`, but the code now does `step screen`";
+    for (variable, code, text) in [("", 0, "continues all 1 unfinished"), ("CARELESS=1", 1, reason)] {
+        let mut check = shop.spawn(NEXT, &format!("{variable} workflows check backup"));
+        assert!(check.wait().code() == Some(code) && check.output().contains(text), "{}", check.output());
+    }
+    assert!(!shop.ledger().0["a"].contains_key("screenings"));
+
+    server.stop();
+    let mut server = shop.start(NEXT, 0, "CARELESS=1 ORDERS_HOLD_VERSION=true");
+    shop.await_ready(0);
+    shop.ok(r#"actors send order a {"Signal":true}"#);
+    shop.await_output("workflows list order --status stuck", reason);
+    until(|| {
+        let metrics = get(("127.0.0.1", shop.ports(0)[2]), "/metrics").unwrap();
+        let is_stuck =
+            |line: &str| line.starts_with("vsr_workflows_stuck{") && line.ends_with("\"order\"} 1");
+        if metrics.lines().any(is_stuck) { Ok(()) } else { Err(metrics) }
+    });
+    assert_eq!(shop.ok("workflows retry order --all"), "retried 1 workflow\n");
+    shop.ok("backup --to stuck");
+    let mut check = shop.spawn(NEXT, "CARELESS=1 workflows check stuck");
+    assert!(
+        check.wait().success() && check.output().contains("stuck already, and not resumed by this binary: 1"),
+        "{}",
+        check.output()
+    );
+
+    server.stop();
+    let _server = shop.start(CURRENT, 0, "");
+    shop.await_output("workflows list order", "a completed");
+}

@@ -1,0 +1,25 @@
+//! Tests of the order service: alone, in the simulation, and as real processes.
+
+#[cfg(unix)]
+mod browser;
+#[cfg(unix)]
+mod chaos;
+#[cfg(unix)]
+mod commands;
+#[cfg(unix)]
+mod shop;
+mod simulation;
+mod unit;
+
+use orders::{Provider, domain::*};
+use vsr_actor::actors::workflows::*;
+
+fn of(product: &str, count: u32) -> Order {
+    Order { product: product.into(), count }
+}
+
+/// The order's code for tests that replace its steps, so that the provider is never called.
+fn mocked(input: Order, cx: WorkflowContext<Order>) -> impl Future<Output = Result<Receipt, WorkflowError>> {
+    static UNUSED: std::sync::LazyLock<Provider> = std::sync::LazyLock::new(|| Provider::new(""));
+    order(input, cx, UNUSED.clone())
+}

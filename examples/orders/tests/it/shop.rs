@@ -1,0 +1,114 @@
+//! Starts the processes of a shop.
+
+use super::*;
+use orders::mock::{self, Ledger};
+use serde_json::Value;
+use tokio::runtime::Runtime;
+use vsr_actor::{
+    ClientSecurity, RemoteClient,
+    actors::{ActorSystem, Actors},
+};
+use vsr_test_support::{Directory, Process, command, free_ports, get, until};
+
+pub(crate) const CURRENT: &str = env!("CARGO_BIN_EXE_orders");
+pub(crate) const NEXT: &str = env!("CARGO_BIN_EXE_orders-next");
+
+pub(crate) struct Shop {
+    pub(crate) runtime: Runtime,
+    pub(crate) directory: Directory,
+    servers: u16,
+    /// The port of the mock. Each server has the next three.
+    first_port: u16,
+}
+
+impl Shop {
+    /// Starts the mock.
+    pub(crate) fn new(servers: u16) -> Self {
+        let (runtime, first_port) = (Runtime::new().unwrap(), free_ports(1 + 3 * servers));
+        runtime.block_on(async { mock::spawn(([127, 0, 0, 1], first_port).into()) }).unwrap();
+        Self { runtime, directory: Directory::default(), servers, first_port }
+    }
+
+    /// Also starts one server, with pens and desks.
+    pub(crate) fn small() -> (Self, Process) {
+        let shop = Self::new(1);
+        let server = shop.start(CURRENT, 0, "");
+        shop.await_ready(0);
+        shop.ok(r#"actors send product pen {"Add":{"count":500,"cents":250}}"#);
+        shop.ok(r#"actors send product desk {"Add":{"count":9,"cents":40000}}"#);
+        (shop, server)
+    }
+
+    /// Returns the ports for peers, clients and operators.
+    pub(crate) fn ports(&self, id: u16) -> [u16; 3] {
+        [1, 2, 3].map(|index| self.first_port + 3 * id + index)
+    }
+
+    pub(crate) fn spawn(&self, binary: &str, line: &str) -> Process {
+        let line = format!("ORDERS_PROVIDER_URL=http://127.0.0.1:{} {line}", self.first_port);
+        Process::spawn(&mut command(binary, &line, &self.directory), &self.directory)
+    }
+
+    /// `before` has variables, and `serve` follows it. With a shorter heartbeat timeout, a busy machine causes one view
+    /// change after another.
+    pub(crate) fn start(&self, binary: &str, id: u16, before: &str) -> Process {
+        let peers: String =
+            (0..self.servers).map(|id| format!(" --peer {id}=127.0.0.1:{}", self.ports(id)[0])).collect();
+        let ([_, clients, admin], is_group) = (self.ports(id), self.servers > 1);
+        let line = format!(
+            "ORDERS_AUTO_REPLACE={is_group} {before} serve --id {id} --data data-{id} {peers} --clients 127.0.0.1:{clients}
+             --admin 127.0.0.1:{admin} --heartbeat-timeout 1s --snapshot-interval 500"
+        );
+        self.spawn(binary, &line)
+    }
+
+    /// Runs a command against the first server, and returns whether it has succeeded, and its output.
+    pub(crate) fn run(&self, line: &str) -> (bool, String) {
+        let mut process = self.spawn(CURRENT, &format!("{line} --admin 127.0.0.1:{}", self.ports(0)[2]));
+        (process.wait().success(), process.output())
+    }
+
+    pub(crate) fn ok(&self, line: &str) -> String {
+        let (has_succeeded, output) = self.run(line);
+        assert!(has_succeeded, "{line}: {output}");
+        output
+    }
+
+    /// Repeats a command until its output has a text. Runs of spaces count as one.
+    pub(crate) fn await_output(&self, line: &str, text: &str) {
+        until(|| {
+            let output =
+                self.run(line).1.split(' ').filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
+            if output.contains(text) {
+                Ok(())
+            } else {
+                Err(format!("{line} does not print {text}: {output}"))
+            }
+        });
+    }
+
+    pub(crate) fn status(&self, id: u16) -> Result<Value, String> {
+        json(self.ports(id)[2], "/status")
+    }
+
+    pub(crate) fn await_ready(&self, id: u16) -> Value {
+        until(|| {
+            self.status(id).and_then(|it| if it["ready"] == true { Ok(it) } else { Err(it.to_string()) })
+        })
+    }
+
+    pub(crate) fn ledger(&self) -> Ledger {
+        json(self.first_port, "/").unwrap()
+    }
+
+    pub(crate) fn connect(&self) -> ActorSystem {
+        let servers = (0..self.servers).map(|id| format!("127.0.0.1:{}", self.ports(id)[1]));
+        let client = RemoteClient::<Actors<Types>>::connect(servers, ClientSecurity::none());
+        ActorSystem::remote(self.runtime.block_on(client).unwrap())
+    }
+}
+
+fn json<T: serde::de::DeserializeOwned>(port: u16, path: &str) -> Result<T, String> {
+    let answer = get(("127.0.0.1", port), path).map_err(|error| error.to_string())?;
+    serde_json::from_str(answer.split_once("\r\n\r\n").unwrap_or_default().1).map_err(|_| answer)
+}

@@ -1,0 +1,108 @@
+//! Orders and subscriptions under crashes, partitions, restores and a busy operator.
+
+use super::*;
+use vsr_actor::actors::Actors;
+use vsr_test::{ActorRequest, ActorSimulation, Prng};
+
+const PRODUCTS: [(&str, u32); 2] = [("pen", 250), ("desk", 40_000)];
+
+fn request(random: &mut Prng, _: usize) -> ActorRequest {
+    let number = random.index(10);
+    let ((product, cents), key) = (PRODUCTS[number % 2], number.to_string());
+    // Now and then, a key gets another input.
+    let order = of(product, 1 + u32::from(random.chance(100)));
+    match random.below(10) {
+        0..2 => ActorRequest::new::<Product>(product, Stock::Add { count: 3, cents }),
+        2 => ActorRequest::new::<Run<Subscription>>(
+            product,
+            WorkflowMessage::Start(Subscription { order, months: 2 }),
+        ),
+        3..7 => ActorRequest::new::<Run<Order>>(key, WorkflowMessage::Start(order)),
+        _ => ActorRequest::new::<Run<Order>>(key, WorkflowMessage::Signal(random.chance(700))),
+    }
+}
+
+/// Every workflow has ended, and only the shipped orders hold stock.
+fn is_settled<const VERSION: u32>(shop: &Actors<Types, VERSION>) -> Result<(), String> {
+    if let Some(counts) =
+        shop.stats().workflows.values().find(|it| it.running + it.stuck + it.undo_failed > 0)
+    {
+        return Err(format!("workflows have not ended: {counts:?}"));
+    }
+    let receipts: Vec<_> = shop.iter::<Run<Order>>().filter_map(|(_, run)| run.result()?.ok()).collect();
+    if shop.stats().workflows["order"].completed != receipts.len() as u64 {
+        return Err("the count of completed orders is wrong".into());
+    }
+    shop.iter::<Product>().try_for_each(|(key, Product { taken, .. })| {
+        let shipped: u64 = receipts.iter().filter(|it| it.product == key).map(|it| u64::from(it.count)).sum();
+        if taken == shipped {
+            Ok(())
+        } else {
+            Err(format!("{taken} of {key} are taken, but {shipped} were shipped"))
+        }
+    })
+}
+
+fn simulation<const VERSION: u32>(seed: u64) -> ActorSimulation<Types, VERSION> {
+    ActorSimulation::new(seed, Actors::default)
+        .workload(request)
+        .workflow(mocked)
+        .workflow(subscription)
+        .step::<Order, _>(
+            "charge",
+            |random, _| if random.chance(800) { Ok(()) } else { Err("declined".into()) },
+        )
+        .step::<Order, _>("refund", |_, _| Ok(()))
+        .step::<Order, _>("ship", |_, _| Ok(()))
+        .step::<Order, _>("screen", |_, _| Ok(()))
+        .at_end(is_settled)
+}
+
+#[test]
+fn orders_end_and_stock_adds_up() {
+    let report = simulation::<0>(1).seeds(40).run().unwrap();
+    for situation in ["workflow cancelled", "undo action retried", "request between actors failed", "restore"]
+    {
+        assert!(report.situations.contains_key(situation), "{situation}: {:#?}", report.situations);
+    }
+}
+
+/// A watcher reads between the publication of a checkpoint that drops events and the release of its layer.
+#[test]
+fn the_count_of_events_follows_a_checkpoint_at_once() {
+    simulation::<0>(286).run().unwrap();
+}
+
+#[test]
+#[ignore = "takes minutes: see .ci/release"]
+fn two_thousand_seeds_pass() {
+    simulation::<0>(1).seeds(2000).run().unwrap();
+}
+
+#[test]
+fn a_missing_undo_action_is_found() {
+    let careless = async |Order { product, count }, cx: WorkflowContext<Order>| {
+        let cents = cx.call::<Product>(&product, Stock::Reserve(count)).await??;
+        cx.step("charge", async |_| Ok(())).await?;
+        Ok(Receipt { product, count, cents })
+    };
+    let failure = simulation::<0>(1).workflow(careless).seeds(10).run().unwrap_err();
+    assert!(failure.property == "end" && failure.what.contains("are taken, but"), "{failure}");
+}
+
+#[test]
+fn a_change_of_the_code_passes_only_if_the_version_guards_it() {
+    let deploy = |since: u32| {
+        let screened = move |input, cx: WorkflowContext<Order>| async move {
+            if cx.version() >= since {
+                cx.step("screen", async |_| Ok(())).await?;
+            }
+            mocked(input, cx).await
+        };
+        let simulation = simulation::<1>(1).upgraded_from(Actors::<Types, 0>::default);
+        simulation.former_workflow(mocked).workflow(screened).seeds(6).run()
+    };
+    deploy(1).unwrap();
+    let failure = deploy(0).unwrap_err();
+    assert!(failure.property == "workflow" && failure.what.contains("`step screen`"), "{failure}");
+}

@@ -1,0 +1,51 @@
+//! One workflow with mocked steps and skipped time.
+
+use super::*;
+
+fn desk() -> TestWorkflow<Order> {
+    let mut test = TestWorkflow::start("17", of("desk", 1), mocked);
+    test.on_call::<Product>(|_, _| Ok(40_000));
+    for step in ["charge", "refund", "ship"] {
+        test.on_step(step, |_| Ok(()));
+    }
+    test
+}
+
+#[test]
+fn an_expensive_order_is_shipped_once_it_is_approved() {
+    let mut test = desk();
+    test.advance(2 * DAY);
+    assert_eq!(test.status(), WorkflowStatus::Running);
+    test.signal(true).unwrap();
+    assert_eq!(test.result(), Some(Ok(Receipt { product: "desk".into(), count: 1, cents: 40_000 })));
+}
+
+#[test]
+fn an_order_without_approval_is_undone_after_three_days() {
+    let mut test = desk();
+    test.advance(3 * DAY);
+    assert_eq!(test.result(), Some(Err("not approved".into())));
+    assert_eq!(
+        test.operations(),
+        [
+            "call product desk",
+            "step charge",
+            "wait for a signal",
+            "undo: step refund",
+            "undo: call product desk"
+        ]
+    );
+}
+
+#[test]
+fn a_subscription_orders_each_month_and_outlasts_a_failed_order() {
+    let mut test = TestWorkflow::start("ada", Subscription { order: of("pen", 1), months: 3 }, subscription);
+    test.on_child::<Order>(|key, Order { product, count }| match key {
+        "ada/1" => Err("sold out".into()),
+        _ => Ok(Receipt { product, count, cents: 250 }),
+    });
+    test.advance(59 * DAY);
+    assert_eq!(test.result(), None);
+    test.advance(DAY);
+    assert_eq!(test.result(), Some(Ok(2)));
+}

@@ -1,0 +1,182 @@
+//! Checks that the code in the docs is the code that is compiled, and that all links have a target.
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::{Path, PathBuf},
+};
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+}
+
+fn read(path: impl AsRef<Path>) -> String {
+    let path = path.as_ref();
+    fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
+/// The files beneath a directory whose names end so, in order.
+fn files(directory: &Path, ending: &str) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(directory).expect("the directory is there") {
+        let path = entry.expect("its entries can be read").path();
+        if path.is_dir() {
+            found.extend(files(&path, ending));
+        } else if path.to_string_lossy().ends_with(ending) {
+            found.push(path);
+        }
+    }
+    found.sort();
+    found
+}
+
+/// Returns the targets of a page's links within the repository, each as a path and a fragment.
+fn links(page: &str) -> Vec<(&str, &str)> {
+    let targets = page.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+    let local = targets.filter(|target| !target.contains("://"));
+    local.map(|target| target.split_once('#').unwrap_or((target, ""))).collect()
+}
+
+/// Returns the lines of a page that are outside its code blocks.
+fn prose(page: &str) -> impl Iterator<Item = &str> {
+    page.split("```").step_by(2).flat_map(str::lines)
+}
+
+/// Returns the fragments that link to the headings of a page.
+fn anchors(page: &str) -> Vec<String> {
+    let headings = prose(page).filter(|line| line.starts_with('#'));
+    let anchor = |heading: &str| {
+        let text = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+        text.chars().filter(|letter| letter.is_alphanumeric() || "-_".contains(*letter)).collect()
+    };
+    headings.map(anchor).collect()
+}
+
+fn all_pages() -> Vec<PathBuf> {
+    let mut pages = files(&root().join("docs"), ".md");
+    pages.extend(["README.md", "CHANGELOG.md"].map(|name| root().join(name)));
+    pages
+}
+
+/// What stands between ```rust and ```.
+fn rust_blocks(page: &str) -> Vec<&str> {
+    let blocks = page.split("```rust\n").skip(1);
+    blocks.map(|rest| rest.split("```").next().expect("a block has an end")).collect()
+}
+
+/// Whether all lines of `block` are in `source`, in this order, others between them: for a file that grows
+/// from chapter to chapter.
+fn grows_into(block: &str, source: &str) -> bool {
+    let mut lines = source.lines();
+    block.lines().all(|line| lines.any(|other| other == line))
+}
+
+#[test]
+fn the_guide_shows_programs_that_are_compiled_and_all_of_them() {
+    let programs: BTreeMap<PathBuf, String> = files(&root().join("examples/guide"), ".rs")
+        .into_iter()
+        // A chapter shows these as a diff, which the next test checks.
+        .filter(|path| !path.parent().is_some_and(|parent| parent.ends_with("next")))
+        .chain([root().join("examples/accounts.rs")])
+        .map(|path| (path.canonicalize().expect("it was listed"), read(&path)))
+        .collect();
+    let mut unshown: BTreeMap<&PathBuf, Vec<&str>> =
+        programs.iter().map(|(path, program)| (path, program.lines().collect())).collect();
+    let mut pages = String::new();
+    for path in files(&root().join("docs/guide"), ".md") {
+        let page = read(&path);
+        let linked: Vec<_> = links(&page)
+            .into_iter()
+            .filter_map(|(link, _)| path.with_file_name(link).canonicalize().ok())
+            .collect();
+        for block in rust_blocks(&page) {
+            let shown = programs.iter().find(|(source, program)| {
+                let grows = source.ends_with("main.rs") && grows_into(block, program);
+                linked.contains(source) && (program.contains(block) || grows)
+            });
+            let Some((source, _)) = shown else {
+                panic!("{} shows what is in no program that it links to:\n{block}", path.display());
+            };
+            let left = unshown.get_mut(source).expect("it is one of them");
+            for line in block.lines() {
+                left.iter().position(|other| *other == line).map(|index| left.remove(index));
+            }
+        }
+        pages += &page;
+    }
+    for (path, left) in unshown {
+        // A reader's program begins without our headings, and what is named within the text is shown, too.
+        let heading = |line: &str| line.starts_with("//!") || line.starts_with("#![expect(");
+        let shown = |line: &str| line.is_empty() || heading(line) || pages.contains(&format!("`{line}`"));
+        let left: Vec<_> = left.into_iter().map(str::trim).filter(|line| !shown(line)).collect();
+        assert!(left.is_empty(), "{} is not shown whole: {left:#?}", path.display());
+    }
+}
+
+#[test]
+fn the_diff_of_the_deploy_leads_to_the_account_that_is_deployed() {
+    let page = read(root().join("docs/guide/6-a-deploy.md"));
+    let diff = page.split("```diff\n").nth(1).and_then(|rest| rest.split("```").next()).expect("it has one");
+    let mut account = read(root().join("examples/guide/actors/account.rs"));
+    for hunk in diff.split("@@\n") {
+        let without = |sign| -> String {
+            hunk.split_inclusive('\n').filter(|line| !line.starts_with(sign)).map(|line| &line[1..]).collect()
+        };
+        assert_eq!(account.matches(&without('+')).count(), 1, "{hunk}");
+        account = account.replace(&without('+'), &without('-'));
+    }
+    assert_eq!(account, read(root().join("examples/guide/actors/next/account.rs")));
+}
+
+#[test]
+fn the_chapter_on_tcp_shows_what_is_compiled() {
+    let page = read(root().join("docs/transports.md"));
+    let (_, chapter) = page.split_once("\n## TCP\n").expect("there is such a chapter");
+    let (chapter, _) = chapter.split_once("\n## ").expect("another follows");
+    // The examples in the documentation of the library, which are tests.
+    let sources = files(&root().join("vsr-actor/src/transport/tcp"), ".rs");
+    let sources: String = sources.iter().map(read).collect();
+    let compiled: Vec<_> =
+        sources.lines().filter_map(|line| line.trim().strip_prefix("///")).map(str::trim).collect();
+    let blocks = rust_blocks(chapter);
+    assert!(!blocks.is_empty());
+    for block in blocks {
+        let block: Vec<_> = block.lines().map(str::trim).collect();
+        assert!(compiled.windows(block.len()).any(|lines| lines == block), "in no example: {block:#?}");
+    }
+}
+
+#[test]
+fn links_lead_to_files_and_headings_that_exist() {
+    let mut broken = Vec::new();
+    for path in all_pages() {
+        for (link, fragment) in links(&read(&path)) {
+            let target = if link.is_empty() { path.clone() } else { path.with_file_name(link) };
+            let has_heading = || anchors(&read(&target)).iter().any(|anchor| anchor == fragment);
+            if !(target.exists() && (fragment.is_empty() || has_heading())) {
+                broken.push(format!("{} links to {link}#{fragment}", path.display()));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "{broken:#?}");
+}
+
+#[test]
+fn the_index_lists_every_page() {
+    let index = read(root().join("docs/README.md"));
+    for path in files(&root().join("docs"), ".md") {
+        let name = path.file_name().and_then(|name| name.to_str()).expect("the name is text");
+        let is_chapter = path.parent().is_some_and(|parent| parent.ends_with("guide"));
+        assert!(is_chapter || name == "README.md" || index.contains(&format!("({name})")), "{name}");
+    }
+}
+
+#[test]
+fn the_readmes_show_the_examples_as_they_are() {
+    for (page, example) in
+        [("README.md", "accounts"), ("README.md", "counter"), ("vsr-actor/README.md", "counter")]
+    {
+        let source = read(root().join(format!("examples/{example}.rs")));
+        let code = &source[source.find("use vsr_actor").expect("the first line of code")..];
+        assert!(read(root().join(page)).contains(code), "{page} and examples/{example}.rs differ");
+    }
+}

@@ -1,0 +1,165 @@
+//! Sorted records that change in atomic, durable batches. This is an internal package of `vsr-actor`, and its API
+//! may change in any release.
+//!
+//! An [`Engine`] has no write-ahead log and no threads. The replica's log already holds every change since the last
+//! checkpoint, and the caller decides where blocking calls run. [`Records`] adds a cache, [`Checkpoint`]s and a
+//! [`Stream`] to the engines of a [`Shelf`].
+
+#[cfg(feature = "lsm")]
+mod lsm;
+mod memory;
+mod records;
+
+#[cfg(feature = "lsm")]
+pub use lsm::{DirectoryShelf, LsmEngine};
+pub use memory::{MemoryEngine, MemoryShelf};
+pub use records::{
+    CACHED_TABLE, Changes, Checkpoint, Class, Home, Keep, LOG_TABLE, Ledger, ReadError, Records, Stream, Sum,
+    Whole, merge, time_of,
+};
+
+use std::{
+    fmt, io,
+    ops::Range,
+    panic::RefUnwindSafe,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+/// A key or a value.
+pub type Bytes = Arc<[u8]>;
+
+/// A key with its new value, or with `None` to delete it.
+pub type Change = (Bytes, Option<Bytes>);
+
+/// Records in the order of their keys. It ends after an error.
+pub type Scan = Box<dyn Iterator<Item = Result<(Bytes, Bytes), EngineError>> + Send>;
+
+/// The longest key. The shortest has one byte.
+pub const KEY_BYTES_MAX: usize = u16::MAX as usize;
+
+/// A store of sorted records. Every method may block, and all may be called from several threads at once.
+pub trait Engine: Send + Sync {
+    /// Returns the value of a key.
+    ///
+    /// # Errors
+    /// If the value cannot be read. Damage is never reported as a missing key or as an older value.
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError>;
+
+    /// Returns the records from this key on, as they are now. While the scan exists, it keeps their space in use.
+    fn scan(&self, from: &[u8]) -> Scan;
+
+    /// Stores all changes or none, and returns once they would survive a power cut. If compaction has fallen
+    /// behind, it waits for that first.
+    ///
+    /// # Errors
+    /// If it is unknown whether the changes are stored. The same changes can be committed again.
+    ///
+    /// # Panics
+    /// Unless the keys ascend, and have from 1 to [`KEY_BYTES_MAX`] bytes.
+    fn commit(&self, changes: &mut dyn Iterator<Item = Change>) -> Result<(), EngineError>;
+
+    /// Does one step of freeing the space of replaced, deleted and expired records. Returns whether another step
+    /// may free more.
+    ///
+    /// # Errors
+    /// If the step has failed. No record is lost then.
+    fn compact(&self, expired: &Expired) -> Result<bool, EngineError>;
+}
+
+/// The engines of one replica, each with a random name. There are several while a state is replaced.
+pub trait Shelf: fmt::Debug + RefUnwindSafe + Send + Sync {
+    /// Creates an engine without records, in place of any with this name.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    fn create(&self, name: u64, cache_bytes: u64) -> Result<Arc<dyn Engine>, EngineError>;
+
+    /// Opens an engine, and first waits until its earlier user has dropped it.
+    ///
+    /// # Errors
+    /// If it is missing or damaged, or cannot be read.
+    fn open(&self, name: u64, cache_bytes: u64) -> Result<Arc<dyn Engine>, EngineError>;
+
+    /// Removes the engines that are not open, except for these. A later call removes what this one could not.
+    fn remove_others(&self, kept: &[u64]);
+
+    /// Notes for the next start that an engine is damaged. Without the note, the damage is found again.
+    fn mark_damaged(&self, name: u64);
+
+    /// Returns whether an engine has that note.
+    fn is_damaged(&self, name: u64) -> bool;
+
+    /// Returns the directory of the engines, or `None` if they are in memory.
+    fn directory(&self) -> Option<&Path>;
+}
+
+/// The records that compaction may remove without a deletion for each. It does so at an unknown time, so readers
+/// must treat them as absent already.
+#[derive(Clone, Default)]
+#[non_exhaustive]
+pub struct Expired {
+    /// Selects records among those that compaction rewrites anyway.
+    pub records: Option<Arc<HasExpired>>,
+    /// For records with ever higher keys, which compaction never rewrites. Any older value of a key in these
+    /// ranges may reappear.
+    pub ranges: Vec<Range<Bytes>>,
+}
+
+/// Decides by a record's key and value.
+pub type HasExpired = dyn Fn(&[u8], &[u8]) -> bool + Send + Sync;
+
+impl fmt::Debug for Expired {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Expired").field("ranges", &self.ranges).finish_non_exhaustive()
+    }
+}
+
+/// Why an [`Engine`] has failed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum EngineError {
+    /// The disk or a quota is full. The engine has freed what the failed write had taken.
+    #[error("there is no space left for {directory}: free some, or enlarge the disk")]
+    Full {
+        /// The engine's directory.
+        directory: PathBuf,
+    },
+    /// A file is missing, or does not hold what was written.
+    #[error("the records in {directory} are damaged: {reason}")]
+    Damaged {
+        /// The engine's directory.
+        directory: PathBuf,
+        /// What was found.
+        reason: String,
+    },
+    /// The operating system has reported another error, which may pass.
+    #[error("cannot read or write the records in {directory}")]
+    Io {
+        /// The engine's directory.
+        directory: PathBuf,
+        /// The operating system's error.
+        source: io::Error,
+    },
+    /// A checkpoint or a stream has an unknown format, or is incomplete.
+    #[error("cannot read the stored records: {0}")]
+    Unreadable(String),
+    /// A failed write, or the end of the engine, has closed the files that this read needs.
+    #[error("the records were closed during a read: start it again")]
+    Closed,
+}
+
+/// Enforces the rules for the keys of a commit, so that a test on any engine finds a violation.
+fn checked(changes: &mut dyn Iterator<Item = Change>) -> impl Iterator<Item = Change> {
+    let mut previous = Bytes::default();
+    changes.inspect(move |(key, _)| {
+        assert!((1..=KEY_BYTES_MAX).contains(&key.len()), "a key has {} bytes", key.len());
+        assert!(previous < *key, "the keys of a commit must ascend");
+        previous = key.clone();
+    })
+}
+
+/// No lock in this package guards a value that a panic could leave half changed.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

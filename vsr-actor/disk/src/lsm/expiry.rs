@@ -1,0 +1,31 @@
+//! Lets compaction remove expired records.
+
+use crate::HasExpired;
+use lsm_tree::compaction::filter::{CompactionFilter, Context, Factory, ItemAccessor, Verdict};
+use std::sync::{Arc, Mutex};
+
+/// The newest test for expiry. `lsm-tree` takes its filter once, when it is opened.
+#[derive(Default)]
+pub(super) struct Expiry(pub(super) Mutex<Option<Arc<HasExpired>>>);
+
+impl Factory for Expiry {
+    fn name(&self) -> &str {
+        "expiry"
+    }
+
+    fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
+        Box::new(Filter(crate::lock(&self.0).clone()))
+    }
+}
+
+struct Filter(Option<Arc<HasExpired>>);
+
+impl CompactionFilter for Filter {
+    fn filter_item(&mut self, item: ItemAccessor<'_>, _: &Context) -> lsm_tree::Result<Verdict> {
+        match &self.0 {
+            // `Remove` leaves a tombstone, so that an older value in a lower level stays hidden.
+            Some(has_expired) if has_expired(item.key(), &item.value()?) => Ok(Verdict::Remove),
+            _ => Ok(Verdict::Keep),
+        }
+    }
+}

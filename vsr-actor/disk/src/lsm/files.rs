@@ -1,0 +1,139 @@
+//! Opens the files of `lsm-tree`, with the checks that it leaves out.
+
+use crate::EngineError;
+use lsm_tree::{
+    AbstractTree, AnyTree, Cache, Config, SequenceNumberCounter, compaction::filter::Factory,
+    config::PinningPolicy,
+};
+use std::{
+    array,
+    fs::{self, File},
+    io::{self, ErrorKind, Read, Seek, SeekFrom},
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+/// A table has fewer than ten sections.
+const SECTIONS_MAX: u32 = 255;
+
+pub(super) struct Files {
+    pub(super) directory: PathBuf,
+    pub(super) cache_bytes: u64,
+    pub(super) expiry: Arc<dyn Factory>,
+}
+
+impl Files {
+    pub(super) fn create(&self) -> Result<AnyTree, EngineError> {
+        fs::create_dir(&self.directory).map_err(|source| match source.kind() {
+            ErrorKind::NotFound => EngineError::Io { directory: self.directory.clone(), source },
+            _ => self.error(source),
+        })?;
+        let tree = self.tree()?;
+        sync_directory(&self.directory.join("..")).map_err(|error| self.error(error))?;
+        Ok(tree)
+    }
+
+    /// Also deletes the files that an unfinished write has left behind.
+    pub(super) fn open(&self) -> Result<AnyTree, EngineError> {
+        self.check_manifest()?;
+        self.check_tables()?;
+        // A killed process may not have synced its last rename. Opening deletes the files of the manifest before
+        // that, so a power cut must not undo the rename.
+        sync_directory(&self.directory).map_err(|error| self.error(error))?;
+        self.tree()
+    }
+
+    /// Without its file `current`, `lsm-tree` would start empty. That file has the number and the checksum of the
+    /// manifest, which `lsm-tree` does not compare.
+    fn check_manifest(&self) -> Result<(), EngineError> {
+        let read = |name: &str| {
+            fs::read(self.directory.join(name)).map_err(|error| match error.kind() {
+                ErrorKind::NotFound => self.damaged(format!("the file {name:?} is missing")),
+                _ => self.error(error),
+            })
+        };
+        let current = read("current")?;
+        let Some((number, checksum)) = current.split_first_chunk() else {
+            return Err(self.damaged("the file \"current\" is too short".into()));
+        };
+        let name = format!("v{}", u64::from_le_bytes(*number));
+        if !checksum.starts_with(&xxhash_rust::xxh3::xxh3_128(&read(&name)?).to_le_bytes()) {
+            return Err(self.damaged(format!("the file {name:?} has a wrong checksum")));
+        }
+        Ok(())
+    }
+
+    /// `lsm-tree` allocates memory for the sections of a table before it compares their checksum, so a flipped bit
+    /// in their number would abort the process.
+    fn check_tables(&self) -> Result<(), EngineError> {
+        for entry in fs::read_dir(self.directory.join("tables")).map_err(|error| self.error(error))? {
+            let path = entry.map_err(|error| self.error(error))?.path();
+            if section_count(&path)
+                .map_err(|error| self.error(error))?
+                .is_some_and(|count| count > SECTIONS_MAX)
+            {
+                return Err(self.damaged(format!("the end of {path:?} cannot be decoded")));
+            }
+        }
+        Ok(())
+    }
+
+    fn tree(&self) -> Result<AnyTree, EngineError> {
+        let (next, visible) = (SequenceNumberCounter::default(), SequenceNumberCounter::default());
+        // Filters and indexes are read in parts through the cache, so that memory does not grow with the records.
+        let tree = Config::new(&self.directory, next.clone(), visible.clone())
+            .use_cache(Arc::new(Cache::with_capacity_bytes(self.cache_bytes)))
+            .index_block_partitioning_policy(PinningPolicy::all(true))
+            .filter_block_partitioning_policy(PinningPolicy::all(true))
+            .index_block_pinning_policy(PinningPolicy::all(false))
+            .filter_block_pinning_policy(PinningPolicy::all(false))
+            .with_compaction_filter_factory(Some(self.expiry.clone()))
+            .open()
+            .map_err(|error| self.error(error))?;
+        let number = tree.get_highest_persisted_seqno().map_or(1, |highest| highest + 1);
+        next.set(number);
+        visible.set(number);
+        Ok(tree)
+    }
+
+    pub(super) fn error(&self, error: impl Into<lsm_tree::Error>) -> EngineError {
+        let directory = self.directory.clone();
+        match error.into() {
+            lsm_tree::Error::Io(source) => match source.kind() {
+                ErrorKind::StorageFull | ErrorKind::QuotaExceeded => EngineError::Full { directory },
+                // A damaged offset leads behind the end of a file, or to a seek that is refused.
+                ErrorKind::NotFound
+                | ErrorKind::UnexpectedEof
+                | ErrorKind::InvalidData
+                | ErrorKind::InvalidInput => self.damaged(source.to_string()),
+                _ => EngineError::Io { directory, source },
+            },
+            lsm_tree::Error::ChecksumMismatch { .. } => self.damaged("a block has a wrong checksum".into()),
+            other => self.damaged(format!("a file is missing or cannot be decoded ({other:?})")),
+        }
+    }
+
+    fn damaged(&self, reason: String) -> EngineError {
+        EngineError::Damaged { directory: self.directory.clone(), reason }
+    }
+}
+
+/// Returns `None` if the file does not end as a table does. `lsm-tree` then deletes it as unfinished, or refuses it.
+fn section_count(table: &Path) -> io::Result<Option<u32>> {
+    let (mut file, mut trailer, mut contents) = (File::open(table)?, [0; 38], [0; 8]);
+    let Some(trailer_at) = file.metadata()?.len().checked_sub(trailer.len() as u64) else { return Ok(None) };
+    file.seek(SeekFrom::Start(trailer_at))?;
+    file.read_exact(&mut trailer)?;
+    let contents_at = u64::from_le_bytes(array::from_fn(|at| trailer[22 + at]));
+    if !trailer.starts_with(b"SFA!") || contents_at > trailer_at {
+        return Ok(None);
+    }
+    file.seek(SeekFrom::Start(contents_at))?;
+    file.read_exact(&mut contents)?;
+    Ok(contents.strip_prefix(b"TOC!").map(|count| u32::from_le_bytes(array::from_fn(|at| count[at]))))
+}
+
+pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
+    // Windows cannot open a directory as a file.
+    if cfg!(unix) { File::open(directory)?.sync_all() } else { Ok(()) }
+}

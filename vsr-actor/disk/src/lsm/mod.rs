@@ -1,0 +1,220 @@
+//! The engine on disk.
+
+mod expiry;
+mod files;
+mod shelf;
+
+pub use shelf::DirectoryShelf;
+
+use crate::{Bytes, Change, Engine, EngineError, Expired, KEY_BYTES_MAX, Scan, checked, lock};
+use expiry::Expiry;
+use files::Files;
+use lsm_tree::{AbstractTree, AnyTree, Guard, SeqNo, compaction::Leveled};
+use std::{
+    array, fmt,
+    path::PathBuf,
+    sync::{Arc, Mutex, PoisonError, RwLock, Weak},
+};
+
+/// Reads see the newest commit, and compaction keeps no older value. A scan holds on to its files by itself.
+const NEWEST: SeqNo = SeqNo::MAX;
+
+/// A commit waits while this many are not compacted. Each slows down reads, and a manifest holds at most 255.
+const RUNS_MAX: usize = 12;
+
+/// An [`Engine`] in a directory, on the crate `lsm-tree`. The caller must make sure that only one uses the
+/// directory at a time.
+///
+/// After a failed write, the engine opens its files again. That frees the space of the unfinished write, and
+/// ends all scans with [`EngineError::Closed`].
+pub struct LsmEngine {
+    files: Arc<Files>,
+    expiry: Arc<Expiry>,
+    /// `None` if opening it again has failed.
+    tree: RwLock<Option<AnyTree>>,
+    scans: Mutex<Vec<Weak<Mutex<Option<Scan>>>>>,
+    /// Writes share this lock, and `reopen` takes it. With only the lock of `tree`, reads would wait for the
+    /// compaction that `reopen` waits for.
+    writing: RwLock<()>,
+    compacting: Mutex<()>,
+}
+
+impl LsmEngine {
+    /// Creates an engine without records in a new directory, whose parent must exist. It caches up to
+    /// `cache_bytes` of its files.
+    ///
+    /// # Errors
+    /// If the directory exists already, or cannot be written. A directory that this call has left behind, after an
+    /// error or a crash, must be deleted.
+    pub fn create(directory: impl Into<PathBuf>, cache_bytes: u64) -> Result<Self, EngineError> {
+        Self::new(directory.into(), cache_bytes, Files::create)
+    }
+
+    /// Opens the directory of an earlier engine. It reads a few blocks of each file, so later reads may still find
+    /// damage.
+    ///
+    /// # Errors
+    /// If the directory cannot be read, or is missing, empty or damaged.
+    pub fn open(directory: impl Into<PathBuf>, cache_bytes: u64) -> Result<Self, EngineError> {
+        Self::new(directory.into(), cache_bytes, Files::open)
+    }
+
+    fn new(
+        directory: PathBuf,
+        cache_bytes: u64,
+        open: fn(&Files) -> Result<AnyTree, EngineError>,
+    ) -> Result<Self, EngineError> {
+        let expiry = Arc::new(Expiry::default());
+        let files = Arc::new(Files { directory, cache_bytes, expiry: expiry.clone() });
+        let tree = RwLock::new(Some(open(&files)?));
+        Ok(Self {
+            files,
+            expiry,
+            tree,
+            scans: Mutex::default(),
+            writing: RwLock::default(),
+            compacting: Mutex::default(),
+        })
+    }
+
+    fn read<T>(&self, read: impl FnOnce(&AnyTree) -> lsm_tree::Result<T>) -> Result<T, EngineError> {
+        let tree = self.tree.read().unwrap_or_else(PoisonError::into_inner);
+        let failed = || {
+            self.files.error(lsm_tree::Error::Io(std::io::Error::other(
+                "it could not be opened again after a failed write",
+            )))
+        };
+        read(tree.as_ref().ok_or_else(failed)?).map_err(|error| self.files.error(error))
+    }
+
+    fn write<T>(&self, write: impl FnOnce(&AnyTree) -> lsm_tree::Result<T>) -> Result<T, EngineError> {
+        let written = {
+            let _writing = self.writing.read().unwrap_or_else(PoisonError::into_inner);
+            let tree = self.read(|tree| Ok(tree.clone()));
+            tree.and_then(|tree| write(&tree).map_err(|error| self.files.error(error)))
+        };
+        if written.is_err() {
+            self.reopen()?;
+        }
+        written
+    }
+
+    /// `lsm-tree` deletes the files of a failed write only when it is opened, so a full disk would stay full.
+    fn reopen(&self) -> Result<(), EngineError> {
+        let _writing = self.writing.write().unwrap_or_else(PoisonError::into_inner);
+        let mut tree = self.tree.write().unwrap_or_else(PoisonError::into_inner);
+        self.close_scans();
+        *tree = None;
+        *tree = Some(self.files.open()?);
+        Ok(())
+    }
+
+    /// A scan reads and deletes replaced files by their names, which the next tree may give to new files.
+    fn close_scans(&self) {
+        for scan in lock(&self.scans).drain(..).filter_map(|scan| scan.upgrade()) {
+            *lock(&scan) = None;
+        }
+    }
+}
+
+impl Engine for LsmEngine {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        if !(1..=KEY_BYTES_MAX).contains(&key.len()) {
+            return Ok(None);
+        }
+        // The value is copied, because it would keep its whole block in memory.
+        self.read(|tree| Ok(tree.get(key, NEWEST)?.map(|value| Bytes::from(&*value))))
+    }
+
+    fn scan(&self, from: &[u8]) -> Scan {
+        let (files, shared) = (self.files.clone(), Arc::new(Mutex::new(None::<Scan>)));
+        // `lsm-tree` panics at a bound that cannot be a key.
+        let (start, from) = (&from[..from.len().min(KEY_BYTES_MAX)], Bytes::from(from));
+        let opened = self.read(|tree| {
+            let records =
+                if start.is_empty() { tree.iter(NEWEST, None) } else { tree.range(start.., NEWEST, None) };
+            let records = records.map(move |record| match record.into_inner() {
+                Ok((key, value)) => Ok((Bytes::from(&*key), Bytes::from(&*value))),
+                Err(error) => Err(files.error(error)),
+            });
+            *lock(&shared) =
+                Some(Box::new(records.skip_while(move |it| it.as_ref().is_ok_and(|it| it.0 < from))));
+            let mut scans = lock(&self.scans);
+            scans.retain(|scan| scan.strong_count() > 0);
+            scans.push(Arc::downgrade(&shared));
+            Ok(())
+        });
+        match opened {
+            Ok(()) => Box::new(OpenScan(Some(shared))),
+            Err(error) => Box::new(std::iter::once(Err(error))),
+        }
+    }
+
+    fn commit(&self, changes: &mut dyn Iterator<Item = Change>) -> Result<(), EngineError> {
+        let mut changes = checked(changes).peekable();
+        if changes.peek().is_none() {
+            return Ok(());
+        }
+        self.write(|tree| {
+            while tree.l0_run_count() >= RUNS_MAX {
+                let _compacting = lock(&self.compacting);
+                tree.compact(Arc::new(Leveled::default()), NEWEST)?;
+            }
+            let mut ingestion = tree.ingestion()?;
+            changes.try_for_each(|(key, value)| match value {
+                Some(value) => ingestion.write(&*key, &*value),
+                None => ingestion.write_tombstone(&*key),
+            })?;
+            ingestion.finish()
+        })
+    }
+
+    fn compact(&self, expired: &Expired) -> Result<bool, EngineError> {
+        lock(&self.expiry.0).clone_from(&expired.records);
+        self.write(|tree| {
+            let _compacting = lock(&self.compacting);
+            let shape =
+                || (tree.disk_space(), array::from_fn::<_, 7, _>(|level| tree.level_table_count(level)));
+            let before = shape();
+            for range in &expired.ranges {
+                tree.drop_range(&*range.start..&*range.end)?;
+            }
+            tree.compact(Arc::new(Leveled::default()), NEWEST)?;
+            Ok(shape() != before)
+        })
+    }
+}
+
+/// A scan that the engine can close.
+struct OpenScan(Option<Arc<Mutex<Option<Scan>>>>);
+
+impl Iterator for OpenScan {
+    type Item = Result<(Bytes, Bytes), EngineError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let next = lock(self.0.as_ref()?).as_mut().map_or(Some(Err(EngineError::Closed)), Iterator::next);
+        if !matches!(next, Some(Ok(_))) {
+            *self = Self(None);
+        }
+        next
+    }
+}
+
+impl Drop for OpenScan {
+    fn drop(&mut self) {
+        // Under the lock, so that `close_scans` waits until the scan has deleted its files.
+        self.0.iter().for_each(|scan| *lock(scan) = None);
+    }
+}
+
+impl Drop for LsmEngine {
+    fn drop(&mut self) {
+        self.close_scans();
+    }
+}
+
+impl fmt::Debug for LsmEngine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("LsmEngine").field(&self.files.directory).finish()
+    }
+}

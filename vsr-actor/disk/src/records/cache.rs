@@ -1,0 +1,38 @@
+//! Keeps the most useful records in memory.
+
+use crate::Bytes;
+use quick_cache::{Weighter, unsync};
+
+/// The memory of an entry apart from its key and its value.
+const ENTRY_BYTES: u64 = 144;
+
+/// A record that would take more than this share of the cache is not kept.
+const ENTRY_SHARE: u64 = 8;
+
+#[derive(Clone)]
+struct Size;
+
+impl Weighter<Bytes, Bytes> for Size {
+    fn weight(&self, key: &Bytes, value: &Bytes) -> u64 {
+        ENTRY_BYTES + (key.len() + value.len()) as u64
+    }
+}
+
+pub(super) struct Cache(unsync::Cache<Bytes, Bytes, Size>);
+
+impl Cache {
+    pub(super) fn new(bytes: u64) -> Self {
+        Self(unsync::Cache::with_weighter((bytes / (4 * ENTRY_BYTES)) as usize + 1, bytes, Size))
+    }
+
+    pub(super) fn get(&self, key: &[u8]) -> Option<Bytes> {
+        self.0.get(key).cloned()
+    }
+
+    pub(super) fn set(&mut self, key: &Bytes, value: Option<&Bytes>) {
+        match value.filter(|value| Size.weight(key, value) <= self.0.capacity() / ENTRY_SHARE) {
+            Some(value) => self.0.insert(key.clone(), value.clone()),
+            None => drop(self.0.remove(key)),
+        }
+    }
+}

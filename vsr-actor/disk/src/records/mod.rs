@@ -1,0 +1,390 @@
+//! The records of one replica, as of its newest durable checkpoint.
+//!
+//! A checkpoint takes four steps, and a crash may follow each:
+//! 1. [`Records::prepare`] adds up the changes, and the replica stores them [in a snapshot](Checkpoint::write).
+//! 2. The replica's log names that snapshot. This is the only commit point.
+//! 3. [`Checkpoint::publish`] shows the changes to readers.
+//! 4. [`Records::flush`] commits them to the engine, with the checkpoint's number.
+//!
+//! So the engine is never ahead of the log, and at most one checkpoint behind. A start needs no free space, because
+//! it reads that one from the snapshot.
+
+mod cache;
+mod checkpoint;
+mod ledger;
+mod merge;
+mod stream;
+mod whole;
+
+pub use checkpoint::Checkpoint;
+pub use ledger::{Class, Keep, LOG_TABLE, Ledger, Sum, time_of};
+pub use merge::{Changes, merge};
+pub use stream::Stream;
+pub use whole::Whole;
+
+use crate::{Bytes, Change, Engine, EngineError, Shelf, lock};
+use cache::Cache;
+use std::{
+    fmt, iter,
+    panic::RefUnwindSafe,
+    sync::{
+        Arc, Mutex, OnceLock, Weak,
+        atomic::{AtomicU64, Ordering::SeqCst},
+    },
+};
+
+/// The only table whose records are cached. The others are rarely read twice.
+pub const CACHED_TABLE: u8 = 1;
+
+/// The engine has the number of its checkpoint under this key. Table 0 is not part of the records.
+const NUMBER_KEY: [u8; 1] = [0];
+const FIRST_KEY: [u8; 1] = [1];
+
+/// How often a read is tried after an error that may pass.
+const ATTEMPTS: usize = 3;
+
+type Verified = Changes<'static, Arc<EngineError>>;
+
+/// Where records are kept, and how much memory they may use.
+#[derive(Clone, Debug)]
+pub struct Home {
+    /// The engines.
+    pub shelf: Arc<dyn Shelf>,
+    /// The size of each of the two caches: for records, and for the engine's blocks.
+    pub cache_bytes: u64,
+}
+
+/// Why a read has no result. Neither says anything about the record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ReadError {
+    /// The reader's view is older than the records now are, or they were closed.
+    #[error("the stored records were replaced during a read")]
+    Outdated,
+    /// See [`Records::fault`].
+    #[error("the stored records cannot be read: the replica's log has the reason")]
+    Failed,
+}
+
+/// Sorted records that change by checkpoints. Its methods may block, unless they say otherwise.
+///
+/// A reader passes its `view`: the number of the newest checkpoint whose changes it expects or has in memory.
+pub struct Records {
+    home: Home,
+    name: u64,
+    /// `None` once closed.
+    current: Mutex<Option<Arc<Current>>>,
+    /// The number in `current`. It is stored before the cache learns of that checkpoint.
+    newest: AtomicU64,
+    /// The same, once the cache has.
+    published: AtomicU64,
+    cache: Mutex<Cache>,
+    /// Held while `current` is replaced. It has the checkpoint that was published last.
+    changing: Mutex<Weak<Checkpoint>>,
+    flushing: Mutex<()>,
+    fault: OnceLock<Arc<EngineError>>,
+    damage: OnceLock<Arc<EngineError>>,
+}
+
+#[derive(Clone, Default)]
+struct Current {
+    number: u64,
+    ledger: Arc<Ledger>,
+    /// The changes that the engine may not have yet.
+    pending: Option<Arc<Vec<Change>>>,
+    /// `None` before the first flush.
+    engine: Option<Arc<dyn Engine>>,
+}
+
+impl Current {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
+        let pending = self.pending.as_deref().map_or(&[][..], Vec::as_slice);
+        let value = match (pending.binary_search_by(|(own, _)| own[..].cmp(key)), &self.engine) {
+            (Ok(at), _) => pending[at].1.clone(),
+            (Err(_), Some(engine)) => engine.get(key)?,
+            (Err(_), None) => None,
+        };
+        Ok(value.filter(|value| !self.ledger.has_expired(key, value)))
+    }
+
+    /// Has no deletions.
+    fn scan(&self, from: &[u8]) -> Changes<'static, EngineError> {
+        let stored = self.engine.as_ref().map(|engine| engine.scan(from)).into_iter().flatten();
+        let (pending, ledger) = (self.pending.clone().unwrap_or_default(), self.ledger.clone());
+        let indexes = pending.partition_point(|(key, _)| key[..] < *from)..pending.len();
+        let stored = Box::new(stored.map(|record| record.map(|(key, value)| (key, Some(value)))));
+        Box::new(merge(indexes.map(move |at| pending[at].clone()), stored).filter(
+            move |record| match record {
+                Ok((key, value)) => value.as_ref().is_some_and(|value| !ledger.has_expired(key, value)),
+                Err(_) => true,
+            },
+        ))
+    }
+}
+
+impl Records {
+    /// Creates empty records under a random name, without accessing the shelf.
+    #[must_use]
+    pub fn new(home: Home, name: u64) -> Arc<Self> {
+        Self::with(home, name, Current::default())
+    }
+
+    fn with(home: Home, name: u64, current: Current) -> Arc<Self> {
+        Arc::new(Self {
+            name,
+            newest: current.number.into(),
+            published: current.number.into(),
+            current: Mutex::new(Some(Arc::new(current))),
+            cache: Mutex::new(Cache::new(home.cache_bytes)),
+            changing: Mutex::default(),
+            flushing: Mutex::default(),
+            fault: OnceLock::new(),
+            damage: OnceLock::new(),
+            home,
+        })
+    }
+
+    /// Returns the name of the engine.
+    #[must_use]
+    pub fn name(&self) -> u64 {
+        self.name
+    }
+
+    /// Returns the number of the checkpoint whose changes readers need not keep in memory any more. It does not block.
+    #[must_use]
+    pub fn published(&self) -> u64 {
+        self.published.load(SeqCst)
+    }
+
+    /// Returns the number and the ledger of the published checkpoint, unless another is being published. It does not
+    /// block.
+    #[must_use]
+    pub fn ledger(&self) -> Option<(u64, Arc<Ledger>)> {
+        self.current(self.published()).ok().map(|current| (current.number, current.ledger.clone()))
+    }
+
+    /// Returns the error after which the replica must stop.
+    #[must_use]
+    pub fn fault(&self) -> Option<&Arc<EngineError>> {
+        self.fault.get()
+    }
+
+    /// Returns damage that compaction or a scan of all records has found, and that no operation has needed so far.
+    #[must_use]
+    pub fn damage(&self) -> Option<&Arc<EngineError>> {
+        self.damage.get()
+    }
+
+    /// Makes all further calls fail, and releases the engine once those in progress have returned.
+    pub fn close(&self) {
+        let current = lock(&self.current).take();
+        drop(current);
+    }
+
+    fn current(&self, view: u64) -> Result<Arc<Current>, ReadError> {
+        lock(&self.current).clone().filter(|current| current.number <= view).ok_or(ReadError::Outdated)
+    }
+
+    /// Reports that a record is not what the log says.
+    pub fn report_damage(&self, reason: String) -> ReadError {
+        self.fail(self.damaged(reason))
+    }
+
+    fn damaged(&self, reason: String) -> EngineError {
+        EngineError::Damaged {
+            directory: self.home.shelf.directory().unwrap_or("memory".as_ref()).into(),
+            reason,
+        }
+    }
+
+    fn fail(&self, error: EngineError) -> ReadError {
+        if matches!(error, EngineError::Closed) {
+            return ReadError::Outdated;
+        }
+        if matches!(error, EngineError::Damaged { .. }) {
+            self.home.shelf.mark_damaged(self.name);
+        }
+        drop(self.fault.set(Arc::new(error)));
+        ReadError::Failed
+    }
+
+    fn cached(&self, key: &[u8]) -> Option<Bytes> {
+        lock(&self.cache).get(key)
+    }
+
+    /// Returns a record if it is in the cache. It does not block.
+    #[must_use]
+    pub fn cached_for(&self, key: &[u8], view: u64) -> Option<Bytes> {
+        self.cached(key).filter(|_| self.newest.load(SeqCst) <= view)
+    }
+
+    /// Returns a record, and adds it to the cache.
+    ///
+    /// # Errors
+    /// See [`ReadError`].
+    pub fn get(&self, key: &[u8], view: u64) -> Result<Option<Bytes>, ReadError> {
+        let (value, number) = self.read(key, view)?;
+        if key.first() == Some(&CACHED_TABLE) && value.is_some() {
+            // A newer checkpoint may have passed through the cache during the read.
+            let mut cache = lock(&self.cache);
+            if self.newest.load(SeqCst) == number {
+                cache.set(&key.into(), value.as_ref());
+            }
+        }
+        Ok(value)
+    }
+
+    /// Returns a record, and the checkpoint that it is from.
+    fn read(&self, key: &[u8], view: u64) -> Result<(Option<Bytes>, u64), ReadError> {
+        let mut attempts = 0;
+        loop {
+            let current = self.current(view)?;
+            let read = current.get(key);
+            attempts += 1;
+            match read {
+                // The engine may have been flushed beyond `current`.
+                _ if self.newest.load(SeqCst) > view => return Err(ReadError::Outdated),
+                Ok(value) => return Ok((value, current.number)),
+                Err(EngineError::Io { .. } | EngineError::Closed) if attempts < ATTEMPTS => {}
+                Err(error) => return Err(self.fail(error)),
+            }
+        }
+    }
+
+    /// Returns the checkpoint and a scan of its records that later ones do not change.
+    fn open_scan(
+        &self,
+        from: &[u8],
+        view: u64,
+    ) -> Result<(Arc<Current>, Changes<'static, EngineError>), ReadError> {
+        loop {
+            let current = self.current(view)?;
+            let scan = current.scan(from);
+            if self.newest.load(SeqCst) <= current.number {
+                return Ok((current, scan));
+            }
+        }
+    }
+
+    /// Returns the ledger, and the records from this key on. They end after an error.
+    ///
+    /// # Errors
+    /// See [`ReadError`].
+    pub fn scan(
+        self: &Arc<Self>,
+        from: &[u8],
+        view: u64,
+    ) -> Result<(Arc<Ledger>, Changes<'static, ReadError>), ReadError> {
+        let (current, scan) = self.open_scan(from, view)?;
+        let (records, number, mut scan) = (self.clone(), current.number, Some(scan));
+        let (mut resume_at, mut last, mut attempts) = (Bytes::from(from), None::<Bytes>, 1);
+        let resuming = iter::from_fn(move || {
+            loop {
+                let error = match scan.as_mut()?.next()? {
+                    Ok(record) => {
+                        (last, attempts) = (Some(record.0.clone()), 1);
+                        return Some(Ok(record));
+                    }
+                    Err(error) => error,
+                };
+                (scan, attempts) = (None, attempts + 1);
+                if attempts > ATTEMPTS || !matches!(error, EngineError::Io { .. } | EngineError::Closed) {
+                    return Some(Err(records.fail(error)));
+                }
+                resume_at = last.take().map_or(resume_at.clone(), |key| [&key[..], &[0]].concat().into());
+                match records.open_scan(&resume_at, number) {
+                    Ok((_, again)) => scan = Some(again),
+                    Err(error) => return Some(Err(error)),
+                }
+            }
+        });
+        Ok((current.ledger.clone(), Box::new(resuming)))
+    }
+
+    /// Returns the checkpoint's number, its ledger, and all its records. They end with an error unless they add up
+    /// to the ledger. Damage is noted as [`damage`](Self::damage), and stops nothing. It reads nothing yet.
+    ///
+    /// # Errors
+    /// If the view is outdated.
+    pub fn scan_all(self: &Arc<Self>, view: u64) -> Result<(u64, Arc<Ledger>, Verified), ReadError> {
+        let (current, scan) = self.open_scan(&FIRST_KEY, view)?;
+        let (records, expected, mut sum, mut scan) =
+            (self.clone(), current.ledger.total(), Sum::default(), Some(scan));
+        let verified = iter::from_fn(move || {
+            let error = match scan.as_mut()?.next() {
+                Some(Ok((key, value))) => {
+                    sum = sum.plus(Sum::of(&key, value.as_deref().unwrap_or_default()));
+                    return Some(Ok((key, value)));
+                }
+                Some(Err(error)) => Some(error),
+                None => (sum != expected).then(|| {
+                    records.damaged(format!(
+                        "{} records differ from the {} that were written",
+                        sum.count, expected.count
+                    ))
+                }),
+            };
+            scan = None;
+            let error = Arc::new(error?);
+            if matches!(*error, EngineError::Damaged { .. }) {
+                drop(records.damage.set(error.clone()));
+            }
+            Some(Err(error))
+        });
+        Ok((current.number, current.ledger.clone(), Box::new(verified)))
+    }
+
+    /// Commits the published checkpoint to the engine, unless that has it.
+    ///
+    /// # Errors
+    /// If it must be tried again. Damage is also noted as the [`fault`](Self::fault).
+    pub fn flush(&self) -> Result<(), EngineError> {
+        let _flushing = lock(&self.flushing);
+        let Ok(current) = self.current(u64::MAX) else { return Ok(()) };
+        let Some(pending) = &current.pending else { return Ok(()) };
+        let engine = match &current.engine {
+            Some(engine) => engine.clone(),
+            None => self.home.shelf.create(self.name, self.home.cache_bytes)?,
+        };
+        let mut changes = iter::once(number_record(current.number)).chain(pending.iter().cloned());
+        let committed = engine.commit(&mut changes);
+        copy_of_damage(&committed).into_iter().for_each(|error| _ = self.fail(error));
+        committed?;
+        // No other checkpoint was published meanwhile, because each is prepared after a flush.
+        let flushed = Current { pending: None, engine: Some(engine), ..Current::clone(&current) };
+        lock(&self.current).iter_mut().for_each(|current| *current = Arc::new(flushed.clone()));
+        Ok(())
+    }
+
+    /// Does one step of compaction, and returns whether another may be useful.
+    ///
+    /// # Errors
+    /// If it must be tried again. Damage is also noted as [`damage`](Self::damage), because no call waits for this.
+    pub fn compact(&self) -> Result<bool, EngineError> {
+        let current = self.current(u64::MAX).ok();
+        let Some((engine, expired)) = current.and_then(|it| Some((it.engine.clone()?, it.ledger.expired())))
+        else {
+            return Ok(false);
+        };
+        let compacted = engine.compact(&expired);
+        copy_of_damage(&compacted).into_iter().for_each(|error| drop(self.damage.set(Arc::new(error))));
+        compacted
+    }
+}
+
+fn copy_of_damage<T>(result: &Result<T, EngineError>) -> Option<EngineError> {
+    let Err(EngineError::Damaged { directory, reason }) = result else { return None };
+    Some(EngineError::Damaged { directory: directory.clone(), reason: reason.clone() })
+}
+
+/// Only the errors in it are not, and those never change.
+impl RefUnwindSafe for Records {}
+
+fn number_record(number: u64) -> Change {
+    (NUMBER_KEY.into(), Some(number.to_le_bytes().into()))
+}
+
+impl fmt::Debug for Records {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Records({:016x} at checkpoint {})", self.name, self.published())
+    }
+}

@@ -1,0 +1,132 @@
+//! Serves the stream of a checkpoint in chunks, without a copy of it.
+
+use super::{
+    Changes, Checkpoint,
+    ledger::put_frame,
+    stream::{END, start},
+};
+use crate::{EngineError, lock};
+use std::sync::{
+    Arc, Mutex,
+    atomic::{AtomicUsize, Ordering::Relaxed},
+};
+use vsr_core::{Blob, BlobError, State, StateDigest};
+
+/// The most readers of one checkpoint at a time.
+const CURSORS_MAX: usize = 8;
+
+/// All records of a durable checkpoint, as the bytes of a [`Stream`](super::Stream).
+///
+/// A reader that goes on in order can finish although later checkpoints replace this one, and may repeat its last
+/// read. Any other offset starts a new scan, which is possible only until then.
+#[derive(Debug)]
+pub struct Whole {
+    checkpoint: Arc<Checkpoint>,
+    bytes: u64,
+}
+
+#[derive(Default)]
+pub(super) struct Cursors {
+    /// The one that was used last comes last. One that is being read is not in the list.
+    open: Mutex<Vec<Cursor>>,
+    /// The readers that were announced, and have not begun.
+    expected: AtomicUsize,
+}
+
+struct Cursor {
+    /// The offset of `bytes` in the stream.
+    offset: u64,
+    bytes: Vec<u8>,
+    records: Option<Changes<'static, Arc<EngineError>>>,
+}
+
+impl Checkpoint {
+    /// Returns the stream as a state. Its length and digest follow from the ledger.
+    #[must_use]
+    pub fn whole(self: &Arc<Self>) -> State {
+        let (start, records, mut digest) =
+            (start(&self.header.ledger, &self.head), self.header.ledger.total(), StateDigest::new());
+        digest.update(&start);
+        digest.update(&END);
+        let whole =
+            Whole { checkpoint: self.clone(), bytes: (start.len() + END.len()) as u64 + records.bytes };
+        State::new(Arc::new(whole), digest.finish().wrapping_add(records.hash))
+    }
+
+    fn new_cursor(&self) -> Result<Cursor, BlobError> {
+        let outdated = |_| BlobError::new("a newer checkpoint has replaced the one that was being sent");
+        let (_, ledger, records) = self.records.scan_all(self.header.number).map_err(outdated)?;
+        Ok(Cursor { offset: 0, bytes: start(&ledger, &self.head), records: Some(records) })
+    }
+
+    /// Opens a scan for each reader that has been announced, while that is still possible.
+    pub(super) fn before_replacement(&self) {
+        let expected = self.cursors.expected.load(Relaxed).min(CURSORS_MAX);
+        lock(&self.cursors.open).extend((0..expected).flat_map(|_| self.new_cursor()));
+    }
+}
+
+impl Whole {
+    /// Returns the checkpoint.
+    #[must_use]
+    pub fn checkpoint(&self) -> &Arc<Checkpoint> {
+        &self.checkpoint
+    }
+}
+
+impl Cursor {
+    /// Drops the bytes before `offset`, and reads beyond `end`. So the sum is verified before the last bytes leave.
+    fn advance(&mut self, offset: u64, end: u64) -> Result<(), BlobError> {
+        loop {
+            let passed = (offset - self.offset).min(self.bytes.len() as u64);
+            self.bytes.drain(..passed as usize);
+            self.offset += passed;
+            let Some(records) =
+                self.records.as_mut().filter(|_| self.offset + self.bytes.len() as u64 <= end)
+            else {
+                return Ok(());
+            };
+            match records.next().transpose().map_err(|error| BlobError::new(error.to_string()))? {
+                Some((key, value)) => put_frame(&key, value.as_deref().unwrap_or_default(), &mut self.bytes),
+                None => {
+                    self.bytes.extend(END);
+                    self.records = None;
+                }
+            }
+        }
+    }
+}
+
+impl Blob for Whole {
+    fn len(&self) -> u64 {
+        self.bytes
+    }
+
+    fn read(&self, offset: u64, bytes_max: usize) -> Result<bytes::Bytes, BlobError> {
+        let (offset, cursors) = (offset.min(self.bytes), &self.checkpoint.cursors);
+        self.checkpoint.publish();
+        let nearest = {
+            let mut open = lock(&cursors.open);
+            let usable = open.iter().enumerate().filter(|(_, cursor)| cursor.offset <= offset);
+            usable
+                .max_by_key(|(_, cursor)| cursor.offset)
+                .map(|(index, _)| index)
+                .map(|index| open.remove(index))
+        };
+        let mut cursor = nearest.map_or_else(|| self.checkpoint.new_cursor(), Ok)?;
+        if offset == 0 {
+            let _ = cursors.expected.fetch_update(Relaxed, Relaxed, |count| count.checked_sub(1));
+        }
+        cursor.advance(offset, offset.saturating_add(bytes_max as u64))?;
+        let chunk = bytes::Bytes::copy_from_slice(&cursor.bytes[..cursor.bytes.len().min(bytes_max)]);
+        let mut open = lock(&cursors.open);
+        open.push(cursor);
+        let excess = open.len().saturating_sub(CURSORS_MAX);
+        open.drain(..excess);
+        Ok(chunk)
+    }
+
+    fn will_be_read(&self) {
+        self.checkpoint.cursors.expected.fetch_add(1, Relaxed);
+    }
+}

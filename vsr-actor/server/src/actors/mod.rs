@@ -1,0 +1,114 @@
+//! Servers whose state machine hosts durable actors.
+
+mod commands;
+pub(crate) mod effects;
+mod json;
+pub(crate) mod monitor;
+mod route;
+mod send;
+mod table;
+mod workflows;
+
+use crate::{
+    Program, Server,
+    command_line::Command,
+    replica::handle,
+    settings::{Layer, NoSettings},
+};
+use effects::EffectsTask;
+use std::sync::Arc;
+use vsr_actor::actors::{ActorSystem, ActorTypes, Actors, EffectError, Effects};
+
+impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
+    /// Creates a server for the [actor types](vsr_actor::actors) `T`. The primary runs `effects`, and the
+    /// client port serves [`ActorSystem::remote`].
+    ///
+    /// The binary also gets the commands `actors`, `dead-letters`, `effects` and, if `T` has any, `workflows`. They use
+    /// the [route](Self::route) `/actors`. The metrics and the live page show the actors and their pending work.
+    /// A graceful shutdown first lets the attempts in flight [finish](Effects::shutdown_timeout).
+    ///
+    /// ```no_run
+    /// use vsr_actor::actors::{Actors, Effects};
+    /// use vsr_server::Server;
+    ///
+    /// # use vsr_actor::actors::doc_example::{Account, Mail};
+    /// fn main() -> std::process::ExitCode {
+    ///     let effects = Effects::new().on(|mail: Mail, _| async move { Ok(println!("To: {}", mail.to)) });
+    ///     Server::<Actors<Account>>::with_actors("bank", effects).run()
+    /// }
+    /// ```
+    pub fn with_actors(name: &'static str, effects: Effects) -> Self {
+        let mut server = Self::new(name, Actors::default);
+        server.program.actors = Some(|replica| {
+            let client = handle::<Actors<T, VERSION>>(replica).client();
+            Box::pin(async move { Some(client.read_stale(Actors::stats).await.ok()?.value) })
+        });
+        server.effects = Some(EffectsTask::new::<T, VERSION>(effects));
+        server.routes.push((
+            route::PATH,
+            Arc::new(|app, replica, body| {
+                let system = ActorSystem::new(handle::<Actors<T, VERSION>>(replica).client());
+                let names = app.effects.iter().flat_map(|task| task.effects.names()).collect();
+                Box::pin(route::answer(
+                    app.program.clone(),
+                    route::Group { system, names, send: send::send::<T> },
+                    body,
+                ))
+            }),
+        ));
+        server.commands.extend(workflows::command::<T, VERSION, NoSettings>(None));
+        server
+            .command("actors", commands::actors)
+            .command("dead-letters", commands::dead_letters)
+            .command("effects", commands::effects)
+    }
+
+    /// Like [`with_actors`](Self::with_actors), for effects that need settings, such as the URL of a receiver.
+    ///
+    /// `serve`, `dev` and `workflows check` get the flags of `S`, and call `effects` with them once. `serve` also reads
+    /// them from the environment and the configuration file. If `effects` fails, the process prints the error and exits with
+    /// code 2. It is called within a tokio runtime only in [`dev`](Program::is_dev). A program that calls
+    /// [`start`](Self::start) has parsed its own flags, and uses `with_actors`.
+    ///
+    /// ```no_run
+    /// use vsr_actor::actors::{Actors, EffectError, Effects};
+    /// use vsr_server::{Program, Server, settings::Layer};
+    ///
+    /// # use vsr_actor::actors::doc_example::{Account, Mail};
+    /// #[derive(clap::Args, Default, serde::Deserialize)]
+    /// #[serde(rename_all = "kebab-case")]
+    /// struct MailSettings {
+    ///     /// The sender of all mails.
+    ///     #[arg(long)]
+    ///     mail_from: Option<String>,
+    /// }
+    ///
+    /// impl Layer for MailSettings {
+    ///     fn over(self, lower: Self) -> Self {
+    ///         Self { mail_from: self.mail_from.or(lower.mail_from) }
+    ///     }
+    /// }
+    ///
+    /// fn effects(_: &Program, settings: MailSettings) -> Result<Effects, EffectError> {
+    ///     let from = settings.mail_from.ok_or("--mail-from is missing")?;
+    ///     Ok(Effects::new().on(move |mail: Mail, _| {
+    ///         let text = format!("From: {from}\nTo: {}", mail.to);
+    ///         async move { Ok(println!("{text}")) }
+    ///     }))
+    /// }
+    ///
+    /// fn main() -> std::process::ExitCode {
+    ///     Server::<Actors<Account>>::with_effects_from("bank", effects).run()
+    /// }
+    /// ```
+    pub fn with_effects_from<S: Layer + 'static>(
+        name: &'static str,
+        effects: impl Fn(&Program, S) -> Result<Effects, EffectError> + Send + Sync + 'static,
+    ) -> Self {
+        let mut server = Self::with_actors(name, Effects::new());
+        let effects = Arc::new(effects);
+        server.commands.extend(Command::with_effects_from(effects.clone()));
+        server.commands.extend(workflows::command::<T, VERSION, S>(Some(effects)));
+        server
+    }
+}

@@ -1,0 +1,261 @@
+//! The command line: a table of commands, of which the application can add or replace any.
+
+mod run_replicas;
+
+pub(crate) use run_replicas::{MakeEffects, with_effects};
+
+use crate::{
+    AdminClient, AdminError, Program, backup,
+    machine::App,
+    members::{MemberChange, UNKNOWN_CHANGE},
+    offline::{self, ForceFlags, Restore},
+    process::{self, Level, StopSignal},
+    program::print,
+    progress,
+    settings::{ActorSettings, NoSettings, VersionSettings},
+    top,
+};
+use clap::{ArgMatches, Args, Subcommand};
+use std::{env, error::Error, path::PathBuf, process::ExitCode, sync::Arc};
+
+type Handler = Arc<dyn Fn(&Arc<App>, &ArgMatches) -> ExitCode + Send + Sync>;
+type Outcome = Result<(), Box<dyn Error>>;
+
+/// A subcommand.
+#[derive(Clone)]
+pub(crate) struct Command {
+    name: &'static str,
+    flags: fn(clap::Command) -> clap::Command,
+    run: Handler,
+}
+
+impl Command {
+    pub(crate) fn new<A: Args>(
+        name: &'static str,
+        run: impl Fn(&Arc<App>, A) -> ExitCode + Send + Sync + 'static,
+    ) -> Self {
+        let run = move |app: &Arc<App>, matches: &ArgMatches| match A::from_arg_matches(matches) {
+            Ok(flags) => run(app, flags),
+            Err(error) => error.exit(),
+        };
+        Self { name, flags: A::augment_args, run: Arc::new(run) }
+    }
+
+    /// A command that logs only warnings.
+    fn quiet<A: Args + 'static, F: Future<Output = Outcome> + 'static>(
+        name: &'static str,
+        run: fn(Arc<App>, A) -> F,
+    ) -> Self {
+        Self::new(name, move |app, flags| {
+            let work: std::pin::Pin<Box<dyn Future<Output = Outcome>>> = Box::pin(run(app.clone(), flags));
+            process::run(&app.program, Level::WARN, work)
+        })
+    }
+}
+
+/// Parses the arguments of this process, runs the command, and returns the exit code.
+pub(crate) fn run(app: &Arc<App>, own: &[Command]) -> ExitCode {
+    let mut commands = vec![
+        Command::dev::<NoSettings>(None),
+        match app.program.actors {
+            Some(_) => Command::serve::<ActorSettings, NoSettings>(None),
+            None => Command::serve::<VersionSettings, NoSettings>(None),
+        },
+        Command::new("members", members),
+        Command::quiet("top", top),
+        Command::quiet("backup", backup),
+        Command::quiet("verify", verify),
+        Command::quiet("restore", restore),
+        Command::quiet("inspect", inspect),
+        Command::quiet("force", force),
+    ];
+    for command in own.iter().cloned() {
+        match commands.iter_mut().find(|known| known.name == command.name) {
+            Some(known) => *known = command,
+            None => commands.push(command),
+        }
+    }
+    let Program { name, about, version, .. } = app.program;
+    let mut line = clap::Command::new(name).subcommand_required(true).arg_required_else_help(true);
+    line = line.subcommands(commands.iter().map(|it| (it.flags)(clap::Command::new(it.name))));
+    line = line.about(about.unwrap_or("A replicated service"));
+    if let Some(version) = version {
+        line = line.version(version);
+    }
+    let mut words: Vec<_> = env::args_os().collect();
+    if let Some(demo) = &app.demo {
+        line = line.mut_subcommand("dev", |dev| demo.flags(dev));
+        words.extend((words.len() == 1).then(|| "dev".into()));
+    }
+    let matches = line.get_matches_from(words);
+    let chosen = commands.iter().find_map(|it| Some((it, matches.subcommand_matches(it.name)?)));
+    let (command, flags) = chosen.expect("clap requires a subcommand");
+    (command.run)(app, flags)
+}
+
+/// Lists or changes the members of a running group, or activates a version.
+///
+/// Changes go to the primary. --admin may list several admin ports, separated by commas, and the command
+/// finds the primary among them. They must be on this machine, unless they have TLS and a token. If the
+/// replicas require an admin token, set VSR_ADMIN_TOKEN.
+#[derive(Args)]
+struct MembersCommand {
+    #[command(subcommand)]
+    action: MembersAction,
+    #[command(flatten)]
+    client: AdminClient,
+}
+
+#[derive(Subcommand)]
+enum MembersAction {
+    /// Lists the members with their versions, and the replicas that wait to join.
+    List,
+    #[command(flatten)]
+    Change(MemberChange),
+    /// Activates a version of the state machine. Older binaries cannot run in the group afterwards.
+    Activate {
+        /// A version that the binaries of all reachable members offer.
+        version: u32,
+    },
+}
+
+fn members(app: &Arc<App>, MembersCommand { action, client }: MembersCommand) -> ExitCode {
+    // Advice names the command that the operator is using, even if the application has another way.
+    let program = app.program.without_renaming();
+    process::run(&program, Level::WARN, async {
+        let spinner = progress::spinner("waiting for the group");
+        let (mut failures, mut of_a_backup) = (Vec::new(), None);
+        for address in client.address(&program)?.split(',') {
+            let client = AdminClient { admin: Some(address.trim().to_owned()), ..client.clone() };
+            let answer = match &action {
+                MembersAction::List => client.read(&program, "/members").await,
+                MembersAction::Change(change) => client.call(&program, "/members", change.to_string()).await,
+                MembersAction::Activate { version } => {
+                    client.call(&program, "/members", format!("activate {version}")).await
+                }
+            };
+            match answer {
+                Ok(text) if text.contains(crate::versions::ASK_THE_PRIMARY) => {
+                    _ = of_a_backup.get_or_insert(text)
+                }
+                Ok(text) => {
+                    drop(spinner);
+                    print(&text);
+                    return Ok(());
+                }
+                Err(_) if of_a_backup.is_some() => {}
+                // The change may have been made, and only the operator knows whether to repeat it.
+                Err(error @ AdminError::NoAnswer { .. }) => return Err(error.into()),
+                Err(error @ AdminError::Refused { is_final: true, .. }) => return Err(error.into()),
+                Err(AdminError::Refused { address, reason, .. }) if reason.starts_with(UNKNOWN_CHANGE) => {
+                    failures
+                        .push(format!("{address}: its binary is too old for this command: upgrade it first"));
+                }
+                Err(error) => failures.push(error.to_string()),
+            }
+        }
+        drop(spinner);
+        of_a_backup.map(|text| print(&text)).ok_or_else(|| failures.join("\n       ").into())
+    })
+}
+
+/// Shows the replicas, throughput, latency and recent events of a running group.
+///
+/// The primary has the most information about the other replicas.
+#[derive(Args)]
+struct TopCommand {
+    #[command(flatten)]
+    client: AdminClient,
+    /// Prints the current state once and exits.
+    #[arg(long)]
+    once: bool,
+}
+
+async fn top(app: Arc<App>, TopCommand { client, once }: TopCommand) -> Outcome {
+    let address = client.address(&app.program)?;
+    let mut stop = StopSignal::new()?;
+    tokio::select! {
+        ended = top::run(&address, &client.tls, once) => Ok(ended?),
+        stopped = stop.received() => Ok(stopped?),
+    }
+}
+
+/// Saves the state of a running group to a new file.
+///
+/// The group keeps serving clients. The replica must be on this machine, unless its admin port has TLS and a
+/// token. If it requires an admin token, set VSR_ADMIN_TOKEN.
+#[derive(Args)]
+struct BackupCommand {
+    /// The file to create; `-` streams the backup to standard output.
+    #[arg(long, value_name = "FILE")]
+    to: PathBuf,
+    #[command(flatten)]
+    client: AdminClient,
+}
+
+async fn backup(app: Arc<App>, BackupCommand { to, client }: BackupCommand) -> Outcome {
+    let (address, secret) = (client.address(&app.program)?, app.program.admin_secret());
+    let mut stop = StopSignal::new()?;
+    let summary = tokio::select! {
+        fetched = backup::fetch_with(&address, &client.tls, secret.as_deref(), &to) => fetched?,
+        // Dropping the future removes the partial file.
+        _ = stop.received() => return Err("interrupted by a signal: there is no backup".into()),
+    };
+    if backup::is_stream(&to) {
+        eprintln!("{}", app.program.message(&summary));
+    } else {
+        print(&format!("{summary}\n"));
+    }
+    Ok(())
+}
+
+/// Checks a backup file and prints a summary of its contents.
+#[derive(Args)]
+struct VerifyCommand {
+    /// The backup; `-` reads it from standard input.
+    file: PathBuf,
+}
+
+async fn verify(app: Arc<App>, VerifyCommand { file }: VerifyCommand) -> Outcome {
+    print(&format!("{}\n", backup::verify(&*app.machine, &file)?));
+    Ok(())
+}
+
+/// Creates a new group of one replica from a backup. The original group is not affected.
+#[derive(Args)]
+struct RestoreCommand {
+    #[command(flatten)]
+    flags: Restore,
+}
+
+async fn restore(app: Arc<App>, RestoreCommand { flags }: RestoreCommand) -> Outcome {
+    print(&format!("{}\n", offline::restore(&app, flags).await?));
+    Ok(())
+}
+
+/// Describes the data directory of a stopped replica, without changing it.
+#[derive(Args)]
+struct InspectCommand {
+    /// The data directory.
+    #[arg(long, value_name = "DIR")]
+    data: PathBuf,
+}
+
+async fn inspect(_: Arc<App>, InspectCommand { data }: InspectCommand) -> Outcome {
+    print(&offline::inspect(&data)?);
+    Ok(())
+}
+
+/// Makes a surviving replica a group of one, after a majority is permanently lost.
+///
+/// With --from, creates a new group from a snapshot or a copy of a data directory instead.
+#[derive(Args)]
+struct ForceCommand {
+    #[command(flatten)]
+    flags: ForceFlags,
+}
+
+async fn force(app: Arc<App>, ForceCommand { flags }: ForceCommand) -> Outcome {
+    print(&format!("{}\n", flags.run(&app).await?));
+    Ok(())
+}

@@ -1,0 +1,31 @@
+//! The settings of a replica, from flags, the environment and a TOML file, in this order of precedence.
+
+mod client_port;
+mod durability;
+mod error;
+mod flags;
+mod host_name;
+mod layer;
+mod loading;
+mod options;
+pub(crate) mod paths;
+mod peers;
+mod redact;
+pub(crate) mod secrets;
+mod service_links;
+mod upgrades;
+
+pub use client_port::ClientPortSettings;
+pub use durability::{DurabilityError, StoredWhen};
+pub use error::OptionsError;
+pub use flags::Settings;
+pub use layer::Layer;
+pub use loading::refuse_empty_variable;
+pub use options::Options;
+pub(crate) use peers::cluster_of;
+pub use peers::{Peer, PeerError};
+pub use secrets::{parse_password, read_password};
+pub(crate) use upgrades::{ActorSettings, NoSettings, Overrides, VersionSettings, WithOwn};
+
+#[cfg(test)]
+mod tests;

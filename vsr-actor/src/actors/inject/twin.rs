@@ -1,0 +1,229 @@
+//! A second copy of a replica's actors, which keeps them in an engine as a replica with a disk does.
+//!
+//! Between two results it draws a step of a checkpoint, a failure of one, a crash, a transfer or a backup. Its cache
+//! has a drawn size, from 0, and its reads fail now and then. It must always equal the copy that has everything in
+//! memory.
+
+use super::faulty_disk::{Faults, FaultyShelf};
+use crate::{
+    Commit, Snapshot,
+    actors::{
+        ActorId, ActorTypes, Actors,
+        limits::nanoseconds,
+        state::{State, layers::idempotency_key},
+    },
+    encoding::on_disk::{Failed, OnDisk, Plan, ReadError},
+};
+use std::sync::{Arc, atomic::Ordering::Relaxed};
+use vsr_core::StateDigest;
+use vsr_disk::{Checkpoint, Home, MemoryShelf};
+
+/// Records are read again after this many failures in a row.
+const SURVIVED_FAILURES: u64 = 2;
+
+pub struct Twin<T, const VERSION: u32> {
+    pub actors: Actors<T, VERSION>,
+    home: Home,
+    faults: Arc<Faults>,
+    /// The durable snapshot, and the results behind it.
+    snapshot: Vec<u8>,
+    log: Vec<(Commit, Vec<u8>)>,
+    durable: Option<Arc<Checkpoint>>,
+    /// The next checkpoint, and how many results of `log` it covers.
+    next: Option<(Next, usize)>,
+}
+
+enum Next {
+    Frozen(Plan),
+    Written(Arc<Checkpoint>, Vec<u8>),
+}
+
+impl<T: ActorTypes, const VERSION: u32> Twin<T, VERSION> {
+    /// Starts from a whole snapshot of `original`, as a migration does.
+    pub fn of(original: &Actors<T, VERSION>, seed: u64) -> Result<Self, Failed> {
+        let faults = Arc::new(Faults::new(seed));
+        let shelf = Arc::new(FaultyShelf(MemoryShelf::default(), faults.clone()));
+        let home = Home { shelf, cache_bytes: [0, 0, 3000, 1 << 20][faults.below(4) as usize] };
+        let mut twin = Self {
+            actors: Actors::default(),
+            home,
+            faults,
+            snapshot: Vec::new(),
+            log: Vec::new(),
+            durable: None,
+            next: None,
+        };
+        original.snapshot().write(&mut twin.snapshot)?;
+        twin.restart()?;
+        Ok(twin)
+    }
+
+    /// Follows a result that `original` has applied. Returns the name of what has happened to it then, if anything.
+    pub fn apply(
+        &mut self,
+        commit: &Commit,
+        result: &[u8],
+        original: &Actors<T, VERSION>,
+    ) -> Result<Option<&'static str>, Failed> {
+        self.actors.listed.take();
+        self.actors.state.apply(commit, result, None)?;
+        self.log.push((*commit, result.to_vec()));
+        let (own, other) = (&self.actors.state, &original.state);
+        let [first, other_first] = [own, other].map(|it| it.store.first_due());
+        if other_first.is_some_and(|due| first.is_none_or(|own| own > due)) {
+            return Err(format!("it wants a tick at {first:?}, but a timer is due at {other_first:?}").into());
+        }
+        if own.head.last_tick == commit.timestamp
+            && first != other_first
+            && first <= Some(commit.timestamp)
+            && first.is_some()
+        {
+            return Err(format!("a tick has left it waiting for {first:?}, when no timer is due").into());
+        }
+        Ok(Some(match self.faults.below(24) {
+            0..=9 => return self.advance(),
+            10 => return Ok(self.next.take().map(|_| "checkpoint failed")),
+            11..=13 => return Ok(self.settle()),
+            14 => {
+                let step = if self.next.is_some() {
+                    "crash during a checkpoint"
+                } else {
+                    "crash after a checkpoint"
+                };
+                self.restart().map(|()| step)?
+            }
+            15 => return self.transfer(),
+            16 => self.back_up(other).map(|()| "backup from disk")?,
+            17..=19 => return self.compare_with_faults(other),
+            _ => return Ok(None),
+        }))
+    }
+
+    fn restart(&mut self) -> Result<(), Failed> {
+        self.faults.run_max.store(0, Relaxed);
+        self.actors.records().inspect(|records| records.close());
+        (self.actors, self.next) = (Actors::default(), None);
+        let is_checkpoint = self.snapshot.starts_with(&Checkpoint::MAGIC);
+        self.durable =
+            is_checkpoint.then(|| Checkpoint::open(&self.home, &mut &self.snapshot[..], true)).transpose()?;
+        self.actors.attach(self.home.clone(), self.durable.clone());
+        self.actors.restore(&mut &self.snapshot[..])?;
+        for (commit, result) in &self.log {
+            self.actors.state.apply(commit, result, None)?;
+        }
+        self.faults.run_max.store(SURVIVED_FAILURES, Relaxed);
+        Ok(())
+    }
+
+    /// Takes the next step towards a durable checkpoint.
+    fn advance(&mut self) -> Result<Option<&'static str>, Failed> {
+        match self.next.take() {
+            None => self.next = self.actors.checkpoint().map(|plan| (Next::Frozen(plan), self.log.len())),
+            Some((Next::Frozen(plan), covered)) => {
+                self.durable.iter().for_each(Checkpoint::publish);
+                let (planned, mut bytes) = (plan(), Vec::new());
+                if let Some(fault) = self.actors.records().and_then(|records| records.fault()) {
+                    return Err(fault.clone().into());
+                }
+                let Ok(checkpoint) = planned else { return Ok(Some("checkpoint met a full disk")) };
+                checkpoint.write(&mut bytes)?;
+                self.next = Some((Next::Written(checkpoint, bytes), covered));
+            }
+            Some((Next::Written(checkpoint, bytes), covered)) => {
+                (self.snapshot, self.durable) = (bytes, Some(checkpoint));
+                self.log.drain(..covered);
+                return Ok(Some("checkpoint durable"));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Takes some of the steps that follow a durable checkpoint.
+    fn settle(&mut self) -> Option<&'static str> {
+        let (checkpoint, steps) = (self.durable.as_ref()?, self.faults.below(8));
+        checkpoint.publish();
+        self.home.shelf.remove_others(&[checkpoint.records().name()]);
+        let is_flushed = steps & 1 == 0 && checkpoint.records().flush().is_ok();
+        drop((steps & 2 == 0).then(|| checkpoint.records().compact()));
+        drop((steps & 4 == 0).then(|| self.actors.release()));
+        is_flushed.then_some("checkpoint flushed")
+    }
+
+    /// Starts over from the stream of the durable checkpoint, as another replica would.
+    fn transfer(&mut self) -> Result<Option<&'static str>, Failed> {
+        let Some(whole) = self.durable.as_ref().map(Checkpoint::whole) else { return Ok(None) };
+        self.faults.run_max.store(0, Relaxed);
+        let (mut bytes, mut digest, chunk) =
+            (Vec::new(), StateDigest::new(), 1 + self.faults.below(2000) as usize);
+        while (bytes.len() as u64) < whole.len() {
+            bytes.extend(whole.read(bytes.len() as u64, chunk)?);
+        }
+        digest.update(&bytes);
+        if digest.finish() != whole.digest() {
+            return Err("its stream does not have the digest that it has announced".into());
+        }
+        self.snapshot = bytes;
+        self.restart().map(|()| Some("transfer from disk"))
+    }
+
+    fn back_up(&self, original: &State) -> Result<(), Failed> {
+        let (mut bytes, mut restored) = (Vec::new(), Actors::<T, VERSION>::default());
+        self.faults.run_max.store(0, Relaxed);
+        self.actors.snapshot().write(&mut bytes)?;
+        self.faults.run_max.store(SURVIVED_FAILURES, Relaxed);
+        restored.restore(&mut &bytes[..])?;
+        compare(&restored.state, original)
+    }
+
+    /// A read that fails for good must say so. The replica then stops.
+    fn compare_with_faults(&mut self, original: &State) -> Result<Option<&'static str>, Failed> {
+        self.faults.run_max.store([SURVIVED_FAILURES, u64::MAX][self.faults.below(2) as usize], Relaxed);
+        let compared = compare(&self.actors.state, original);
+        self.faults.run_max.store(SURVIVED_FAILURES, Relaxed);
+        match compared {
+            Err(error) if error.downcast_ref() == Some(&ReadError::Failed) => {
+                self.restart().map(|()| Some("read failed"))
+            }
+            other => other.map(|()| None),
+        }
+    }
+}
+
+/// Compares a state with one that has no lower layers.
+fn compare(own: &State, original: &State) -> Result<(), Failed> {
+    let same = |is_same: bool, what: &dyn std::fmt::Display| {
+        if is_same { Ok(()) } else { Err(format!("{what} differs from the copy in memory")) }
+    };
+    let (totals, expected) = (&own.store.totals, &original.store.totals);
+    same(
+        (own.digest, &totals.actors, totals.timers) == (original.digest, &expected.actors, expected.timers),
+        &"a count",
+    )?;
+    for (type_name, actors) in &original.store.types {
+        let keys = own.actor_keys(type_name.clone(), None, usize::MAX).wait()?;
+        same(keys.iter().eq(actors.keys()), &format_args!("the list of {type_name}"))?;
+        for (key, slot) in actors {
+            let actor = ActorId { key: key.clone(), type_name: type_name.clone() };
+            same(own.record(&actor).wait()?.as_ref() == Some(&slot.record), &actor)?;
+        }
+    }
+    let due: Vec<_> = match own.below.as_ref().zip(totals.first_below.as_ref()) {
+        Some((below, first)) => below.by_due(&own.store, first)?.collect::<Result<_, _>>()?,
+        None => own.store.by_due().cloned().collect(),
+    };
+    same(due.iter().eq(original.store.by_due()), &"the index of the timers")?;
+    // A key may have expired under a shorter retention, at different times in the two copies.
+    let retention = nanoseconds(original.head.limits.idempotency_retention);
+    for (key, stored) in original
+        .idempotency_keys
+        .iter()
+        .filter(|(_, it)| it.time.saturating_add(retention) > original.head.time)
+    {
+        let found = idempotency_key(&own.idempotency_keys, own.below.as_ref(), key).wait()?;
+        same(
+            found.is_none_or(|it| (it.hash, &it.reply) == (stored.hash, &stored.reply)),
+            &format_args!("the key {key}"),
+        )?;
+    }
+    Ok(())
+}

@@ -1,0 +1,64 @@
+//! What a handler has emitted.
+
+use super::{ActorId, Encoded, Failure, Position, workflows::WorkflowStatus};
+use smol_str::SmolStr;
+
+/// A timer that has fired.
+#[derive(Clone, Copy)]
+pub(super) struct Fired {
+    pub(super) due: u64,
+    pub(super) missed: u64,
+    pub(super) repeats: bool,
+}
+
+/// What a handler has emitted. The buffers are reused for the next message.
+#[derive(Default)]
+pub(super) struct Outputs {
+    pub(super) list: Vec<Output>,
+    pub(super) deletes: bool,
+    pub(super) failure: Option<Failure>,
+    /// Holds the actor's new state when the handler is done.
+    pub(super) bytes: Vec<u8>,
+    /// A stored field of the actor or the message that this binary no longer has.
+    pub(super) dropped_field: Option<String>,
+    /// The status of a workflow before and after the message, if that has changed.
+    pub(super) status: Option<(Option<WorkflowStatus>, Option<WorkflowStatus>)>,
+}
+
+impl Outputs {
+    pub(super) fn clear(&mut self) {
+        self.list.clear();
+        (self.deletes, self.failure, self.dropped_field, self.status) = (false, None, None, None);
+    }
+
+    /// Moves the past timers behind `now`, in their order, if one is not later than the one that has `fired`. It
+    /// could otherwise stay the earliest forever, and starve all others.
+    pub(super) fn defer_timers(&mut self, fired: Fired, now: u64) {
+        let mut dues = Vec::new();
+        for output in &mut self.list {
+            let Output::SetTimer { due, period, .. } = output else { continue };
+            if *period == 0 && *due <= now + 1 {
+                dues.push(due);
+            } else if *period > 0 && fired.repeats && *due <= fired.due {
+                // A repeating timer that sets itself again keeps its phase.
+                *due = (fired.due - (fired.due - *due) % *period).saturating_add(*period);
+            }
+        }
+        if dues.iter().all(|due| **due > fired.due) {
+            return;
+        }
+        dues.sort_unstable();
+        for (equal, later) in dues.chunk_by_mut(|one, other| one == other).zip(now + 1..) {
+            equal.iter_mut().for_each(|due| **due = later);
+        }
+    }
+}
+
+pub(super) enum Output {
+    Send(ActorId, Encoded),
+    SetTimer { name: SmolStr, due: u64, period: u64, note: u64, message: Encoded },
+    CancelTimer(SmolStr),
+    Effect(SmolStr, Encoded),
+    CancelEffect(Position),
+    Event(Encoded),
+}

@@ -1,0 +1,254 @@
+//! What lies below the tables of a state: the layers that checkpoints have frozen, and the stored records.
+//!
+//! A state that has never taken a checkpoint has nothing below, and its tables hold everything. A checkpoint freezes
+//! them as a layer, and the state continues with empty ones. The layer is released once the records show it.
+
+use super::{
+    State,
+    events::{Event, Events},
+    idempotency::{IdempotencyKeys, Stored},
+    keys,
+    patched::Patched,
+    store::{Due, Found, Slot, Store},
+};
+use crate::{
+    actors::{ActorId, Encoded, Position, bugs::Bug, results::patch},
+    encoding::on_disk::{Reading, Unsaved},
+};
+use std::{iter, sync::Arc};
+use vsr_disk::{Bytes, Change, Ledger, ReadError, Records};
+
+/// The tables at one checkpoint.
+#[derive(Debug)]
+pub(in crate::actors) struct Layer {
+    pub(super) number: u64,
+    pub(super) store: Arc<Store>,
+    pub(super) keys: Arc<IdempotencyKeys>,
+    pub(super) events: Events,
+}
+
+#[derive(Clone, Debug)]
+pub(in crate::actors) struct Below {
+    /// The oldest first. There are several after a checkpoint has failed.
+    pub(super) frozen: Vec<Arc<Layer>>,
+    pub(in crate::actors) records: Arc<Records>,
+    /// The number of the last checkpoint that was begun.
+    pub(super) number: u64,
+    /// The number and the ledger of the records without `frozen`.
+    released: u64,
+    pub(super) ledger: Arc<Ledger>,
+}
+
+impl Below {
+    pub(super) fn of(records: Arc<Records>) -> Self {
+        let (number, ledger) = records.ledger().unwrap_or_default();
+        Self { frozen: Vec::new(), records, number, released: number, ledger }
+    }
+
+    /// Returns the number and the ledger of the checkpoint that reads see.
+    pub(super) fn published(&self) -> (u64, Arc<Ledger>) {
+        self.records.ledger().unwrap_or_else(|| (self.released, self.ledger.clone()))
+    }
+
+    fn find(&self, actor: &ActorId) -> Option<Found<'_>> {
+        self.frozen.iter().rev().find_map(|layer| layer.store.find(actor))
+    }
+
+    /// Reads an actor that no layer has in full.
+    fn load(&self, actor: &ActorId, patched: Option<&Patched>) -> Result<Option<Encoded>, ReadError> {
+        let stored = match self.records.get(&keys::of_actor(&actor.type_name, &actor.key), self.number) {
+            Err(_) if Bug::ReadErrorIsNewActor.is_planted() => None,
+            stored => stored?.map(Encoded),
+        };
+        let Some(patched) = patched else { return Ok(stored) };
+        patched.resolve(stored).map(Some).ok_or_else(|| self.records.report_damage(differs(actor)))
+    }
+
+    /// Returns the changes of a layer, with its patches applied to the stored records.
+    pub(super) fn changes(&self, layer: &Layer, now: u64) -> Result<Vec<Change>, ReadError> {
+        let mut patched_records = Vec::new();
+        for (type_name, actors) in &layer.store.patched {
+            for (key, patched) in actors {
+                let record =
+                    self.load(&ActorId { key: key.clone(), type_name: type_name.clone() }, Some(patched))?;
+                patched_records.push((keys::of_actor(type_name, key).into(), record.map(|record| record.0)));
+            }
+        }
+        Ok(layer.changes(patched_records, now))
+    }
+
+    pub(super) fn undecodable(&self, key: &[u8]) -> ReadError {
+        self.records.report_damage(format!("the record {} cannot be decoded", key.escape_ascii()))
+    }
+
+    pub(super) fn event(&self, key: &[u8], record: Option<Bytes>) -> Result<(Position, Event), ReadError> {
+        keys::position_in(key)
+            .zip(record.and_then(|it| Event::from_record(&it)))
+            .ok_or_else(|| self.undecodable(key))
+    }
+}
+
+fn differs(actor: &ActorId) -> String {
+    format!("this replica's copy of {actor} differs from the primary's")
+}
+
+/// Returns the actors of a type behind a key, without those that are only patched.
+pub(super) fn actor_changes<'a>(
+    store: &'a Store,
+    type_name: &'a str,
+    after: Option<&str>,
+) -> impl Iterator<Item = Change> + use<'a> {
+    let actors =
+        store.types.get(type_name).map(|all| after.map_or_else(|| all.iter(), |key| all.iter_after(key)));
+    actors.into_iter().flatten().map(move |(key, Slot { record, .. })| {
+        (keys::of_actor(type_name, key).into(), (!record.is_empty()).then(|| record.0.clone()))
+    })
+}
+
+/// Returns the changes of the index. Those before `from` may be left out.
+pub(super) fn timer_changes<'a>(store: &'a Store, from: Option<&Due>) -> vsr_disk::Changes<'a, ReadError> {
+    let before = from
+        .and_then(|(due, _)| Some((due.checked_sub(1)?, ActorId { key: "".into(), type_name: "".into() })));
+    let removed = store.undue.iter_after(before).map(|(entry, ())| Ok((keys::of_timer(entry), None)));
+    let present = Bytes::default();
+    vsr_disk::merge(
+        store.by_due().map(move |entry| (keys::of_timer(entry), Some(present.clone()))),
+        Box::new(removed),
+    )
+}
+
+/// Reads an actor through all layers.
+pub(in crate::actors) fn record(
+    store: &Store,
+    below: Option<&Arc<Below>>,
+    actor: &ActorId,
+) -> Reading<Option<Encoded>> {
+    let Some(below) = below else { return Reading::Now(store.bytes_of(actor).cloned()) };
+    let patched = match store.find(actor).or_else(|| below.find(actor)) {
+        Some(Found::Record(record)) => return Reading::Now((!record.is_empty()).then(|| record.clone())),
+        Some(Found::Patched(patched)) if patched.outcome().is_some() => {
+            return Reading::Now(patched.outcome().cloned());
+        }
+        Some(Found::Patched(patched)) => Some(patched.clone()),
+        None => match below.records.cached_for(&keys::of_actor(&actor.type_name, &actor.key), below.number) {
+            Some(record) => return Reading::Now(Some(Encoded(record))),
+            None => None,
+        },
+    };
+    let (below, actor) = (below.clone(), actor.clone());
+    Reading::later(move || below.load(&actor, patched.as_deref()))
+}
+
+/// Reads a scoped idempotency key through all layers. It may have expired.
+pub(in crate::actors) fn idempotency_key(
+    newest: &IdempotencyKeys,
+    below: Option<&Arc<Below>>,
+    key: &str,
+) -> Reading<Option<Stored>> {
+    let frozen = below.into_iter().flat_map(|below| below.frozen.iter().rev()).map(|layer| &*layer.keys);
+    match (iter::once(newest).chain(frozen).find_map(|keys| keys.get(key)), below.cloned()) {
+        (None, Some(below)) => {
+            let key = keys::of_idempotency_key(key);
+            Reading::later(move || {
+                let decode =
+                    |record: Bytes| Stored::from_record(&key, &record).ok_or_else(|| below.undecodable(&key));
+                below.records.get(&key, below.number)?.map(decode).transpose()
+            })
+        }
+        (stored, _) => Reading::Now(stored.cloned()),
+    }
+}
+
+impl State {
+    pub(in crate::actors) fn record(&self, actor: &ActorId) -> Reading<Option<Encoded>> {
+        record(&self.store, self.below.as_ref(), actor)
+    }
+
+    /// Patches an actor, or keeps the patch if the actor is not in memory.
+    pub(in crate::actors) fn patch(&mut self, actor: &ActorId, patch: &[u8]) -> Result<(), String> {
+        if self.below.is_some() && self.store.bytes_of(actor).is_none() {
+            match self.record(actor) {
+                Reading::Now(record) => {
+                    Arc::make_mut(&mut self.store).insert(actor, record.ok_or_else(|| differs(actor))?, false)
+                }
+                Reading::Later(_) => {
+                    let found = self.store.find(actor).or_else(|| self.below.as_ref()?.find(actor));
+                    let earlier =
+                        if let Some(Found::Patched(earlier)) = found { Some(earlier.clone()) } else { None };
+                    Arc::make_mut(&mut self.store).insert_patched(actor, Patched::new(patch, earlier));
+                    return Ok(());
+                }
+            }
+        }
+        let store = Arc::make_mut(&mut self.store);
+        let grow = |record: &mut Encoded| {
+            let length = record.len();
+            patch::apply(&mut record.0, patch).map(|()| record.len().saturating_sub(length))
+        };
+        let growth = store.bytes_mut(actor).and_then(grow);
+        store.note_growth(growth.ok_or_else(|| format!("{}: replace its storage", differs(actor)))?);
+        Ok(())
+    }
+
+    /// Turns the tables into a layer. `create` returns empty records, for the first checkpoint.
+    pub(in crate::actors) fn freeze(&mut self, create: impl FnOnce() -> Arc<Records>) -> Arc<Below> {
+        let mut below = self.below.take().map_or_else(|| Below::of(create()), Arc::unwrap_or_clone);
+        below.number += 1;
+        let (store, events) = (Arc::new(Store::above(self.store.totals_from_above())), self.events.above());
+        let layer = Layer {
+            number: below.number,
+            store: std::mem::replace(&mut self.store, store),
+            keys: std::mem::take(&mut self.idempotency_keys),
+            events: std::mem::replace(&mut self.events, events),
+        };
+        if layer.memory() > 0 {
+            below.frozen.push(Arc::new(layer));
+        }
+        self.below.insert(Arc::new(below)).clone()
+    }
+
+    /// Takes out the layers that the records show by now. Dropping them takes a while.
+    pub(in crate::actors) fn release(&mut self) -> Option<Arc<Below>> {
+        let below = self.below.as_mut().filter(|it| it.records.published() > it.released)?;
+        let (number, ledger) = below.records.ledger()?;
+        let frozen = below.frozen.iter().filter(|layer| layer.number > number).cloned().collect();
+        let rest = Below { frozen, records: below.records.clone(), ledger, released: number, ..**below };
+        Some(std::mem::replace(below, Arc::new(rest)))
+    }
+
+    pub(in crate::actors) fn unsaved(&self) -> Unsaved {
+        let frozen = self.below.as_ref().map_or(&[][..], |below| &below.frozen);
+        let newest = self.store.memory() + self.idempotency_keys.bytes + self.events.bytes;
+        Unsaved {
+            newest: if self.has_results { newest } else { 0 },
+            layers: frozen.len(),
+            behind_first: frozen.iter().skip(1).map(|layer| layer.memory()).sum(),
+        }
+    }
+}
+
+impl Layer {
+    /// Adds all changes but the patches to `changes`, and sorts them.
+    pub(super) fn changes(&self, mut changes: Vec<Change>, now: u64) -> Vec<Change> {
+        changes.extend(self.store.types.keys().flat_map(|name| actor_changes(&self.store, name, None)));
+        changes.extend(timer_changes(&self.store, None).flatten());
+        changes.extend(
+            self.keys.iter().map(|(key, it)| (keys::of_idempotency_key(key).into(), Some(it.to_record()))),
+        );
+        // An event from a snapshot has no time, and counts as young as the first that has one.
+        let first_time =
+            self.events.ring.iter().map(|(_, event)| event.time).find(|time| *time > 0).unwrap_or(now);
+        for (position, event) in self.events.ring.iter() {
+            let record = event.to_record(event.time.max(first_time));
+            changes.push((keys::of_event(Some(&event.actor), *position).into(), Some(record[..8].into())));
+            changes.push((keys::of_event(None, *position).into(), Some(record)));
+        }
+        // This sort is fast for the parts that are in order already.
+        changes.sort_by(|one, other| one.0.cmp(&other.0));
+        changes
+    }
+
+    fn memory(&self) -> u64 {
+        self.store.memory() + self.keys.bytes + self.events.bytes
+    }
+}

@@ -1,0 +1,193 @@
+//! Reads ranges of actors, timers and events through all [layers](super::layers).
+
+use super::{
+    State,
+    events::{Batch, Event, Filter, batch},
+    keys::{self, EVENT_CLASS},
+    layers::{Below, actor_changes, timer_changes},
+    store::{Due, Store},
+};
+use crate::{
+    actors::{ActorId, Position, bugs::Bug},
+    encoding::on_disk::Reading,
+};
+use smol_str::SmolStr;
+use std::{convert::Infallible, sync::Arc};
+use vsr_disk::{Changes, Ledger, ReadError, merge};
+
+/// The latest events of an actor are searched in this many operations, and then in this many times more.
+const LOOK_BACK: u64 = 16;
+
+/// A stored event, which the index of an actor does not have itself.
+type Indexed = (Position, Option<Event>);
+
+impl Below {
+    /// Returns the stored records from a key on, as long as they start with `prefix`.
+    fn scan(
+        &self,
+        prefix: Vec<u8>,
+        from: &[u8],
+    ) -> Result<(Arc<Ledger>, Changes<'static, ReadError>), ReadError> {
+        let (ledger, records) = self.records.scan(from, self.number)?;
+        let is_within = move |record: &Result<vsr_disk::Change, _>| {
+            record.as_ref().map_or(true, |(key, _)| key.starts_with(&prefix))
+        };
+        Ok((ledger, Box::new(records.take_while(is_within))))
+    }
+
+    fn stores<'a>(&'a self, newest: &'a Store) -> impl Iterator<Item = &'a Store> {
+        self.frozen.iter().map(|layer| &*layer.store).chain([newest])
+    }
+
+    fn actor_keys(
+        &self,
+        newest: &Store,
+        type_name: &str,
+        after: Option<&str>,
+        count: usize,
+    ) -> Result<Vec<SmolStr>, ReadError> {
+        let from =
+            after.map_or_else(|| keys::of_type(type_name), |key| keys::after(keys::of_actor(type_name, key)));
+        let (_, stored) = self.scan(keys::of_type(type_name), &from)?;
+        let all = self.stores(newest).fold(stored as Changes<'_, _>, |older, store| {
+            merge(actor_changes(store, type_name, after), older)
+        });
+        let actor = |record: Result<vsr_disk::Change, _>| {
+            record.and_then(|(key, _)| {
+                keys::actor_in(&key).map(|actor| actor.key).ok_or_else(|| self.undecodable(&key))
+            })
+        };
+        all.filter(|record| !matches!(record, Ok((_, None)))).take(count).map(actor).collect()
+    }
+
+    /// Iterates over the index of the timers. No valid entry below `newest` comes before `from`.
+    pub(in crate::actors) fn by_due<'a>(
+        &'a self,
+        newest: &'a Store,
+        from: &Due,
+    ) -> Result<impl Iterator<Item = Result<Due, ReadError>> + use<'a>, ReadError> {
+        let (first, stored) = (keys::of_timer(from), self.scan(vec![keys::TIMERS], &keys::of_timer(from))?.1);
+        let frozen = self.frozen.iter().fold(stored as Changes<'a, _>, |older, layer| {
+            let first = first.clone();
+            merge(
+                timer_changes(&layer.store, Some(from)).flatten().skip_while(move |(key, _)| *key < first),
+                older,
+            )
+        });
+        let all = merge(timer_changes(newest, Some(from)).flatten(), frozen);
+        let entry = |record: Result<vsr_disk::Change, _>| {
+            record.and_then(|(key, _)| keys::timer_in(&key).ok_or_else(|| self.undecodable(&key)))
+        };
+        Ok(all.filter(|record| !matches!(record, Ok((_, None)))).map(entry))
+    }
+
+    pub(super) fn last_stored_event(&self) -> Option<Position> {
+        self.ledger.classes[EVENT_CLASS].last().and_then(keys::position_in)
+    }
+
+    /// Returns whether none has expired behind `after`, and the positions of the stored events from there on that
+    /// no layer has. They come with their events, except from the index of one actor.
+    fn stored_events(
+        &self,
+        actor: Option<&ActorId>,
+        after: Position,
+    ) -> Result<(bool, impl Iterator<Item = Result<Indexed, ReadError>>), ReadError> {
+        let (ledger, records) =
+            self.scan(keys::of_events(actor), &keys::after(keys::of_event(actor, after)))?;
+        let is_whole = ledger.classes[EVENT_CLASS].last_expired().and_then(keys::position_in) <= Some(after);
+        let (last, is_index) = (self.last_stored_event(), actor.is_some());
+        let events = records.map(move |record| match record? {
+            (key, _) if is_index => {
+                Ok((keys::position_in(&key).ok_or_else(|| self.undecodable(&key))?, None))
+            }
+            (key, record) => self.event(&key, record).map(|(position, event)| (position, Some(event))),
+        });
+        Ok((is_whole, events.take_while(move |it| it.as_ref().map_or(true, |(at, _)| Some(*at) <= last))))
+    }
+
+    fn with_event(&self, (position, event): Indexed) -> Result<(Position, Event), ReadError> {
+        let Some(event) = event else {
+            let key = keys::of_event(None, position);
+            // It may have expired since the index was read.
+            return self.event(&key, Some(self.records.get(&key, self.number)?.ok_or(ReadError::Outdated)?));
+        };
+        Ok((position, event))
+    }
+
+    fn latest_events(&self, actor: &ActorId, count: usize) -> Result<Vec<(Position, Event)>, ReadError> {
+        let (last, mut ops) = (self.last_stored_event().unwrap_or_default(), LOOK_BACK * count as u64);
+        loop {
+            let after = Position { op: last.op.saturating_sub(ops), ..Position::START };
+            let found: Vec<_> = self.stored_events(Some(actor), after)?.1.collect::<Result<_, _>>()?;
+            if found.len() >= count || after.op == 0 {
+                return found.into_iter().rev().take(count).map(|it| self.with_event(it)).collect();
+            }
+            ops = ops.saturating_mul(LOOK_BACK);
+        }
+    }
+}
+
+impl State {
+    /// Returns up to `count` keys of a type's actors behind a key.
+    pub(in crate::actors) fn actor_keys(
+        &self,
+        type_name: SmolStr,
+        after: Option<SmolStr>,
+        count: usize,
+    ) -> Reading<Vec<SmolStr>> {
+        let (Some(below), store) = (self.below.clone(), self.store.clone()) else {
+            let all = self.store.types.get(&type_name);
+            let rest = all.map(|all| after.map_or_else(|| all.iter(), |key| all.iter_after(key.as_str())));
+            return Reading::Now(
+                rest.into_iter().flatten().take(count).map(|(key, _)| key.clone()).collect(),
+            );
+        };
+        Reading::later(move || below.actor_keys(&store, &type_name, after.as_deref(), count))
+    }
+
+    /// Returns events behind `after`, or `None` if some may be missing. The state must be as new as that of a
+    /// linearizable read, or else a position that it does not contain could still be valid.
+    pub(in crate::actors) fn read_events(&self, after: Position, filter: Filter) -> Reading<Option<Batch>> {
+        let head = self.head.history.head();
+        if after < self.events.last_dropped || !self.head.history.contains(after) {
+            return Reading::Now(None);
+        }
+        let below = self.below.as_ref().filter(|_| !Bug::SkipStoredEvents.is_planted());
+        if let Some((below, last)) =
+            below.and_then(|it| Some((it.clone(), it.last_stored_event().filter(|last| after < *last)?)))
+        {
+            return Reading::later(move || {
+                let actor = if let Filter::Actor(actor) = &filter { Some(actor) } else { None };
+                let (is_whole, events) = below.stored_events(actor, after)?;
+                is_whole
+                    .then(|| batch(events.map(|it| below.with_event(it?)), &filter, (last, head)))
+                    .transpose()
+            });
+        }
+        let frozen = below.into_iter().flat_map(|below| &below.frozen).map(|layer| &layer.events);
+        let ends = frozen.filter_map(|events| Some((events, events.ring.last()?.0)));
+        let (events, last) = ends.into_iter().find(|(_, last)| after < *last).unwrap_or((&self.events, head));
+        let Ok::<_, Infallible>(batch) = events.read(after, &filter, (last, head));
+        Reading::Now(Some(batch))
+    }
+
+    /// Returns up to `count` events of an actor, the newest first.
+    pub(in crate::actors) fn latest_events(
+        &self,
+        actor: &ActorId,
+        count: usize,
+    ) -> Reading<Vec<(Position, Event)>> {
+        let frozen = self.below.iter().flat_map(|below| &below.frozen).map(|layer| &layer.events);
+        let all = frozen.chain([&self.events]).flat_map(|events| events.near(actor, Position::START));
+        let own = all.rev().filter(|(_, event)| event.actor == *actor).take(count);
+        let mut events: Vec<_> = own.map(|(position, event)| (*position, event.clone())).collect();
+        let Some(below) = self.below.clone().filter(|_| events.len() < count) else {
+            return Reading::Now(events);
+        };
+        let actor = actor.clone();
+        Reading::later(move || {
+            events.extend(below.latest_events(&actor, count - events.len())?);
+            Ok(events)
+        })
+    }
+}

@@ -1,0 +1,163 @@
+//! Starts, signals, awaits and operates workflows, from any process.
+
+use super::{
+    Run, Timeline, Workflow, WorkflowError, WorkflowInfo, WorkflowMessage,
+    messages::{Untyped, encoded},
+};
+use crate::actors::{
+    ActorError, ActorId, ActorRef, ActorSystem, Failure, Position, Watched,
+    connection::wrong_answer,
+    limits::check_key,
+    operation::Command,
+    read::{Read, ReadAnswer},
+    value::decode,
+};
+use bytes::Bytes;
+use std::fmt;
+
+/// A reference to one workflow, which need not exist yet. It is cheap to create and to clone.
+///
+/// Besides the errors that they name, its methods have those of [`ActorRef::request`] or of a linearizable read.
+pub struct WorkflowRef<W>(ActorRef<Run<W>>);
+
+impl<W: Workflow> WorkflowRef<W> {
+    /// Starts the workflow. Returns `false` if it was started before, so it is safe to repeat this.
+    ///
+    /// # Errors
+    /// [`Failure::WorkflowKeyReused`] if it was started with another input. The key stays taken until the
+    /// [retention](Workflow::RETENTION) has passed.
+    pub async fn start(&self, input: W) -> Result<bool, ActorError> {
+        self.0.request(WorkflowMessage::Start(input)).await
+    }
+
+    /// Queues a signal for [`WorkflowContext::signal`](super::WorkflowContext::signal).
+    ///
+    /// # Errors
+    /// [`Failure::NoWorkflow`], [`Failure::WorkflowEnded`] and [`Failure::TooManySignals`].
+    pub async fn signal(&self, signal: W::Signal) -> Result<(), ActorError> {
+        self.0.request(WorkflowMessage::Signal(signal)).await.map(drop)
+    }
+
+    /// Returns a reference whose signal is queued [at most once](ActorRef::with_idempotency_key) for this key.
+    #[must_use]
+    pub fn with_idempotency_key(&self, key: impl AsRef<str>) -> Self {
+        Self(self.0.with_idempotency_key(key))
+    }
+
+    /// Asks the workflow to stop and to undo its work. Returns `false` if it has ended or was cancelled before. It may
+    /// still complete, so read its [result](Self::result).
+    ///
+    /// # Errors
+    /// [`Failure::NoWorkflow`].
+    pub async fn cancel(&self) -> Result<bool, ActorError> {
+        self.0.request(WorkflowMessage::Cancel).await
+    }
+
+    /// Returns how far the workflow has got, or `None` if it does not exist.
+    pub async fn status(&self) -> Result<Option<WorkflowInfo>, ActorError> {
+        Ok(self.read().await?.0)
+    }
+
+    /// Waits for the workflow's end, and returns its result. This only reads, so any process can call it at any time,
+    /// and may drop the future.
+    ///
+    /// # Errors
+    /// [`Failure::NoWorkflow`] if it was never started, or has expired.
+    pub async fn result(&self) -> Result<Result<W::Output, WorkflowError>, ActorError> {
+        loop {
+            let (info, position) = self.read().await?;
+            match info.ok_or(Failure::NoWorkflow)? {
+                WorkflowInfo { output: Some(output), .. } => return Ok(Ok(output.decode()?)),
+                WorkflowInfo { error: Some(error), .. } => return Ok(Err(error)),
+                _ => {}
+            }
+            let mut watch = self.0.watch(position);
+            while let Some(watched) = watch.next().await.transpose()? {
+                if let Watched::Event { event, .. } = watched {
+                    return Ok(event);
+                }
+            }
+        }
+    }
+
+    async fn read(&self) -> Result<(Option<WorkflowInfo>, Position), ActorError> {
+        check_key(self.0.id.key())?;
+        match self.0.system.connection.read(Read::Workflow(self.0.id.clone())).await? {
+            ReadAnswer::Workflow(info, position) => Ok((info.map(|info| *info), position)),
+            _ => Err(wrong_answer()),
+        }
+    }
+}
+
+impl ActorSystem {
+    /// Returns a reference to the [workflow](crate::actors::workflows) with this key, which need not exist yet.
+    #[must_use]
+    pub fn workflow<W: Workflow>(&self, key: impl AsRef<str>) -> WorkflowRef<W> {
+        WorkflowRef(self.actor(key))
+    }
+}
+
+/// The methods for operators of workflows, which name a type by its [`NAME`](Workflow::NAME). They fail with the
+/// errors of a request or of a linearizable read.
+impl ActorSystem {
+    /// Returns the next page of the workflows of one type, behind the key `after`. It is empty at the end.
+    pub async fn workflows(&self, name: &str, after: Option<&str>) -> Result<Vec<WorkflowInfo>, ActorError> {
+        match self
+            .connection
+            .read(Read::Workflows { type_name: name.into(), after: after.map(Into::into) })
+            .await?
+        {
+            ReadAnswer::Workflows(page) => Ok(page),
+            _ => Err(wrong_answer()),
+        }
+    }
+
+    /// Returns the operations of one workflow with their attempts and errors, or `None` if it does not exist.
+    pub async fn workflow_timeline(&self, name: &str, key: &str) -> Result<Option<Timeline>, ActorError> {
+        let overview = self.overview(name, key).await?;
+        let stored = overview.actor.map(|actor| actor.state.decode()).transpose()?;
+        Ok(stored.and_then(|stored| Timeline::of(key, &stored, &overview.effects.first)))
+    }
+
+    /// Like [`WorkflowRef::cancel`].
+    pub async fn cancel_workflow(&self, name: &str, key: &str) -> Result<bool, ActorError> {
+        self.command_workflow(name, key, WorkflowMessage::Cancel).await
+    }
+
+    /// Continues a stuck workflow now, or runs the failed undo actions of one again. Returns `false` if it has ended.
+    pub async fn retry_workflow(&self, name: &str, key: &str) -> Result<bool, ActorError> {
+        self.command_workflow(name, key, WorkflowMessage::Retry).await
+    }
+
+    /// Removes a workflow without running its undo actions, and frees its key. Its steps are not tried again, its
+    /// children run on, and those who await it get an error.
+    pub async fn delete_workflow(&self, name: &str, key: &str) -> Result<(), ActorError> {
+        self.command_workflow(name, key, WorkflowMessage::Delete).await.map(drop)
+    }
+
+    async fn command_workflow(
+        &self,
+        name: &str,
+        key: &str,
+        message: WorkflowMessage<Untyped>,
+    ) -> Result<bool, ActorError> {
+        // An actor type may have a message with the same name.
+        let to = ActorId { key: key.into(), type_name: name.into() };
+        check_key(key)?;
+        self.connection.read(Read::Workflow(to.clone())).await?;
+        let call = Command::Call { to, idempotency: None };
+        Ok(decode(&self.connection.execute(call, Bytes::from_owner(encoded(&message).0)).await?)?)
+    }
+}
+
+impl<W> Clone for WorkflowRef<W> {
+    fn clone(&self) -> Self {
+        Self(self.0.clone())
+    }
+}
+
+impl<W> fmt::Debug for WorkflowRef<W> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("WorkflowRef").field(&self.0.id).finish()
+    }
+}

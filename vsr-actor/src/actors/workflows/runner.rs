@@ -1,0 +1,230 @@
+//! Runs the turns and the steps of workflows, as effects.
+
+use super::{
+    WorkflowError,
+    journal::{Attempts, Outcome},
+    messages::{Command, Control, Decision, Step, TURN, Turn},
+    replay::{Code, Replay},
+    run::Stored,
+};
+use crate::{
+    ErrorChain,
+    actors::{
+        ActorError, ActorId, Attempt, EffectStatus, Encoded, GaveUp, PendingEffect,
+        connection::wrong_answer,
+        effects::{
+            function::{self, Function, Unfinished},
+            job::Shared,
+        },
+        limits::at_most,
+        read::{Read, ReadAnswer},
+        state::head::shortened,
+    },
+};
+use async_trait::async_trait;
+use bytes::Bytes;
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+/// The memory for the futures of one runner. Each counts as its journal and `FUTURE_BYTES`.
+const CACHE_BYTES: usize = 64 << 20;
+const FUTURE_BYTES: usize = 4096;
+
+/// The characters that a journal keeps of the error of an attempt that was repeated.
+const ERROR_CHARS: usize = 150;
+
+type SharedReplay = Arc<tokio::sync::Mutex<Replay>>;
+
+/// The futures that were used last. Any other is made again from its journal.
+#[derive(Default)]
+pub(in crate::actors) struct Replays(Mutex<Cache>);
+
+#[derive(Default)]
+struct Cache {
+    /// Each has the number of its last use, and its size.
+    by_run: HashMap<u64, (u64, usize, SharedReplay)>,
+    by_use: BTreeMap<u64, u64>,
+    bytes: usize,
+}
+
+impl Cache {
+    fn remove(&mut self, run: u64) -> Option<(usize, SharedReplay)> {
+        let (used, bytes, replay) = self.by_run.remove(&run)?;
+        self.by_use.remove(&used);
+        self.bytes -= bytes;
+        Some((bytes, replay))
+    }
+}
+
+impl Replays {
+    fn lock(&self) -> MutexGuard<'_, Cache> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn get(&self, code: &Code, actor: &ActorId, run: u64, length: usize) -> SharedReplay {
+        // Declared first, so that the application's destructors run after the lock is released.
+        let (mut evicted, mut cache) = (Vec::new(), self.lock());
+        let (bytes, replay) =
+            cache.remove(run).unwrap_or_else(|| (0, Arc::new(Replay::new(code, actor, run).into())));
+        while let Some((_, &oldest)) = cache.by_use.first_key_value().filter(|_| cache.bytes > CACHE_BYTES) {
+            evicted.push(cache.remove(oldest));
+        }
+        let (used, bytes) =
+            (cache.by_use.last_key_value().map_or(0, |(used, _)| used + 1), bytes.max(FUTURE_BYTES + length));
+        cache.by_use.insert(used, run);
+        cache.by_run.insert(run, (used, bytes, replay.clone()));
+        cache.bytes += bytes;
+        replay
+    }
+}
+
+/// The function of all effects of one type of workflow.
+pub(in crate::actors) struct WorkflowFunction(pub(in crate::actors) Code);
+
+impl WorkflowFunction {
+    /// Returns `None` if the workflow has ended.
+    async fn turn(
+        &self,
+        shared: &Shared,
+        actor: &ActorId,
+        turn: Turn,
+    ) -> Result<Option<Control>, Unfinished> {
+        let replay = shared.replays.get(&self.0, actor, turn.run, turn.from as usize + turn.entries.len());
+        let mut replay = replay.lock().await;
+        let fed = match replay.length.checked_sub(turn.from as usize) {
+            Some(seen) => replay.feed(turn.entries.get(seen..).unwrap_or_default()),
+            None => {
+                let Some(fed) = catch_up(shared, actor, turn.run, &mut replay).await? else {
+                    return Ok(None);
+                };
+                fed
+            }
+        };
+        let decision = fed.map(|()| replay.decision(&turn));
+        if decision.as_ref().map_or(true, |it| matches!(it.starts.last(), Some((_, Command::End(_))))) {
+            shared.replays.lock().remove(turn.run);
+        }
+        Ok(Some(turn.decided(decision)))
+    }
+
+    async fn step(
+        &self,
+        shared: &Shared,
+        effect: &PendingEffect,
+        step: Step,
+        attempt: Attempt,
+    ) -> Result<Option<Control>, Unfinished> {
+        let (operation, name) = (step.operation, effect.name());
+        let replay = shared.replays.get(&self.0, &effect.actor, operation.run, 0);
+        let mut replay = replay.lock().await;
+        if replay.step(operation.id, name).is_none()
+            && let Some(Err(reason)) = catch_up(shared, &effect.actor, operation.run, &mut replay).await?
+        {
+            return Ok(Some(Control::StepStuck(operation, shortened(&reason).into())));
+        }
+        let Some(code) = replay.step(operation.id, name) else { return Ok(None) };
+        drop(replay);
+        let error =
+            effect.progress.last_error.as_ref().map(|error| error.chars().take(ERROR_CHARS).collect());
+        let attempts = Attempts { count: attempt.number, error };
+        let outcome = code(Attempt { key: step.key.clone(), ..attempt }).await.map_err(Unfinished::Failed)?;
+        Ok(Some(step.done(outcome, attempts)))
+    }
+}
+
+/// Feeds the rest of the stored journal. Returns `None` if the workflow has ended.
+async fn catch_up(
+    shared: &Shared,
+    actor: &ActorId,
+    run: u64,
+    replay: &mut Replay,
+) -> Result<Option<Result<(), String>>, Unfinished> {
+    let read = async {
+        let ReadAnswer::Actor(stored, _) = shared.connection.read(Read::Actor(actor.clone())).await? else {
+            return Err(wrong_answer());
+        };
+        Ok::<_, ActorError>(stored.map(|it| it.state.decode::<Stored>()).transpose()?)
+    };
+    let stored = read
+        .await
+        .map_err(|error| Unfinished::Unable(format!("cannot read the journal: {}", ErrorChain(&error))))?;
+    let stored = stored.filter(|it| it.progress.run == run && it.progress.is_unfinished());
+    Ok(stored.map(|it| replay.feed(it.journal.get(replay.length..).unwrap_or_default())))
+}
+
+impl Turn {
+    pub(super) fn decided(&self, decision: Result<Decision, String>) -> Control {
+        Control::Decided {
+            run: self.run,
+            turn: self.turn,
+            decision: decision.map_err(|reason| shortened(&reason).into()),
+        }
+    }
+}
+
+impl Step {
+    /// A result that is too large becomes an error, because another attempt would have the same.
+    pub(super) fn done(&self, outcome: Outcome, attempts: Attempts) -> Control {
+        let fits = |value: Encoded| {
+            Ok(at_most("message_bytes_max", value.len() as u64, self.bytes_max).map(|()| value)?)
+        };
+        Control::Done(self.operation, outcome.and_then(fits), attempts)
+    }
+}
+
+/// Returns the message for an effect of a workflow that is not tried again.
+pub(super) fn given_up(effect: &PendingEffect, GaveUp { reason }: GaveUp) -> Result<Control, ActorError> {
+    if effect.name() == TURN {
+        return Ok(effect.effect.decode::<Turn>()?.decided(Err(format!("its turn was given up: {reason}"))));
+    }
+    let count = effect.progress.attempts + u32::from(effect.status == EffectStatus::Active);
+    let error = WorkflowError::GaveUp { step: effect.name().into(), reason };
+    Ok(effect.effect.decode::<Step>()?.done(Err(error), Attempts { count, error: None }))
+}
+
+fn bytes_of(control: Control) -> Bytes {
+    Bytes::from_owner(control.into_message().0)
+}
+
+#[async_trait]
+impl Function for WorkflowFunction {
+    async fn run(
+        &self,
+        shared: &Shared,
+        effect: &PendingEffect,
+        _: u32,
+        attempt: Attempt,
+    ) -> Result<function::Outcome, Unfinished> {
+        let unreadable = |error: crate::PayloadError| Unfinished::Unable(error.to_string());
+        let control = if effect.name() == TURN {
+            self.turn(shared, &effect.actor, effect.effect.decode().map_err(unreadable)?).await?
+        } else {
+            self.step(shared, effect, effect.effect.decode().map_err(unreadable)?, attempt).await?
+        };
+        Ok(Ok(control.map(bytes_of)))
+    }
+
+    fn give_up(&self, effect: &PendingEffect, gave_up: GaveUp) -> function::Outcome {
+        given_up(effect, gave_up).map(|control| Some(bytes_of(control))).map_err(|error| error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::actors::workflows::{Run, messages::Untyped};
+
+    #[test]
+    fn the_future_that_was_used_longest_ago_makes_room() {
+        let (replays, code) = (Replays::default(), Code::new(async |_: Untyped, _| Ok(())));
+        let get = |run| replays.get(&code, &ActorId::of::<Run<Untyped>>(""), run, CACHE_BYTES / 10);
+        let (used, unused) = (get(0), get(1));
+        for run in 2..100 {
+            get(run);
+            assert!(Arc::ptr_eq(&get(0), &used) && replays.lock().by_run.len() <= 11);
+        }
+        assert!(!Arc::ptr_eq(&get(1), &unused));
+    }
+}

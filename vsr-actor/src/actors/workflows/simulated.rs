@@ -1,0 +1,83 @@
+//! The turns and steps of workflows, for the simulator. Each replays its whole journal.
+#![allow(missing_debug_implementations, missing_docs, reason = "these items are hidden")]
+
+use super::{
+    Workflow, WorkflowContext, WorkflowError, WorkflowMessage, WorkflowStatus,
+    journal::Attempts,
+    messages::{Control, Step, Turn, Untyped, encoded},
+    replay::{Code, Replay},
+    run::Stored,
+    runner::given_up,
+};
+use crate::actors::{
+    ActorId, Encoded, GaveUp, PendingEffect,
+    inject::{Input, View},
+};
+
+pub const TURN: &str = super::TURN;
+
+/// The function of one type of workflow.
+pub struct WorkflowCode(Code);
+
+impl WorkflowCode {
+    pub fn new<W: Workflow, F>(code: impl Fn(W, WorkflowContext<W>) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<W::Output, WorkflowError>> + Send + 'static,
+    {
+        Self(Code::new(code))
+    }
+
+    /// Returns the message for a turn, or for a step with this output. The second value says why the code is stuck.
+    pub fn run(
+        &self,
+        view: View<'_>,
+        effect: &PendingEffect,
+        output: impl FnOnce(&str) -> Result<Encoded, String>,
+    ) -> (Option<Encoded>, Option<String>) {
+        let Some(stored) = stored(view, &effect.actor).filter(|it| it.progress.is_unfinished()) else {
+            return (None, None);
+        };
+        let replay = Replay::of(&self.0, &effect.actor, &stored);
+        let stuck = replay.as_ref().err().cloned();
+        let control = match (effect.effect.decode::<Turn>(), effect.effect.decode::<Step>(), replay) {
+            (Ok(turn), _, replay) => turn.decided(replay.map(|replay| replay.decision(&turn))),
+            (_, Ok(step), Err(reason)) => Control::StepStuck(step.operation, reason),
+            (_, Ok(step), Ok(_)) => {
+                let gave_up = |reason| WorkflowError::GaveUp { step: effect.name().into(), reason };
+                step.done(output(&step.key).map_err(gave_up), Attempts::default())
+            }
+            _ => unreachable!("a workflow has only turns and steps"),
+        };
+        (Some(control.into_message()), stuck)
+    }
+
+    pub fn give_up(effect: &PendingEffect, gave_up: GaveUp) -> Encoded {
+        given_up(effect, gave_up).expect("it is an effect of a workflow").into_message()
+    }
+}
+
+fn stored(View(state): View<'_>, actor: &ActorId) -> Option<Stored> {
+    Stored::in_record(&state.record(actor).expect()?).ok()
+}
+
+impl View<'_> {
+    /// Returns all workflows with their statuses.
+    pub fn workflows(self) -> Vec<(ActorId, WorkflowStatus)> {
+        let of_type = |name: &smol_str::SmolStr| {
+            let (keys, type_name) =
+                (self.0.actor_keys(name.clone(), None, usize::MAX).expect(), name.clone());
+            keys.into_iter().map(move |key| ActorId { key, type_name: type_name.clone() })
+        };
+        let with_status = |actor| stored(self, &actor)?.progress.status().map(|status| (actor, status));
+        self.0.head.workflows.keys().flat_map(of_type).filter_map(with_status).collect()
+    }
+}
+
+impl Input {
+    /// Returns an operator's cancellation of a workflow, or else a retry.
+    pub fn for_workflow(to: ActorId, cancels: bool) -> Self {
+        let message =
+            encoded(&if cancels { WorkflowMessage::<Untyped>::Cancel } else { WorkflowMessage::Retry });
+        Self::Call { to, message, idempotency: None }
+    }
+}

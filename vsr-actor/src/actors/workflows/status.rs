@@ -1,0 +1,158 @@
+//! The status of workflows, without their journals.
+
+use super::{WorkflowError, journal::MILLISECOND, run::Stored};
+use crate::{
+    actors::{
+        ActorId, Encoded, Failure,
+        state::{State, layers, record::ActorRecord},
+        value::decode,
+    },
+    encoding::on_disk::Reading,
+};
+use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
+use std::fmt;
+
+/// The most workflows of one page.
+const PAGE: usize = 250;
+
+/// How far a workflow has got.
+// The log stores the index of a variant, so a new one comes last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum WorkflowStatus {
+    /// It works, waits, or runs its undo actions.
+    Running,
+    /// Its code cannot continue its journal. It is tried again after 5 s, and then less often, down to every 10
+    /// minutes.
+    Stuck,
+    /// It has ended, but an undo action has failed. It waits for an operator.
+    UndoFailed,
+    /// It has returned its output.
+    Completed,
+    /// It has returned an error, and its undo actions have run.
+    Failed,
+    /// The same, for [`WorkflowError::Cancelled`].
+    Cancelled,
+}
+
+impl fmt::Display for WorkflowStatus {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Running => "running",
+            Self::Stuck => "stuck",
+            Self::UndoFailed => "undo-failed",
+            Self::Completed => "completed",
+            Self::Failed => "failed",
+            Self::Cancelled => "cancelled",
+        })
+    }
+}
+
+/// The number of workflows of one type with each [status](WorkflowStatus). Ended ones count until they expire.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+#[allow(missing_docs, reason = "each field is a status")]
+pub struct WorkflowCounts {
+    pub running: u64,
+    pub stuck: u64,
+    pub undo_failed: u64,
+    pub completed: u64,
+    pub failed: u64,
+    pub cancelled: u64,
+}
+
+impl WorkflowCounts {
+    pub(in crate::actors) fn change(
+        &mut self,
+        before: Option<WorkflowStatus>,
+        after: Option<WorkflowStatus>,
+    ) {
+        for (status, change) in [(before, -1), (after, 1)] {
+            let count = match status {
+                None => continue,
+                Some(WorkflowStatus::Running) => &mut self.running,
+                Some(WorkflowStatus::Stuck) => &mut self.stuck,
+                Some(WorkflowStatus::UndoFailed) => &mut self.undo_failed,
+                Some(WorkflowStatus::Completed) => &mut self.completed,
+                Some(WorkflowStatus::Failed) => &mut self.failed,
+                Some(WorkflowStatus::Cancelled) => &mut self.cancelled,
+            };
+            *count = count.saturating_add_signed(change);
+        }
+    }
+}
+
+/// Describes one workflow. Times are in nanoseconds since the Unix epoch.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct WorkflowInfo {
+    /// Its key.
+    pub key: String,
+    /// How far it has got.
+    pub status: WorkflowStatus,
+    /// The [version](super::WorkflowContext::version) that was active at its start.
+    pub version: u32,
+    /// When it started.
+    pub started_at: u64,
+    /// When it ended.
+    pub ended_at: Option<u64>,
+    /// Why it is stuck.
+    pub stuck: Option<String>,
+    /// Its error, if it has ended with one.
+    pub error: Option<WorkflowError>,
+    /// Its output, if it has completed. A list leaves this out.
+    pub output: Option<Encoded>,
+}
+
+impl WorkflowInfo {
+    pub(super) fn of(key: &str, Stored { progress, .. }: &Stored) -> Option<Self> {
+        let outcome = progress.end.as_ref().map(|(_, outcome)| outcome.clone());
+        Some(Self {
+            key: key.into(),
+            status: progress.status()?,
+            version: progress.version,
+            started_at: progress.started_at * MILLISECOND,
+            ended_at: progress.end.as_ref().map(|(at, _)| at * MILLISECOND),
+            stuck: progress.stuck.as_ref().map(|stuck| stuck.reason.clone()),
+            error: outcome.clone().and_then(Result::err),
+            output: outcome.and_then(Result::ok),
+        })
+    }
+
+    fn in_record(key: &str, record: Option<Encoded>) -> Result<Option<Self>, Failure> {
+        Ok(record.map(|it| Stored::in_record(&it)).transpose()?.and_then(|stored| Self::of(key, &stored)))
+    }
+}
+
+impl Stored {
+    pub(super) fn in_record(record: &[u8]) -> Result<Self, Failure> {
+        decode(ActorRecord::of(record).state).map_err(|error| Failure::unencodable::<Self>(error.why))
+    }
+}
+
+pub(in crate::actors) fn read_status(
+    state: &State,
+    actor: ActorId,
+) -> Reading<Result<Option<WorkflowInfo>, Failure>> {
+    state.record(&actor).map(move |record| WorkflowInfo::in_record(actor.key(), record))
+}
+
+pub(in crate::actors) fn read_page(
+    state: &State,
+    type_name: SmolStr,
+    after: Option<SmolStr>,
+) -> Reading<Result<Vec<WorkflowInfo>, Failure>> {
+    let (keys, store, below) =
+        (state.actor_keys(type_name.clone(), after, PAGE), state.store.clone(), state.below.clone());
+    Reading::later(move || {
+        let mut page = Vec::new();
+        for key in keys.wait()? {
+            let actor = ActorId { key, type_name: type_name.clone() };
+            let info =
+                WorkflowInfo::in_record(actor.key(), layers::record(&store, below.as_ref(), &actor).wait()?);
+            page.extend(info.map(|info| info.map(|info| WorkflowInfo { output: None, ..info })).transpose());
+        }
+        Ok(page.into_iter().collect())
+    })
+}

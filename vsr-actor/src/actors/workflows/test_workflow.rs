@@ -1,0 +1,278 @@
+//! Runs one workflow in a unit test.
+
+use super::{
+    Run, Timeline, Workflow, WorkflowContext, WorkflowError, WorkflowMessage, WorkflowStatus,
+    context::decoded,
+    journal::{Attempts, MILLISECOND, Outcome, no_value},
+    messages::{Control, Internal, Step, TURN, Turn, Untyped},
+    replay::{Code, Replay},
+};
+use crate::actors::{
+    Actor, ActorId, Attempt, Encoded, Failure, TestActor, ask::Extra, limits::nanoseconds,
+    value::encoded_checked,
+};
+use serde::{Serialize, de::DeserializeOwned};
+use std::{
+    collections::BTreeMap,
+    fmt,
+    time::{Duration, SystemTime},
+};
+
+type StepMock = Box<dyn FnMut(Attempt) -> Result<Encoded, String>>;
+type CallMock = Box<dyn FnMut(&str, Encoded) -> Encoded>;
+
+/// Returns the message for the parent.
+type ChildMock = Box<dyn FnMut(&str, Encoded) -> Option<Control>>;
+
+/// One workflow without a cluster or a runtime, with mocks in place of its steps, actors and children.
+///
+/// Each method runs the workflow as far as it gets. An operation without a mock stays in flight until it gets one, and
+/// time stands still until you [advance](Self::advance) it. Each turn replays the whole journal, as after a failover.
+///
+/// ```
+/// use std::time::Duration;
+/// use vsr_actor::actors::{prelude::*, workflows::*};
+///
+/// # #[derive(Serialize, Deserialize)]
+/// # struct Trial;
+/// # impl Workflow for Trial { const NAME: &str = "trial"; type Signal = (); type Output = u64; }
+/// # async fn charge(_: Attempt) -> Result<u64, EffectError> { Err("no network in tests".into()) }
+/// const WEEK: Duration = Duration::from_secs(7 * 86_400);
+///
+/// async fn trial(_: Trial, cx: WorkflowContext<Trial>) -> Result<u64, WorkflowError> {
+///     cx.sleep(WEEK).await?;
+///     cx.step("charge", charge).await
+/// }
+///
+/// let mut test = TestWorkflow::start("ada", Trial, trial);
+/// test.on_step("charge", |_| Ok(7_u64));
+/// assert_eq!(test.result(), None);
+/// test.advance(WEEK);
+/// assert_eq!(test.result(), Some(Ok(7)));
+/// assert_eq!(test.operations(), ["sleep", "step charge"]);
+/// ```
+///
+/// # Panics
+/// The methods panic if the result of a mock cannot be encoded, or if the workflow exceeds the size of an actor.
+pub struct TestWorkflow<W> {
+    actor: TestActor<Run<W>>,
+    code: Code,
+    steps: BTreeMap<&'static str, StepMock>,
+    calls: BTreeMap<&'static str, CallMock>,
+    children: BTreeMap<&'static str, ChildMock>,
+}
+
+impl<W: Workflow> TestWorkflow<W> {
+    /// Starts a workflow at the beginning of 2030, with the version [`Workflow::SINCE`].
+    pub fn start<F>(
+        key: impl AsRef<str>,
+        input: W,
+        code: impl Fn(W, WorkflowContext<W>) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<W::Output, WorkflowError>> + Send + 'static,
+    {
+        Self::start_in(TestActor::new(key), input, code)
+    }
+
+    /// Like [`start`](Self::start), with the key, the time, the version and the limits of `actor`.
+    pub fn start_in<F>(
+        actor: TestActor<Run<W>>,
+        input: W,
+        code: impl Fn(W, WorkflowContext<W>) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<W::Output, WorkflowError>> + Send + 'static,
+    {
+        let (steps, calls, children) = Default::default();
+        let mut test = Self { actor, code: Code::new(code), steps, calls, children };
+        expect(test.request(WorkflowMessage::Start(input)));
+        test
+    }
+
+    /// Replaces the code, as a deploy or a rollback does, and replays the journal with it.
+    pub fn deploy<F>(&mut self, code: impl Fn(W, WorkflowContext<W>) -> F + Send + Sync + 'static)
+    where
+        F: Future<Output = Result<W::Output, WorkflowError>> + Send + 'static,
+    {
+        self.code = Code::new(code);
+        if self.status() != WorkflowStatus::UndoFailed {
+            self.retry();
+        }
+    }
+
+    /// Answers the steps with this name. An error gives the step up.
+    pub fn on_step<T: Serialize + DeserializeOwned>(
+        &mut self,
+        name: &'static str,
+        mut mock: impl FnMut(Attempt) -> Result<T, String> + 'static,
+    ) -> &mut Self {
+        self.steps
+            .insert(name, Box::new(move |attempt| mock(attempt).map(|it| expect(encoded_checked(&it)))));
+        self.run()
+    }
+
+    /// Handles the calls and the messages to actors of type `A`. The mock receives the actor's key.
+    pub fn on_call<A: Actor>(
+        &mut self,
+        mut mock: impl FnMut(&str, A::Message) -> A::Reply + 'static,
+    ) -> &mut Self {
+        self.calls.insert(
+            A::NAME,
+            Box::new(move |key, message| expect(encoded_checked(&mock(key, decoded(message))))),
+        );
+        self.run()
+    }
+
+    /// Answers for the children of type `C`. The mock receives the child's key.
+    pub fn on_child<C: Workflow>(
+        &mut self,
+        mut mock: impl FnMut(&str, C) -> Result<C::Output, WorkflowError> + 'static,
+    ) -> &mut Self {
+        let child = move |key: &str, message| {
+            let WorkflowMessage::<C>::StartChild(input, parent) = decoded(message) else { return None };
+            let outcome: Outcome = mock(key, input).map(|output| expect(encoded_checked(&output)));
+            Some(Control::Done(parent, outcome, Attempts::default()))
+        };
+        self.children.insert(C::NAME, Box::new(child));
+        self.run()
+    }
+
+    /// Sends a signal.
+    ///
+    /// # Errors
+    /// Those of [`WorkflowRef::signal`](super::WorkflowRef::signal).
+    pub fn signal(&mut self, signal: W::Signal) -> Result<(), Failure> {
+        self.request(WorkflowMessage::Signal(signal))
+    }
+
+    /// Cancels the workflow.
+    pub fn cancel(&mut self) {
+        expect(self.request(WorkflowMessage::Cancel));
+    }
+
+    /// Runs the undo actions again that have failed, as an operator's retry does.
+    pub fn retry(&mut self) {
+        expect(self.request(WorkflowMessage::Retry));
+    }
+
+    /// Lets time pass, and ends each sleep when it is due. The result of a workflow that has ended does not expire.
+    pub fn advance(&mut self, time: Duration) {
+        let until = self.actor.now() + Duration::from_nanos(nanoseconds(time).next_multiple_of(MILLISECOND));
+        while let Some((_, due)) =
+            self.actor.timers().pop().filter(|(_, due)| *due <= until && self.result().is_none())
+        {
+            expect(self.actor.advance(due.duration_since(self.actor.now()).unwrap_or_default()));
+            self.run();
+        }
+        self.actor.set_time(until);
+    }
+
+    /// Returns the replicated time.
+    #[must_use]
+    pub fn now(&self) -> SystemTime {
+        self.actor.now()
+    }
+
+    /// Returns how far the workflow has got.
+    #[must_use]
+    pub fn status(&self) -> WorkflowStatus {
+        self.timeline().info.status
+    }
+
+    /// Returns the result once the workflow has ended.
+    #[must_use]
+    pub fn result(&self) -> Option<Result<W::Output, WorkflowError>> {
+        self.actor.state().result()
+    }
+
+    /// Returns what the workflow has done so far, and why it is stuck if it is.
+    #[must_use]
+    pub fn timeline(&self) -> Timeline {
+        Timeline::of(self.actor.id.key(), &self.actor.state().stored, &[]).expect("it was started")
+    }
+
+    /// Returns the lines of the timeline as text, such as `call product lamp` or `undo: step refund`.
+    #[must_use]
+    pub fn operations(&self) -> Vec<String> {
+        self.timeline().entries.iter().map(ToString::to_string).collect()
+    }
+
+    fn request(&mut self, message: WorkflowMessage<W>) -> Result<(), Failure> {
+        self.actor.request(message)?;
+        self.run();
+        Ok(())
+    }
+
+    fn run(&mut self) -> &mut Self {
+        while let Some((from, message)) =
+            self.next_effect().map(|it| (None, it.into_message())).or_else(|| self.next_message())
+        {
+            if !message.is_empty() {
+                expect(self.actor.deliver(from.as_ref(), &message));
+            }
+        }
+        self
+    }
+
+    /// Ends the oldest effect that can end, and returns its message.
+    fn next_effect(&mut self) -> Option<Control> {
+        let can_end =
+            |name: &str, is_cancelled| name == TURN || is_cancelled || self.steps.contains_key(name);
+        let (&id, _) = self.actor.effects.iter().find(|(_, it)| can_end(&it.name, it.is_cancelled))?;
+        let requested = self.actor.effects.remove(&id)?;
+        if requested.name == TURN {
+            let (turn, stored) = (decoded::<Turn>(requested.effect), self.actor.state().stored);
+            return Some(
+                turn.decided(Replay::of(&self.code, &self.actor.id, &stored).map(|it| it.decision(&turn))),
+            );
+        }
+        let step: Step = decoded(requested.effect);
+        let result = match self.steps.get_mut(requested.name.as_str()).filter(|_| !requested.is_cancelled) {
+            Some(mock) => mock(Attempt::new::<Run<W>>(self.actor.id.key(), step.key.clone())),
+            None => Err("its actor has cancelled it".into()),
+        };
+        let gave_up = |reason| WorkflowError::GaveUp { step: requested.name.into(), reason };
+        Some(
+            step.done(
+                result.map_err(gave_up),
+                Attempts { count: (!requested.is_cancelled).into(), error: None },
+            ),
+        )
+    }
+
+    /// Delivers the oldest message that can be answered, and returns the answer, which may be empty.
+    fn next_message(&mut self) -> Option<(Option<ActorId>, Encoded)> {
+        let cancelled_child = |message: &Encoded| match message.decode() {
+            Ok(WorkflowMessage::<Untyped>::Internal(Internal(Control::CancelChild(parent)))) => Some(parent),
+            _ => None,
+        };
+        let has_mock = |name| self.calls.contains_key(name) || self.children.contains_key(name);
+        let index = self
+            .actor
+            .sent
+            .iter()
+            .position(|(to, it)| has_mock(to.type_name()) || cancelled_child(it).is_some())?;
+        let (to, message) = self.actor.sent.remove(index);
+        let child = self.children.get_mut(to.type_name()).and_then(|mock| mock(to.key(), message.clone()));
+        let cancelled = cancelled_child(&message)
+            .map(|parent| Control::Done(parent, Err(WorkflowError::Cancelled), Attempts::default()));
+        let answer = child.or(cancelled).map(Control::into_message).or_else(|| {
+            let reply = self.calls.get_mut(to.type_name())?(to.key(), message.clone());
+            let Some(Extra::Ask(then)) = Extra::split(&message).0 else { return None };
+            Some(Extra::Answer(Ok(reply)).with(&then))
+        });
+        Some((Some(to), answer.unwrap_or_else(no_value)))
+    }
+}
+
+#[track_caller]
+fn expect<T>(result: Result<T, Failure>) -> T {
+    result.unwrap_or_else(|failure| panic!("{failure}"))
+}
+
+impl<W> fmt::Debug for TestWorkflow<W> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("TestWorkflow").field(&self.actor).finish()
+    }
+}

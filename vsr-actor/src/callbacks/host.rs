@@ -1,0 +1,326 @@
+//! Runs a server's callbacks for the messages from its mailbox, its timers and its spawned work.
+
+use super::{
+    Context, DEFAULT_SENDER, Hooks, Host, Next, PeerState, ServerRef, Started, Stop, Turn, VsrServer,
+};
+use crate::{
+    Callbacks, ReplicaError, Transport,
+    observe::Telemetry,
+    replica::local_client::LocalClient,
+    util::{
+        clock::Clock,
+        panics,
+        tasks::{Boxed, Tasks},
+    },
+};
+use std::{
+    any::{Any, TypeId, type_name},
+    pin::pin,
+    sync::Arc,
+    task::{self, Poll},
+    time::{Duration, Instant},
+};
+use tokio::{sync::mpsc, task::JoinError, time::timeout};
+use vsr_core::{Message, ReplicaId, Status, Time};
+
+/// The sources of messages.
+#[derive(Clone, Copy)]
+enum Source {
+    Peers,
+    Spawned,
+    Timers,
+    Mailbox,
+}
+
+/// The order of the sources, and the most messages that each may deliver in one iteration of the replica's
+/// loop. The limits keep a source from starving the others or the protocol.
+const SOURCES: [(Source, usize); 4] =
+    [(Source::Peers, 64), (Source::Spawned, 64), (Source::Timers, 64), (Source::Mailbox, 128)];
+
+struct ServerHost<M: VsrServer> {
+    mailbox: mpsc::Receiver<Turn>,
+    /// The message that woke the task. All others stay in the mailbox until they are handled, so that its
+    /// capacity also bounds a busy server.
+    received: Option<Turn>,
+    /// The result of spawned work that woke the task.
+    done: Option<Turn>,
+    /// Unreported changes of the peers' states. Two opposite changes cancel out.
+    peers: Vec<(ReplicaId, PeerState)>,
+    /// The index in [`SOURCES`] where the next run starts. After a `Continue` it is the source that follows
+    /// the interrupted one.
+    source: usize,
+    context: Context<M>,
+    /// A callback asked for `handle_continue`.
+    continuing: bool,
+    idle_at: Option<Time>,
+    /// A callback asked to stop.
+    stop: Option<Stop>,
+    failed: Option<ReplicaError>,
+    slow: Duration,
+    terminate_timeout: Duration,
+}
+
+pub(crate) fn hooks_of<S: VsrServer>() -> &'static Hooks<S> {
+    const {
+        &Hooks {
+            init: |server, id, clock, client| Box::pin(init(server, id, clock, client)),
+            send_reply: |server, to, reply, default| own::<S>(server).send_reply(to, reply, default),
+        }
+    }
+}
+
+fn own<S: 'static>(server: &mut dyn Any) -> &mut S {
+    server.downcast_mut().expect("a host gets its own server only")
+}
+
+/// Runs `init` on a separate task, so that a panic becomes an error and the timeout can be enforced.
+async fn init<M: VsrServer>(
+    mut server: M,
+    id: ReplicaId,
+    clock: Clock,
+    client: Arc<LocalClient<M>>,
+) -> Result<Started<M>, ReplicaError> {
+    let config = &client.config;
+    let (bound, slow, terminate_timeout) =
+        (config.init_timeout, config.slow_callback, config.terminate_timeout);
+    let (queue, mailbox) = mpsc::channel(config.mailboxes.calls);
+    let server_ref = ServerRef::<M>::new(Some(queue), config.client.deadline, client.timers());
+    let mut context = Context::new(Status::not_joined(id), clock, server_ref.clone(), client);
+    // The set aborts the task if this future is dropped.
+    let mut task = Tasks::new();
+    task.spawn(async move {
+        let result = server.init(&mut context).await;
+        (server, context, result)
+    });
+    let (server, mut context, result) = match timeout(bound, task.join_next()).await {
+        Err(_elapsed) => return Err(ReplicaError::InitTimedOut { after: bound }),
+        Ok(None) => return Err(ReplicaError::Aborted),
+        Ok(Some(ended)) => ended.map_err(|error| ended_badly("init", error))?,
+    };
+    result.map_err(|stop| ReplicaError::Init { stop })?;
+    let joining = context.joining();
+    let host = ServerHost {
+        mailbox,
+        received: None,
+        done: None,
+        peers: Vec::new(),
+        source: 0,
+        continuing: std::mem::take(&mut context.go_on),
+        context,
+        idle_at: None,
+        stop: None,
+        failed: None,
+        slow,
+        terminate_timeout,
+    };
+    Ok(Started { server, host: Box::new(host), server_ref, joining })
+}
+
+/// Returns the result of spawned work, or an error if it panicked.
+fn result_of(done: Result<Option<Turn>, JoinError>) -> Result<Option<Turn>, ReplicaError> {
+    done.map_err(|error| ended_badly("spawn", error))
+}
+
+fn ended_badly(callback: &'static str, error: JoinError) -> ReplicaError {
+    match error.try_into_panic() {
+        Ok(panic) => ReplicaError::Callback { callback, reason: panics::message(panic) },
+        Err(_cancelled) => ReplicaError::Aborted,
+    }
+}
+
+impl<M: VsrServer> Host for ServerHost<M> {
+    fn monitor(&mut self, peer: ReplicaId, state: PeerState) {
+        match self.peers.iter().position(|(known, _)| *known == peer) {
+            None => self.peers.push((peer, state)),
+            Some(at) if self.peers[at].1 != state => drop(self.peers.remove(at)),
+            Some(_) => {}
+        }
+    }
+
+    fn waiting(&self) -> usize {
+        self.mailbox.len() + usize::from(self.received.is_some())
+    }
+
+    fn dump(&self) -> Callbacks {
+        Callbacks { timers: self.context.timers.len(), spawned: self.context.spawned.len() }
+    }
+
+    fn poll_next(&mut self, context: &mut task::Context<'_>) -> Poll<()> {
+        if self.stop.is_some() || self.has_work() {
+            return Poll::Pending;
+        }
+        let spawned = &mut self.context.spawned;
+        if spawned.len() > 0
+            && let Poll::Ready(Some(done)) = pin!(spawned.join_next()).poll(context)
+        {
+            match result_of(done) {
+                Ok(turn) => self.done = turn,
+                Err(error) => self.failed = Some(error),
+            }
+            return Poll::Ready(());
+        }
+        self.mailbox.poll_recv(context).map(|message| self.received = message)
+    }
+
+    fn deadline(&self) -> Option<Time> {
+        if self.stop.is_some() {
+            // Nothing is handled any more.
+            return None;
+        }
+        if self.has_work() {
+            return Some(Time(0));
+        }
+        [self.context.timers.next(), self.idle_at].into_iter().flatten().min()
+    }
+
+    fn run(
+        &mut self,
+        server: &mut dyn Any,
+        now: Time,
+        status: Status,
+        telemetry: &mut Telemetry,
+    ) -> Result<bool, ReplicaError> {
+        if self.stop.is_some() {
+            return Ok(true);
+        }
+        if let Some(error) = self.failed.take() {
+            return Err(error);
+        }
+        let server = own::<M>(server);
+        self.context.set_status(status);
+        if std::mem::take(&mut self.continuing) {
+            self.call(Turn::new::<(), M, _>("handle_continue", M::handle_continue), server, now, telemetry)?;
+        }
+        self.run_sources(server, now, telemetry)?;
+        if self.stop.is_none() && self.idle_at.take_if(|at| *at <= now).is_some() {
+            self.call(Turn::new::<(), M, _>("handle_idle", M::handle_idle), server, now, telemetry)?;
+        }
+        Ok(self.stop.is_some())
+    }
+
+    fn send_vsr(
+        &self,
+        server: &mut dyn Any,
+        to: ReplicaId,
+        message: Message,
+        default: &mut dyn Transport,
+    ) -> bool {
+        own::<M>(server).send_vsr(to, message, default);
+        DEFAULT_SENDER.take() == Some(TypeId::of::<M>())
+    }
+
+    fn terminate<'a>(
+        &'a mut self,
+        server: &'a mut (dyn Any + Send),
+        error: Option<&'a ReplicaError>,
+        telemetry: &'a mut Telemetry,
+    ) -> Boxed<'a, ()> {
+        Box::pin(self.stop(own(server), error, telemetry))
+    }
+}
+
+impl<M: VsrServer> ServerHost<M> {
+    /// Returns whether a callback or an error is already pending.
+    fn has_work(&self) -> bool {
+        let Self { continuing, received, done, peers, failed, .. } = self;
+        *continuing || received.is_some() || done.is_some() || !peers.is_empty() || failed.is_some()
+    }
+
+    /// Handles pending messages until a callback returns `Continue`, which takes priority over them.
+    fn run_sources(
+        &mut self,
+        server: &mut M,
+        now: Time,
+        telemetry: &mut Telemetry,
+    ) -> Result<(), ReplicaError> {
+        for _ in SOURCES {
+            let (source, share) = SOURCES[self.source];
+            for _ in 0..share {
+                if self.stop.is_some() || self.continuing {
+                    return Ok(());
+                }
+                let Some(turn) = self.take(source, now)? else { break };
+                self.call(turn, server, now, telemetry)?;
+                if self.continuing {
+                    self.source = (self.source + 1) % SOURCES.len();
+                    return Ok(());
+                }
+            }
+            self.source = (self.source + 1) % SOURCES.len();
+        }
+        self.source = 0;
+        Ok(())
+    }
+
+    /// Takes the next message from a source.
+    fn take(&mut self, source: Source, now: Time) -> Result<Option<Turn>, ReplicaError> {
+        Ok(match source {
+            Source::Peers if self.peers.is_empty() => None,
+            Source::Peers => {
+                let (peer, state) = self.peers.remove(0);
+                Some(Turn::new::<PeerState, M, _>("monitor_node", move |server, ctx| {
+                    server.monitor_node(peer, state, ctx)
+                }))
+            }
+            Source::Spawned => match self.done.take() {
+                Some(done) => Some(done),
+                None => match self.context.spawned.try_join_next() {
+                    Some(done) => result_of(done)?,
+                    None => None,
+                },
+            },
+            // An interval clones its info, which runs user code.
+            Source::Timers => panics::called("send_interval", || self.context.timers.take_due(now))?,
+            Source::Mailbox => self.received.take().or_else(|| self.mailbox.try_recv().ok()),
+        })
+    }
+
+    fn call(
+        &mut self,
+        turn: Turn,
+        server: &mut M,
+        now: Time,
+        telemetry: &mut Telemetry,
+    ) -> Result<(), ReplicaError> {
+        let Turn { callback, message, run } = turn;
+        let began = Instant::now();
+        let next = panics::called(callback, || run(server, &mut self.context))?;
+        let took = began.elapsed();
+        if took > self.slow {
+            telemetry.callback_slow(callback, message, took);
+        }
+        self.idle_at = None;
+        match next {
+            Next::Wait => {}
+            Next::Continue => self.continuing = true,
+            Next::Idle(time) => self.idle_at = Some(now.after(time)),
+            Next::Stop(Stop::Failed(reason)) => return Err(ReplicaError::Stopped { reason }),
+            Next::Stop(stop) => self.stop = Some(stop),
+        }
+        self.continuing |= std::mem::take(&mut self.context.go_on);
+        Ok(())
+    }
+
+    async fn stop(&mut self, server: &mut M, error: Option<&ReplicaError>, telemetry: &mut Telemetry) {
+        let why = match (error, self.stop.take()) {
+            (Some(error), _) => Stop::because(error),
+            (None, Some(stop)) => stop,
+            (None, None) => Stop::Shutdown,
+        };
+        // These hold user values, whose `Drop` may panic. That must not hide why the replica stops.
+        let let_go = || {
+            self.mailbox.close();
+            (self.received, self.done) = (None, None);
+            while self.mailbox.try_recv().is_ok() {}
+        };
+        drop(panics::caught(let_go));
+        let last = async {
+            self.context.spawned.shutdown().await;
+            // A panic in `terminate` must not hide why the replica stops.
+            drop(panics::caught_future(async { server.terminate(&why).await }).await);
+        };
+        if timeout(self.terminate_timeout, last).await.is_err() {
+            telemetry.callback_slow("terminate", type_name::<M>(), self.terminate_timeout);
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Opens the records that a stored checkpoint belongs to, before the protocol starts.
+
+use crate::{
+    Persisted, StorageError,
+    replica::{background::Job, machine::StateReader},
+};
+use std::sync::Arc;
+use vsr_core::{LogState, Restored, Snapshot, State};
+use vsr_disk::{Checkpoint, EngineError, Home};
+
+/// Returns whether a state has only changes. It may block.
+pub(in crate::replica) fn is_checkpoint(state: &State) -> bool {
+    state.read(0, Checkpoint::MAGIC.len()).is_ok_and(|start| *start == Checkpoint::MAGIC)
+}
+
+/// Returns the checkpoint, if the snapshot is one. A replica whose records are damaged gives up its log, so that it
+/// fetches the state from the others.
+pub(in crate::replica) async fn open(
+    home: &Home,
+    restored: &mut Restored,
+    persisted: &Persisted,
+) -> Result<Option<Arc<Checkpoint>>, StorageError> {
+    let Some(snapshot) = restored.snapshot.clone() else { return Ok(None) };
+    let membership = restored.record.as_ref().and_then(|record| record.membership.as_ref());
+    let (home, has_peers) = (home.clone(), membership.is_some_and(|it| it.members.len() > 1));
+    let mut job = Job::start(move || {
+        let open = || {
+            let checkpoint = Checkpoint::open(&home, &mut StateReader::new(snapshot.state()), has_peers)?;
+            Ok((Snapshot::clone(&snapshot).with_whole_state(checkpoint.whole()), checkpoint))
+        };
+        if is_checkpoint(snapshot.state()) {
+            return open().map(Some);
+        }
+        // A whole state is loaded into a new engine, which may need the space of those that earlier starts have left.
+        home.shelf.remove_others(&[]);
+        Ok(None)
+    });
+    job.done().await;
+    match job.take().flatten().ok_or_else(|| StorageError::new("the runtime was shut down"))? {
+        Ok(None) => Ok(None),
+        Ok(Some((snapshot, checkpoint))) => {
+            restored.snapshot = Some(Arc::new(snapshot));
+            Ok(Some(checkpoint))
+        }
+        Err(error @ EngineError::Damaged { .. }) if has_peers => {
+            persisted.note(format!("{error}. The replica will fetch the actors from the other replicas"));
+            *restored =
+                Restored { record: restored.record.take(), log: LogState::Lost, ..Restored::default() };
+            Ok(None)
+        }
+        Err(error @ EngineError::Damaged { .. }) => Err(StorageError::new(format!(
+            "{error}. This group has no other voter: restore it from a backup"
+        ))
+        .for_a_person()),
+        Err(error @ EngineError::Unreadable(_)) => Err(StorageError::new(error.to_string()).for_a_person()),
+        Err(error) => Err(StorageError::caused_by("cannot open the actors on disk", error)),
+    }
+}

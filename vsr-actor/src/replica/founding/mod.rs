@@ -1,0 +1,141 @@
+//! Applies the whole log of a surviving replica, and starts a new storage with the resulting state (rule
+//! R10).
+
+mod file_log;
+
+use super::{
+    background::{Job, write_state},
+    checkpoints::{home, is_checkpoint},
+    machine::{Machine, MachineType, StateReader, freeze, restore},
+};
+use crate::{
+    Appended, FileLog, LogStorage, Persisted, ReplicaError, StorageError, codec::Description,
+    util::random::entropy,
+};
+use std::{future::pending, path::Path, sync::Arc, time::Duration};
+use tokio::time::sleep;
+use vsr_core::{
+    ClusterId, Config, Entry, Membership, Record, Remains, RemainsError, ReplicaId, Restored, StartError,
+};
+use vsr_disk::Shelf;
+
+impl From<RemainsError> for ReplicaError {
+    fn from(error: RemainsError) -> Self {
+        match error {
+            RemainsError::Broken(error) => Self::Start(error),
+            other => Self::Storage(StorageError::new(other.to_string()).for_a_person()),
+        }
+    }
+}
+
+/// The data that a new group starts from.
+struct Source {
+    remains: Remains,
+    /// The log in `remains`, for the type check.
+    entries: Vec<Entry>,
+    description: Description,
+    /// The records that its snapshot needs if that is a checkpoint.
+    shelf: Option<Arc<dyn Shelf>>,
+}
+
+impl Source {
+    fn new(restored: Restored, description: Description, from: &Path) -> Result<Self, RemainsError> {
+        Ok(Self {
+            entries: restored.entries.clone(),
+            remains: Remains::new(restored)?,
+            description,
+            shelf: FileLog::shelf_of(from),
+        })
+    }
+
+    /// The source of a seeded group.
+    fn empty(config: &Config) -> Self {
+        Self {
+            remains: Remains::empty(config),
+            entries: Vec::new(),
+            description: Description::default(),
+            shelf: None,
+        }
+    }
+}
+
+/// Refuses a state machine whose `VERSION` is below the active version of the data (rule R14).
+pub(crate) fn check_version(own: &MachineType, membership: Option<&Membership>) -> Result<(), ReplicaError> {
+    let (version, known) = (membership.map_or(0, |it| it.version), own.version);
+    if version > known {
+        return Err(StartError::OldBuild { version, known }.into());
+    }
+    let is_foreign = membership.is_some_and(Membership::logs_results) && !own.can_log_results;
+    if is_foreign { Err(StartError::CannotLogResults.into()) } else { Ok(()) }
+}
+
+/// Creates a group of one in an empty storage. Returns once it is durable.
+async fn found(
+    Source { mut remains, entries, description, shelf }: Source,
+    mut machine: Machine,
+    cluster: ClusterId,
+    replica: ReplicaId,
+    mut storage: FileLog,
+) -> Result<Record, ReplicaError> {
+    check_version(&machine.of_type, remains.record().membership.as_ref())?;
+    let persisted = Persisted::default();
+    if storage.open(persisted.clone()).await?.record.is_some() {
+        return Err(StorageError::new("the new storage is already in use").for_a_person().into());
+    }
+    let mut config = Config::new(replica, Vec::new());
+    (config.cluster, config.group) = (cluster, remains.record().group);
+    config.identity_seed = Some(entropy());
+    let (stage, types_file, scratch) = (storage.stage(), storage.types_file(), storage.shelf());
+    let mut job = Job::start(move || {
+        let (types, state) = (machine.types().clone(), remains.snapshot().map(|it| it.state()));
+        let version = remains.record().membership.as_ref().map(|it| it.version);
+        types.check_stored(description, state, &entries, version)?;
+        if let Some(state) = state {
+            // A whole state may not fit into memory, so it passes through an engine in the new directory.
+            let shelf = if is_checkpoint(state) { shelf } else { scratch.clone() };
+            if let Some((machine, shelf)) = machine.on_disk().zip(shelf) {
+                machine.attach(home(shelf, &crate::Config::default()), None);
+            }
+            restore(machine.get_mut(), &types, StateReader::new(state))?;
+        }
+        machine.version = remains.version();
+        while let Some((entry, mut range)) = remains.next_run() {
+            (machine.version, machine.has_results) = (remains.version(), remains.logs_results());
+            while !range.is_empty() {
+                machine.apply(&entry, range.clone())?;
+                range.start += machine.applied.ends.len();
+            }
+        }
+        let frozen = freeze(machine.get(), machine.version)?;
+        machine.check_names(&frozen);
+        let stored_type = frozen.stored_type;
+        let state = write_state(frozen, stage)?;
+        drop(machine);
+        scratch.inspect(|shelf| shelf.remove_others(&[]));
+        types.check_written(&state, stored_type)?;
+        types_file.map(|file| types.keep_in(file)).transpose()?;
+        Ok::<_, ReplicaError>(remains.found(&config, 0, state))
+    });
+    job.done().await;
+    let Some(Some(write)) = job.take() else {
+        // The runtime is shutting down, and will drop this task.
+        return pending().await;
+    };
+    let write = write?;
+    let record =
+        write.record.as_deref().cloned().ok_or_else(|| StorageError::new("a group needs a record"))?;
+    // The old primary may serve reads until its lease expires.
+    let lease = record.membership.as_ref().map_or(0, |members| members.limits.lease_ms);
+    sleep(Duration::from_millis(lease.into())).await;
+    let sequence = write.id.sequence;
+    if storage.append(write)? == Appended::Pending {
+        while persisted.sequence() < sequence {
+            if let Some(error) = persisted.error() {
+                return Err(error.clone().into());
+            }
+            persisted.changed().await;
+        }
+    }
+    storage.close().await;
+    Ok(record)
+}

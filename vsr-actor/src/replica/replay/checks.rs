@@ -1,0 +1,145 @@
+//! Runs the checks of a start on the replica's task, and renews the note for the next one.
+
+use super::{Mark, differs, noted_op};
+use crate::{
+    ReplicaError, StorageError,
+    codec::{MARK_BYTES, is_named, missing_field},
+    replica::{
+        background::Job,
+        machine::{Machine, freeze},
+        task::ReplicaTask,
+    },
+};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+use tokio::task::yield_now;
+use vsr_core::{OpNumber, Snapshot, Time};
+
+/// The note is renewed at most this often. Operations that are younger at a crash are compared only with the
+/// other replicas.
+const NOTE_INTERVAL: Duration = Duration::from_millis(100);
+
+/// An expensive `digest` lengthens the interval, so that it takes at most one part in this many of the time.
+const DIGEST_SHARE: u32 = 100;
+
+impl ReplicaTask {
+    /// Runs the checks of a start.
+    pub(crate) async fn check_replay(&mut self) -> Result<(), ReplicaError> {
+        // A log that is lost or was rolled back is not replayed.
+        let is_kept = |(snapshot, _): &(Arc<Snapshot>, u32)| self.core.hash_at(snapshot.op()).is_some();
+        if let Some((snapshot, version)) = self.replay.newer_snapshot.clone().filter(is_kept) {
+            self.replay_through(snapshot.op()).await?;
+            check_fields(&self.user.machine, &snapshot, version)?;
+        }
+        let expected = self.replay.expected.filter(|mark| self.core.hash_at(mark.op) == Some(mark.hash));
+        if let (Some(mark), Some(file)) = (expected, self.replay.file.clone()) {
+            self.replay_through(mark.op).await?;
+            match self.user.machine.digests(self.core.reply_digest())?.agree(mark.digests) {
+                Some(true) => {}
+                Some(false) => return Err(differs(self.core.status().snapshot, mark.op, &file)),
+                None => self.writes.persisted.note(
+                    "cannot check that the log was replayed with the same results, because the reply type has \
+                     changed and the state machine has no `digest`",
+                ),
+            }
+        }
+        (self.replay.expected, self.replay.newer_snapshot) = (None, None);
+        self.core.stop_applying_at(None);
+        self.replay.passed.take().map(|passed| passed.send(()));
+        Ok(())
+    }
+
+    async fn replay_through(&mut self, op: OpNumber) -> Result<(), ReplicaError> {
+        self.core.stop_applying_at(Some(op));
+        loop {
+            self.resume_turn()?;
+            while let Some(large) = self.restoring.take() {
+                self.restore(large).await?;
+                self.resume_turn()?;
+            }
+            if self.core.last_applied() >= op {
+                return Ok(());
+            }
+            yield_now().await;
+        }
+    }
+
+    /// Renews the note if it is due. The state must reflect all operations that the protocol has committed.
+    pub(crate) fn note_applied(&mut self, now: Time) -> Result<(), ReplicaError> {
+        if self.replay.deadline(&self.core).is_none_or(|due| now < due) {
+            return Ok(());
+        }
+        self.replay.next_at = now.after(NOTE_INTERVAL);
+        match self.replay.writing.as_mut().map(Job::take) {
+            Some(None) => return Ok(()),
+            Some(Some(Some(Err(error)))) if !std::mem::replace(&mut self.replay.has_warned, true) => {
+                self.writes.persisted.note(format!("cannot note the digests for the next start: {error}"));
+            }
+            _ => {}
+        }
+        self.replay.writing = None;
+        let began = Instant::now();
+        self.write_note()?;
+        if self.clock.has_advanced() {
+            self.replay.next_at = now.after(NOTE_INTERVAL.max(began.elapsed() * DIGEST_SHARE));
+        }
+        Ok(())
+    }
+
+    fn write_note(&mut self) -> Result<(), ReplicaError> {
+        let Some(file) = self.replay.file.clone().filter(|_| !self.user.machine.is_lent()) else {
+            return Ok(());
+        };
+        let op = noted_op(&self.core);
+        let digests = self.user.machine.digests(self.core.reply_digest())?;
+        let mark =
+            Mark { op, hash: self.core.hash_at(op).unwrap_or_default(), digests, binary: self.replay.binary };
+        self.replay.noted = Some(op);
+        // At the switch, the earlier note must stay until a snapshot covers the requests.
+        if op > OpNumber(0) || !self.core.logs_results() {
+            let directory = self.replay.directory.clone();
+            let write = move || directory.map_or(Ok(()), |it| it.check()).and_then(|()| mark.write(&file));
+            self.replay.writing = Some(Job::start(write));
+        }
+        Ok(())
+    }
+
+    /// Writes the last note of a graceful stop.
+    pub(crate) async fn note_last(&mut self) -> Result<(), ReplicaError> {
+        for _ in 0..2 {
+            if let Some(mut job) = self.replay.writing.take() {
+                job.done().await;
+            }
+            if self.replay.deadline(&self.core).is_some() {
+                self.write_note()?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Refuses a snapshot from which the binary with the higher `version` has removed a field. The state machine
+/// has just restored it, so that field has its default now.
+fn check_fields(machine: &Machine, snapshot: &Snapshot, version: u32) -> Result<(), ReplicaError> {
+    let read = |bytes| {
+        snapshot.state().read(0, bytes).map_err(|it| StorageError::caused_by("cannot read a snapshot", it))
+    };
+    if !is_named(&read(MARK_BYTES)?) {
+        return Ok(());
+    }
+    let (stored, mut rewritten) = (read(usize::MAX)?, Vec::new());
+    let written = freeze(machine.get(), machine.version)?.write(&mut rewritten);
+    let is_comparable = written.is_ok() && is_named(&rewritten);
+    match is_comparable.then(|| missing_field(&stored[MARK_BYTES..], &rewritten[MARK_BYTES..])).flatten() {
+        None => Ok(()),
+        Some(field) => Err(StorageError::new(format!(
+            "the snapshot was written by version {version} of the state machine, which lacks the field \
+             `{field}`, so this binary would lose its values. Start that version again, or replace this \
+             replica's storage from a replica that was never upgraded"
+        ))
+        .for_a_person()
+        .into()),
+    }
+}

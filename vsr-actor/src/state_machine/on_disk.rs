@@ -1,0 +1,83 @@
+//! The interface of a state machine that keeps its state in [`Records`], and takes checkpoints instead of snapshots.
+//!
+//! Only `Actors` and its simulation use it, and it may change in any release.
+#![allow(missing_debug_implementations, missing_docs, reason = "these items are hidden")]
+
+pub use crate::storage::BackupReader;
+pub use vsr_disk::{ReadError, Shelf};
+
+use std::{error::Error, sync::Arc};
+use vsr_disk::{Checkpoint, Home, Records};
+
+pub type Failed = Box<dyn Error + Send + Sync>;
+
+/// Makes a checkpoint of a frozen state. It may block, and the previous durable checkpoint must be published.
+pub type Plan = Box<dyn FnOnce() -> Result<Arc<Checkpoint>, Failed> + Send>;
+
+/// Checks that this binary can decode a record, given its key and its value.
+pub type Check = fn(&[u8], &[u8]) -> Result<(), String>;
+
+/// None of its methods blocks.
+pub trait OnDisk {
+    /// Says where records go, before the first restore. `opened` is the checkpoint that this will read.
+    fn attach(&mut self, home: Home, opened: Option<Arc<Checkpoint>>);
+    /// Returns `None` until the first checkpoint.
+    fn records(&self) -> Option<&Arc<Records>>;
+    /// Freezes the changes, or returns `None` if the state still needs a whole snapshot.
+    fn checkpoint(&mut self) -> Option<Plan>;
+    /// Gives up the changes that a published checkpoint has. Dropping them takes a while.
+    fn release(&mut self) -> Option<Box<dyn Send>>;
+    fn unsaved(&self) -> Unsaved;
+    fn check(&self) -> Check;
+}
+
+/// The changes that are only in memory and in the log.
+pub struct Unsaved {
+    /// The memory of those that are not frozen.
+    pub(crate) newest: u64,
+    /// The number of checkpoints that have frozen some, and the memory of all but the first of those.
+    pub(crate) layers: usize,
+    pub(crate) behind_first: u64,
+}
+
+/// A read that has captured all that it needs from the state.
+pub enum Reading<T> {
+    Now(T),
+    /// The rest reads the disk, so it must not run on the replica's task.
+    Later(Box<dyn FnOnce() -> Result<T, ReadError> + Send>),
+}
+
+impl<T: 'static> Reading<T> {
+    pub(crate) fn later(read: impl FnOnce() -> Result<T, ReadError> + Send + 'static) -> Self {
+        Self::Later(Box::new(read))
+    }
+
+    pub(crate) fn wait(self) -> Result<T, ReadError> {
+        match self {
+            Self::Now(value) => Ok(value),
+            Self::Later(read) => read(),
+        }
+    }
+
+    /// Waits, for a caller that cannot return an error.
+    pub(crate) fn expect(self) -> T {
+        self.wait().unwrap_or_else(|error| panic!("{error}"))
+    }
+
+    pub(crate) fn map<U: 'static>(self, change: impl FnOnce(T) -> U + Send + 'static) -> Reading<U> {
+        match self {
+            Self::Now(value) => Reading::Now(change(value)),
+            Self::Later(read) => Reading::later(|| read().map(change)),
+        }
+    }
+
+    pub(crate) fn zip<U: Send + 'static>(self, other: Reading<U>) -> Reading<(T, U)>
+    where
+        T: Send,
+    {
+        match (self, other) {
+            (Self::Now(one), Reading::Now(other)) => Reading::Now((one, other)),
+            (one, other) => Reading::later(|| Ok((one.wait()?, other.wait()?))),
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! Workflows in a group. Each test brings its own code for one type.
+
+mod calls;
+mod code;
+mod limits;
+mod stored;
+mod undo;
+
+use super::*;
+use std::{marker::Send, sync::Mutex};
+use tokio::task::JoinHandle;
+use vsr_actor::actors::{EffectConfig, Retry, workflows::*};
+
+const HOUR: Duration = Duration::from_secs(3600);
+const DAY: Duration = Duration::from_secs(24 * 3600);
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Flow(u64);
+
+impl Workflow for Flow {
+    const NAME: &str = "flow";
+    const RETENTION: Duration = HOUR;
+    type Signal = String;
+    type Output = String;
+}
+
+type Cx = WorkflowContext<Flow>;
+type Ended = Result<String, WorkflowError>;
+type Flows = Actors<(Probe, Counter, Run<Flow>)>;
+
+/// What the steps have done, as the outside world sees it.
+#[derive(Clone, Default)]
+struct World(Arc<Mutex<Vec<(&'static str, String)>>>);
+
+impl World {
+    /// Starts a step whose attempts take a second each, and fail until the one with this number.
+    fn step(&self, cx: &Cx, name: &'static str, succeeds_at: u32) -> Pending<()> {
+        let world = self.clone();
+        cx.step(name, async move |attempt| {
+            world.0.lock().unwrap().push((name, attempt.key));
+            sleep(SECOND).await;
+            if attempt.number >= succeeds_at { Ok(()) } else { Err("down".into()) }
+        })
+    }
+
+    fn undo(&self, cx: &Cx, name: &'static str) {
+        let world = self.clone();
+        cx.undo(move |cx| world.step(&cx, name, 1));
+    }
+
+    fn names(&self) -> Vec<&'static str> {
+        self.0.lock().unwrap().iter().map(|(name, _)| *name).collect()
+    }
+
+    fn keys(&self, name: &str) -> Vec<String> {
+        self.0.lock().unwrap().iter().filter(|it| it.0 == name).map(|(_, key)| key.clone()).collect()
+    }
+
+    fn effects<F>(&self, code: impl Fn(u64, Cx, World) -> F + Send + Sync + 'static) -> Effects
+    where
+        F: Future<Output = Ended> + Send + 'static,
+    {
+        let world = self.clone();
+        Effects::new().workflow(move |Flow(input), cx| code(input, cx, world.clone()))
+    }
+}
+
+struct Group {
+    cluster: Cluster<Flows>,
+    system: ActorSystem,
+    world: World,
+    runner: JoinHandle<()>,
+}
+
+/// Idle hours pass quickly.
+fn patient() -> Config {
+    let mut config = config();
+    config.idle_heartbeat_interval = Some(100 * SECOND);
+    config
+}
+
+impl Group {
+    async fn start<F>(code: impl Fn(u64, Cx, World) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Ended> + Send + 'static,
+    {
+        let (cluster, world) =
+            (Cluster::builder(3, Flows::default).config(patient()).start().await.unwrap(), World::default());
+        let (system, runner) =
+            (ActorSystem::new(cluster.client()), tokio::spawn(world.effects(code).run_in(&cluster)));
+        Self { cluster, system, world, runner }
+    }
+
+    /// Replaces the runner, and with it all futures.
+    fn deploy(&mut self, effects: Effects) {
+        std::mem::replace(&mut self.runner, tokio::spawn(effects.run_in(&self.cluster))).abort();
+    }
+
+    async fn begin(&self, key: &str, input: u64) -> WorkflowRef<Flow> {
+        let flow = self.system.workflow(key);
+        assert_eq!(flow.start(Flow(input)).await, Ok(true));
+        flow
+    }
+
+    async fn result(&self, input: u64) -> Ended {
+        ended(&self.begin(&input.to_string(), input).await).await
+    }
+
+    async fn operations(&self, key: &str) -> Vec<String> {
+        let timeline = self.system.workflow_timeline("flow", key).await.unwrap().unwrap();
+        timeline.entries.iter().map(ToString::to_string).collect()
+    }
+
+    /// Returns why a workflow is stuck, once it is.
+    async fn stuck(&self, key: &str) -> String {
+        let run = self.system.actor::<Run<Flow>>(key);
+        timeout(60 * SECOND, run.wait_until(|it| it.status() == Some(WorkflowStatus::Stuck)))
+            .await
+            .unwrap()
+            .unwrap();
+        self.system.workflow::<Flow>(key).status().await.unwrap().unwrap().stuck.unwrap()
+    }
+}
+
+async fn ended(flow: &WorkflowRef<Flow>) -> Ended {
+    timeout(700 * SECOND, flow.result()).await.expect("the workflow ends").unwrap()
+}
+
+fn done() -> Ended {
+    Ok("done".into())
+}
+
+/// Makes enough calls for every replica to take a snapshot.
+pub(super) async fn pass_snapshots(system: &ActorSystem) {
+    for _ in 0..100 {
+        system.run("nobody", [Delete]).await;
+    }
+    sleep(SECOND).await;
+}

@@ -1,0 +1,6 @@
+//! Clusters, nodes and supervisors.
+
+mod groups;
+mod restarts;
+mod stored_groups;
+mod supervisor;

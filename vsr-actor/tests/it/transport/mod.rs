@@ -1,0 +1,5 @@
+//! TCP and TLS between replicas.
+
+#[cfg(feature = "tls")]
+mod security;
+mod tcp;

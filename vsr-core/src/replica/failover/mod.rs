@@ -1,0 +1,9 @@
+//! Detects failures, and changes the primary.
+
+pub(super) mod hand_over;
+pub(super) mod heartbeats;
+pub(super) mod idle_heartbeats;
+pub(super) mod links;
+pub(super) mod peers;
+pub(super) mod timers;
+pub(super) mod view_change;

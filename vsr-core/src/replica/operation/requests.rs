@@ -1,0 +1,393 @@
+//! Moves requests from a client to the primary's queue: admission, reordering and forwarding (rules P6, P7,
+//! P8 and P17).
+//!
+//! A backup forwards requests in one hop, and spends a *credit* on each, so that it never sends more than the
+//! primary has capacity for. It keeps no copy of the request. The credit returns when the request is
+//! committed, when the view ends, or after a timeout. Clients resend their unanswered requests when a view
+//! starts, and use their own backoff timers only as a last resort.
+
+use super::queue::{HeldRequest, RequestQueue, is_in_window};
+use crate::{
+    answer::{Answer, Asked, Refusal},
+    config::Limits,
+    entry::Entry,
+    event::{Event, Ignored},
+    heads::Origin,
+    id::{RequestNumber, SessionId, Time, ViewNumber},
+    message::Body,
+    mutation::{Mutation, RuleSwitch},
+    replica::{Mode, Replica},
+    run::{Request, Run, RunBuilder},
+};
+use alloc::{collections::BTreeMap, vec::Vec};
+
+/// A backup's forwarding credits, which match the capacity that the primary reserves for it.
+#[derive(Clone, Debug, Default, Hash)]
+pub(crate) struct Credits {
+    /// Forwarded and not seen committed, with size and time.
+    used: BTreeMap<Asked, (usize, Time)>,
+    bytes: usize,
+    /// To be forwarded at the end of the turn.
+    pending: RunBuilder,
+}
+
+impl Credits {
+    pub(crate) fn room(&self, limits: &Limits) -> usize {
+        if self.bytes >= limits.forward_bytes_max {
+            return 0;
+        }
+        limits.forward_ops_max.saturating_sub(self.used.len())
+    }
+
+    pub(crate) fn are_used(&self) -> bool {
+        !self.used.is_empty()
+    }
+
+    fn give_back(&mut self, of: &Asked) {
+        if let Some((bytes, _)) = self.used.remove(of) {
+            self.bytes -= bytes;
+        }
+    }
+}
+
+/// What the primary does with a request.
+enum Admission {
+    /// It is the next one of its session, or a registration.
+    Next,
+    /// A lower number of its session is missing.
+    Held,
+    /// It is the next one of its session, but the queue is full.
+    NoRoom,
+    /// It is already queued or in the log.
+    Nowhere,
+}
+
+/// Returns the id of a request, or `None` for a tick or a reconfiguration.
+fn asked(origin: Origin) -> Option<Asked> {
+    match origin {
+        Origin::Register { client } => Some(Asked::Register(client)),
+        Origin::Request { session, request, .. } => Some(Asked::Request(session, request)),
+        Origin::Tick | Origin::Change => None,
+    }
+}
+
+impl Replica {
+    /// [`on_request`](Self::on_request) for each of them.
+    pub(crate) fn on_requests(&mut self, mut requests: &[Request]) {
+        while let Some(first) = requests.first() {
+            self.postpone_repeat_if_idle();
+            let admitted = self.admit_consecutive(requests);
+            if admitted == 0 {
+                self.on_request(first);
+            }
+            requests = &requests[admitted.max(1)..];
+        }
+    }
+
+    /// The fast path: admits the leading requests that are the next ones of one session, and returns their
+    /// count. Returns 0 if the first request needs the checks of [`on_request`](Self::on_request).
+    fn admit_consecutive(&mut self, requests: &[Request]) -> usize {
+        #[cfg(feature = "inject")]
+        if !self.appended.is_empty() {
+            return 0;
+        }
+        let (Some(&Request { origin: Origin::Request { session, .. }, .. }), Mode::Primary(primary)) =
+            (requests.first(), &mut self.mode)
+        else {
+            return 0;
+        };
+        let Some(last) = self.sessions.last(session) else { return 0 };
+        if primary.abdicated || !primary.queue.held.is_empty() {
+            return 0;
+        }
+        primary.queue.admit_consecutive(session, last, requests, self.roles.me, &self.config)
+    }
+
+    /// A request of one of this replica's own clients.
+    pub(crate) fn on_request(&mut self, request: &Request) {
+        let Some(of) = asked(request.origin) else { return };
+        if request.operation.len() > self.config.limits.operation_bytes_max {
+            return self.refuse(of, Refusal::TooLarge);
+        }
+        if let Some(answer) = self.known_answer(request.origin) {
+            if answer == Answer::Conflict {
+                self.observe(Event::Conflict { of });
+            } else {
+                self.observe_step(Event::Duplicate { of });
+            }
+            return self.answer(of, answer);
+        }
+        match &self.mode {
+            Mode::Primary(primary) if !primary.abdicated => {
+                if let Err(refusal) = self.enqueue(request, self.roles.me) {
+                    self.refuse(of, refusal);
+                }
+            }
+            Mode::Backup(_) if !self.leaving && self.is_member() => self.add_to_forward(of, request),
+            _ => self.refuse(of, Refusal::NoPrimary),
+        }
+    }
+
+    /// Handles requests forwarded by a backup. They are never forwarded again (rule B9).
+    pub(crate) fn on_forwarded(&mut self, from: usize, view: ViewNumber, run: &Run) -> Result<(), Ignored> {
+        if view < self.view {
+            return Err(Ignored::OldView);
+        }
+        if !run.is_well_formed() {
+            return Err(Ignored::Malformed);
+        }
+        if matches!(self.mode, Mode::Backup(_)) && self.mutated(Mutation::ForwardForwarded) {
+            let to = self.primary_of(self.view);
+            let to = if to == from { (to + 1) % self.replicas() } else { to };
+            if to != self.roles.me {
+                self.send(to, Body::Request(run.clone()));
+            }
+            return Ok(());
+        }
+        let Mode::Primary(primary) = &self.mode else { return Err(Ignored::NotPrimary) };
+        if view != self.view || primary.abdicated {
+            return Err(Ignored::NotPrimary);
+        }
+        let mut result = Ok(());
+        for mut request in run.requests() {
+            if self.mutated(Mutation::ForgetTrace) {
+                request.trace = None;
+            }
+            // The client's replica answers duplicates itself, because it has or will have the same session
+            // table.
+            if matches!(request.origin, Origin::Tick | Origin::Change)
+                || self.known_answer(request.origin).is_some()
+            {
+                continue;
+            }
+            if request.operation.len() > self.config.limits.operation_bytes_max {
+                result = Err(Ignored::TooLarge);
+                continue;
+            }
+            if let Err(Refusal::Overloaded) = self.enqueue(&request, from) {
+                result = Err(Ignored::Full);
+            }
+        }
+        result
+    }
+
+    /// Returns the answer from the session table, which any replica may give (rule P7).
+    fn known_answer(&self, origin: Origin) -> Option<Answer> {
+        match origin {
+            Origin::Register { client } => self.sessions.of_client(client).map(Answer::Registered),
+            Origin::Request { session, request, checksum, .. } => match self.sessions.last(session) {
+                None if self.mutated(Mutation::EvictUnknownSessions) => Some(Answer::Evicted),
+                Some(_) if self.mutated(Mutation::ForgetSessions) => None,
+                // The common case: a new request.
+                Some(last) if request > last => None,
+                _ => self.answer_for(session, request, checksum),
+            },
+            Origin::Tick | Origin::Change => None,
+        }
+    }
+
+    /// Held requests give way, or they would keep out the very request that they wait for (rule P6).
+    #[cold]
+    fn drop_a_held_request(&mut self, from: usize) -> Result<(), Refusal> {
+        let Mode::Primary(primary) = &mut self.mode else { return Err(Refusal::NoPrimary) };
+        let dropped = primary.queue.drop_last_held(from).ok_or(Refusal::Overloaded)?;
+        if from == self.roles.me {
+            self.refuse(dropped, Refusal::Overloaded);
+        }
+        Ok(())
+    }
+
+    /// Admits, holds or refuses a request. A copy of a request in flight is dropped, because the commit will
+    /// answer it.
+    fn enqueue(&mut self, request: &Request, from: usize) -> Result<(), Refusal> {
+        let admission = loop {
+            match self.admission(request, from)? {
+                Admission::NoRoom => self.drop_a_held_request(from)?,
+                admission => break admission,
+            }
+        };
+        let Mode::Primary(primary) = &mut self.mode else { return Err(Refusal::NoPrimary) };
+        let queue = &mut primary.queue;
+        match (admission, request.origin) {
+            (Admission::Next, Origin::Request { session, request: number, .. }) => {
+                queue.note_if_opening(session, self.commits.emitted());
+                queue.admit_next(session, number, request, from);
+            }
+            (Admission::Next, Origin::Register { client }) => {
+                queue.registering.insert(client);
+                queue.admit(request, from);
+            }
+            (Admission::Held, Origin::Request { session, request: number, .. }) => {
+                let held = HeldRequest { request: request.clone(), from, since: self.now.monotonic };
+                queue.hold(session, number, held);
+                self.observe_step(Event::Held { of: Asked::Request(session, number) });
+            }
+            (Admission::Next | Admission::Held | Admission::NoRoom | Admission::Nowhere, _) => {}
+        }
+        Ok(())
+    }
+
+    /// Where a request belongs in the queue.
+    fn admission(&self, asked: &Request, from: usize) -> Result<Admission, Refusal> {
+        let Mode::Primary(primary) = &self.mode else { return Err(Refusal::NoPrimary) };
+        let (queue, own) = (&primary.queue, from == self.roles.me);
+        let has_room = || {
+            queue.has_room(from, asked.operation.len(), own, &self.config.limits)
+                || self.mutated(Mutation::UnboundedQueue)
+        };
+        let again = self.mutated(Mutation::ForgetSessions);
+        let (session, request, acked_below) = match asked.origin {
+            Origin::Request { session, request, acked_below, .. } => (session, request, acked_below),
+            Origin::Register { client } if queue.registering.contains(&client) && !again => {
+                return Ok(Admission::Nowhere);
+            }
+            Origin::Register { .. } if has_room() => return Ok(Admission::Next),
+            Origin::Register { .. } => return Err(Refusal::Overloaded),
+            Origin::Tick | Origin::Change => return Ok(Admission::Nowhere),
+        };
+        let any_window = self.mutated(Mutation::ExceedWindow);
+        let window = if any_window { u64::MAX / 2 } else { u64::from(self.config.replicated.window) };
+        let last =
+            self.sessions.last(session).or_else(|| self.is_opening(session).then_some(RequestNumber(0)));
+        // The session is not known here yet: the client tries again.
+        let Some(last) = last else { return Err(Refusal::NoPrimary) };
+        #[cfg(feature = "inject")]
+        let last = self.appended.get(&session).map_or(last, |appended| last.max(*appended));
+        if !is_in_window(request, acked_below, window) {
+            return Err(Refusal::OutsideWindow);
+        }
+        let highest = queue.highest(session, last);
+        let too_early = request.0 > highest.0 + 1;
+        let under_way = request <= highest || too_early && queue.held.contains_key(&(session, request));
+        if under_way && !again {
+            Ok(Admission::Nowhere)
+        } else if !has_room() {
+            let is_refused = too_early || self.switched_off(RuleSwitch::HeldFillsQueue);
+            if is_refused { Err(Refusal::Overloaded) } else { Ok(Admission::NoRoom) }
+        } else if request.0 > highest.0 + window {
+            Err(Refusal::OutsideWindow)
+        } else if too_early && !self.mutated(Mutation::AdmitGaps) {
+            Ok(Admission::Held)
+        } else {
+            Ok(Admission::Next)
+        }
+    }
+
+    /// Whether a session's registration is committed, but not applied here. Its client may have learned of the
+    /// session from a backup, and must not wait while this replica's applying is paused. Results can only be
+    /// computed for a session in the table.
+    fn is_opening(&self, session: SessionId) -> bool {
+        let op = session.number;
+        let registers = |entry: &Entry| {
+            matches!(entry.origin((op.0 - entry.first().0) as usize), Origin::Register { .. })
+        };
+        self.commits.emitted() < op
+            && op <= self.commit
+            && session.slot < self.config.replicated.sessions_max
+            && !self.logs_results()
+            && self.log.entry_with(op).is_some_and(registers)
+    }
+
+    fn add_to_forward(&mut self, of: Asked, request: &Request) {
+        let view_is_durable = self.durability.view() >= self.view;
+        let without_credit = self.mutated(Mutation::ForwardWithoutCredit);
+        let credits = &mut self.credits;
+        if credits.used.contains_key(&of) {
+            // While the view is not durable, the first copy is still unsent. Otherwise it may have been lost,
+            // so forward this one.
+            if !view_is_durable {
+                return;
+            }
+        } else {
+            if credits.room(&self.config.limits) == 0 && !without_credit {
+                return self.refuse(of, Refusal::Overloaded);
+            }
+            credits.bytes += request.operation.len();
+            credits.used.insert(of, (request.operation.len(), self.now.monotonic));
+        }
+        credits.pending.push(request);
+        if credits.pending.bytes() >= self.config.limits.entry_bytes_max {
+            self.forward();
+        }
+    }
+
+    /// Sends the requests of the turn to the primary, in one message.
+    pub(crate) fn forward(&mut self) {
+        let may_speak = matches!(self.mode, Mode::Backup(_)) && self.durability.view() >= self.view;
+        if may_speak && !self.credits.pending.is_empty() {
+            let run = self.credits.pending.finish();
+            let to = self.primary_of(self.view);
+            self.observe_step(Event::Forwarded { to: self.id_of(to), requests: run.len() });
+            self.send(to, Body::Request(run));
+        }
+    }
+
+    /// Releases the credit or the pending registration of a committed request.
+    pub(crate) fn settled(&mut self, of: Asked) {
+        if let Mode::Primary(primary) = &mut self.mode {
+            if let Asked::Register(client) = of {
+                primary.queue.registering.remove(&client);
+            }
+        } else {
+            self.credits.give_back(&of);
+        }
+    }
+
+    /// Releases the credits of requests that were not committed within a timeout. Their clients will resend
+    /// them.
+    pub(crate) fn expire_credits(&mut self) {
+        let (now, timeout) = (self.now.monotonic, self.config.heartbeat_timeout);
+        let Credits { used, bytes, .. } = &mut self.credits;
+        used.retain(|_, (size, since)| {
+            let keep = now < since.after(timeout);
+            if !keep {
+                *bytes -= *size;
+            }
+            keep
+        });
+    }
+
+    /// Refuses the requests that were never proposed or forwarded, because the view has ended.
+    pub(crate) fn drop_requests(&mut self, queue: Option<RequestQueue>) {
+        let credits = core::mem::take(&mut self.credits);
+        for (origin, from) in queue.iter().flat_map(RequestQueue::origins) {
+            if let Some(of) = asked(origin).filter(|_| from == self.roles.me) {
+                self.refuse(of, Refusal::NoPrimary);
+            }
+        }
+        if self.mutated(Mutation::RefuseForwarded) {
+            credits.used.keys().for_each(|of| self.refuse(*of, Refusal::NoPrimary));
+        }
+        let mut pending = credits.pending;
+        for request in pending.finish().requests() {
+            if let Some(of) = asked(request.origin) {
+                self.refuse(of, Refusal::NoPrimary);
+            }
+        }
+    }
+
+    /// Takes the queued requests of local clients, to carry them into the next epoch (rule R1).
+    pub(crate) fn take_waiting(&mut self) -> Vec<Request> {
+        let places = self.places();
+        let Mode::Primary(primary) = &mut self.mode else { return Vec::new() };
+        if primary.abdicated || self.config.mutated(Mutation::RefuseWaiting) {
+            return Vec::new();
+        }
+        core::mem::replace(&mut primary.queue, RequestQueue::new(places)).requests_of(self.roles.me)
+    }
+
+    /// Drops requests whose predecessors did not arrive within a timeout. The client resends all of them in
+    /// order.
+    pub(crate) fn expire_held(&mut self) {
+        let (now, timeout, me) = (self.now.monotonic, self.config.heartbeat_timeout, self.roles.me);
+        let Mode::Primary(primary) = &mut self.mode else { return };
+        for of in primary.queue.expire_held(|since| now >= since.after(timeout), me) {
+            self.refuse(of, Refusal::Overloaded);
+        }
+    }
+
+    fn refuse(&mut self, of: Asked, reason: Refusal) {
+        self.observe(Event::Refused { of, reason });
+        self.answer(of, Answer::Refused(reason));
+    }
+}

@@ -1,0 +1,188 @@
+//! Proposes reconfigurations (rules R3 and R11). The safety checks are in
+//! [`change_guards`](super::change_guards).
+
+use super::change_guards::Presence;
+use crate::{
+    change::{Change, ChangeError},
+    codec::encode_value,
+    effect::Effect,
+    event::Ignored,
+    heads::Origin,
+    id::{EpochNumber, Hash, Nonce, Now, OpNumber, ReplicaId},
+    membership::Membership,
+    message::Body,
+    mutation::{Mutation, RuleSwitch},
+    replica::{
+        Mode, Replica,
+        nonces::{ANSWER, QUESTION},
+    },
+    run::Run,
+};
+use alloc::vec::Vec;
+
+/// For this many timeouts an answer proves that a member's release supports membership changes. An operator
+/// needs time to repeat the command.
+const KNOWS_EPOCHS_TIMEOUTS: u32 = 10;
+
+impl Replica {
+    /// Proposes a membership change, and returns the epoch in which it will hold. That is the current epoch
+    /// if there is nothing to change.
+    ///
+    /// The change is complete once a quorum has entered that epoch. Until it is committed, it can be lost
+    /// like any other operation.
+    ///
+    /// A group that has never changed its members may contain replicas of older releases. The first call
+    /// therefore asks the members, and returns [`OldVersion`](ChangeError::OldVersion). Call it again after a
+    /// heartbeat interval: any replica that is still listed does not support membership changes.
+    ///
+    /// # Errors
+    /// Returns the reason if the change was not proposed.
+    pub fn change(
+        &mut self,
+        now: Now,
+        change: &Change,
+        effects: &mut Vec<Effect>,
+    ) -> Result<EpochNumber, ChangeError> {
+        let mut result = Err(ChangeError::NotPrimary { primary: None });
+        self.within(now, effects, |replica| result = replica.propose_change(change));
+        result
+    }
+
+    pub(crate) fn propose_change(&mut self, change: &Change) -> Result<EpochNumber, ChangeError> {
+        let Some(now) = self.membership.clone().filter(|_| self.is_primary()) else {
+            let primary = self.id_of(self.primary_of(self.view));
+            let knows_one = matches!(self.mode, Mode::Backup(_)) && primary != self.config.replica;
+            return Err(ChangeError::NotPrimary { primary: knows_one.then_some(primary) });
+        };
+        if self.epoch_is_closing() {
+            return Err(ChangeError::UnderWay);
+        }
+        let next = change.apply(&now, &self.outsiders()).and_then(|next| self.check_applicants(&now, next));
+        // A new group may log results from its first operation on, without a version.
+        let begins_results = next.as_ref().is_ok_and(|next| self.begins_to_log_results(next));
+        if next.as_ref() == Ok(&now) && !begins_results {
+            return Ok(now.epoch);
+        }
+        if change.from() != now.epoch {
+            return Err(ChangeError::OtherEpoch { now: now.epoch });
+        }
+        if let Err(ChangeError::NotHeard { id }) = next {
+            self.wake_up();
+            if self.others().any(|place| self.id_of(place) == id && self.presence(place) == Presence::Here) {
+                return Err(ChangeError::InItsSeat { id });
+            }
+            // The new replica may not know which members to ask.
+            let gossip = self.gossip_body();
+            self.send_to(id, gossip);
+        }
+        let mut next = next?;
+        // Both checks ask their questions before either fails, so that one retry is enough.
+        let versions = self.check_versions();
+        if !self.mutated(Mutation::AnyNewcomers) {
+            self.check_next_voters(&now, &next)?;
+        }
+        versions?;
+        if next.version > now.version {
+            self.check_builds(next.version)?;
+        }
+        if self.has_no_room() {
+            return Err(ChangeError::NoRoom);
+        }
+        self.put_first(&mut next);
+        next.limits.extras.logs_results |= begins_results;
+        next.epoch = EpochNumber(now.epoch.0 + 1);
+        (next.since, next.since_hash) = (OpNumber(0), Hash::default());
+        let epoch = next.epoch;
+        let bytes = encode_value(&next);
+        let Mode::Primary(primary) = &mut self.mode else { return Err(ChangeError::UnderWay) };
+        primary.closing = !self.config.mutated(Mutation::ProposeBehindBoundary);
+        let boundary = [(Origin::Change, bytes.len(), None)];
+        self.propose_run(Run::new(bytes, boundary.into_iter()));
+        self.gossip.proposed = Some(self.log.end().hash);
+        Ok(epoch)
+    }
+
+    /// Returns how many operations each reachable member lacks. The result is empty unless this replica is
+    /// the primary.
+    #[must_use]
+    pub fn behind(&self) -> Vec<(ReplicaId, u64)> {
+        let behind = |place| Some((self.id_of(place), self.lack_of(place)?));
+        if self.is_primary() { self.others().filter_map(behind).collect() } else { Vec::new() }
+    }
+
+    /// Returns how many operations a member lacks, or `None` if it is unreachable.
+    pub(crate) fn lack_of(&self, place: usize) -> Option<u64> {
+        let op = self.log.op();
+        if place == self.roles.me {
+            return Some(0);
+        }
+        let Mode::Primary(primary) = &self.mode else { return None };
+        self.is_awaited(place).then(|| op.0.saturating_sub(primary.progress[place].acked.0))
+    }
+
+    /// Orders the voters so that the proposer leads the next epoch (rule R3). If it leaves, the first voter
+    /// passes the role on to the second (rule R17), so the second is the one with most of the log.
+    fn put_first(&self, next: &mut Membership) {
+        let Some(now) = &self.membership else { return };
+        let lack = |it: &crate::Member| {
+            let place = now.everybody().position(|known| known == *it);
+            let place = place.filter(|place| self.presence(*place) == Presence::Here);
+            (it.id != self.config.replica, place.and_then(|place| self.lack_of(place)).unwrap_or(u64::MAX))
+        };
+        let take_best = |voters: &mut Vec<crate::Member>| {
+            let best = (0..voters.len()).min_by_key(|place| lack(&voters[*place]))?;
+            Some(voters.remove(best))
+        };
+        let Some(leader) = take_best(&mut next.members) else { return };
+        let first = if leader.id == self.config.replica { None } else { take_best(&mut next.members) };
+        next.members.splice(..0, first.into_iter().chain([leader]));
+    }
+
+    /// Older releases cannot read a reconfiguration entry, so every reachable member must have confirmed its
+    /// support. An old member that is down catches up after its upgrade.
+    fn check_versions(&mut self) -> Result<(), ChangeError> {
+        if self.epoch() > EpochNumber(0) {
+            return Ok(());
+        }
+        let silent = |replica: &Self, place: &usize| {
+            let id = replica.id_of(*place);
+            replica.is_awaited(*place) && replica.version_of(id, KNOWS_EPOCHS_TIMEOUTS).is_none()
+        };
+        let ids: Vec<ReplicaId> =
+            self.others().filter(|it| silent(self, it)).map(|it| self.id_of(it)).collect();
+        ids.iter().for_each(|id| self.ask_for_build(*id));
+        if ids.is_empty() { Ok(()) } else { Err(ChangeError::OldVersion { ids }) }
+    }
+
+    /// Handles a request for this replica's version, or the response to one (rule R14).
+    pub(crate) fn on_version_message(
+        &mut self,
+        from: usize,
+        nonce: Nonce,
+        (time, said): (OpNumber, Hash),
+    ) -> Result<(), Ignored> {
+        if (HAS_TIME..u64::MAX).contains(&time.0) && !self.switched_off(RuleSwitch::TrustOwnClock) {
+            self.time.hear(time.0 - HAS_TIME, self.now.monotonic);
+        }
+        self.on_row(from, nonce, said);
+        if nonce != QUESTION {
+            self.on_build(self.id_of(from), said);
+        } else if self.durability.view() < self.view {
+            return Err(Ignored::NotDurable);
+        } else {
+            self.send(from, self.version_message(ANSWER));
+        }
+        Ok(())
+    }
+
+    /// Builds a version request or response. Its op-number carries this replica's time (rule B8). Older releases
+    /// ignore that or do not answer, because no log reaches it.
+    pub(crate) fn version_message(&self, nonce: Nonce) -> Body {
+        let time = self.time.testimony(self.now).filter(|_| self.config.probes_links);
+        let after = time.map_or(u64::MAX, |time| HAS_TIME.saturating_add(time));
+        Body::GetState { view: self.view, after: OpNumber(after), hash: self.own_build(), nonce, held: None }
+    }
+}
+
+/// Marks the op-number of a version message as a time. Older releases send the highest op-number.
+const HAS_TIME: u64 = 1 << 63;

@@ -1,0 +1,105 @@
+//! The sending side of a state transfer: answers `GetState` with entries or a snapshot chunk.
+
+use crate::{
+    event::{Event, Ignored},
+    id::{Hash, Nonce, OpNumber, ReplicaId, ViewNumber},
+    message::{Body, NewState, Part},
+    mutation::Mutation,
+    replica::{
+        Mode, Replica,
+        nonces::{FETCHING, REMINDER, RESERVED_NONCES, WANTS_TO_LEAD, WRITING},
+    },
+    snapshot::Held,
+    suffix::Suffix,
+};
+use alloc::boxed::Box;
+
+impl Replica {
+    /// Answers a state request. Committed entries are final and always served. Uncommitted entries are served
+    /// only from exactly the requested view (rule P5).
+    pub(crate) fn on_get_state(
+        &mut self,
+        from: usize,
+        view: ViewNumber,
+        after: OpNumber,
+        hash: Hash,
+        nonce: Nonce,
+        held: Option<&Held>,
+    ) -> Result<(), Ignored> {
+        if nonce == REMINDER {
+            return self.on_reminder(from, view, after);
+        }
+        if nonce.0 < RESERVED_NONCES {
+            return self.on_version_message(from, nonce, (after, hash));
+        }
+        self.observe(Event::GetStateReceived { from: self.id_of(from), view, after });
+        if self.durability.view() < self.view {
+            return Err(Ignored::NotDurable);
+        }
+        let normal = view == self.view && self.serves_its_view();
+        let writes = nonce == WRITING;
+        if view == self.view && !self.mutated(Mutation::AskingIsNoAnswer) {
+            // Requests to other replicas count too: a stuck backup repeats the same request to all of them.
+            let offset = if writes { u64::MAX } else { held.map_or(0, |held| held.offset) };
+            self.heard_question(from, after, offset);
+        }
+        if writes || nonce == FETCHING {
+            return Ok(());
+        }
+        if nonce == WANTS_TO_LEAD && view < self.view {
+            return Err(Ignored::OldView);
+        }
+        if nonce == WANTS_TO_LEAD && self.rank_of_binary(from) > self.config.version {
+            // It would hand the role back at once (rule L5).
+            return Ok(());
+        }
+        if nonce == WANTS_TO_LEAD {
+            return self.choose_successor(Some(self.id_of(from))).map(drop).map_err(|_| Ignored::NotPrimary);
+        }
+        if view == self.view {
+            self.remind_if_behind(from, after);
+        }
+        let to = self.id_of(from);
+        let part = match self.piece_for(to, (after, hash), held) {
+            Some(piece) => {
+                let (op, offset) = (piece.header.op, piece.offset);
+                self.observe(Event::PieceSent { to, op, offset });
+                Part::Snapshot(piece)
+            }
+            None => Part::Entries(self.entries_for(to, after, hash, normal)?),
+        };
+        let (start_op, commit) = (self.start_op, self.commit);
+        self.send(from, Body::NewState(Box::new(NewState { view, nonce, normal, start_op, commit, part })));
+        Ok(())
+    }
+
+    pub(crate) fn entries_for(
+        &mut self,
+        to: ReplicaId,
+        after: OpNumber,
+        hash: Hash,
+        normal: bool,
+    ) -> Result<Suffix, Ignored> {
+        let start = (after >= self.log.base()).then(|| self.log.point_at(after)).flatten();
+        let any = self.mutated(Mutation::AnswerAnyHash);
+        let start = start.filter(|point| point.hash == hash || any).map(|start| (&self.log, start));
+        let (log, start) = start.or_else(|| self.trimmed_log(after, hash)).ok_or(Ignored::ChainBroken)?;
+        let until = if normal { self.log.op() } else { self.commit };
+        let suffix = log.suffix(start, until, self.config.limits.transfer_bytes_max);
+        if !normal && suffix.entries.is_empty() {
+            return Err(Ignored::NothingNew);
+        }
+        self.observe(Event::NewStateSent { to, after, op: suffix.op() });
+        self.keep_for(to, after, None);
+        Ok(suffix)
+    }
+
+    /// Whether the replica is normal in its view and has made that durable, so it may serve the view's log.
+    pub(crate) fn serves_its_view(&self) -> bool {
+        match &self.mode {
+            Mode::Primary(primary) => primary.announced,
+            Mode::Backup(_) => self.durability.log_view() == Some(self.view),
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! Serves snapshots in chunks.
+//!
+//! A chunk of a state on disk is only a reference, which the host reads outside the replica's task. If chunks
+//! are lost or their sender fails, any replica with the same snapshot continues at the same offset.
+
+use crate::{
+    id::{Hash, OpNumber, ReplicaId},
+    replica::Replica,
+    snapshot::{Held, Piece, Snapshot},
+};
+use alloc::sync::Arc;
+use core::time::Duration;
+
+impl Replica {
+    /// Returns how long one side of a transfer waits for the other. Requests rotate through all replicas, one
+    /// per heartbeat interval.
+    pub(crate) fn transfer_timeout(&self) -> Duration {
+        let round = self.config.heartbeat_interval * 2 * self.replicas() as u32;
+        self.config.heartbeat_timeout.max(round)
+    }
+
+    /// Returns the next chunk for a replica whose log ends at `after`, if it needs a snapshot. It continues
+    /// the snapshot that the replica has begun if that is still available, and otherwise starts the newest.
+    pub(crate) fn piece_for(
+        &mut self,
+        from: ReplicaId,
+        (after, hash): (OpNumber, Hash),
+        held: Option<&Held>,
+    ) -> Option<Piece> {
+        let begun = held.and_then(|held| {
+            let same = |snapshot: &&Arc<Snapshot>| snapshot.header().digest == held.digest;
+            let newest = self.snapshot.as_ref().map(Snapshot::whole).filter(same);
+            let snapshot = newest.or_else(|| self.served.with_digest(held.digest))?;
+            (held.offset < snapshot.header().bytes()).then(|| (snapshot.clone(), held.offset))
+        });
+        let is_trimmed = after < self.log.base() && self.trimmed_log(after, hash).is_none();
+        let newest = || self.snapshot.as_ref().filter(|_| is_trimmed).map(|it| (it.whole().clone(), 0));
+        let (snapshot, offset) = begun.or_else(newest)?;
+        let piece = snapshot.piece(offset, self.config.limits.transfer_bytes_max);
+        self.keep_for(from, snapshot.op(), Some((snapshot, offset)));
+        Some(piece)
+    }
+}

@@ -1,8 +1,0 @@
-//! Tests of the HTML pages in a real browser. They need Chromium, so `cargo test` skips them; `.ci/browser`
-//! installs it and runs them.
-//!
-//! Set `SCREENSHOTS=docs/images` to regenerate the screenshots in the docs.
-
-mod driver;
-mod live;
-mod simulated;
