@@ -174,6 +174,11 @@ impl Records {
         self.damage.get()
     }
 
+    /// Notes a read error that does not pass as [`damage`](Self::damage).
+    pub fn note_unreadable(&self, error: Arc<EngineError>) {
+        drop(self.damage.set(error));
+    }
+
     /// Makes all further calls fail, and releases the engine once those in progress have returned.
     pub fn close(&self) {
         let current = lock(&self.current).take();

@@ -105,7 +105,10 @@ impl Blob for Whole {
     fn read(&self, offset: u64, bytes_max: usize) -> Result<bytes::Bytes, BlobError> {
         let (offset, cursors) = (offset.min(self.bytes), &self.checkpoint.cursors);
         self.checkpoint.publish();
-        let nearest = {
+        // A new reader must not take the scan of another, which could not open a second one later.
+        let is_new = offset == 0
+            && cursors.expected.fetch_update(Relaxed, Relaxed, |count| count.checked_sub(1)).is_ok();
+        let nearest = || {
             let mut open = lock(&cursors.open);
             let usable = open.iter().enumerate().filter(|(_, cursor)| cursor.offset <= offset);
             usable
@@ -113,10 +116,8 @@ impl Blob for Whole {
                 .map(|(index, _)| index)
                 .map(|index| open.remove(index))
         };
-        let mut cursor = nearest.map_or_else(|| self.checkpoint.new_cursor(), Ok)?;
-        if offset == 0 {
-            let _ = cursors.expected.fetch_update(Relaxed, Relaxed, |count| count.checked_sub(1));
-        }
+        let own = if is_new { self.checkpoint.new_cursor().ok() } else { None };
+        let mut cursor = own.or_else(nearest).map_or_else(|| self.checkpoint.new_cursor(), Ok)?;
         cursor.advance(offset, offset.saturating_add(bytes_max as u64))?;
         let chunk = bytes::Bytes::copy_from_slice(&cursor.bytes[..cursor.bytes.len().min(bytes_max)]);
         let mut open = lock(&cursors.open);

@@ -299,3 +299,14 @@ fn only_engines_that_are_closed_and_not_needed_are_removed() {
     };
     assert_eq!([left(&[2]), left(&[])], [3, 2]);
 }
+
+#[test]
+fn two_readers_that_begin_together_both_outlast_their_checkpoint() {
+    let (home, _directory) = home();
+    let records = Records::new(home, 1);
+    let whole = set_and_flush(&records, 500, 1).0.whole();
+    (0..2).for_each(|_| whole.blob().will_be_read());
+    (0..2).for_each(|_| drop(whole.read(0, 1000).unwrap()));
+    set_and_flush(&records, 500, 2);
+    assert!(read(&whole, 1000) == read(&whole, 1000));
+}

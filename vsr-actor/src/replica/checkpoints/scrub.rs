@@ -19,6 +19,9 @@ const INTERVAL: Duration = Duration::from_secs(7 * 24 * 3600);
 /// The pause after an error that may pass.
 const RETRY: Duration = Duration::from_secs(60);
 
+/// After this many scans in a row have met a read error, the disk counts as damaged.
+const FAILURES_MAX: u32 = 3;
+
 /// The records of one job.
 const RECORDS_AT_ONCE: usize = 8192;
 
@@ -36,6 +39,7 @@ pub(super) enum Progress {
 pub(super) struct Scrub {
     pub(super) chore: Chore<Result<Progress, ReplicaError>>,
     scan: Option<Scan>,
+    failures: u32,
     /// Whether this binary has not yet decoded all records that an earlier one has stored.
     pub(super) is_owed: bool,
 }
@@ -44,7 +48,7 @@ impl Scrub {
     pub(super) fn new(is_owed: bool) -> Self {
         let mut chore = Chore::new();
         chore.due = is_owed.then_some(Time(0));
-        Self { chore, scan: None, is_owed }
+        Self { chore, scan: None, failures: 0, is_owed }
     }
 
     /// Starts over for records that this binary has written or checked.
@@ -68,11 +72,14 @@ impl Scrub {
             }
             Some(Progress::Done) => self.reset(now),
             Some(Progress::Failed(error)) => {
-                self.chore.due = Some(now.after(if matches!(*error, EngineError::Damaged { .. }) {
-                    INTERVAL
-                } else {
-                    RETRY
-                }));
+                if matches!(*error, EngineError::Io { .. }) {
+                    tracing::warn!(target: "vsr::actors", %error, "the scan of the stored actors has failed");
+                    self.failures += 1;
+                    if self.failures >= FAILURES_MAX {
+                        records.note_unreadable(error);
+                    }
+                }
+                self.chore.due = Some(now.after(if records.damage().is_some() { INTERVAL } else { RETRY }));
             }
             None => {}
         }
@@ -100,4 +107,40 @@ fn read_some(mut scan: Scan, check: Check) -> Result<Progress, ReplicaError> {
         }
     }
     Ok(Progress::More(scan, began.elapsed()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::{future::poll_fn, io, iter, task::Poll};
+    use vsr_disk::{Home, MemoryShelf};
+
+    #[tokio::test]
+    async fn a_block_that_stays_unreadable_is_reported_as_damage() {
+        let records = Records::new(Home { shelf: Arc::new(MemoryShelf::default()), cache_bytes: 0 }, 1);
+        let mut scrub = Scrub::new(true);
+        for _ in 0..5 {
+            let error =
+                EngineError::Io { directory: "memory".into(), source: io::Error::other("bad sector") };
+            scrub.scan = Some(Box::new(iter::once(Err(Arc::new(error)))));
+            let now = scrub.chore.due.unwrap();
+            scrub.advance(&records, |_, _| Ok(()), now, false).unwrap();
+            poll_fn(|it| if scrub.chore.poll(it) { Poll::Ready(()) } else { Poll::Pending }).await;
+            scrub.advance(&records, |_, _| Ok(()), now, false).unwrap();
+        }
+        assert!(records.damage().is_some() && records.fault().is_none());
+    }
+
+    #[tokio::test]
+    async fn the_scan_repeats_each_week() {
+        let records = Records::new(Home { shelf: Arc::new(MemoryShelf::default()), cache_bytes: 0 }, 1);
+        let mut scrub = Scrub::new(true);
+        for week in 0..3 {
+            let now = Time(0).after(INTERVAL * week);
+            assert_eq!(scrub.chore.deadline(), Some(now));
+            scrub.advance(&records, |_, _| Ok(()), now, false).unwrap();
+            poll_fn(|it| if scrub.chore.poll(it) { Poll::Ready(()) } else { Poll::Pending }).await;
+            scrub.advance(&records, |_, _| Ok(()), now, false).unwrap();
+        }
+    }
 }

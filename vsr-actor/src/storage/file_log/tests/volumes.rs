@@ -107,3 +107,20 @@ fn a_log_without_room_for_the_marker_fsyncs_every_write() {
     drop(engine);
     holds(&open(&disk).expect("it is intact").1, &model).unwrap();
 }
+
+#[cfg(feature = "disk")]
+#[tokio::test]
+async fn actors_on_a_log_without_fsyncs_get_a_warning() {
+    use crate::{FileLog, LogStorage, Persisted};
+
+    let directory = std::env::temp_dir().join(format!("vsr-fsync-warning-{}", std::process::id()));
+    for (durability, warns) in [(Durability::Sync, false), (Durability::None, true)] {
+        let (mut log, persisted) = (FileLog::new(&directory).durability(durability), Persisted::default());
+        log.open(persisted.clone()).await.expect("it is new");
+        assert!(log.shelf().is_some());
+        let notes = persisted.take_events().map(|events| events.notes).unwrap_or_default();
+        assert_eq!(notes.iter().any(|note| note.contains("must fetch all actors")), warns);
+        log.close().await;
+        std::fs::remove_dir_all(&directory).expect("it is closed");
+    }
+}
