@@ -78,6 +78,10 @@ enum Command {
     ActorsOnDisk(actors::disk::Options),
     /// Workflows, deployed in the same way: against Restate if it is installed, with long journals, and asleep.
     Workflows(actors::workflows::Options),
+    /// Indexes, deployed in the same way: their cost for calls, and pages among ten million actors.
+    Indexes(actors::indexes::Options),
+    /// Calls through the HTTP gateway, deployed in the same way, against Restate if it is installed.
+    Gateway(actors::gateway::Options),
     /// Durable writes with three processes on loopback: vsr-kv against etcd, a single Redis, and a baseline
     /// without a protocol (the floor).
     Durable(durable::Options),
@@ -128,6 +132,8 @@ fn main() -> ExitCode {
         Command::ActorsBackup(options) => actors::backup(&options).map_err(|error| error.to_string()),
         Command::ActorsOnDisk(options) => actors::disk::run(&options).map_err(|error| error.to_string()),
         Command::Workflows(options) => actors::workflows::run(&options).map_err(|error| error.to_string()),
+        Command::Indexes(options) => actors::indexes::run(&options).map_err(|error| error.to_string()),
+        Command::Gateway(options) => actors::gateway::run(&options).map_err(|error| error.to_string()),
         Command::Durable(options) => on_runtime(durable::run(options)),
         Command::Memory(options) => memory::run(&options),
         Command::MemoryOnce(options) => return memory::once::run(&options, None),

@@ -350,6 +350,22 @@ tests:
           - { labels: '{alertname="VsrEventSpaceNear"}', value: 1 }
           - { labels: '{alertname="VsrActorRecordsDamaged"}', value: 1 }
 
+  - name: an index fails until its actor changes
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="shop", instance="a", group="0", replica="0"}', values: 1x30 }
+      - { series: 'vsr_transport_info{job="shop", instance="a", cluster="1", replica="0"}', values: 1x30 }
+      - { series: 'vsr_is_primary{job="shop", instance="a", group="0", replica="0"}', values: 1x30 }
+      - { series: 'vsr_actor_indexes_failed{job="shop", instance="a", group="0", replica="0"}', values: 0x9 1x9 0x10 }
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="VsrIndexFailed"}', value: 1 }
+      - expr: *firing
+        eval_time: 25m
+        exp_samples: []
+
   - name: a deploy leaves workflows stuck until its rollback, and later an undo action fails
     interval: 1m
     input_series:

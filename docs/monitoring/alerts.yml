@@ -235,6 +235,14 @@ groups:
           summary: "{{ $value }} workflows of type {{ $labels.workflow }} in group {{ $labels.group }} need an operator"
           description: Their code no longer matches their journals, or an undo action has failed. The command `workflows list` has the reasons.
 
+      - alert: VsrIndexFailed
+        expr: max by (job, cluster, group) ((vsr_actor_indexes_failed and vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: An index of group {{ $labels.group }} cannot be read
+          description: Its code has failed for an actor. The command `actors indexes` shows the index, and `actors find` names the actor.
+
       - alert: VsrEffectsHeld
         expr: max by (job, cluster, group) ((vsr_actor_effects_held and vsr_is_primary == 1) * on (job, instance) group_left (cluster) vsr:instance_cluster) == 1
         for: 5m

@@ -7,6 +7,8 @@ mod bank;
 pub(crate) mod disk;
 mod documents;
 mod effects;
+pub(crate) mod gateway;
+pub(crate) mod indexes;
 pub(crate) mod measurement;
 pub(crate) mod once;
 mod replicas;

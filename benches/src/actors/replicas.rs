@@ -6,6 +6,7 @@ use super::{
     disk::Orders,
     documents::Documents,
     effects::Shops,
+    indexes::Tickets,
     workflows::Chains,
 };
 use crate::group::{peak_resident_mib, resident_mib};
@@ -22,7 +23,7 @@ use vsr_benches::{
 #[derive(Debug, clap::Args)]
 pub(crate) struct Backup {
     /// The name of the state machine.
-    #[arg(value_parser = [Plain::NAME, Bank::NAME, Documents::NAME, Shops::NAME, Orders::NAME, Chains::NAME])]
+    #[arg(value_parser = [Plain::NAME, Bank::NAME, Documents::NAME, Shops::NAME, Orders::NAME, Chains::NAME, Tickets::NAME])]
     machine: String,
     #[command(flatten)]
     replica: deployment::Backup,
@@ -100,6 +101,7 @@ pub(crate) fn backup(options: &Backup) -> Fallible<()> {
         Documents::NAME => serve_backup(&options.replica, answer::<Documents>),
         Orders::NAME => serve_backup(&options.replica, answer::<Orders>),
         Chains::NAME => serve_backup(&options.replica, answer::<Chains>),
+        Tickets::NAME => serve_backup(&options.replica, answer::<Tickets>),
         Shops::NAME => serve_backup(&options.replica, answer::<Shops>),
         _ => serve_backup(&options.replica, answer::<Bank>),
     }

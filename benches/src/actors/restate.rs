@@ -90,6 +90,23 @@ impl Restate {
         child::figures_under(&UNSHARE, &arguments)
     }
 
+    /// Returns the operations per second of a new cluster.
+    pub(super) fn rate(
+        &self,
+        subject: Subject,
+        (accounts, callers): (u64, usize),
+        time: Duration,
+        directory: &Path,
+    ) -> Result<f64, String> {
+        let (subject, seconds) = (subject.name(), time.as_secs());
+        let flags = format!(
+            "actors-once --subject={subject} --accounts={accounts} --watchers=0 --clients={callers} --seconds={seconds}"
+        );
+        let arguments =
+            flags.split(' ').map(String::from).chain([format!("--directory={}", directory.display())]);
+        Ok(self.figures(arguments.collect())?["operations_per_second"])
+    }
+
     /// Starts the service and the nodes, and waits until every node serves calls.
     async fn start(&self, directory: &Path) -> Fallible<Cluster> {
         require_isolation()?;
@@ -205,10 +222,10 @@ impl Caller for Customer {
 }
 
 /// A persistent HTTP/1.1 connection that exchanges JSON.
-struct Http(http1::SendRequest<String>);
+pub(super) struct Http(http1::SendRequest<String>);
 
 impl Http {
-    async fn connect(port: u16) -> Result<Self, String> {
+    pub(super) async fn connect(port: u16) -> Result<Self, String> {
         let stream = TcpStream::connect(("127.0.0.1", port)).await.map_err(said)?;
         stream.set_nodelay(true).map_err(said)?;
         let (sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(said)?;
@@ -216,7 +233,7 @@ impl Http {
         Ok(Self(sender))
     }
 
-    async fn post(&mut self, path: &str, body: &Value) -> Result<Value, String> {
+    pub(super) async fn post(&mut self, path: &str, body: &Value) -> Result<Value, String> {
         let request = Request::post(path)
             .header("host", "localhost")
             .header("content-type", "application/json")

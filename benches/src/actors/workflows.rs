@@ -179,13 +179,12 @@ async fn rates(options: &Options) -> Fallible<()> {
         group.finish().await?;
         if has_restate {
             let directory = options.places.fresh()?;
-            let (subject, path, seconds) =
-                (Subject::RestateWorkflows.name(), directory.path().display(), ROUND.as_secs());
-            let flags = format!(
-                "actors-once --subject={subject} --accounts=2 --watchers=0 --clients={CALLERS} --seconds={seconds}"
-            );
-            let arguments = flags.split(' ').map(String::from).chain([format!("--directory={path}")]);
-            theirs.push(options.restate.figures(arguments.collect())?["operations_per_second"]);
+            theirs.push(options.restate.rate(
+                Subject::RestateWorkflows,
+                (2, CALLERS),
+                ROUND,
+                directory.path(),
+            )?);
         }
     }
     println!("workflows of {STEPS} steps, {CALLERS} callers: {:.0} a second", median(ours.clone()));

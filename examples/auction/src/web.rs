@@ -15,12 +15,9 @@ use axum::{
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::{
-    sync::{Mutex, PoisonError},
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
-};
-use tokio::task::JoinSet;
-use vsr_actor::actors::{Actor, ActorError, ActorSystem, Failure};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use vsr_actor::actors::{Actor, ActorError, ActorSystem, PAGE_MAX};
+use vsr_gateway::Problem;
 
 const NAME_CHARS_MAX: usize = 40;
 const TITLE_CHARS_MAX: usize = 120;
@@ -125,16 +122,10 @@ pub async fn request<A: Actor<Reply = Result<(), String>>>(
 pub(crate) async fn all_auctions(system: &ActorSystem) -> Result<Vec<Value>, ActorError> {
     let (mut auctions, mut after) = (Vec::new(), None);
     loop {
-        let ids = system.list::<Auction>(after.as_deref()).await?;
-        let Some(last) = ids.last() else { return Ok(auctions) };
-        after = Some(last.clone());
-        let reads = ids.into_iter().map(|id| {
-            let auction = system.actor::<Auction>(&id);
-            async move { auction.state().await.map(|(auction, _)| describe(&id, &auction)) }
-        });
-        for auction in reads.collect::<JoinSet<_>>().join_all().await {
-            auctions.push(auction?);
-        }
+        let page = system.find_all::<Auction>().limit(PAGE_MAX).after(after).states().await?;
+        auctions.extend(page.rows.iter().map(|(id, auction)| describe(id, auction)));
+        let Some(next) = page.next else { return Ok(auctions) };
+        after = Some(next);
     }
 }
 
@@ -196,26 +187,8 @@ impl Error {
 
 impl From<ActorError> for Error {
     fn from(error: ActorError) -> Self {
-        match error {
-            ActorError::Failed(Failure::KeyReused) => {
-                Self(StatusCode::UNPROCESSABLE_ENTITY, error.to_string())
-            }
-            ActorError::Request(_) | ActorError::Failed(Failure::Overloaded { .. }) => {
-                log_outage(&error);
-                Self(StatusCode::SERVICE_UNAVAILABLE, format!("retry with the same Idempotency-Key: {error}"))
-            }
-            _ => Self(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()),
-        }
-    }
-}
-
-/// Logs once a second at most, because every request fails during an outage.
-fn log_outage(error: &ActorError) {
-    static LOGGED: Mutex<Option<Instant>> = Mutex::new(None);
-    let mut logged = LOGGED.lock().unwrap_or_else(PoisonError::into_inner);
-    if logged.is_none_or(|at| at.elapsed() >= Duration::from_secs(1)) {
-        *logged = Some(Instant::now());
-        tracing::warn!(%error, "requests fail with status 503");
+        let Problem { status, message, .. } = error.into();
+        Self(status, message)
     }
 }
 

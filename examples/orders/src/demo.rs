@@ -4,12 +4,17 @@ use crate::domain::{Order, Product, Stock, Subscription};
 use std::error::Error;
 use vsr_actor::actors::ActorSystem;
 
+/// Runs three replicas and the mock in this process, and places some orders. This is the default command.
+#[derive(clap::Args)]
+pub(crate) struct Demo {}
+
 pub(crate) async fn place_orders(shop: ActorSystem) -> Result<String, Box<dyn Error>> {
     for (product, count, cents) in [("pen", 500, 250), ("desk", 10, 40_000)] {
         let product = shop.actor::<Product>(product).with_idempotency_key("first delivery");
         product.request(Stock::Add { count, cents }).await??;
     }
-    let (mut lines, of) = (Vec::new(), |product: &str, count| Order { product: product.into(), count });
+    let (mut lines, of) =
+        (Vec::new(), |product: &str, count| Order { customer: "ada".into(), product: product.into(), count });
     for (key, order) in [("1", of("pen", 2)), ("2", of("desk", 3)), ("3", of("desk", 11))] {
         let workflow = shop.workflow::<Order>(key);
         workflow.start(order.clone()).await?;

@@ -1,9 +1,14 @@
 //! Products are actors. Orders and subscriptions are workflows.
 
-use crate::Provider;
+use crate::{
+    provider::Provider,
+    support::{ByCustomer, ByStatus, Summarize},
+};
+use schemars::JsonSchema;
 use std::time::Duration;
 use vsr_actor::actors::{
     prelude::*,
+    reads::Reads,
     workflows::{Run, Workflow, WorkflowContext, WorkflowError},
 };
 
@@ -14,7 +19,7 @@ pub const DAY: Duration = Duration::from_secs(24 * 3600);
 /// A more expensive order waits for a reviewer.
 pub const APPROVAL_CENTS: u64 = 10_000;
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Product {
     pub cents: u32,
     /// All that were ever stocked, and those of them that orders hold or have shipped.
@@ -27,6 +32,13 @@ pub enum Stock {
     Add { count: u32, cents: u32 },
     Reserve(u32),
     Release(u32),
+}
+
+/// New stock, and the price of each item.
+#[derive(Debug, Deserialize, JsonSchema)]
+pub struct Delivery {
+    pub count: u32,
+    pub cents: u32,
 }
 
 impl Actor for Product {
@@ -48,13 +60,14 @@ impl Actor for Product {
     }
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Order {
+    pub customer: String,
     pub product: String,
     pub count: u32,
 }
 
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Receipt {
     pub product: String,
     pub count: u32,
@@ -67,6 +80,10 @@ impl Workflow for Order {
     /// The reviewer's verdict.
     type Signal = bool;
     type Output = Receipt;
+
+    fn reads() -> Reads<Run<Self>> {
+        Reads::new().index::<ByCustomer>().index::<ByStatus>().query::<Summarize>()
+    }
 }
 
 pub async fn order(
@@ -74,7 +91,7 @@ pub async fn order(
     cx: WorkflowContext<Order>,
     provider: Provider,
 ) -> Result<Receipt, WorkflowError> {
-    let Order { product, count } = order;
+    let Order { product, count, .. } = order;
     let cents = cx.call::<Product>(&product, Stock::Reserve(count)).await??;
     let reserved = product.clone();
     cx.undo(move |cx| cx.call::<Product>(reserved, Stock::Release(count)));
@@ -100,6 +117,8 @@ pub struct Subscription {
 
 impl Workflow for Subscription {
     const NAME: &str = "subscription";
+    // A second subscription with the same key would find the orders of the first.
+    const RETENTION: Duration = Order::RETENTION;
     type Signal = ();
     /// The number of orders that were shipped.
     type Output = u8;
@@ -120,4 +139,8 @@ pub async fn subscription(
         }
     }
     Ok(shipped)
+}
+
+pub fn workflows(provider: Provider) -> Effects {
+    Effects::new().workflow(move |input, cx| order(input, cx, provider.clone())).workflow(subscription)
 }

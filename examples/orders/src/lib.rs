@@ -2,22 +2,14 @@
 
 mod demo;
 pub mod domain;
+mod feed;
 pub mod mock;
-mod provider;
+pub mod provider;
+pub mod support;
 
-pub use provider::Provider;
-
-use domain::{Order, Receipt, Types};
-use std::net::SocketAddr;
-use vsr_actor::actors::{
-    prelude::*,
-    workflows::{WorkflowContext, WorkflowError},
-};
-use vsr_server::{
-    Program, Server,
-    process::{self, Level, StopSignal},
-    settings::Layer,
-};
+use domain::*;
+use vsr_actor::actors::{prelude::*, workflows::Run};
+use vsr_server::{Program, Server, process, settings::Layer};
 
 #[derive(clap::Args, Default, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -33,43 +25,24 @@ impl Layer for Settings {
     }
 }
 
-/// Runs three replicas and the mock in this process, and places some orders. This is the default command.
-#[derive(clap::Args)]
-struct Demo {}
-
-/// Runs a mock payment provider and carrier. It declines charges above 1000.00.
-#[derive(clap::Args)]
-struct Mock {
-    /// The address to listen on.
-    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:3200")]
-    listen: SocketAddr,
-}
-
-/// Returns the server. The version and the code of an order are parameters so that the tests can build a later release.
-pub fn server<const VERSION: u32, F>(
-    code: fn(Order, WorkflowContext<Order>, Provider) -> F,
-) -> Server<Actors<Types, VERSION>>
-where
-    F: Future<Output = Result<Receipt, WorkflowError>> + Send + 'static,
-{
-    let effects = move |program: &Program, settings: Settings| {
-        let provider = Provider::new(&match settings.provider_url {
-            Some(url) => url,
-            None if program.is_dev() => mock::spawn(([127, 0, 0, 1], 0).into())?,
-            None => return Err("--provider-url is missing: `orders mock` prints one for a trial".into()),
-        });
-        Ok(Effects::new()
-            .workflow(move |order, cx| code(order, cx, provider.clone()))
-            .workflow(domain::subscription))
+/// Returns the server. The version and the code are parameters so that the tests can build a later release.
+pub fn server<const VERSION: u32>(code: fn(provider::Provider) -> Effects) -> Server<Actors<Types, VERSION>> {
+    let effects = move |program: &Program, Settings { provider_url }| {
+        Ok(code(provider::Provider::new(&provider_url.map_or_else(|| mock::spawn_for_dev(program), Ok)?)))
     };
+    // `Reserve` and `Release` are not listed, so only an order can send them.
+    let gateway = vsr_gateway::Gateway::new("orders")
+        .try_call::<Product, _>("add", |Delivery { count, cents }| Stock::Add { count, cents })
+        .state::<Product>()
+        .workflow::<Order>()
+        .workflow_events::<Order>()
+        .query::<Run<Order>, support::Summarize>()
+        .find::<support::ByCustomer, support::Summarize>()
+        .find::<support::ByStatus, support::Summarize>();
     Server::with_effects_from("orders", effects)
         .about("An order service on workflows")
-        .demo(|Demo {}, cluster| demo::place_orders(ActorSystem::new(cluster.client())))
-        .command("mock", |program, Mock { listen }| {
-            process::run(program, Level::WARN, async {
-                let mut stop = StopSignal::new()?;
-                println!("Use --provider-url {}", mock::spawn(listen).map_err(|error| error.to_string())?);
-                Ok(stop.received().await?)
-            })
-        })
+        .gateway(gateway)
+        .demo(|demo::Demo {}, cluster| demo::place_orders(ActorSystem::new(cluster.client())))
+        .command("feed", |program, flags| process::run(program, process::Level::WARN, feed::run(flags)))
+        .command("mock", mock::command)
 }

@@ -1,3 +1,3 @@
 fn main() -> std::process::ExitCode {
-    orders::server::<0, _>(orders::domain::order).run()
+    orders::server::<0>(orders::domain::workflows).run()
 }

@@ -11,7 +11,12 @@ use std::{
     collections::BTreeMap,
     error::Error,
     net::SocketAddr,
+    process::ExitCode,
     sync::{Arc, Mutex},
+};
+use vsr_server::{
+    Program,
+    process::{self, Level, StopSignal},
 };
 
 /// Larger charges are declined.
@@ -68,4 +73,28 @@ pub fn spawn(address: SocketAddr) -> Result<String, Box<dyn Error + Send + Sync>
             .into_future(),
     );
     Ok(url)
+}
+
+/// Only `dev` may use the mock without being told to.
+pub(crate) fn spawn_for_dev(program: &Program) -> Result<String, Box<dyn Error + Send + Sync>> {
+    if !program.is_dev() {
+        return Err("--provider-url is missing: `orders mock` prints one for a trial".into());
+    }
+    spawn(([127, 0, 0, 1], 0).into())
+}
+
+/// Runs a mock payment provider and carrier. It declines charges above 1000.00.
+#[derive(clap::Args)]
+pub(crate) struct Mock {
+    /// The address to listen on.
+    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:3200")]
+    listen: SocketAddr,
+}
+
+pub(crate) fn command(program: &Program, Mock { listen }: Mock) -> ExitCode {
+    process::run(program, Level::WARN, async {
+        let mut stop = StopSignal::new()?;
+        println!("Use --provider-url {}", spawn(listen).map_err(|error| error.to_string())?);
+        Ok(stop.received().await?)
+    })
 }

@@ -1,40 +1,25 @@
 //! The client of the payment provider and the carrier.
 
-use axum::{
-    body::Bytes,
-    http::{Request, StatusCode},
-};
-use http_body_util::Full;
-use hyper_util::{
-    client::legacy::{Client, connect::HttpConnector},
-    rt::TokioExecutor,
-};
-use serde_json::json;
+use hyper_util::client::legacy::{Client, connect::HttpConnector};
 use vsr_actor::actors::{Attempt, EffectError, Retry};
 
 #[derive(Clone, Debug)]
-pub struct Provider {
-    client: Client<HttpConnector, Full<Bytes>>,
-    url: String,
-}
+pub struct Provider(Client<HttpConnector, String>, String);
 
 impl Provider {
     pub fn new(url: &str) -> Self {
-        Self {
-            client: Client::builder(TokioExecutor::new()).build_http(),
-            url: url.trim_end_matches('/').into(),
-        }
+        Self(Client::builder(hyper_util::rt::TokioExecutor::new()).build_http(), url.into())
     }
 
     /// The library repeats a request that fails, with the same key.
     pub async fn post(self, path: &str, attempt: Attempt, cents: u64) -> Result<(), EffectError> {
-        let request = Request::post(format!("{}/{path}", self.url))
+        let request = axum::http::Request::post(format!("{}/{path}", self.1.trim_end_matches('/')))
             .header("Content-Type", "application/json")
             .header("Idempotency-Key", attempt.key)
-            .body(Full::from(json!({ "order": attempt.actor.key(), "cents": cents }).to_string()))?;
-        match self.client.request(request).await?.status() {
+            .body(serde_json::json!({ "order": attempt.actor.key(), "cents": cents }).to_string())?;
+        match self.0.request(request).await?.status() {
             status if status.is_success() => Ok(()),
-            StatusCode::PAYMENT_REQUIRED => Err(Retry::never("the card was declined").into()),
+            status if status == 402 => Err(Retry::never("the card was declined").into()),
             status => Err(format!("the provider answered {status}").into()),
         }
     }

@@ -28,6 +28,8 @@ pub mod backup;
 mod command_line;
 mod demo;
 pub mod dev;
+#[cfg(feature = "gateway")]
+mod gateway;
 mod group;
 mod http;
 mod live;

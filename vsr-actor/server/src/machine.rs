@@ -1,20 +1,21 @@
 //! Everything that needs the type of the state machine, behind one trait.
 
 use crate::{
-    Program,
+    Program, ServeError,
     actors::effects::EffectsTask,
     demo::Demo,
     live::journal::Journal,
     replica::{AnyCluster, AnyReplica, BoxFuture, handle},
-    settings::{OptionsError, Peer, paths},
+    settings::{GatewaySettings, OptionsError, Peer, paths},
 };
 use async_trait::async_trait;
-use std::{fmt, io, path::Path, sync::Arc};
-use tokio::net::TcpListener;
+use std::{any::Any, fmt, io, net::SocketAddr, path::Path, sync::Arc};
+use tokio::{net::TcpListener, sync::watch};
 use vsr_actor::{
     Backup, ClientListener, ClientPort, ClientSecurity, Cluster, ClusterBuilder, ClusterError, Config,
     FileLog, PortConfig, Queries, ReplicaBuilder, ReplicaError, ReplicaId, StateMachine, StorageError, Tcp,
     VsrServer,
+    actors::ActorSystem,
     vsr_core::{ClusterId, Record},
 };
 
@@ -33,6 +34,7 @@ pub(crate) struct App {
     /// `None` unless the state machine hosts actors.
     pub(crate) effects: Option<EffectsTask>,
     pub(crate) demo: Option<Demo>,
+    pub(crate) gateway: Option<HostedGateway>,
     pub(crate) routes: Vec<(&'static str, Route)>,
 }
 
@@ -40,6 +42,29 @@ impl fmt::Debug for App {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("App").field(&self.program.name).finish()
     }
+}
+
+type OpenGateway =
+    dyn Fn(&Program, GatewaySettings) -> BoxFuture<'static, Result<GatewayPort, ServeError>> + Send + Sync;
+
+/// Takes the replica's id, the number of connections, and the signal to stop.
+type ServeGateway =
+    dyn FnOnce(ActorSystem, ReplicaId, usize, watch::Receiver<bool>) -> BoxFuture<'static, ()> + Send;
+
+/// The application's HTTP gateway, without the types that only the feature `gateway` has.
+#[derive(Clone)]
+pub(crate) struct HostedGateway {
+    pub(crate) open: Arc<OpenGateway>,
+    pub(crate) of_replica: fn(&AnyReplica) -> ActorSystem,
+    pub(crate) of_cluster: fn(Arc<dyn Any + Send + Sync>) -> ActorSystem,
+}
+
+/// A gateway whose port is bound.
+pub(crate) struct GatewayPort {
+    pub(crate) address: SocketAddr,
+    pub(crate) scheme: &'static str,
+    pub(crate) connections: usize,
+    pub(crate) serve: Box<ServeGateway>,
 }
 
 /// What a replica starts with.

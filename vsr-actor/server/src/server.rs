@@ -8,7 +8,7 @@ use crate::{
     command_line::{self, Command},
     demo::Demo,
     dev::{Dev, DevError, DevGroup},
-    machine::{App, Route, Task, Typed},
+    machine::{App, HostedGateway, Route, Task, Typed},
     offline::{self, Force, ForceFlags, OfflineError, Restore},
     program::{Console, Panel},
     replica::handle,
@@ -60,6 +60,7 @@ pub struct Server<M: StateMachine> {
     tasks: Vec<Task>,
     pub(crate) effects: Option<EffectsTask>,
     demo: Option<Demo>,
+    pub(crate) gateway: Option<HostedGateway>,
     pub(crate) routes: Vec<(&'static str, Route)>,
     pub(crate) commands: Vec<Command>,
 }
@@ -92,6 +93,7 @@ impl<M: StateMachine> Server<M> {
             tasks,
             effects,
             demo,
+            gateway: None,
             routes,
             commands,
         }
@@ -344,6 +346,7 @@ impl<M: StateMachine> Server<M> {
             tasks: self.tasks.clone(),
             effects: self.effects.clone(),
             demo: self.demo.clone(),
+            gateway: self.gateway.clone(),
             routes: self.routes.clone(),
         })
     }

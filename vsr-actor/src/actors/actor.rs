@@ -1,6 +1,6 @@
 //! The traits that an application implements.
 
-use super::ActorContext;
+use super::{ActorContext, reads::Reads};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use smol_str::SmolStr;
 use std::{fmt, ops::RangeInclusive};
@@ -104,6 +104,11 @@ pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
     /// `versions` are all the versions that were activated since.
     fn upgrade(&mut self, versions: RangeInclusive<u32>) {
         let _ = versions;
+    }
+
+    /// Declares the type's [indexes and queries](super::reads). Any deploy may change them, without a new version.
+    fn reads() -> Reads<Self> {
+        Reads::new()
     }
 }
 

@@ -40,6 +40,10 @@ pub enum Bug {
     ForgetDeletion,
     /// The timers that a checkpoint takes request no tick.
     ForgetStoredTimers,
+    /// A new index counts as filled at once.
+    SkipIndexPass,
+    /// An entry stays in an index after its actor has left it.
+    KeepIndexEntry,
 }
 
 impl Bug {

@@ -133,6 +133,44 @@ pub enum Failure {
     /// A caller has sent one of the messages that a workflow receives from the library.
     #[error("callers may only start, signal, cancel, retry and delete a workflow")]
     InternalMessage,
+    /// The binary of the answering replica does not declare the index.
+    #[error("the actor type has no index {name:?}: check the name, or add it to `reads` and deploy that")]
+    UnknownIndex {
+        /// The name of the index.
+        name: String,
+    },
+    /// The same for a query.
+    #[error("the actor type has no query {name:?}: check the name, or add it to `reads` and deploy that")]
+    UnknownQuery {
+        /// The name of the query.
+        name: String,
+    },
+    /// The index is new or has changed.
+    #[error(
+        "the index {name:?} is being filled, or the primary runs a binary with other indexes: retry later"
+    )]
+    IndexNotReady {
+        /// The name of the index.
+        name: String,
+    },
+    /// [`Index::keys`](super::reads::Index::keys) has panicked or returned too many keys, so a listing would miss an
+    /// actor.
+    #[error(
+        "the index {name:?} has failed for the actor {key:?}, and the primary's log says why: change that actor, or \
+         fix `keys` and raise the index's `REVISION`"
+    )]
+    IndexFailed {
+        /// The name of the index.
+        name: String,
+        /// The key of the first such actor.
+        key: String,
+    },
+    /// The range, cursor, limit or argument of a read is invalid.
+    #[error("invalid read: {reason}")]
+    InvalidRead {
+        /// Which one, and what is expected.
+        reason: String,
+    },
 }
 
 fn advice_for(limit: &str) -> &'static str {

@@ -7,6 +7,9 @@ use std::time::Duration;
 /// The longest actor key, idempotency key or timer name, in bytes.
 pub const KEY_BYTES_MAX: usize = 1024;
 
+/// A page of actors, dead letters or effects ends once it has this size.
+pub(super) const PAGE_BYTES: usize = 1 << 20;
+
 /// Messages between actors were already accepted, so they may fill the queue and the dead letters this many
 /// times over.
 pub(super) const OVERFLOW_FACTOR: u64 = 10;

@@ -8,6 +8,7 @@ use super::{
     on_disk::Disk,
     operation::Command,
     read::{Read, ReadAnswer},
+    reads::catalog::Catalog,
     state::{State, readable::Binary, record::ActorRecord},
     type_list::{find, for_each},
     types::load,
@@ -24,7 +25,7 @@ use std::{
     collections::{BTreeMap, BTreeSet, HashSet},
     fmt, io,
     marker::PhantomData,
-    sync::OnceLock,
+    sync::{Arc, OnceLock},
 };
 
 /// The [`StateMachine`] that hosts all actors of the types `T`.
@@ -38,6 +39,7 @@ use std::{
 /// replica, and panic if the disk fails, so a service should read through its `ActorSystem`.
 pub struct Actors<T, const VERSION: u32 = 0> {
     pub(super) state: State,
+    pub(super) catalog: Arc<Catalog>,
     pub(super) listeners: Listeners,
     pub(super) disk: Option<Disk>,
     /// The keys of each type that `iter` has read from the disk, until the next write.
@@ -52,7 +54,7 @@ pub struct Actors<T, const VERSION: u32 = 0> {
 /// If two types have the same name, or if a type's [`SINCE`](Actor::SINCE) is above `VERSION`.
 impl<T: ActorTypes, const VERSION: u32> Default for Actors<T, VERSION> {
     fn default() -> Self {
-        let mut names = BTreeSet::new();
+        let (mut names, mut catalog) = (BTreeSet::new(), Catalog::default());
         for_each::<T>(|actor_type| {
             let (name, since) = (actor_type.name, actor_type.since);
             assert!(names.insert(name), "two actor types are named {name:?}: change one `NAME`");
@@ -60,9 +62,11 @@ impl<T: ActorTypes, const VERSION: u32> Default for Actors<T, VERSION> {
                 since <= VERSION,
                 "the actor type {name:?} needs version {since}: write `Actors<_, {since}>`"
             );
+            catalog.add(actor_type, VERSION);
         });
         Self {
             state: State::default(),
+            catalog: Arc::new(catalog),
             listeners: Listeners::default(),
             disk: None,
             listed: OnceLock::new(),
@@ -123,7 +127,7 @@ impl<T: ActorTypes, const VERSION: u32> Actors<T, VERSION> {
     /// Returns the numbers of actors, messages, timers and effects.
     #[must_use]
     pub fn stats(&self) -> Stats {
-        let mut stats = Stats::of(&self.state);
+        let mut stats = Stats { queries: self.catalog.queries(), ..Stats::of(&self.state) };
         for_each::<T>(|actor_type| {
             stats.actors.entry(actor_type.name.into()).or_default();
             if actor_type.is_workflow {
@@ -145,7 +149,7 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
     const PORT_NAME: Option<&'static str> = Some("Actors");
 
     const RESULT_HOOKS: Option<ResultHooks<Self>> = Some(ResultHooks {
-        fork: |actors| Box::new(Fork::new(&actors.state, Self::BINARY)),
+        fork: |actors| Box::new(Fork::new(&actors.state, Self::BINARY, &actors.catalog)),
         lend: |actors| Box::new(Committed::of(&actors.state)),
         prefetch: |actors, results| actors.state.prefetch(results),
         apply: |actors, commit, result, is_replay| {
@@ -182,7 +186,7 @@ impl<T: ActorTypes, const VERSION: u32> StateMachine for Actors<T, VERSION> {
     }
 
     fn next_tick(&self) -> Option<u64> {
-        self.state.next_tick()
+        self.state.next_tick(&self.catalog.definitions)
     }
 
     fn handle_tick(&mut self, commit: &Commit) {

@@ -9,6 +9,7 @@
 //! - [`Effects`] calls the outside world at least once, and delivers the result to the actor.
 //! - A [`Watch`] streams events, and resumes without a gap.
 //! - A [workflow](workflows) is an `async fn` that calls actors and the outside world, and survives crashes.
+//! - [Indexes and queries](reads) find actors by a value, and a [`feed`] keeps a database up to date.
 //! - [`ActorLimits`] lists the limits.
 //! - A [`TestActor`] runs one actor in a unit test.
 //!
@@ -82,6 +83,7 @@ pub mod doc_example;
 mod effects;
 mod error;
 mod execution;
+pub mod feed;
 mod format_1;
 #[cfg(feature = "inject")]
 #[doc(hidden)]
@@ -95,6 +97,7 @@ mod outputs;
 mod overview;
 mod position;
 mod read;
+pub mod reads;
 mod results;
 mod state;
 mod summary;

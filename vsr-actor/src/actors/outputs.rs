@@ -19,6 +19,8 @@ pub(super) struct Outputs {
     pub(super) failure: Option<Failure>,
     /// Holds the actor's new state when the handler is done.
     pub(super) bytes: Vec<u8>,
+    /// The entries of that state in the indexes.
+    pub(super) entries: Vec<u8>,
     /// A stored field of the actor or the message that this binary no longer has.
     pub(super) dropped_field: Option<String>,
     /// The status of a workflow before and after the message, if that has changed.
@@ -28,6 +30,7 @@ pub(super) struct Outputs {
 impl Outputs {
     pub(super) fn clear(&mut self) {
         self.list.clear();
+        self.entries.clear();
         (self.deletes, self.failure, self.dropped_field, self.status) = (false, None, None, None);
     }
 

@@ -3,6 +3,11 @@
 use super::{
     ActorId, ActorLimits, ActorOverview, ActorTypes, Actors, DeadLetter, DiskLimits, Encoded, Failure,
     PendingEffect, Position, StoredActor, StoredTimer,
+    limits::PAGE_BYTES,
+    reads::{
+        IndexStats,
+        answer::{Rows, Search},
+    },
     state::{
         State,
         events::{Batch, Filter},
@@ -19,9 +24,6 @@ use std::{collections::BTreeMap, time::Duration};
 
 /// The most entries of one page.
 pub const PAGE_MAX: usize = 1000;
-
-/// A page of dead letters or effects ends once it has this size.
-const PAGE_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Read {
@@ -52,6 +54,7 @@ pub(super) enum Read {
         type_name: SmolStr,
         after: Option<SmolStr>,
     },
+    Search(Box<Search>),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -66,6 +69,7 @@ pub(super) enum ReadAnswer {
     Overview(Box<ActorOverview>),
     Workflow(Option<Box<WorkflowInfo>>, Position),
     Workflows(Vec<WorkflowInfo>),
+    Rows(Rows),
 }
 
 /// The numbers of a group's actors and of their pending work.
@@ -77,6 +81,10 @@ pub struct Stats {
     pub actors: BTreeMap<String, u64>,
     /// The workflows among them, by the name of their type.
     pub workflows: BTreeMap<String, WorkflowCounts>,
+    /// The indexes that the primary maintains.
+    pub indexes: Vec<IndexStats>,
+    /// The queries of the replica that has answered, by the name of their actor type.
+    pub queries: BTreeMap<String, Vec<String>>,
     /// Messages that wait for delivery.
     pub queued_messages: u64,
     /// Actors whose messages and timers wait, for room for an effect or because of their dead letters.
@@ -168,6 +176,8 @@ impl Stats {
                 .iter()
                 .map(|(name, counts)| (name.to_string(), *counts))
                 .collect(),
+            indexes: state.head.indexes.stats(),
+            queries: BTreeMap::new(),
             queued_messages: state.head.queue.len() + state.head.waiting.messages.len(),
             waiting_actors: state.head.waiting.actors.len(),
             timers: state.store.totals.timers,
@@ -237,6 +247,13 @@ impl Read {
             }
             Self::Workflows { type_name, after } => {
                 return read_page(state, type_name, after).map(|page| page.map(ReadAnswer::Workflows));
+            }
+            Self::Search(search) => {
+                let started =
+                    find::<T>(&search.type_name).and_then(|it| search.start(state, &actors.catalog, it));
+                return started
+                    .unwrap_or_else(|it| Reading::Now(Err(it)))
+                    .map(|rows| rows.map(ReadAnswer::Rows));
             }
             Self::Keys { type_name, after } => {
                 let keys = state.actor_keys(type_name, after, PAGE_MAX);

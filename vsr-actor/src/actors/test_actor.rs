@@ -60,7 +60,7 @@ pub struct TestActor<A> {
     now: u64,
     version: u32,
     /// The version of the binary, which is higher than the active one during a deploy.
-    deployed: u32,
+    pub(super) deployed: u32,
     limits: ActorLimits,
     /// Counts the messages, as the op number does in a group.
     op: u64,
@@ -414,7 +414,7 @@ impl<A: Actor> TestActor<A> {
             timer,
             outputs: &mut outputs,
         };
-        handle::<A>(call, &mut record, Delivery { message, version: self.deployed, source })
+        handle::<A>(call, &mut record, Delivery { message, version: self.deployed, source, indexes: &[] })
             .map_err(|failed| failed.failure)?;
         self.store(&if outputs.deletes {
             ActorRecord::default()

@@ -45,6 +45,8 @@ impl<A: Actor> ActorTypes for A {
                 decode_message: decode_message::<A>,
                 check_state: |state| decode::<A>(state).map(drop),
                 current_state: current_state::<A>,
+                load: |record, version| Box::new(load::<A>(record, version)),
+                reads: || A::reads().0,
                 handle: handler::handle::<A>,
                 compare: repeats::compare::<A::Message>,
                 handle_format_1: format_1::handle::<A>,

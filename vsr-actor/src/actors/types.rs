@@ -3,6 +3,7 @@
 use super::{
     Actor, ActorId, ActorLimits, Encoded, Failure, Position,
     outputs::{Fired, Outputs},
+    reads::catalog::{Declared, DeclaredIndex},
     state::record::ActorRecord,
     summary::Summary,
     value::decode,
@@ -24,6 +25,8 @@ pub struct ActorType {
     pub(super) check_state: fn(&[u8]) -> Result<(), PayloadError>,
     /// Returns the state as of the given version.
     pub(super) current_state: fn(&ActorRecord<'_>, u32) -> Result<Encoded, Failure>,
+    pub(super) load: fn(&ActorRecord<'_>, u32) -> Box<dyn Any>,
+    pub(super) reads: fn() -> Declared,
     pub(super) handle: Handle,
     pub(super) compare: Compare,
     pub(super) handle_format_1: HandleFormat1,
@@ -58,6 +61,7 @@ pub(super) struct Delivery<'a> {
     /// The version of this binary.
     pub(super) version: u32,
     pub(super) source: Source<'a>,
+    pub(super) indexes: &'a [DeclaredIndex],
 }
 
 pub(super) enum Source<'a> {

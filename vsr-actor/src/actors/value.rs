@@ -77,9 +77,9 @@ pub(super) fn encoded_checked<T: Serialize + DeserializeOwned>(value: &T) -> Res
 pub(super) fn encode_stored<T: Serialize + DeserializeOwned>(
     value: &T,
     into: &mut Vec<u8>,
-) -> Result<(), Failure> {
+) -> Result<T, Failure> {
     encode_checked(value, into)?;
-    decode::<T>(into).map(drop).map_err(|error| Failure::unencodable::<T>(error.why))
+    decode(into).map_err(|error| Failure::unencodable::<T>(error.why))
 }
 
 impl Deref for Encoded {

@@ -46,6 +46,10 @@ meters! {
     /// The used share of `queue_max`, `effects_max` (by the fullest type), `dead_letters_max` and the limit for
     /// idempotency keys. At 1, calls are refused or messages wait.
     actor_limit_usage: Gauge by "limit": &'static str;
+    /// Indexes that cannot be read yet, because they are being filled.
+    actor_indexes_filling: Gauge;
+    /// Indexes that cannot be read, because `keys` has failed for an actor.
+    actor_indexes_failed: Gauge;
     /// Workflows that work or wait, by the name of their type.
     workflows_running: Gauge by "workflow": &'static str;
     /// Workflows whose code cannot continue their journals.
@@ -88,6 +92,11 @@ impl ActorGauges {
             (&meters.actor_queued_messages, stats.queued_messages),
             (&meters.actor_waiting_actors, stats.waiting_actors),
             (&meters.actor_timers, stats.timers),
+            (&meters.actor_indexes_filling, stats.indexes.iter().filter(|it| !it.is_ready).count() as u64),
+            (
+                &meters.actor_indexes_failed,
+                stats.indexes.iter().filter(|it| it.failed_actors > 0).count() as u64,
+            ),
             (&meters.actor_dead_letters, stats.dead_letters),
             (&meters.actor_deliveries_paused, stats.deliveries_paused.into()),
             (&meters.actor_pending_effects, stats.pending_effects),

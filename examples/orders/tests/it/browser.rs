@@ -37,6 +37,12 @@ fn a_stuck_workflow_is_listed_and_its_timeline_has_attempts_and_errors() {
         ["wait for a signal", "pending", "–", "–"],
     ]);
     assert_eq!(page.value(cells), expected);
+    page.click("#equals");
+    page.text("ada");
+    page.value("document.querySelector('#query').value = 'summary'");
+    page.key("Enter");
+    page.until("document.querySelector('[data-list=Found]')?.textContent.includes('stuck')");
+    assert_eq!(page.value("document.querySelector('#found .link').textContent"), format!("order {KEY}"));
     page.picture("workflow.png", "true");
     page.value("window.confirm = () => true, 0");
     page.click("#actor .row button");

@@ -1,4 +1,4 @@
-//! Three servers under load, with kills, a replaced disk and a deploy of changed code.
+//! Three servers and two feeders under load, with kills, a replaced disk and a deploy of changed code.
 
 use super::*;
 use crate::shop::{CURRENT, NEXT, Shop};
@@ -12,7 +12,7 @@ use std::{
 };
 use tokio::time::{sleep, timeout};
 use vsr_actor::actors::{ActorError, ActorSystem, Failure};
-use vsr_test_support::{PATIENCE, Random, until};
+use vsr_test_support::{PATIENCE, Random, get, until};
 
 const CUSTOMERS: u64 = 16;
 const KILLS: u64 = 30;
@@ -89,8 +89,14 @@ fn every_order_ends_and_stock_and_money_add_up() {
         until(|| (0..3).find(is_primary).ok_or("there is no primary".into()))
     };
 
+    let addresses = [0, 1, 2].map(|id| format!("127.0.0.1:{}", shop.ports(id)[1])).join(" ");
+    let start_feeder = || shop.spawn(CURRENT, &format!("feed orders.db {addresses}"));
+    let mut feeders = [start_feeder(), start_feeder()];
+
     for round in 0..KILLS {
         await_orders();
+        feeders[round as usize % 2].kill();
+        feeders[round as usize % 2] = start_feeder();
         let id = (primary() + u16::from(round % 2 == 1)) % 3;
         servers[usize::from(id)].kill();
         if round == 8 {
@@ -118,6 +124,28 @@ fn every_order_ends_and_stock_and_money_add_up() {
     load.is_over.store(true, SeqCst);
     let results: Vec<_> = customers.into_iter().flat_map(|it| shop.runtime.block_on(it).unwrap()).collect();
 
+    // The table has no unique key, so a repeated event would be a second row. A copy would have no times.
+    let mut expected = Vec::from_iter(
+        results.iter().map(|(key, it)| (key.clone(), it.as_ref().ok().map(|it| it.cents), true)),
+    );
+    expected.sort();
+    let db = rusqlite::Connection::open(shop.directory.join("orders.db")).unwrap();
+    until(|| {
+        let mut query = db.prepare("SELECT key, cents, ended_at NOT NULL FROM endings ORDER BY key").unwrap();
+        let rows: Vec<(String, Option<u64>, bool)> =
+            query.query_map((), |row| row.try_into()).unwrap().map(Result::unwrap).collect();
+        if rows == expected {
+            Ok(())
+        } else {
+            Err(format!(
+                "SQLite has {} rows for {} orders: {}",
+                rows.len(),
+                expected.len(),
+                feeders[0].output()
+            ))
+        }
+    });
+
     let (ledger, mut shipped) = (shop.ledger().0, BTreeMap::<_, u64>::new());
     for (key, result) in &results {
         let requests = ledger.get(key).cloned().unwrap_or_default();
@@ -139,12 +167,19 @@ fn every_order_ends_and_stock_and_money_add_up() {
             "{key}"
         );
     }
+    for id in 0..3 {
+        until(|| {
+            let page = get(("127.0.0.1", shop.ports(id)[3]), "/order/by-status?equals=running").unwrap();
+            if page.contains(r#""rows":[]"#) { Ok(()) } else { Err(page) }
+        });
+    }
     let stats = shop.runtime.block_on(answered(|| system.stats())).unwrap();
     let WorkflowCounts { completed, failed, cancelled, .. } = stats.workflows["order"];
     println!(
         "{KILLS} kills: {completed} orders were shipped, {failed} failed and {cancelled} were cancelled"
     );
     assert_eq!((completed + failed + cancelled, stats.dead_letters), (results.len() as u64, 0));
+    assert!(stats.indexes.iter().map(|it| it.entries).eq([results.len() as u64; 2]));
     assert!(failed > 0 && cancelled > 0);
-    servers.iter_mut().for_each(|server| server.assert_running());
+    servers.iter_mut().chain(&mut feeders).for_each(|server| server.assert_running());
 }

@@ -3,12 +3,12 @@
 use crate::shop::{CURRENT, NEXT, Shop};
 use vsr_test_support::{get, until};
 
-const START_DESK: &str = r#"{"Start":{"product":"desk","count":1}}"#;
+const START_DESK: &str = r#"{"Start":{"customer":"ada","product":"desk","count":1}}"#;
 
 #[test]
 fn the_demo_prints_what_the_readme_shows() {
     let shop = Shop::new(0);
-    let mut demo = shop.spawn(CURRENT, "dev --admin-port 0");
+    let mut demo = shop.spawn(CURRENT, "dev --admin-port 0 --http-listen 127.0.0.1:0");
     let (_, expected) = include_str!("../../README.md").split_once("```text\n").unwrap();
     let (expected, _) = expected.split_once("```").unwrap();
     until(|| if demo.output().contains(expected) { Ok(()) } else { Err(demo.output()) });
@@ -27,7 +27,10 @@ fn an_operator_lists_shows_cancels_and_deletes_workflows() {
         "workflows show order a",
         r#" 2 null "the provider answered 500 Internal Server Error""#,
     );
-    shop.await_output("workflows show order a --json", r#""input":{"product":"desk","count":1}"#);
+    shop.await_output(
+        "workflows show order a --json",
+        r#""input":{"customer":"ada","product":"desk","count":1}"#,
+    );
     assert_eq!(shop.ok("workflows cancel order a"), "requested the cancellation of order a\n");
     shop.ok(r#"actors send order b {"Signal":true}"#);
     shop.await_output("workflows list", "order 1 0 0 1 0 1\n");
@@ -90,4 +93,31 @@ fn a_careless_deploy_is_found_in_a_backup_or_undone_by_a_rollback() {
     server.stop();
     let _server = shop.start(CURRENT, 0, "");
     shop.await_output("workflows list order", "a completed");
+}
+
+#[test]
+fn an_operator_finds_and_queries_orders() {
+    let (shop, _server) = Shop::small();
+    for key in ["a", "b", "c"] {
+        shop.ok(&format!("actors send order {key} {START_DESK}"));
+    }
+    shop.ok("workflows cancel order b");
+    shop.await_output(
+        "actors find order by-status cancelled --query summary",
+        r#"b {"order":{"customer":"ada""#,
+    );
+    shop.await_output("actors indexes", "order by-customer text, time (descending) 3 ready summary");
+    assert_eq!(shop.ok("actors find order by-customer ada --limit 2"), "c\nb\n");
+    assert_eq!(shop.ok("actors find order by-status --prefix run"), "a\nc\n");
+    assert_eq!(shop.ok("actors find order by-customer ada --below 2000-01-01T00:00:00Z"), "");
+    assert!(shop.ok("actors query order a summary").contains("running"));
+    for (line, expected) in [
+        ("find order by-customer ada --from today", "is not a time"),
+        ("find order by-price", "no index"),
+        ("query order a price", "no query"),
+        ("query order a summary 5", "another argument: invalid type: integer"),
+    ] {
+        let (has_succeeded, output) = shop.run(&format!("actors {line}"));
+        assert!(!has_succeeded && output.contains(expected), "{line}: {output}");
+    }
 }

@@ -7,15 +7,17 @@ mod chaos;
 #[cfg(unix)]
 mod commands;
 #[cfg(unix)]
+mod gateway;
+#[cfg(unix)]
 mod shop;
 mod simulation;
 mod unit;
 
-use orders::{Provider, domain::*};
+use orders::{domain::*, provider::Provider};
 use vsr_actor::actors::workflows::*;
 
 fn of(product: &str, count: u32) -> Order {
-    Order { product: product.into(), count }
+    Order { customer: "ada".into(), product: product.into(), count }
 }
 
 /// The order's code for tests that replace its steps, so that the provider is never called.

@@ -1,7 +1,10 @@
 //! A later release, which screens each order first. With the variable `CARELESS`, it forgets to guard that change.
 
-use orders::{Provider, domain::*};
-use vsr_actor::actors::workflows::{WorkflowContext, WorkflowError};
+use orders::{domain::*, provider::Provider};
+use vsr_actor::actors::{
+    Effects,
+    workflows::{WorkflowContext, WorkflowError},
+};
 
 async fn screened(
     input: Order,
@@ -16,5 +19,8 @@ async fn screened(
 }
 
 fn main() -> std::process::ExitCode {
-    orders::server::<1, _>(screened).run()
+    let code = |provider: Provider| {
+        Effects::new().workflow(move |input, cx| screened(input, cx, provider.clone())).workflow(subscription)
+    };
+    orders::server::<1>(code).run()
 }

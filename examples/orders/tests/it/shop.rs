@@ -17,31 +17,34 @@ pub(crate) struct Shop {
     pub(crate) runtime: Runtime,
     pub(crate) directory: Directory,
     servers: u16,
-    /// The port of the mock. Each server has the next three.
+    /// The port of the mock. Each server has the next four.
     first_port: u16,
 }
 
 impl Shop {
     /// Starts the mock.
     pub(crate) fn new(servers: u16) -> Self {
-        let (runtime, first_port) = (Runtime::new().unwrap(), free_ports(1 + 3 * servers));
+        let (runtime, first_port) = (Runtime::new().unwrap(), free_ports(1 + 4 * servers));
         runtime.block_on(async { mock::spawn(([127, 0, 0, 1], first_port).into()) }).unwrap();
         Self { runtime, directory: Directory::default(), servers, first_port }
     }
 
     /// Also starts one server, with pens and desks.
     pub(crate) fn small() -> (Self, Process) {
-        let shop = Self::new(1);
-        let server = shop.start(CURRENT, 0, "");
+        Self::new(1).stocked("")
+    }
+
+    pub(crate) fn stocked(self, variables: &str) -> (Self, Process) {
+        let (server, shop) = (self.start(CURRENT, 0, variables), self);
         shop.await_ready(0);
         shop.ok(r#"actors send product pen {"Add":{"count":500,"cents":250}}"#);
         shop.ok(r#"actors send product desk {"Add":{"count":9,"cents":40000}}"#);
         (shop, server)
     }
 
-    /// Returns the ports for peers, clients and operators.
-    pub(crate) fn ports(&self, id: u16) -> [u16; 3] {
-        [1, 2, 3].map(|index| self.first_port + 3 * id + index)
+    /// Returns the ports for peers, clients, operators and the gateway.
+    pub(crate) fn ports(&self, id: u16) -> [u16; 4] {
+        [1, 2, 3, 4].map(|index| self.first_port + 4 * id + index)
     }
 
     pub(crate) fn spawn(&self, binary: &str, line: &str) -> Process {
@@ -54,9 +57,10 @@ impl Shop {
     pub(crate) fn start(&self, binary: &str, id: u16, before: &str) -> Process {
         let peers: String =
             (0..self.servers).map(|id| format!(" --peer {id}=127.0.0.1:{}", self.ports(id)[0])).collect();
-        let ([_, clients, admin], is_group) = (self.ports(id), self.servers > 1);
+        let ([_, clients, admin, http], is_group) = (self.ports(id), self.servers > 1);
         let line = format!(
-            "ORDERS_AUTO_REPLACE={is_group} {before} serve --id {id} --data data-{id} {peers} --clients 127.0.0.1:{clients}
+            "ORDERS_AUTO_REPLACE={is_group} ORDERS_HTTP_LISTEN=127.0.0.1:{http} {before}
+             serve --id {id} --data data-{id} {peers} --clients 127.0.0.1:{clients}
              --admin 127.0.0.1:{admin} --heartbeat-timeout 1s --snapshot-interval 500"
         );
         self.spawn(binary, &line)

@@ -60,11 +60,21 @@ fn simulation<const VERSION: u32>(seed: u64) -> ActorSimulation<Types, VERSION> 
 
 #[test]
 fn orders_end_and_stock_adds_up() {
-    let report = simulation::<0>(1).seeds(40).run().unwrap();
-    for situation in ["workflow cancelled", "undo action retried", "request between actors failed", "restore"]
-    {
+    let report = simulation::<0>(1).seeds(20).run().unwrap();
+    for situation in ["workflow cancelled", "request between actors failed", "restore"] {
         assert!(report.situations.contains_key(situation), "{situation}: {:#?}", report.situations);
     }
+}
+
+/// Most real orders fail only after the faults have ended, so their refunds succeed at once.
+#[test]
+fn refunds_that_are_given_up_are_retried() {
+    let failing = async |_, cx: WorkflowContext<Order>| {
+        cx.undo(|cx| cx.step("refund", async |_| Ok(())));
+        Err("sold out".into())
+    };
+    let mut reports = (1..100).map(|seed| simulation::<0>(seed).workflow(failing).run().unwrap());
+    assert!(reports.any(|report| report.situations.contains_key("undo action retried")));
 }
 
 /// A watcher reads between the publication of a checkpoint that drops events and the release of its layer.
@@ -81,7 +91,7 @@ fn two_thousand_seeds_pass() {
 
 #[test]
 fn a_missing_undo_action_is_found() {
-    let careless = async |Order { product, count }, cx: WorkflowContext<Order>| {
+    let careless = async |Order { product, count, .. }, cx: WorkflowContext<Order>| {
         let cents = cx.call::<Product>(&product, Stock::Reserve(count)).await??;
         cx.step("charge", async |_| Ok(())).await?;
         Ok(Receipt { product, count, cents })

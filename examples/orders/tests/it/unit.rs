@@ -40,7 +40,7 @@ fn an_order_without_approval_is_undone_after_three_days() {
 #[test]
 fn a_subscription_orders_each_month_and_outlasts_a_failed_order() {
     let mut test = TestWorkflow::start("ada", Subscription { order: of("pen", 1), months: 3 }, subscription);
-    test.on_child::<Order>(|key, Order { product, count }| match key {
+    test.on_child::<Order>(|key, Order { product, count, .. }| match key {
         "ada/1" => Err("sold out".into()),
         _ => Ok(Receipt { product, count, cents: 250 }),
     });
@@ -48,4 +48,27 @@ fn a_subscription_orders_each_month_and_outlasts_a_failed_order() {
     assert_eq!(test.result(), None);
     test.advance(DAY);
     assert_eq!(test.result(), Some(Ok(2)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_subscription_whose_key_is_used_again_does_not_count_the_old_orders() {
+    use std::time::Duration;
+    use vsr_actor::{Config, actors::prelude::*};
+
+    let mut config = Config::default();
+    config.idle_heartbeat_interval = Some(Duration::from_secs(100));
+    let cluster = Cluster::builder(1, Actors::<Types>::default).config(config).start().await.unwrap();
+    let ship = async |Order { product, count, .. }: Order, _: WorkflowContext<Order>| {
+        Ok(Receipt { product, count, cents: 1 })
+    };
+    tokio::spawn(Effects::new().workflow(ship).workflow(subscription).run_in(&cluster));
+    let (shop, mut shipped) = (ActorSystem::new(cluster.client()), 0);
+    for _ in 0..2 {
+        let ada = shop.workflow::<Subscription>("ada");
+        if ada.start(Subscription { order: of("pen", 1), months: 1 }).await.unwrap() {
+            shipped += u64::from(ada.result().await.unwrap().unwrap());
+        }
+        tokio::time::sleep(2 * DAY).await;
+    }
+    assert_eq!(shipped, shop.stats().await.unwrap().workflows["order"].completed);
 }

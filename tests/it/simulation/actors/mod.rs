@@ -2,6 +2,7 @@
 //! planted bugs.
 
 mod bank;
+mod indexes;
 mod mistakes;
 
 use bank::{OldBank, Vault, is_sound, request, simulation};
@@ -82,6 +83,12 @@ fn a_group_of_format_1_is_switched() {
 #[test]
 fn a_reply_that_another_binary_stored_in_format_1_is_a_valid_repeat() {
     simulation(3162).switched_from(OldBank::default).invariant(is_sound).seeds(1).run().unwrap();
+}
+
+/// A runner starts on a state that was just restored. Without its time, a backoff would last for decades.
+#[test]
+fn a_backoff_ends_after_a_restart_from_a_checkpoint() {
+    simulation(1014).seeds(1).run().unwrap();
 }
 
 /// Runs 100 seeds, or as many as `ACTOR_SEEDS` says.

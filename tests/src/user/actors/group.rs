@@ -160,6 +160,8 @@ pub(super) struct Group<T, const VERSION: u32> {
     backup: Bytes,
     /// Counts the results that this instance has applied, so that it draws differently after a restart.
     applied: u64,
+    /// The observer runs the new binary, so the former one must check its own indexes.
+    is_former: bool,
 }
 
 /// Returns the state of a replica if it runs one particular binary.
@@ -168,7 +170,7 @@ pub(super) type Probe = fn(&dyn Any) -> Option<(Status, View<'_>)>;
 impl<T: ActorTypes, const VERSION: u32> Group<T, VERSION> {
     const ACTORS: ResultHooks<Actors<T, VERSION>> = Actors::RESULT_HOOKS.expect("actors log results");
 
-    pub(super) fn new(actors: Actors<T, VERSION>) -> Self {
+    pub(super) fn new(actors: Actors<T, VERSION>, is_former: bool) -> Self {
         Self {
             actors,
             twin: None,
@@ -176,6 +178,7 @@ impl<T: ActorTypes, const VERSION: u32> Group<T, VERSION> {
             last: Executed::default(),
             backup: Bytes::new(),
             applied: 0,
+            is_former,
         }
     }
 
@@ -255,6 +258,9 @@ impl<T: ActorTypes, const VERSION: u32> Group<T, VERSION> {
         }
         let applied = (Self::ACTORS.apply)(&mut self.actors, &commit, &bytes, false)?.map(inject::result_of);
         self.follow(&commit, &bytes)?;
+        if self.is_former {
+            inject::check_indexes(&self.actors, true)?;
+        }
         match (&applied, action) {
             (Applied::Result(result), Some(Action::Actors(input))) => {
                 self.note(input, result.clone(), handlings)

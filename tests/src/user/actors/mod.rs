@@ -10,7 +10,7 @@ mod watchers;
 mod workflows;
 
 use super::{Failure, Report, Simulation};
-use crate::{Faults, Prng, subject::RESULT_MARK};
+use crate::{Faults, Prng, checkers::Violation, subject::RESULT_MARK};
 use group::{Action, Group, Operation, Submitted};
 use model::Model;
 use primary::Outcome;
@@ -95,11 +95,13 @@ pub struct ActorSimulation<T: ActorTypes, const VERSION: u32 = 0> {
 type EndCheck<T, const VERSION: u32> = dyn Fn(&Actors<T, VERSION>) -> Result<(), String>;
 
 /// Returns the simulation of one binary.
+/// `seed` is `None` for the former binary.
 fn simulation_of<T: ActorTypes, const VERSION: u32>(
-    seed: u64,
+    seed: Option<u64>,
     factory: impl Fn() -> Actors<T, VERSION> + 'static,
 ) -> Simulation<Group<T, VERSION>> {
-    let mut simulation = Simulation::new(seed, move || Group::new(factory())).readable();
+    let mut simulation =
+        Simulation::new(seed.unwrap_or(0), move || Group::new(factory(), seed.is_none())).readable();
     simulation.parts.logs_results = true;
     simulation.parts.text = simulation.parts.text.take().map(|(request, reply)| {
         let operation = move |bytes: bytes::Bytes| match bytes.first() {
@@ -131,7 +133,7 @@ impl<T: ActorTypes, const VERSION: u32> ActorSimulation<T, VERSION> {
     /// seed runs.
     pub fn new(seed: u64, factory: impl Fn() -> Actors<T, VERSION> + 'static) -> Self {
         Self {
-            simulation: simulation_of(seed, factory).operations(100),
+            simulation: simulation_of(Some(seed), factory).operations(100),
             end_checks: Vec::new(),
             settings: Settings { probes: vec![Group::<T, VERSION>::probe], ..Settings::default() },
         }
@@ -166,7 +168,7 @@ impl<T: ActorTypes, const VERSION: u32> ActorSimulation<T, VERSION> {
     where
         F: Future<Output = Result<W::Output, WorkflowError>> + Send + 'static,
     {
-        self.settings.outcomes.workflows.code.insert((W::NAME, false), WorkflowCode::new(code));
+        self.settings.outcomes.workflows.code.insert((W::NAME, false), WorkflowCode::new(code, VERSION));
         self
     }
 
@@ -179,7 +181,7 @@ impl<T: ActorTypes, const VERSION: u32> ActorSimulation<T, VERSION> {
     where
         F: Future<Output = Result<W::Output, WorkflowError>> + Send + 'static,
     {
-        self.settings.outcomes.workflows.code.insert((W::NAME, true), WorkflowCode::new(code));
+        self.settings.outcomes.workflows.code.insert((W::NAME, true), WorkflowCode::new(code, 0));
         self
     }
 
@@ -233,7 +235,7 @@ impl<T: ActorTypes, const VERSION: u32> ActorSimulation<T, VERSION> {
         self,
         factory: impl Fn() -> Actors<Old, OLD> + 'static,
     ) -> Self {
-        self.with_former(simulation_of(0, factory))
+        self.with_former(simulation_of(None, factory))
     }
 
     /// Like [`upgraded_from`](Self::upgraded_from), for old actors that have format 1.
@@ -242,7 +244,7 @@ impl<T: ActorTypes, const VERSION: u32> ActorSimulation<T, VERSION> {
         self,
         factory: impl Fn() -> Actors<Old, OLD> + 'static,
     ) -> Self {
-        let mut old = simulation_of(0, factory);
+        let mut old = simulation_of(None, factory);
         old.parts.logs_results = false;
         self.with_former(old)
     }
@@ -314,6 +316,11 @@ impl<T: ActorTypes, const VERSION: u32> ActorSimulation<T, VERSION> {
             let is_checked = group.status.is_settled && !group.status.has_discarded_letters;
             model.unfinished =
                 end_checks.iter().filter(|_| is_checked).find_map(|it| it(&group.actors).err());
+            let checked = inject::check_indexes(&group.actors, allowed.allows_panics);
+            checked
+                .map_err(|what| Violation::new("index", what))?
+                .into_iter()
+                .for_each(|it| model.count(it, true));
             model.observe(group.status, &group.last, View::of(&group.actors), &allowed)
         }));
         simulation.parts.tasks = Some(Box::new(move |seed| {

@@ -1,7 +1,7 @@
 //! The commands `actors`, `dead-letters` and `effects`.
 
 use super::{
-    json,
+    find, json,
     route::{Answer, List, PATH, Request},
     send::Call,
 };
@@ -16,7 +16,7 @@ use std::{
 };
 use vsr_actor::actors::Position;
 
-/// Lists, shows or calls the actors of a running group, or changes their limits.
+/// Lists, finds, shows or calls the actors of a running group, or changes their limits.
 ///
 /// Any replica answers. It must be on this machine, unless its admin port has TLS and a token. If it requires
 /// an admin token, set VSR_ADMIN_TOKEN.
@@ -52,6 +52,12 @@ enum ActorsAction {
         #[arg(long)]
         quoted: bool,
     },
+    /// Lists the indexes, with the progress of those that are being filled.
+    Indexes(Format),
+    /// Lists actors in the order of an index.
+    Find(find::Search),
+    /// Prints one actor's answer to a query, as JSON.
+    Query(find::Question),
     /// Sends a message to an actor as a call, and prints the reply as JSON. The first message creates the actor.
     Send {
         /// The name of the actor's type.
@@ -104,6 +110,9 @@ pub(super) fn actors(program: &Program, ActorsCommand { action, client }: Actors
             let Some(key) = unquoted(key, quoted) else { return ExitCode::from(2) };
             Request::Send(Call { type_name, key, message, idempotency_key })
         }
+        ActorsAction::Indexes(Format { json }) => Request::Indexes { json },
+        ActorsAction::Find(search) => Request::Find(search),
+        ActorsAction::Query(question) => Request::Query(question),
         ActorsAction::Limits { changes } => Request::Limits(changes),
     };
     send(program, &client, vec![request])
@@ -273,7 +282,7 @@ pub(super) fn send(program: &Program, client: &AdminClient, requests: Vec<Reques
                 let Answer { output, note, next } = serde_json::from_str(&text).map_err(|error| {
                     format!("the answer is invalid ({error}): use the binary that the replica runs")
                 })?;
-                let is_value = matches!(request, Request::Show { .. } | Request::Send(_));
+                let is_value = matches!(request, Request::Show { .. } | Request::Send(_) | Request::Query(_));
                 let output = if is_value { json::indented(&output) + "\n" } else { output };
                 last_note = note;
                 page = match io::stdout().write_all(output.as_bytes()) {

@@ -2,6 +2,7 @@
 
 mod commands;
 pub(crate) mod effects;
+mod find;
 mod json;
 pub(crate) mod monitor;
 mod route;

@@ -2,7 +2,7 @@
 
 use super::{
     effects::check_name,
-    json,
+    find, json,
     monitor::{PAUSED, held, held_effects},
     send::{Call, Sending},
     table::{self, Row},
@@ -66,6 +66,11 @@ pub(super) enum Request {
         count: u64,
     },
     Send(Call),
+    Indexes {
+        json: bool,
+    },
+    Find(find::Search),
+    Query(find::Question),
     Workflows(workflows::route::Request),
 }
 
@@ -74,6 +79,7 @@ impl Request {
     fn audit(&self) -> Option<String> {
         let is_logged = match self {
             Self::Workflows(request) => request.is_change(),
+            Self::Indexes { .. } | Self::Find(_) | Self::Query(_) => false,
             _ => !matches!(self, Self::List { .. } | Self::Show { .. } | Self::Limits(_) | Self::Send(_)),
         };
         serde_json::to_string(self).ok().filter(|_| is_logged)
@@ -132,6 +138,9 @@ async fn execute(group: &Group, request: Request) -> Outcome {
     let (output, note) = match request {
         Request::List { list, json } => return page(group, &stats, list, json).await,
         Request::Workflows(request) => return workflows::route::answer(system, &stats, request).await,
+        Request::Indexes { json } => (find::indexes(&stats, json), None),
+        Request::Find(search) => return find::page(system, &stats, search).await,
+        Request::Query(question) => (find::query(system, &stats, question).await?, None),
         Request::Show { type_name, key } => {
             check_type(&stats, &type_name)?;
             let it = system.overview(&type_name, &key).await?;
@@ -254,7 +263,7 @@ fn changed(verb: &str, noun: &str, id: Option<impl ToString>, count: u64, why: &
     }
 }
 
-fn check_type(stats: &Stats, name: &str) -> Outcome<()> {
+pub(super) fn check_type(stats: &Stats, name: &str) -> Outcome<()> {
     if stats.actors.contains_key(name) {
         return Ok(());
     }

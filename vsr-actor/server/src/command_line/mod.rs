@@ -12,7 +12,7 @@ use crate::{
     process::{self, Level, StopSignal},
     program::print,
     progress,
-    settings::{ActorSettings, NoSettings, VersionSettings},
+    settings::{ActorSettings, GatewaySettings, NoSettings, VersionSettings},
     top,
 };
 use clap::{ArgMatches, Args, Subcommand};
@@ -83,6 +83,13 @@ pub(crate) fn run(app: &Arc<App>, own: &[Command]) -> ExitCode {
         line = line.version(version);
     }
     let mut words: Vec<_> = env::args_os().collect();
+    if app.gateway.is_some() {
+        for name in ["dev", "serve"] {
+            line = line.mut_subcommand(name, |it| {
+                it.args(GatewaySettings::augment_args(clap::Command::new(name)).get_arguments())
+            });
+        }
+    }
     if let Some(demo) = &app.demo {
         line = line.mut_subcommand("dev", |dev| demo.flags(dev));
         words.extend((words.len() == 1).then(|| "dev".into()));

@@ -10,12 +10,13 @@ use crate::{
     process::{self, Level, StopSignal},
     program::print,
     serve,
-    settings::{ActorSettings, Layer, OptionsError, Overrides, WithOwn},
+    settings::{ActorSettings, GatewaySettings, Layer, OptionsError, Overrides, WithOwn},
 };
 use clap::{ArgMatches, Args, parser::ValueSource};
 use std::{process::ExitCode, sync::Arc};
+use tokio::sync::watch;
 use vsr_actor::{
-    ErrorChain,
+    ErrorChain, ReplicaId,
     actors::{EffectError, Effects},
     observe::prometheus,
 };
@@ -65,22 +66,33 @@ impl Command {
     }
 
     pub(super) fn serve<T: Overrides + 'static, S: Layer + 'static>(make: Option<MakeEffects<S>>) -> Self {
-        Self::new("serve", move |app, ServeCommand::<WithOwn<T, S>> { settings, more }| {
+        let run = move |app: &Arc<App>, matches: &ArgMatches| {
+            let ServeCommand::<WithOwn<T, S>> { settings, more } = parsed(matches);
             let prepare = || {
-                let (settings, WithOwn { overrides, own }) = settings.load_with(more, &app.program)?;
+                let (settings, WithOwn { overrides, own }, gateway) = if app.gateway.is_some() {
+                    let all = WithOwn { overrides: parsed::<GatewaySettings>(matches), own: more };
+                    settings
+                        .load_with(all, &app.program)
+                        .map(|(settings, all)| (settings, all.own, all.overrides))?
+                } else {
+                    settings
+                        .load_with(more, &app.program)
+                        .map(|(settings, more)| (settings, more, Default::default()))?
+                };
                 let app =
                     with_holds(with_effects(App::clone(app), make.as_ref(), own)?, overrides.effect_holds())?;
                 let (mut config, port) = (app.config.clone(), overrides.client_port());
                 overrides.apply(&mut config);
                 let mut options = settings.options(config)?;
                 port.apply(&mut options);
-                Ok::<_, OptionsError>((app, options))
+                Ok::<_, OptionsError>((app, options, gateway))
             };
             prepare().map_or_else(
                 |error| process::fail(&app.program, &error),
-                |(app, options)| serve(app, options),
+                |(app, options, gateway)| serve(app, options, gateway),
             )
-        })
+        };
+        Self { name: "serve", flags: ServeCommand::<WithOwn<T, S>>::augment_args, run: Arc::new(run) }
     }
 }
 
@@ -112,29 +124,44 @@ async fn dev(app: App, port: u16, flags: DevFlags, matches: &ArgMatches) -> Outc
     let (metrics, demo) = (prometheus::record()?, app.demo.clone());
     // Bound first, so that the group never runs with a port missing.
     let listeners = listen_for_all(port).await?;
+    let gateway = match &app.gateway {
+        Some(gateway) => Some(((gateway.open)(&app.program, parsed(matches)).await?, gateway.of_cluster)),
+        None => None,
+    };
     let addresses: Vec<_> = listeners.iter().map(|(_, address)| format!("clients {address}")).collect();
     let is_in_memory =
         flags.memory || demo.is_some() && matches.value_source("data") == Some(ValueSource::DefaultValue);
     let mut dev = DevGroup::start(Arc::new(app), (!is_in_memory).then_some(flags.data)).await?;
     dev.serve_clients(listeners)?;
     dev.open_page(flags.admin_port, Some(metrics)).await?;
+    let (mut hints, gateway_runs) = (String::new(), watch::Sender::new(false));
+    if let Some((port, system_of)) = gateway {
+        hints = format!("HTTP API:   {}://{}/openapi.json\n\n", port.scheme, port.address);
+        tokio::spawn((port.serve)(
+            system_of(dev.cluster.clone()),
+            ReplicaId(0),
+            port.connections,
+            gateway_runs.subscribe(),
+        ));
+    }
     tokio::select! {
         primary = dev.cluster.primary() => {
-            let hints = match demo {
-                Some(demo) => (demo.start)(matches, dev.cluster.clone()).await? + "\n\n",
-                None => String::new(),
-            };
+            if let Some(demo) = demo {
+                hints += &((demo.start)(matches, dev.cluster.clone()).await? + "\n\n");
+            }
             print(&format!("{}\n", dev.banner(primary?, &|index| addresses[index].clone(), &hints)));
             stop.received().await?;
         }
         result = stop.received() => result?,
     }
     print("\nShutting down.\n");
+    drop(gateway_runs);
     Ok(dev.shutdown().await?)
 }
 
-fn serve(app: App, options: Options) -> ExitCode {
+fn serve(app: App, options: Options, gateway: GatewaySettings) -> ExitCode {
     let (app, threads) = (Arc::new(app), options.threads);
-    let start = async { serve::start(app.clone(), options, Some(prometheus::record()?)).await };
+    let start =
+        async { serve::start_with_gateway(app.clone(), options, prometheus::record()?, gateway).await };
     process::serve_boxed(&app.program, threads, Box::pin(start))
 }

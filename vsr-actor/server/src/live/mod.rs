@@ -37,8 +37,12 @@ use update::{ConsoleInfo, PanelInfo, Tolerance, Update, now};
 use vsr_actor::{ReplicaId, Tcp, TcpConnection, TcpPeer, observe::prometheus::Metrics};
 
 const HTML: HeaderValue = HeaderValue::from_static("text/html; charset=utf-8");
-const PAGE: &str =
-    concat!(include_str!("page.html"), include_str!("actors.html"), include_str!("workflows.html"));
+const PAGE: &str = concat!(
+    include_str!("page.html"),
+    include_str!("actors.html"),
+    include_str!("workflows.html"),
+    include_str!("indexes.html")
+);
 const EVENTS: HeaderValue = HeaderValue::from_static("text/event-stream");
 /// The page may connect only to this port, and other pages may not frame it.
 const POLICY: HeaderValue = HeaderValue::from_static(

@@ -21,7 +21,7 @@ use crate::{
     machine::{App, Launch, PortLaunch, Start},
     members::Roster,
     replica::{AnyReplica, BoxFuture},
-    settings::{Options, secrets},
+    settings::{GatewaySettings, Options, secrets},
     sockets,
 };
 use std::{collections::HashMap, net::SocketAddr, sync::Arc, time::Duration};
@@ -140,6 +140,25 @@ fn serve_clients(
     app.machine.serve_clients(launch).map_err(failed)
 }
 
+/// Like [`start`], and also serves the application's gateway, if it has one.
+pub(crate) async fn start_with_gateway(
+    app: Arc<App>,
+    mut options: Options,
+    metrics: Metrics,
+    settings: GatewaySettings,
+) -> Result<Process, ServeError> {
+    let Some(gateway) = app.gateway.clone() else { return start(app, options, Some(metrics)).await };
+    let (port, id) = ((gateway.open)(&app.program, settings).await?, options.id);
+    let clients = options.client_connections.map_or(app.port_config.connections_max, usize::from);
+    let [clients, places] = sockets::shared_places([clients, port.connections]);
+    options.client_connections = clients.try_into().ok();
+    let mut process = start(app, options, Some(metrics)).await?;
+    let system = (gateway.of_replica)(&process.roster.replica);
+    process.addresses.push((port.scheme, port.address));
+    process.ports.spawn((port.serve)(system, id, places, process.stop_ports.subscribe()));
+    Ok(process)
+}
+
 /// Starts the replica of a process whose ports are open.
 struct Launcher<'a> {
     app: &'a App,
@@ -228,7 +247,7 @@ async fn log_refusals(tcp: Arc<Tcp>) {
     }
 }
 
-async fn listen(
+pub(crate) async fn listen(
     address: &str,
     whom: &'static str,
     flag: &'static str,

@@ -14,6 +14,12 @@ pub enum OptionsError {
         /// Which setting, and what to do.
         reason: String,
     },
+    /// The settings of the HTTP gateway are invalid.
+    #[error("{reason}")]
+    Gateway {
+        /// Which setting, and what to do.
+        reason: String,
+    },
     /// The configuration file cannot be read.
     #[error("cannot read the --config file {}: {error}", path.display())]
     Unreadable {

@@ -120,6 +120,7 @@ impl Overrides for ActorSettings {
 /// The server's own settings, and those of the application.
 #[derive(Default, Deserialize, clap::Args)]
 #[command(about = None, long_about = None)]
+#[group(skip)]
 #[serde(bound = "")]
 pub(crate) struct WithOwn<T: Layer, S: Layer> {
     #[command(flatten)]

@@ -194,7 +194,7 @@ impl Tls {
     }
 }
 
-async fn refuse(mut stream: TcpStream, answer: &[u8]) -> io::Result<()> {
+pub(crate) async fn refuse(mut stream: TcpStream, answer: &[u8]) -> io::Result<()> {
     stream.write_all(answer).await?;
     stream.shutdown().await?;
     // Closing a socket with unread data resets the connection, and the client would lose the answer.

@@ -86,7 +86,7 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
     pub(super) fn new(effects: Effects, client: Client<Actors<T, VERSION>>) -> Self {
         let shared = Arc::new(Shared {
             connection: Arc::new(client.clone()),
-            replays: Default::default(),
+            replays: crate::actors::workflows::Replays::new(VERSION),
             counters: AttemptCounters::new(),
         });
         let scheduler = Scheduler::new(effects.functions.iter().map(|(kind, it)| (kind.clone(), it.config)));

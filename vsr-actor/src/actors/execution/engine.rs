@@ -18,6 +18,7 @@ use crate::{
         state::{
             Head,
             idempotency::{Stored, scoped},
+            indexes::difference,
             record::ActorRecord,
             store::Timers,
             waiting::Cause,
@@ -86,6 +87,9 @@ impl<'a> Engine<'a> {
         if begins_era {
             engine.emit(&Step::BeginEra(mix(commit.seed ^ mix(commit.view.0))));
         }
+        if engine.fork.head.indexes.definitions.fingerprint != engine.fork.catalog.definitions.fingerprint {
+            engine.define_indexes();
+        }
         engine
     }
 
@@ -141,6 +145,7 @@ impl<'a> Engine<'a> {
         self.resume_waiting(count, &is_over)?;
         self.fire_timers(count, &is_over)?;
         self.deliver_queued(count, &is_over)?;
+        self.continue_pass(count)?;
         let next = self.due(self.commit.timestamp, 1)?.pop_first();
         self.emit(&Step::NextTimer(next.as_ref().map(|(due, actor)| (*due, actor.into()))));
         self.emit(&Step::Reply(&[]));
@@ -264,7 +269,7 @@ impl<'a> Engine<'a> {
         source: Source<'_>,
     ) -> Result<(), Stopped> {
         let mut outputs = std::mem::take(&mut self.fork.buffers.outputs);
-        let (Fork { head, binary, warned, .. }, commit) = (&mut *self.fork, self.commit);
+        let (Fork { head, binary, catalog, warned, .. }, commit) = (&mut *self.fork, self.commit);
         let is_request = matches!(source, Source::Caller(_));
         let handled = (|| {
             let actor_type = (binary.find)(&to.type_name)?;
@@ -284,7 +289,12 @@ impl<'a> Engine<'a> {
                 timer,
                 outputs: &mut outputs,
             };
-            (actor_type.handle)(call, &mut record, Delivery { message, version: binary.version, source })?;
+            let indexes = catalog.indexes_of(actor_type.name);
+            (actor_type.handle)(
+                call,
+                &mut record,
+                Delivery { message, version: binary.version, source, indexes },
+            )?;
             if let Some(field) = outputs.dropped_field.as_ref().filter(|_| warned.insert(actor_type.name)) {
                 tracing::warn!(
                     target: "vsr::actors", actor = %to, field,
@@ -314,7 +324,12 @@ impl<'a> Engine<'a> {
             self.emit(&if failed.is_none() { Step::Handled(to.into()) } else { Step::Failed(to.into()) });
         }
         if handled.is_ok() {
-            let record = ActorRecord { version: commit.version, state: &outputs.bytes, ..record };
+            let record = ActorRecord {
+                version: commit.version,
+                state: &outputs.bytes,
+                entries: &outputs.entries,
+                ..record
+            };
             self.write(to, old, Some(&record).filter(|_| !outputs.deletes));
             self.emit_outputs(&outputs.list, trace);
             outputs
@@ -353,9 +368,10 @@ impl<'a> Engine<'a> {
         if new == old {
             return;
         }
-        let before = match old.map(ActorRecord::of) {
-            Some(old) if old.written_by.is_some() => Before::Result(Timers::of(&old)),
-            Some(old) => Before::Format1(Timers::of(&old)),
+        let stored = old.map(ActorRecord::of);
+        let before = match &stored {
+            Some(old) if old.written_by.is_some() => Before::Result(Timers::of(old)),
+            Some(old) => Before::Format1(Timers::of(old)),
             None => Before::Absent,
         };
         let change = match (before, old, new) {
@@ -367,6 +383,14 @@ impl<'a> Engine<'a> {
             (.., None) => Change::Delete,
         };
         emit(&Step::Write { before, change }, &mut self.cursor, head, result);
+        let [had, has] =
+            [stored.map(|it| it.entries), record.map(|it| it.entries)].map(Option::unwrap_or_default);
+        for entry in difference(had, has).filter(|_| !Bug::KeepIndexEntry.is_planted()) {
+            emit(&Step::Index(entry, false), &mut self.cursor, head, result);
+        }
+        for entry in difference(has, had) {
+            emit(&Step::Index(entry, true), &mut self.cursor, head, result);
+        }
         if Bug::ForgetOverlay.is_planted() {
             return;
         }

@@ -6,6 +6,7 @@ use crate::{
         ask::Extra,
         limits::at_most,
         outputs::Output,
+        reads::catalog::list_entries,
         state::record::ActorRecord,
         types::{Call, Delivery, Failed, Source, check_active, upgraded},
         value::{Loss, decode, decode_whole, encode_checked, encode_stored, encoded_checked},
@@ -17,7 +18,7 @@ use crate::{
 pub(in crate::actors) fn handle<A: Actor>(
     call: Call<'_>,
     record: &mut ActorRecord<'_>,
-    Delivery { message, version, source }: Delivery<'_>,
+    Delivery { message, version, source, indexes }: Delivery<'_>,
 ) -> Result<(), Failed> {
     let (active, limits) = (call.commit.version, call.limits);
     let is_request = matches!(source, Source::Caller(_));
@@ -59,7 +60,7 @@ pub(in crate::actors) fn handle<A: Actor>(
         let replied = actor.handle_commit(&mut cx, message);
         #[cfg(feature = "inject")]
         crate::actors::inject::may_panic();
-        let Call { outputs, timer, commit, sender, .. } = cx.call;
+        let Call { outputs, timer, commit, sender, actor: id, .. } = cx.call;
         outputs.failure.take().map_or(Ok(()), Err)?;
         if let Source::Caller(reply) = source {
             encode_checked(&replied, reply)?;
@@ -77,7 +78,17 @@ pub(in crate::actors) fn handle<A: Actor>(
         timer.into_iter().for_each(|fired| outputs.defer_timers(fired, commit.timestamp));
         record.change_timers(&outputs.list);
         at_most("timers_max", record.timers.len() as u64, limits.timers_max)?;
-        encode_stored(&actor, &mut outputs.bytes)?;
+        let copy = encode_stored(&actor, &mut outputs.bytes)?;
+        if !indexes.is_empty() {
+            // The entries must still be right once this binary's version is active, which writes nothing.
+            let copy = caught(|| upgraded(copy, active, version));
+            list_entries(
+                indexes,
+                id,
+                copy.as_ref().map(|it| it as _).map_err(String::as_str),
+                &mut outputs.entries,
+            );
+        }
         if let Some(carried) = known.and_then(|known| with_unknown_fields(&outputs.bytes, stored, &known)) {
             outputs.bytes = carried;
         }

@@ -7,6 +7,7 @@ mod capacity;
 mod deliveries;
 mod engine;
 pub(super) mod handler;
+mod indexing;
 mod loader;
 mod overlay;
 pub(super) mod repeats;
@@ -15,6 +16,7 @@ pub(super) use overlay::Committed;
 
 use super::{
     outputs::Outputs,
+    reads::catalog::Catalog,
     results,
     state::{Head, State, readable::Binary},
 };
@@ -25,7 +27,7 @@ use crate::{
 use engine::Engine;
 use loader::Loader;
 use overlay::Overlay;
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 use vsr_core::Work;
 use vsr_disk::ReadError;
 
@@ -35,6 +37,7 @@ const RESULT_BYTES: usize = 256 << 10;
 /// The state that the results of one view lead to.
 pub(super) struct Fork {
     binary: Binary,
+    catalog: Arc<Catalog>,
     head: Head,
     overlay: Overlay,
     buffers: Buffers,
@@ -42,6 +45,8 @@ pub(super) struct Fork {
     warned: BTreeSet<&'static str>,
     /// Whether its first result has begun an era.
     pub(super) has_era: bool,
+    /// When a pass over the actors may continue.
+    pass_due: u64,
 }
 
 /// Memory that is reused from one message to the next.
@@ -55,15 +60,17 @@ struct Buffers {
 }
 
 impl Fork {
-    pub(super) fn new(state: &State, binary: Binary) -> Self {
+    pub(super) fn new(state: &State, binary: Binary, catalog: &Arc<Catalog>) -> Self {
         let (buffers, warned) = Default::default();
         Self {
             binary,
+            catalog: catalog.clone(),
             head: state.head.clone(),
             overlay: Overlay::on(state),
             buffers,
             warned,
             has_era: false,
+            pass_due: 0,
         }
     }
 
@@ -72,7 +79,7 @@ impl Fork {
     pub(super) fn branch(&self) -> Self {
         let (head, overlay, (buffers, warned)) =
             (self.head.clone(), self.overlay.clone(), Default::default());
-        Self { head, overlay, buffers, warned, ..*self }
+        Self { head, overlay, buffers, warned, catalog: self.catalog.clone(), ..*self }
     }
 
     /// Executes a request or a tick, and returns its result behind one spare byte. After an error, this fork must not

@@ -3,11 +3,13 @@
 use crate::{
     actors::{
         ActorId, Encoded,
+        limits::PAGE_BYTES,
         state::{
             State,
             idempotency::{IdempotencyKeys, Stored},
             layers::{self, Below},
             record::ActorRecord,
+            scans,
             store::{Due, Store},
             waiting::Waiting,
         },
@@ -45,6 +47,19 @@ impl Committed {
 
     pub(super) fn record(&self, actor: &ActorId) -> Reading<Option<Encoded>> {
         layers::record(&self.store, self.below.as_ref(), actor)
+    }
+
+    pub(super) fn has_actors(&self, type_name: &str) -> bool {
+        self.store.totals.actors.contains_key(type_name)
+    }
+
+    pub(super) fn actor_keys(
+        &self,
+        type_name: SmolStr,
+        after: Option<SmolStr>,
+        count: usize,
+    ) -> Reading<(Vec<SmolStr>, bool)> {
+        scans::actor_keys(&self.store, self.below.as_ref(), (type_name, after), (count, PAGE_BYTES))
     }
 
     pub(super) fn key(&self, key: &str) -> Reading<Option<Stored>> {

@@ -107,7 +107,7 @@ pub struct Fork(execution::Fork);
 
 impl Fork {
     pub fn of<T: ActorTypes, const VERSION: u32>(actors: &Actors<T, VERSION>) -> Self {
-        Self(execution::Fork::new(&actors.state, Actors::<T, VERSION>::BINARY))
+        Self(execution::Fork::new(&actors.state, Actors::<T, VERSION>::BINARY, &actors.catalog))
     }
 
     /// Returns the fork of a primary that is cut off, and makes this one that of its successor.

@@ -5,6 +5,7 @@
 #![allow(missing_debug_implementations, reason = "the simulator never prints these wrappers")]
 
 mod faulty_disk;
+mod indexes;
 mod input;
 mod journal;
 mod tasks;
@@ -15,6 +16,7 @@ pub use super::{
     effects::scheduler::Work,
     workflows::simulated::{TURN, WorkflowCode},
 };
+pub use indexes::check_indexes;
 pub use input::{Fork, Input, View, actor_id, describe, encoded, gave_up, hash_of, result_of};
 pub use journal::{Emitted, Handling, Source, observed};
 pub(super) use journal::{answers, delivers, handled, may_panic};

@@ -10,7 +10,7 @@ use crate::{
     actors::{
         ActorId, ActorTypes, Actors,
         limits::nanoseconds,
-        state::{State, layers::idempotency_key},
+        state::{State, keys::INDEXES, layers::idempotency_key},
     },
     encoding::on_disk::{Failed, OnDisk, Plan, ReadError},
 };
@@ -212,6 +212,8 @@ fn compare(own: &State, original: &State) -> Result<(), Failed> {
         None => own.store.by_due().cloned().collect(),
     };
     same(due.iter().eq(original.store.by_due()), &"the index of the timers")?;
+    let entries = |state: &State| state.index_entries(vec![INDEXES]..vec![INDEXES + 1], usize::MAX).wait();
+    same(entries(own)? == entries(original)?, &"an index")?;
     // A key may have expired under a shorter retention, at different times in the two copies.
     let retention = nanoseconds(original.head.limits.idempotency_retention);
     for (key, stored) in original

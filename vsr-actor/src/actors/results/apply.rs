@@ -8,7 +8,8 @@ use crate::{
         limits::nanoseconds,
         operation::CommandResult,
         state::{
-            Envelope, Head, State, events::Event, idempotency::Stored, record::ActorRecord, store::Timers,
+            Envelope, Head, State, events::Event, idempotency::Stored, keys, record::ActorRecord,
+            store::Timers,
         },
         value::decode,
     },
@@ -71,6 +72,10 @@ impl Cursor {
             Step::Workflow(before, after) => {
                 head.workflows.entry(self.actor.type_name.clone()).or_default().change(before, after);
             }
+            Step::DefineIndexes(ref definitions) => head.indexes.define(definitions),
+            Step::Index(entry, is_added) => head.indexes.count(entry, is_added),
+            Step::Visited(actor) => self.actor = actor.into(),
+            Step::IndexPass(type_name, last, visited) => head.indexes.advance(type_name, last, visited),
             Step::Write { .. }
             | Step::Key(..)
             | Step::NextTimer(_)
@@ -150,6 +155,10 @@ impl State {
                 Step::Write { before, change } => {
                     self.write_record(&cursor.actor, before, &change)?;
                     written.iter_mut().for_each(|all| _ = all.insert(cursor.actor.clone()));
+                }
+                Step::Index(entry, is_added) => {
+                    Arc::make_mut(&mut self.store)
+                        .change_entry(keys::of_entry(entry, cursor.actor.key()), is_added);
                 }
                 Step::Reindex(actor, due) => {
                     let actor = ActorId::from(actor);

@@ -11,7 +11,7 @@ pub(super) use apply::Cursor;
 use super::{
     ActorId, Encoded, Position,
     operation::Command,
-    state::{record::as_bytes, store::Timers, waiting::Cause},
+    state::{indexes::Definitions, record::as_bytes, store::Timers, waiting::Cause},
     workflows::WorkflowStatus,
 };
 use crate::TraceContext;
@@ -123,6 +123,14 @@ pub(super) enum Step<'a> {
     Reindex(Id<'a>, u64),
     /// The actor is a workflow, and its status has changed from the first to the second.
     Workflow(Option<WorkflowStatus>, Option<WorkflowStatus>),
+    /// The primary's binary has other indexes than the state.
+    DefineIndexes(Box<Definitions>),
+    /// Adds one of the actor's entries to the indexes, or with `false` removes it.
+    Index(#[serde(serialize_with = "as_bytes")] &'a [u8], bool),
+    /// Like `Handled`, for an actor whose entries a pass corrects.
+    Visited(Id<'a>),
+    /// The pass over a type has reached this actor with so many more visits, or has ended.
+    IndexPass(&'a str, Option<&'a str>, u64),
 }
 
 /// The record that a write replaces, so that a replica can update its index and its counts without reading it.

@@ -122,6 +122,9 @@ impl State {
                     keys::actor_in(key).and_then(|it| layers().find_map(|layer| layer.store.has_created(&it)))
                         == Some(true)
                 }
+                keys::INDEXES => {
+                    layers().find_map(|layer| layer.store.entries.get(&key.into())) == Some(&true)
+                }
                 table => matches!(table, keys::EVENTS | keys::EVENTS_BY_ACTOR),
             };
             // A ring that has dropped an event has made all older ones useless.
@@ -202,7 +205,7 @@ impl State {
                         Event::from_record(&value)?,
                         state.head.limits.event_bytes_max,
                     ),
-                    keys::TIMERS | keys::EVENTS_BY_ACTOR => {}
+                    keys::TIMERS | keys::INDEXES | keys::EVENTS_BY_ACTOR => {}
                     _ => return None,
                 }
                 Some(())

@@ -11,6 +11,7 @@ use std::{
     borrow::Borrow,
     collections::{HashMap, VecDeque},
     sync::Arc,
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 use vsr_disk::{Bytes, time_of};
 
@@ -31,7 +32,7 @@ pub(in crate::actors) struct Event {
     pub(in crate::actors) actor: ActorId,
     pub(in crate::actors) bytes: Encoded,
     bucket: u16,
-    /// The timestamp of its operation, or 0 if it comes from a snapshot.
+    /// The timestamp of its operation, or 0 if it comes from a snapshot of format 1.
     #[serde(skip)]
     pub(super) time: u64,
 }
@@ -51,6 +52,10 @@ impl Event {
         let ((actor, bytes), _) =
             bincode::serde::decode_from_slice(record.get(8..)?, bincode::config::standard()).ok()?;
         Some(Self::new(actor, bytes, time_of(record)))
+    }
+
+    pub(in crate::actors) fn system_time(&self) -> Option<SystemTime> {
+        (self.time > 0).then(|| UNIX_EPOCH + Duration::from_nanos(self.time))
     }
 
     pub(in crate::actors) fn size(&self) -> u64 {
@@ -106,6 +111,21 @@ pub(in crate::actors) struct Batch {
     pub(in crate::actors) through: Position,
     /// The latest position of the history.
     pub(in crate::actors) head: Position,
+    /// The times of the events, whose own encoding must stay that of format 1.
+    #[serde(default)]
+    times: Vec<u64>,
+}
+
+impl Batch {
+    pub(in crate::actors) fn new(events: Vec<(Position, Event)>, through: Position, head: Position) -> Self {
+        Self { times: events.iter().map(|(_, event)| event.time).collect(), events, through, head }
+    }
+
+    /// Gives the events of a decoded batch their times.
+    pub(in crate::actors) fn with_times(mut self) -> Self {
+        self.events.iter_mut().zip(&self.times).for_each(|((_, event), time)| event.time = *time);
+        self
+    }
 }
 
 impl Events {
@@ -131,8 +151,9 @@ impl Events {
         }
     }
 
-    /// Builds the index of a ring that was just decoded.
-    pub(super) fn finish_restore(&mut self) {
+    /// Adds the times and the index to a ring that was just decoded.
+    pub(super) fn finish_restore(&mut self, times: Vec<u64>) {
+        self.ring.values_mut().zip(times).for_each(|(event, time)| event.time = time);
         for (position, event) in self.ring.iter() {
             Arc::make_mut(self.buckets.entry(event.bucket).or_default()).push_back(*position);
         }
@@ -179,10 +200,10 @@ pub(super) fn batch<E>(
             events.push((position, event.borrow().clone()));
         }
         if bytes >= BATCH_BYTES || count + 1 >= SCANNED_MAX {
-            return Ok(Batch { events, through: position, head });
+            return Ok(Batch::new(events, position, head));
         }
     }
-    Ok(Batch { events, through: last, head })
+    Ok(Batch::new(events, last, head))
 }
 
 #[cfg(test)]
@@ -202,7 +223,7 @@ mod tests {
             );
         }
         let end = Position { op: u64::MAX, index: 0, era: 0 };
-        let Batch { events, through, head } =
+        let Batch { events, through, head, .. } =
             events.read::<()>(events.last_dropped, &Filter::Actor(quiet), (end, end)).unwrap();
         assert!(through == head && events.iter().map(|(at, _)| at.op).eq([10_000, 15_000, 20_000]));
     }

@@ -4,6 +4,7 @@ use super::{
     DeadLetter, Envelope,
     effects::{EffectProgress, EffectStatus, EffectTable, PendingEffect},
     history::History,
+    indexes::Indexes,
     sorted::SortedMap,
     waiting::{Cause, Waiting},
 };
@@ -32,7 +33,7 @@ pub(in crate::actors) struct Head {
     pub(in crate::actors) version: u32,
     pub(in crate::actors) history: History,
     pub(in crate::actors) last_tick: u64,
-    /// The time of the last operation. It is not stored.
+    /// The time of the last operation. Format 1 does not store it.
     pub(in crate::actors) time: u64,
     /// Counts the messages that were handled, including those that failed.
     pub(in crate::actors) handled: u64,
@@ -47,6 +48,7 @@ pub(in crate::actors) struct Head {
     pub(in crate::actors) effects: EffectTable,
     /// By the name of each type of workflow that was ever started.
     pub(in crate::actors) workflows: BTreeMap<SmolStr, WorkflowCounts>,
+    pub(in crate::actors) indexes: Indexes,
 }
 
 impl Head {

@@ -4,11 +4,13 @@ use crate::{
     CowMap,
     actors::{ActorId, Position},
 };
+use smallvec::SmallVec;
 use smol_str::SmolStr;
 use vsr_disk::{Bytes, CACHED_TABLE, LOG_TABLE};
 
 pub(in crate::actors) const ACTORS: u8 = CACHED_TABLE;
 pub(super) const TIMERS: u8 = 2;
+pub(in crate::actors) const INDEXES: u8 = 3;
 pub(super) const IDEMPOTENCY_KEYS: u8 = 0x40;
 pub(super) const EVENTS_BY_ACTOR: u8 = 0x80;
 pub(super) const EVENTS: u8 = LOG_TABLE;
@@ -20,7 +22,7 @@ pub(super) const EVENT_CLASS: usize = 1;
 const POSITION_BYTES: usize = 20;
 
 /// Appends a text and its end, so that keys sort as their texts do. UTF-8 has no byte 255.
-fn put_text(text: &str, key: &mut Vec<u8>) {
+pub(in crate::actors) fn put_text(text: &str, key: &mut Vec<u8>) {
     key.extend(text.bytes().map(|byte| byte + 1));
     key.push(0);
 }
@@ -31,7 +33,7 @@ fn take_text(key: &[u8]) -> Option<(SmolStr, &[u8])> {
     Some((text(&bytes)?, &key[end + 1..]))
 }
 
-pub(super) fn text(bytes: &[u8]) -> Option<SmolStr> {
+pub(in crate::actors) fn text(bytes: &[u8]) -> Option<SmolStr> {
     str::from_utf8(bytes).ok().map(SmolStr::new)
 }
 
@@ -44,7 +46,7 @@ pub(super) fn of_type(type_name: &str) -> Vec<u8> {
 }
 
 /// The actors of a type sort as in a [`CowMap`]: by bucket, and then by key.
-pub(super) fn of_actor(type_name: &str, actor: &str) -> Vec<u8> {
+pub(in crate::actors) fn of_actor(type_name: &str, actor: &str) -> Vec<u8> {
     let (mut key, bucket) = (of_type(type_name), CowMap::<SmolStr, ()>::new().shard_of(actor) as u16);
     key.extend_from_slice(&bucket.to_be_bytes());
     key.extend_from_slice(actor.as_bytes());
@@ -67,6 +69,25 @@ pub(super) fn timer_in(key: &[u8]) -> Option<(u64, ActorId)> {
     let (due, rest) = key.strip_prefix(&[TIMERS])?.split_first_chunk()?;
     let (key, type_name) = take_text(rest)?;
     Some((u64::from_be_bytes(*due), ActorId { key, type_name: text(type_name)? }))
+}
+
+/// Most fit inline, so that a search among them follows no pointers.
+pub(in crate::actors) type EntryKey = SmallVec<[u8; 36]>;
+
+/// Returns the key of an actor's entry in an [index](super::indexes).
+pub(in crate::actors) fn of_entry(entry: &[u8], actor: &str) -> EntryKey {
+    let mut key = EntryKey::with_capacity(entry.len() + actor.len() + 2);
+    [&[INDEXES], entry, &[u8::MAX], actor.as_bytes()].iter().for_each(|part| key.extend_from_slice(part));
+    key
+}
+
+pub(super) fn actor_in_entry(key: &[u8]) -> Option<SmolStr> {
+    text(key.rsplit(|byte| *byte == u8::MAX).next()?)
+}
+
+/// Returns a bound for the entries of one index.
+pub(in crate::actors) fn in_index(id: u64, bound: &[u8]) -> Vec<u8> {
+    [&[INDEXES][..], &id.to_be_bytes(), bound].concat()
 }
 
 pub(super) fn of_idempotency_key(scoped: &str) -> Vec<u8> {
@@ -99,7 +120,7 @@ pub(super) fn is_event_through(key: &[u8], last: Position) -> bool {
 }
 
 /// Returns the lowest key behind `key`.
-pub(super) fn after(mut key: Vec<u8>) -> Vec<u8> {
+pub(in crate::actors) fn after(mut key: Vec<u8>) -> Vec<u8> {
     key.push(0);
     key
 }

@@ -117,6 +117,15 @@ pub(super) fn timer_changes<'a>(store: &'a Store, from: Option<&Due>) -> vsr_dis
     )
 }
 
+/// Returns the changes of the application's indexes from a key on.
+pub(super) fn entry_changes<'a>(store: &'a Store, from: &[u8]) -> impl Iterator<Item = Change> + use<'a> {
+    let present = Bytes::default();
+    store
+        .entries
+        .iter_from(&from.into())
+        .map(move |(key, is_added)| (key[..].into(), is_added.then(|| present.clone())))
+}
+
 /// Reads an actor through all layers.
 pub(in crate::actors) fn record(
     store: &Store,
@@ -175,8 +184,13 @@ impl State {
                     let found = self.store.find(actor).or_else(|| self.below.as_ref()?.find(actor));
                     let earlier =
                         if let Some(Found::Patched(earlier)) = found { Some(earlier.clone()) } else { None };
-                    Arc::make_mut(&mut self.store).insert_patched(actor, Patched::new(patch, earlier));
-                    return Ok(());
+                    // Once a checkpoint has resolved an earlier patch, the chain ends. A busy actor's would grow forever.
+                    let frozen = earlier.as_ref().filter(|_| self.store.find(actor).is_none());
+                    let Some(record) = frozen.and_then(|earlier| earlier.resolve(None)) else {
+                        Arc::make_mut(&mut self.store).insert_patched(actor, Patched::new(patch, earlier));
+                        return Ok(());
+                    };
+                    Arc::make_mut(&mut self.store).insert(actor, record, false);
                 }
             }
         }
@@ -232,6 +246,7 @@ impl Layer {
     pub(super) fn changes(&self, mut changes: Vec<Change>, now: u64) -> Vec<Change> {
         changes.extend(self.store.types.keys().flat_map(|name| actor_changes(&self.store, name, None)));
         changes.extend(timer_changes(&self.store, None).flatten());
+        changes.extend(entry_changes(&self.store, &[]));
         changes.extend(
             self.keys.iter().map(|(key, it)| (keys::of_idempotency_key(key).into(), Some(it.to_record()))),
         );
@@ -250,5 +265,45 @@ impl Layer {
 
     fn memory(&self) -> u64 {
         self.store.memory() + self.keys.bytes + self.events.bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use vsr_disk::{Home, MemoryShelf};
+
+    /// A backup replica never reads an actor, and a busy actor is patched before each checkpoint reaches it.
+    #[test]
+    fn the_patches_of_a_busy_actor_are_freed_once_they_are_stored() {
+        let create =
+            || Records::new(Home { shelf: Arc::new(MemoryShelf::default()), cache_bytes: 1 << 20 }, 1);
+        let actor = ActorId { key: "busy".into(), type_name: "probe".into() };
+        let bytes = |round: u8| (0..=255).chain(0..=255).chain([round]).collect::<Vec<u8>>();
+        let mut state = State { has_results: true, ..State::default() };
+        Arc::make_mut(&mut state.store).write(&actor, &bytes(0), true);
+        state.checkpoint(create)().unwrap().publish();
+        state.release();
+        let mut links = Vec::new();
+        for round in 1..=20 {
+            let (plan, mut change) = (state.checkpoint(create), Vec::new());
+            assert!(patch::write(&bytes(round - 1), &bytes(round), &mut change));
+            state.patch(&actor, &change).unwrap();
+            if let Some(Found::Patched(link)) = state.store.find(&actor) {
+                links.push(Arc::downgrade(link));
+            }
+            plan().unwrap().publish();
+            state.release();
+        }
+        let kept = links.iter().filter(|link| link.strong_count() > 0).count();
+        assert!(kept <= 2, "the patches of {kept} checkpoints are still in memory");
+        assert_eq!(state.record(&actor).expect().unwrap().to_vec(), bytes(20));
+    }
+
+    #[test]
+    fn long_keys_count_towards_the_memory_budget() {
+        let mut store = Store::default();
+        store.write(&ActorId { key: "x".repeat(1000).into(), type_name: "probe".into() }, &[0; 20], true);
+        assert!(store.memory() > 1000, "{}", store.memory());
     }
 }

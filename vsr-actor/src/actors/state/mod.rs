@@ -6,12 +6,13 @@ pub(super) mod events;
 pub(super) mod head;
 mod history;
 pub(super) mod idempotency;
+pub(super) mod indexes;
 pub(super) mod keys;
 pub(super) mod layers;
 mod patched;
 pub(super) mod readable;
 pub(super) mod record;
-mod scans;
+pub(super) mod scans;
 mod snapshot;
 mod sorted;
 pub(super) mod store;
@@ -26,6 +27,9 @@ use std::sync::Arc;
 
 /// A tick for expired keys waits this many nanoseconds, so that it finds many.
 const EXPIRY_DELAY: u64 = 1_000_000_000;
+
+/// The nanoseconds between the ticks of a pass over the actors, which leave time for calls.
+pub(super) const PASS_INTERVAL: u64 = 10_000_000;
 
 /// A message that waits for delivery.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -89,7 +93,8 @@ pub(super) struct State {
 }
 
 impl State {
-    pub(super) fn next_tick(&self) -> Option<u64> {
+    /// `declared` are the indexes of this binary.
+    pub(super) fn next_tick(&self, declared: &indexes::Definitions) -> Option<u64> {
         let head = &self.head;
         let is_queued = head.has_deliveries() && !Bug::ForgetQueue.is_planted();
         let delivery = if is_queued { Some(0) } else { self.store.first_due() };
@@ -97,7 +102,10 @@ impl State {
         let oldest = self.idempotency_keys.oldest().into_iter().chain(self.next_stored_keys(retention)).min();
         let expiry = oldest.map(|time| time.saturating_add(retention).saturating_add(EXPIRY_DELAY));
         let is_paused = if self.has_results { head.is_paused() } else { head.has_too_many_dead_letters() };
-        let due = delivery.filter(|_| !is_paused).into_iter().chain(expiry).min()?;
+        let is_indexed =
+            head.indexes.passes.is_empty() && head.indexes.definitions.fingerprint == declared.fingerprint;
+        let pass = (self.has_results && !is_indexed).then(|| head.last_tick + PASS_INTERVAL);
+        let due = delivery.filter(|_| !is_paused).into_iter().chain(expiry).chain(pass).min()?;
         // A replica asks for another tick only if this value has changed.
         Some(due.max(head.last_tick + 1))
     }

@@ -19,10 +19,13 @@ pub(in crate::actors) struct ActorRecord<'a> {
     /// The version of the binary that wrote the state. It follows the other fields, except in format 1.
     #[serde(skip)]
     pub(in crate::actors) written_by: Option<u32>,
-    /// The version that wrote the fields which the last writer did not know, and has kept. It comes last, with the
-    /// periods of the timers, if there is either.
+    /// The version that wrote the fields which the last writer did not know, and has kept. It follows, with the
+    /// periods of the timers, if there is either or an entry.
     #[serde(skip)]
     pub(in crate::actors) carried_from: Option<u32>,
+    /// Its entries in the [indexes](super::indexes), which take the rest of the record.
+    #[serde(skip)]
+    pub(in crate::actors) entries: &'a [u8],
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -51,10 +54,11 @@ impl<'a> ActorRecord<'a> {
             (record.written_by, length) = (Some(writer), length + size);
         }
         if length < bytes.len() {
-            let periods: Vec<u64>;
-            ((record.carried_from, periods), _) =
+            let (periods, size): (Vec<u64>, _);
+            ((record.carried_from, periods), size) =
                 bincode::serde::decode_from_slice(&bytes[length..], config)?;
             record.timers.iter_mut().zip(periods).for_each(|(timer, period)| timer.period = period);
+            record.entries = &bytes[length + size..];
         }
         Ok(record)
     }
@@ -69,11 +73,15 @@ impl<'a> ActorRecord<'a> {
         into.clear();
         append(self, into);
         self.written_by.iter().for_each(|version| append(version, into));
-        if self.carried_from.is_some() || self.timers.iter().any(|timer| timer.period > 0) {
+        if self.carried_from.is_some()
+            || !self.entries.is_empty()
+            || self.timers.iter().any(|timer| timer.period > 0)
+        {
             append(
                 &(self.carried_from, self.timers.iter().map(|timer| timer.period).collect::<Vec<_>>()),
                 into,
             );
+            into.extend_from_slice(self.entries);
         }
     }
 

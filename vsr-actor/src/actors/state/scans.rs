@@ -1,10 +1,10 @@
-//! Reads ranges of actors, timers and events through all [layers](super::layers).
+//! Reads ranges of actors, timers, indexes and events through all [layers](super::layers).
 
 use super::{
     State,
     events::{Batch, Event, Filter, batch},
     keys::{self, EVENT_CLASS},
-    layers::{Below, actor_changes, timer_changes},
+    layers::{Below, actor_changes, entry_changes, timer_changes},
     store::{Due, Store},
 };
 use crate::{
@@ -12,11 +12,8 @@ use crate::{
     encoding::on_disk::Reading,
 };
 use smol_str::SmolStr;
-use std::{convert::Infallible, sync::Arc};
-use vsr_disk::{Changes, Ledger, ReadError, merge};
-
-/// The latest events of an actor are searched in this many operations, and then in this many times more.
-const LOOK_BACK: u64 = 16;
+use std::{convert::Infallible, ops::Range, sync::Arc};
+use vsr_disk::{Bytes, Changes, Ledger, ReadError, merge};
 
 /// A stored event, which the index of an actor does not have itself.
 type Indexed = (Position, Option<Event>);
@@ -44,20 +41,24 @@ impl Below {
         newest: &Store,
         type_name: &str,
         after: Option<&str>,
-        count: usize,
-    ) -> Result<Vec<SmolStr>, ReadError> {
+        (count, bytes_max): (usize, usize),
+    ) -> Result<(Vec<SmolStr>, bool), ReadError> {
         let from =
             after.map_or_else(|| keys::of_type(type_name), |key| keys::after(keys::of_actor(type_name, key)));
         let (_, stored) = self.scan(keys::of_type(type_name), &from)?;
         let all = self.stores(newest).fold(stored as Changes<'_, _>, |older, store| {
             merge(actor_changes(store, type_name, after), older)
         });
-        let actor = |record: Result<vsr_disk::Change, _>| {
-            record.and_then(|(key, _)| {
-                keys::actor_in(&key).map(|actor| actor.key).ok_or_else(|| self.undecodable(&key))
-            })
-        };
-        all.filter(|record| !matches!(record, Ok((_, None)))).take(count).map(actor).collect()
+        let (mut found, mut bytes) = (Vec::new(), 0);
+        for record in all {
+            let (key, Some(value)) = record? else { continue };
+            if found.len() == count || bytes >= bytes_max {
+                return Ok((found, true));
+            }
+            bytes += value.len();
+            found.push(keys::actor_in(&key).ok_or_else(|| self.undecodable(&key))?.key);
+        }
+        Ok((found, false))
     }
 
     /// Iterates over the index of the timers. No valid entry below `newest` comes before `from`.
@@ -114,35 +115,78 @@ impl Below {
         Ok((position, event))
     }
 
+    /// Scans run only forwards, so this bisects for an operation behind which the actor has just enough events.
     fn latest_events(&self, actor: &ActorId, count: usize) -> Result<Vec<(Position, Event)>, ReadError> {
-        let (last, mut ops) = (self.last_stored_event().unwrap_or_default(), LOOK_BACK * count as u64);
+        let (mut op, mut low, mut high) = (0, 0, self.last_stored_event().unwrap_or_default().op + 1);
         loop {
-            let after = Position { op: last.op.saturating_sub(ops), ..Position::START };
-            let found: Vec<_> = self.stored_events(Some(actor), after)?.1.collect::<Result<_, _>>()?;
-            if found.len() >= count || after.op == 0 {
+            let most = if high - low > 1 { 4 * count } else { usize::MAX };
+            let events = self.stored_events(Some(actor), Position { op, ..Position::START })?.1;
+            let found: Vec<_> = events.take(most).collect::<Result<_, _>>()?;
+            if found.len() == most {
+                low = op;
+            } else if found.len() < count && op > low {
+                high = op;
+            } else {
                 return found.into_iter().rev().take(count).map(|it| self.with_event(it)).collect();
             }
-            ops = ops.saturating_mul(LOOK_BACK);
+            op = low.midpoint(high);
         }
     }
 }
 
+/// Returns up to `count` keys of a type's actors behind a key, and whether more follow. A scan of the disk also reads
+/// the actors, so it ends at `bytes_max`.
+pub(in crate::actors) fn actor_keys(
+    store: &Arc<Store>,
+    below: Option<&Arc<Below>>,
+    (type_name, after): (SmolStr, Option<SmolStr>),
+    (count, bytes_max): (usize, usize),
+) -> Reading<(Vec<SmolStr>, bool)> {
+    let (Some(below), store) = (below.cloned(), store.clone()) else {
+        let all = store.types.get(&type_name);
+        let rest = all.map(|all| after.map_or_else(|| all.iter(), |key| all.iter_after(key.as_str())));
+        let mut keys = rest.into_iter().flatten().map(|(key, _)| key.clone());
+        return Reading::Now((keys.by_ref().take(count).collect(), keys.next().is_some()));
+    };
+    Reading::later(move || below.actor_keys(&store, &type_name, after.as_deref(), (count, bytes_max)))
+}
+
 impl State {
-    /// Returns up to `count` keys of a type's actors behind a key.
     pub(in crate::actors) fn actor_keys(
         &self,
         type_name: SmolStr,
         after: Option<SmolStr>,
         count: usize,
     ) -> Reading<Vec<SmolStr>> {
+        actor_keys(&self.store, self.below.as_ref(), (type_name, after), (count, usize::MAX))
+            .map(|(keys, _)| keys)
+    }
+
+    /// Returns up to `count` entries of the application's indexes, each behind the key of its actor.
+    pub(in crate::actors) fn index_entries(
+        &self,
+        Range { start, end }: Range<Vec<u8>>,
+        count: usize,
+    ) -> Reading<Vec<(SmolStr, Bytes)>> {
         let (Some(below), store) = (self.below.clone(), self.store.clone()) else {
-            let all = self.store.types.get(&type_name);
-            let rest = all.map(|all| after.map_or_else(|| all.iter(), |key| all.iter_after(key.as_str())));
+            let entries =
+                entry_changes(&self.store, &start).take_while(|(key, _)| key[..] < end[..]).take(count);
             return Reading::Now(
-                rest.into_iter().flatten().take(count).map(|(key, _)| key.clone()).collect(),
+                entries.filter_map(|(key, _)| Some((keys::actor_in_entry(&key)?, key))).collect(),
             );
         };
-        Reading::later(move || below.actor_keys(&store, &type_name, after.as_deref(), count))
+        Reading::later(move || {
+            let stored: Changes<'_, _> = below.scan(vec![keys::INDEXES], &start)?.1;
+            let all =
+                below.stores(&store).fold(stored, |older, store| merge(entry_changes(store, &start), older));
+            let within = all.take_while(|record| record.as_ref().map_or(true, |(key, _)| key[..] < end[..]));
+            let entries =
+                within.filter(|record| !matches!(record, Ok((_, None)))).take(count).map(|record| {
+                    let (key, _) = record?;
+                    Ok((keys::actor_in_entry(&key).ok_or_else(|| below.undecodable(&key))?, key))
+                });
+            entries.collect()
+        })
     }
 
     /// Returns events behind `after`, or `None` if some may be missing. The state must be as new as that of a

@@ -1,8 +1,8 @@
 //! The snapshot of the state.
 //!
 //! Format 1 is a header and the tables in bincode. Format 2 appends what only results add, format 3 the limits and
-//! totals of actors on disk, and format 4 the counts of workflows. A state is written in format 1 until it has applied
-//! a result, so that release `34a88bf` can still read it.
+//! totals of actors on disk, format 4 the counts of workflows, and format 5 the indexes and some times. A
+//! state is written in format 1 until it has applied a result, so that release `34a88bf` can still read it.
 
 use super::{
     DeadLetter, Envelope, Head, State,
@@ -39,7 +39,7 @@ impl State {
     pub(in crate::actors) fn write(&self, to: &mut dyn Write) -> io::Result<()> {
         let mut to = BufWriter::with_capacity(64 << 10, to);
         to.write_all(&MAGIC)?;
-        to.write_all(&[if self.has_results { 4 } else { 1 }])?;
+        to.write_all(&[if self.has_results { 5 } else { 1 }])?;
         let Head {
             limits, version, history, last_tick, handled, failed, queue, dead_letters, effects, ..
         } = &self.head;
@@ -61,6 +61,15 @@ impl State {
             );
             put(&(additions, &effects.holds, &self.head.waiting, &self.parts), &mut to)?;
             put(&(&self.head.disk_limits, &self.store.totals, &self.head.workflows), &mut to)?;
+            let ring = &self.events.ring;
+            put(
+                &(
+                    self.head.time,
+                    &self.head.indexes,
+                    List(ring.len(), || ring.iter().map(|(_, event)| event.time)),
+                ),
+                &mut to,
+            )?;
         }
         to.flush()
     }
@@ -72,8 +81,8 @@ impl State {
         if magic != MAGIC {
             return Err("the state was not written by `Actors`: check the data directory".into());
         }
-        if !(1..=4).contains(&format) {
-            return Err(format!("the actors have format {format}, but this binary reads 1 to 4: upgrade it"));
+        if !(1..=5).contains(&format) {
+            return Err(format!("the actors have format {format}, but this binary reads 1 to 5: upgrade it"));
         }
         let damaged = |error| format!("the state of the actors is damaged: {error}");
         let mut state = Self { has_results: format >= 2, ..Self::default() };
@@ -102,6 +111,11 @@ impl State {
         if format >= 4 {
             head.workflows = decode_from_std_read(&mut from, standard()).map_err(damaged)?;
         }
+        let mut times = Vec::new();
+        if format >= 5 {
+            (head.time, head.indexes, times) =
+                decode_from_std_read(&mut from, standard()).map_err(damaged)?;
+        }
         let ((of_queue, of_letters, of_effects), holds, waiting, parts) = appendix;
         for ((_, to, from, message), (writer, trace)) in queue.into_iter().zip(or_default(of_queue)) {
             head.enqueue(Envelope { to, from, message, writer, trace });
@@ -124,7 +138,7 @@ impl State {
         head.effects = EffectTable::of(pending, is_restored, revision);
         (head.effects.holds, head.waiting, state.parts) = (holds, waiting, parts);
         head.waiting.finish_restore();
-        state.events.finish_restore();
+        state.events.finish_restore(times);
         Arc::make_mut(&mut state.idempotency_keys).finish_restore();
         Ok(state)
     }

@@ -113,6 +113,18 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
         self.chunks.iter().flat_map(|chunk| chunk.iter())
     }
 
+    pub(in crate::actors) fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
+        self.chunks.iter_mut().flat_map(Arc::make_mut).map(|(_, value)| value)
+    }
+
+    pub(in crate::actors) fn iter_from<'a>(
+        &'a self,
+        key: &K,
+    ) -> impl Iterator<Item = &'a (K, V)> + use<'a, K, V> {
+        let (first, Ok(at) | Err(at)) = self.search(key);
+        self.chunks.range(first..).flat_map(|chunk| chunk.iter()).skip(at)
+    }
+
     /// Iterates over the entries behind `key`, or over all.
     pub(in crate::actors) fn iter_after(&self, key: Option<K>) -> impl Iterator<Item = &(K, V)> {
         let (first, at) = key.map_or((0, Err(0)), |key| self.search(&key));

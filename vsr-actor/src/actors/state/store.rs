@@ -1,7 +1,13 @@
 //! The actors of all types, and an index of their timers. Above [other layers](super::layers), it has only what
 //! has changed since those.
 
-use super::{patched::Patched, record::ActorRecord, sorted::SortedMap};
+use super::{
+    indexes::entries_in,
+    keys::{self, EntryKey},
+    patched::Patched,
+    record::ActorRecord,
+    sorted::SortedMap,
+};
 use crate::{
     CowMap, MapKey,
     actors::{ActorId, Encoded, bugs::Bug, results::patch},
@@ -17,8 +23,13 @@ impl MapKey for SmolStr {
     }
 }
 
-/// The memory of an entry apart from its record.
+/// The memory of an entry apart from its key and its record.
 const ENTRY_BYTES: u64 = 96;
+
+/// Returns the memory of an actor's entry apart from its record.
+fn entry_bytes(key: &SmolStr) -> u64 {
+    ENTRY_BYTES + if key.is_heap_allocated() { key.len() as u64 } else { 0 }
+}
 
 /// An entry of the index: the time of an actor's first timer, and the actor.
 pub(in crate::actors) type Due = (u64, ActorId);
@@ -39,11 +50,14 @@ pub(in crate::actors) struct Store {
     /// The entries of lower layers that were removed, unless they are in `due` again.
     #[serde(skip)]
     pub(super) undue: SortedMap<Due, ()>,
+    /// The entries of the application's indexes that lower layers lack, and with `false` those removed from them.
+    #[serde(skip)]
+    pub(in crate::actors) entries: SortedMap<EntryKey, bool>,
     #[serde(skip)]
     pub(in crate::actors) totals: Totals,
     #[serde(skip)]
     pub(super) has_lower_layers: bool,
-    /// The approximate memory of `types` and `patched`. A record that has shrunk may count too much.
+    /// The approximate memory of `types`, `patched` and `entries`. A record that has shrunk may count too much.
     #[serde(skip)]
     bytes: u64,
 }
@@ -156,7 +170,7 @@ impl Store {
 
     /// Adds a record that is not in `types`.
     pub(in crate::actors) fn insert(&mut self, actor: &ActorId, record: Encoded, is_new: bool) {
-        self.bytes += ENTRY_BYTES + record.len() as u64;
+        self.bytes += entry_bytes(&actor.key) + record.len() as u64;
         self.patched.get_mut(&actor.type_name).and_then(|patched| patched.remove(actor.key()));
         self.types
             .entry(actor.type_name.clone())
@@ -173,7 +187,7 @@ impl Store {
             .insert(actor.key.clone(), Arc::new(patched));
         // A checkpoint has the whole record in memory.
         let counted = earlier.map_or(0, |earlier| patch::length(&earlier.patch));
-        self.bytes += ENTRY_BYTES + patch_bytes + record_bytes.saturating_sub(counted);
+        self.bytes += entry_bytes(&actor.key) + patch_bytes + record_bytes.saturating_sub(counted);
     }
 
     pub(in crate::actors) fn note_growth(&mut self, bytes: usize) {
@@ -191,7 +205,9 @@ impl Store {
             self.types.remove(&actor.type_name);
         }
         removed
-            .inspect(|it| self.bytes = self.bytes.saturating_sub(ENTRY_BYTES + it.record.len() as u64))
+            .inspect(|it| {
+                self.bytes = self.bytes.saturating_sub(entry_bytes(&actor.key) + it.record.len() as u64)
+            })
             .is_some()
     }
 
@@ -231,6 +247,17 @@ impl Store {
         }
     }
 
+    /// Adds an entry that no layer has, or removes one that exists. So a second change undoes the first.
+    pub(in crate::actors) fn change_entry(&mut self, key: EntryKey, is_added: bool) {
+        let bytes = ENTRY_BYTES + key.len() as u64;
+        if self.entries.remove(&key).is_some() {
+            self.bytes = self.bytes.saturating_sub(bytes);
+        } else {
+            self.bytes += bytes;
+            self.entries.insert(key, is_added);
+        }
+    }
+
     /// Returns when the first timer is due. That may be too early if there are lower layers.
     pub(in crate::actors) fn first_due(&self) -> Option<u64> {
         self.by_due().next().into_iter().chain(&self.totals.first_below).map(|(due, _)| *due).min()
@@ -258,12 +285,12 @@ impl Store {
         self.due.iter().map(|(entry, ())| entry)
     }
 
-    /// Builds the index of a restored store, and passes each actor to `check`.
+    /// Builds the indexes of a restored store, and passes each actor to `check`.
     pub(super) fn index_all(
         &mut self,
         mut check: impl FnMut(&ActorId, &ActorRecord<'_>) -> Result<(), String>,
     ) -> Result<(), String> {
-        let mut due = Vec::new();
+        let (mut due, mut entries) = (Vec::new(), Vec::new());
         (self.totals, self.bytes) = Default::default();
         for (type_name, actors) in &self.types {
             self.totals.actors.insert(type_name.clone(), actors.len() as u64);
@@ -272,10 +299,13 @@ impl Store {
                 let record = ActorRecord::parse(bytes).map_err(|error| format!("{actor}: {error}"))?;
                 check(&actor, &record)?;
                 self.totals.timers += record.timers.len() as u64;
-                self.bytes += ENTRY_BYTES + bytes.len() as u64;
+                self.bytes += entry_bytes(key) + bytes.len() as u64;
+                entries.extend(entries_in(record.entries).map(|entry| keys::of_entry(entry, key)));
                 due.extend(record.first_due().map(|due| (due, actor)));
             }
         }
+        entries.sort_unstable();
+        entries.into_iter().for_each(|key| self.change_entry(key, true));
         due.sort_unstable();
         due.into_iter().for_each(|entry| self.due.insert(entry, ()));
         Ok(())

@@ -125,7 +125,7 @@ impl Fanout {
     /// Takes the answer to the last read. Returns whether more events can be read immediately.
     pub(in crate::actors) fn on_batch(&mut self, batch: Option<Batch>) -> bool {
         let is_same_era = |batch: &Batch| self.cursor.is_none_or(|(_, era)| era == batch.head.era);
-        let Some(Batch { events, through, head }) = batch.filter(is_same_era) else {
+        let Some(Batch { events, through, head, .. }) = batch.filter(is_same_era) else {
             // Each watcher finds out by its own read whether it has missed anything.
             *self = Self { new: mem::take(&mut self.new), ..Self::default() };
             return true;
@@ -192,7 +192,7 @@ mod tests {
         let (mut fanout, mut ring, mut watchers) = (Fanout::default(), Ring::default(), Vec::new());
         let batch = |events, op| {
             let at = Position { op, index: 1, era: 0 };
-            Some(Batch { events, through: at, head: at })
+            Some(Batch::new(events, at, at))
         };
         for op in 1..=100 {
             let (actor, (sender, notices)) =

@@ -48,12 +48,12 @@ impl Feed {
 }
 
 /// Reads events. Returns `None` if some may be missing.
-pub(super) async fn read_events(
+pub(in crate::actors) async fn read_events(
     connection: &dyn GroupClient,
     read: Read,
 ) -> Result<Option<Batch>, ActorError> {
     match connection.read(read).await? {
-        ReadAnswer::Events(batch) => Ok(batch),
+        ReadAnswer::Events(batch) => Ok(batch.map(Batch::with_times)),
         _ => Err(wrong_answer()),
     }
 }

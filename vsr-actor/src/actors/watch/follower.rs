@@ -46,7 +46,7 @@ impl Follower {
 
     /// Takes the answer to a linearizable read of the events after the cursor.
     pub(in crate::actors) fn on_batch(&mut self, batch: Option<Batch>) {
-        let Some(Batch { events, through, head }) = batch else {
+        let Some(Batch { events, through, head, .. }) = batch else {
             self.phase = Phase::Ended;
             return self.items.push_back(Item::Reset);
         };
@@ -97,7 +97,7 @@ mod tests {
     fn joined(start: Position, head: Position) -> Phase {
         let mut follower = Follower::new(at(5, 1));
         follower.on_notice(Some(Notice::Attached(start)));
-        follower.on_batch(Some(Batch { events: Vec::new(), through: head, head }));
+        follower.on_batch(Some(Batch::new(Vec::new(), head, head)));
         follower.phase
     }
 

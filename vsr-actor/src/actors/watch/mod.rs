@@ -4,7 +4,7 @@ pub(super) mod fanout;
 mod feed;
 pub(super) mod follower;
 
-pub(super) use feed::Feed;
+pub(super) use feed::{Feed, read_events};
 
 use super::{ActorError, Position, connection::is_temporary, read::Read, state::events::Filter};
 use fanout::Notice;
@@ -18,6 +18,7 @@ use std::{
     pin::Pin,
     sync::Arc,
     task::{Context, Poll, ready},
+    time::SystemTime,
 };
 use tokio::sync::mpsc;
 use tokio_util::sync::ReusableBoxFuture;
@@ -76,6 +77,7 @@ pub enum Watched<E> {
 /// ```
 pub struct Watch<E> {
     next: ReusableBoxFuture<'static, Next>,
+    time: Option<SystemTime>,
     event: PhantomData<fn() -> E>,
 }
 
@@ -107,7 +109,7 @@ impl Watcher {
             (Phase::Attach | Phase::Live, Some(notices)) => self.follower.on_notice(notices.recv().await),
             (Phase::CatchUp | Phase::Join(_), _) => {
                 let read = Read::Events { after: Some(self.follower.cursor), filter: self.filter.clone() };
-                self.follower.on_batch(feed::read_events(&*self.feed.connection, read).await?);
+                self.follower.on_batch(read_events(&*self.feed.connection, read).await?);
             }
             _ => {
                 self.notices = Some(self.feed.subscribe(self.filter.clone()));
@@ -121,7 +123,14 @@ impl Watcher {
 impl<E: DeserializeOwned> Watch<E> {
     pub(super) fn new(feed: Arc<Feed>, filter: Filter, position: Position) -> Self {
         let watcher = Box::new(Watcher { feed, filter, follower: Follower::new(position), notices: None });
-        Self { next: ReusableBoxFuture::new(watcher.next()), event: PhantomData }
+        Self { next: ReusableBoxFuture::new(watcher.next()), time: None, event: PhantomData }
+    }
+
+    /// Returns the replicated time at which the event that was returned last was published. An event from before a
+    /// group's switch to format 2 may have none, or a later one.
+    #[must_use]
+    pub fn time(&self) -> Option<SystemTime> {
+        self.time
     }
 
     /// Waits for the next item. Returns `None` once the stream has ended. This method is cancel safe.
@@ -139,6 +148,7 @@ impl<E: DeserializeOwned> Stream for Watch<E> {
         Poll::Ready(item.map(|item| {
             Ok(match item? {
                 Item::Event(position, event) => {
+                    self.time = event.system_time();
                     Watched::Event { key: event.actor.key.into(), event: event.bytes.decode()?, position }
                 }
                 Item::Progress(position) => Watched::Progress(position),

@@ -35,7 +35,7 @@ impl Effects {
                 let replayed = match (stored, self.workflows.get(name.as_str())) {
                     (Some(Err(failure)), _) => Err(failure.to_string()),
                     (Some(Ok(stored)), code) if stored.progress.is_unfinished() => match code {
-                        Some(code) => Replay::of(code, &actor, &stored).map(drop),
+                        Some(code) => Replay::of(code, VERSION, &actor, &stored).map(drop),
                         None => Err("it has no code: register that with `Effects::workflow`".into()),
                     },
                     _ => continue,

@@ -8,7 +8,9 @@ use super::{
 };
 use crate::{
     actors::{
-        Actor, ActorId, Attempt, EffectError, Encoded, Failure, limits::check_key, value::encoded_checked,
+        Actor, ActorId, Attempt, EffectError, Encoded, Failure,
+        limits::check_key,
+        value::{Loss, decode_whole, encoded_checked},
         workflows::TURN,
     },
     util::random::mix,
@@ -111,7 +113,7 @@ impl<W: Workflow> WorkflowContext<W> {
 
     /// Sends a message to an actor exactly once. It completes when the message is queued.
     pub fn send<A: Actor>(&self, key: impl AsRef<str>, message: A::Message) -> Pending<()> {
-        self.message(Kind::Send, ActorId::of::<A>(key.as_ref()), encoded_checked(&message), drop)
+        self.message(Kind::Send, ActorId::of::<A>(key.as_ref()), encoded_checked(&message), |_, _| ())
     }
 
     /// Starts another workflow, and returns its result. If the key is taken by one with the same input, this awaits
@@ -126,20 +128,20 @@ impl<W: Workflow> WorkflowContext<W> {
 
     /// Waits for at least this long. A sleeping workflow takes no memory.
     pub fn sleep(&self, delay: Duration) -> Pending<()> {
-        self.timer(Kind::Sleep, Command::Sleep(milliseconds(delay)), drop)
+        self.timer(Kind::Sleep, Command::Sleep(milliseconds(delay)), |_, _| ())
     }
 
     /// Waits until this [replicated time](Self::now).
     pub fn sleep_until(&self, time: SystemTime) -> Pending<()> {
         let time = milliseconds(time.duration_since(UNIX_EPOCH).unwrap_or_default());
-        self.timer(Kind::Sleep, Command::SleepUntil(time), drop)
+        self.timer(Kind::Sleep, Command::SleepUntil(time), |_, _| ())
     }
 
     /// Returns the next signal, or `None` after `timeout`. `Duration::MAX` waits forever.
     ///
     /// Signals are queued until the code asks for them. Dropping the operation loses none.
     pub fn signal(&self, timeout: Duration) -> Pending<Option<W::Signal>> {
-        let convert = |signal: Encoded| (!signal.is_empty()).then(|| decoded(signal));
+        let convert = |signal: Encoded, live: &Live| (!signal.is_empty()).then(|| decoded(signal, live));
         self.timer(Kind::Signal, Command::Sleep(milliseconds(timeout)), convert)
     }
 
@@ -156,7 +158,7 @@ impl<W: Workflow> WorkflowContext<W> {
     where
         F: Future<Output = Result<T, WorkflowError>> + Send + 'static,
     {
-        let is_undoing = self.live.lock_for_code().undo_number.is_some();
+        let is_undoing = self.live.lock_for_code().undoing.is_some();
         assert!(!is_undoing, "an undo action has registered another: register both before the failure");
         let cx = self.clone();
         self.live.lock().undo_actions.push(Box::new(move || {
@@ -165,7 +167,7 @@ impl<W: Workflow> WorkflowContext<W> {
         }));
     }
 
-    fn timer<T>(&self, kind: Kind, command: Command, convert: fn(Encoded) -> T) -> Pending<T> {
+    fn timer<T>(&self, kind: Kind, command: Command, convert: fn(Encoded, &Live) -> T) -> Pending<T> {
         Pending::start(&self.live, (kind, SmolStr::default()), |_| command, None, convert)
     }
 
@@ -174,7 +176,7 @@ impl<W: Workflow> WorkflowContext<W> {
         kind: Kind,
         to: ActorId,
         message: Result<Encoded, Failure>,
-        convert: fn(Encoded) -> T,
+        convert: fn(Encoded, &Live) -> T,
     ) -> Pending<T> {
         let has_key = check_key(to.key());
         let name = format_smolstr!("{} {}", to.type_name(), if has_key.is_ok() { to.key() } else { "" });
@@ -189,8 +191,15 @@ fn milliseconds(time: Duration) -> u64 {
 }
 
 /// A value of another type makes the workflow stuck, so that a rollback can resume it.
-pub(super) fn decoded<T: DeserializeOwned>(value: Encoded) -> T {
-    value.decode().unwrap_or_else(|error| panic!("a value in the journal has another type: {error}"))
+pub(super) fn decoded<T: Serialize + DeserializeOwned>(value: Encoded, live: &Live) -> T {
+    match decode_whole(&value) {
+        Ok((_, Some(Loss { field, .. }))) if !live.may_drop_fields => panic!(
+            "a value in the journal has the field `{field}`, which this binary does not know: give it a serde alias \
+             if it was renamed, or raise the version of `Actors` to drop it"
+        ),
+        Ok((value, _)) => value,
+        Err(error) => panic!("a value in the journal has another type: {error}"),
+    }
 }
 
 /// A durable operation that has started. Dropping it ends a sleep, a wait, or the retries of a step.
@@ -199,7 +208,7 @@ pub struct Pending<T> {
     live: Arc<Live>,
     /// `None` once it has completed.
     id: Option<u32>,
-    convert: fn(Encoded) -> T,
+    convert: fn(Encoded, &Live) -> T,
 }
 
 impl<T> Pending<T> {
@@ -208,7 +217,7 @@ impl<T> Pending<T> {
         (kind, name): (Kind, SmolStr),
         command: impl FnOnce(u64) -> Command,
         code: Option<StepCode>,
-        convert: fn(Encoded) -> T,
+        convert: fn(Encoded, &Live) -> T,
     ) -> Self {
         // A closure may own operations, so the last reference must not be dropped under the lock.
         let id = Some(live.lock_for_code().start((kind, name), command, code.clone()));
@@ -229,7 +238,7 @@ impl<T> Future for Pending<T> {
         operations.signal_numbers.remove(&id);
         drop(operations);
         self.id = None;
-        Poll::Ready(outcome.map(self.convert))
+        Poll::Ready(outcome.map(|value| (self.convert)(value, &self.live)))
     }
 }
 

@@ -438,13 +438,12 @@ impl<'a, 'b> Keeper<'a, 'b> {
     }
 }
 
-/// Returns the latest entries of a journal without their values.
+/// Returns the start of a journal, and its latest entries without their values.
 fn outline(journal: &[u8]) -> Vec<u8> {
     let (mut entries, mut kept) = (entries(journal).flatten().collect::<Vec<_>>(), Vec::new());
+    entries.drain(..entries.len().min(1)).for_each(|start| append(&start, &mut kept));
     for mut entry in entries.drain(entries.len().saturating_sub(KEPT_ENTRIES)..) {
-        if let Entry::Start { input: value, .. } | Entry::Signal(value) | Entry::Done(_, Ok(value), _) =
-            &mut entry.1
-        {
+        if let Entry::Signal(value) | Entry::Done(_, Ok(value), _) = &mut entry.1 {
             *value = no_value();
         }
         append(&entry, &mut kept);

@@ -81,7 +81,7 @@ pub(super) use {
     status::{read_page, read_status},
 };
 
-use super::{Failure, state::head::shortened};
+use super::{Failure, reads::Reads, state::head::shortened};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::time::Duration;
 
@@ -109,6 +109,11 @@ pub trait Workflow: Serialize + DeserializeOwned + Send + 'static {
 
     /// The result of a workflow that completes.
     type Output: Serialize + DeserializeOwned + Send + 'static;
+
+    /// Declares [indexes and queries](super::reads) of [`Run<Self>`], which has the input, the status and the result.
+    fn reads() -> Reads<Run<Self>> {
+        Reads::new()
+    }
 }
 
 /// The error of an operation or of a whole workflow. A workflow that returns one first runs its

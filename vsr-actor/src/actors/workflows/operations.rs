@@ -30,6 +30,8 @@ pub(super) struct Live {
     pub(super) actor: ActorId,
     pub(super) run: u64,
     pub(super) version: u32,
+    /// Whether this binary has a higher version, and so may have removed fields of the values in the journal.
+    pub(super) may_drop_fields: bool,
     pub(super) operations: Mutex<Operations>,
 }
 
@@ -57,13 +59,13 @@ pub(super) struct Operations {
     /// The operations that were refused and have not completed yet, and the number of all.
     pub(super) refused: BTreeMap<u32, WorkflowError>,
     refusals: u32,
-    /// How many steps of each name were created.
+    /// How many steps of each name the function or the current undo action has created.
     step_counts: BTreeMap<SmolStr, u64>,
     pub(super) undo_actions: Vec<UndoAction>,
     /// The error of all new operations outside of undo actions.
     pub(super) refusal: Option<WorkflowError>,
-    /// The number for the key of the next step, once the undo actions have begun.
-    pub(super) undo_number: Option<u64>,
+    /// The index of the current undo action, once they have begun.
+    pub(super) undoing: Option<usize>,
 }
 
 pub(super) struct Operation {
@@ -88,6 +90,12 @@ impl Live {
 }
 
 impl Operations {
+    /// A retry of the action gives its steps the same keys.
+    pub(super) fn begin_undo(&mut self, index: usize) {
+        self.undoing = Some(index);
+        self.step_counts.clear();
+    }
+
     /// Creates an operation, and returns its number. `command` receives the number for the key of a step.
     pub(super) fn start(
         &mut self,
@@ -95,7 +103,7 @@ impl Operations {
         command: impl FnOnce(u64) -> Command,
         code: Option<StepCode>,
     ) -> u32 {
-        let is_undo = self.undo_number.is_some() && kind != Kind::End;
+        let is_undo = self.undoing.is_some() && kind != Kind::End;
         let label = Label { id: self.next_id, kind, name, is_undo };
         if let Some(error) = self.refusal.clone().filter(|_| !label.uses_reserve()) {
             self.refusals += 1;
@@ -104,11 +112,9 @@ impl Operations {
         }
         // After a restore, other operations may come in another order. That must not change the key.
         let number = (kind == Kind::Step).then(|| {
-            let count = self
-                .undo_number
-                .as_mut()
-                .unwrap_or_else(|| self.step_counts.entry(label.name.clone()).or_default());
-            std::mem::replace(count, *count + 1)
+            let action = self.undoing.map_or(0, |index| index as u64 + 1);
+            let count = self.step_counts.entry(label.name.clone()).or_default();
+            action << 32 | std::mem::replace(count, *count + 1)
         });
         self.starts.push_back((label.clone(), command(number.unwrap_or_default())));
         self.open.insert(label.id, Operation { label, code, is_wanted: true, is_stopped: false });

@@ -51,7 +51,7 @@ impl Code {
         F: Future<Output = Result<W::Output, WorkflowError>> + Send + 'static,
     {
         Self(Arc::new(move |input, live| {
-            let running = code(decoded(input), WorkflowContext { live, workflow: PhantomData });
+            let running = code(decoded(input, &live), WorkflowContext { live, workflow: PhantomData });
             Box::pin(async move { Ok(encoded_checked(&running.await?)?) })
         }))
     }
@@ -60,7 +60,7 @@ impl Code {
 /// Runs the application's future, then its undo actions if it has failed, and ends the workflow. The end is an
 /// operation that completes only if its value is refused, or if an operator retries the undo actions.
 async fn run_to_end(live: Arc<Live>, code: Boxed<Outcome>) {
-    let end = |command| Pending::start(&live, (Kind::End, "".into()), |_| command, None, drop);
+    let end = |command| Pending::start(&live, (Kind::End, "".into()), |_| command, None, |_, _| ());
     let idle = || {
         poll_fn(|context| {
             let mut operations = live.lock();
@@ -78,8 +78,7 @@ async fn run_to_end(live: Arc<Live>, code: Boxed<Outcome>) {
     loop {
         let mut first_failure = None;
         for (index, mut action) in take(&mut actions) {
-            // A retry of the action gives its steps the same keys.
-            live.lock().undo_number = Some((index as u64 + 1) << 32);
+            live.lock().begin_undo(index);
             if let Err(failure) = action().await {
                 first_failure.get_or_insert(failure);
                 actions.push((index, action));
@@ -107,6 +106,8 @@ impl Wake for Woken {
 /// A workflow's future, and how far it has followed the journal. It can be dropped and made again at any time.
 pub(super) struct Replay {
     code: Code,
+    /// The version of this binary.
+    deployed: u32,
     actor: ActorId,
     run: u64,
     /// The bytes of the journal that were fed.
@@ -118,9 +119,10 @@ pub(super) struct Replay {
 }
 
 impl Replay {
-    pub(super) fn new(code: &Code, actor: &ActorId, run: u64) -> Self {
+    pub(super) fn new(code: &Code, deployed: u32, actor: &ActorId, run: u64) -> Self {
         Self {
             code: code.clone(),
+            deployed,
             actor: actor.clone(),
             run,
             length: 0,
@@ -132,8 +134,8 @@ impl Replay {
     }
 
     /// Replays a whole journal.
-    pub(super) fn of(code: &Code, actor: &ActorId, stored: &Stored) -> Result<Self, String> {
-        let mut replay = Self::new(code, actor, stored.progress.run);
+    pub(super) fn of(code: &Code, deployed: u32, actor: &ActorId, stored: &Stored) -> Result<Self, String> {
+        let mut replay = Self::new(code, deployed, actor, stored.progress.run);
         replay.feed(&stored.journal).map(|()| replay)
     }
 
@@ -142,7 +144,7 @@ impl Replay {
         self.length += bytes.len();
         let fed = caught(|| entries(bytes).try_for_each(|entry| self.take(entry?)));
         let fed = fed.unwrap_or_else(|panic| Err(format!("panic: {panic}")));
-        fed.inspect_err(|_| *self = Self::new(&self.code, &self.actor, self.run))
+        fed.inspect_err(|_| *self = Self::new(&self.code, self.deployed, &self.actor, self.run))
     }
 
     fn take(&mut self, (time, entry): (u64, Entry)) -> Result<(), String> {
@@ -151,6 +153,7 @@ impl Replay {
                 actor: self.actor.clone(),
                 run: self.run,
                 version,
+                may_drop_fields: self.deployed > version,
                 operations: Default::default(),
             });
             let (code, shared) = (self.code.clone(), live.clone());
@@ -193,7 +196,7 @@ impl Replay {
                 self.signals += 1;
                 operations.signals.insert(self.signals, signal);
             }
-            Entry::Cancel if operations.undo_number.is_some() => {}
+            Entry::Cancel if operations.undoing.is_some() => {}
             Entry::Cancel => {
                 operations.refusal = Some(WorkflowError::Cancelled);
                 operations.stop_children();

@@ -2,18 +2,23 @@
 
 use super::{
     Workflow, WorkflowError, WorkflowMessage, WorkflowStatus,
-    journal::Outcome,
+    journal::{Entry, Outcome, entries},
     keeper::{Input, Keeper, Rules},
     messages::{Internal, Waiter},
 };
 use crate::actors::{
     Actor, ActorContext, ActorId, Encoded, Failure, Position, Publish,
     execution::repeats::compare,
+    reads::Reads,
     value::{append, encoded_checked},
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 use smol_str::SmolStr;
-use std::{fmt, marker::PhantomData};
+use std::{
+    fmt,
+    marker::PhantomData,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
 
 /// The format of a stored workflow.
 const FORMAT: u8 = 1;
@@ -30,7 +35,7 @@ pub struct Run<W> {
 #[derive(Default)]
 pub(super) struct Stored {
     pub(super) progress: Progress,
-    /// After the end, it has only the latest entries, without their values.
+    /// After the end, it has only the start, and the latest entries without their values.
     pub(super) journal: Vec<u8>,
 }
 
@@ -107,6 +112,24 @@ impl<W: Workflow> Run<W> {
         self.stored.progress.status()
     }
 
+    /// Returns the input, or `None` if the workflow was never started.
+    ///
+    /// # Panics
+    /// If the stored input is not a `W`. That fails an index, which would otherwise miss this workflow.
+    #[must_use]
+    pub fn input(&self) -> Option<W> {
+        let (_, Entry::Start { input, .. }) = entries(&self.stored.journal).next()?.ok()? else {
+            return None;
+        };
+        Some(input.decode().unwrap_or_else(|error| panic!("the stored input has another type: {error}")))
+    }
+
+    /// Returns the replicated time of the start, or `None` if the workflow was never started.
+    #[must_use]
+    pub fn started_at(&self) -> Option<SystemTime> {
+        self.status().map(|_| UNIX_EPOCH + Duration::from_millis(self.stored.progress.started_at))
+    }
+
     /// Returns the result once the workflow has ended.
     #[must_use]
     pub fn result(&self) -> Option<Result<W::Output, WorkflowError>> {
@@ -143,6 +166,10 @@ impl<W: Workflow> Actor for Run<W> {
         let event = |outcome: &Outcome| encoded_checked(&typed::<W>(outcome));
         let (input, rules) = (input(), Rules { retention: W::RETENTION, compare: compare::<W>, event });
         Keeper::handle(&mut self.stored, &mut cx.call, rules, input)
+    }
+
+    fn reads() -> Reads<Self> {
+        W::reads()
     }
 }
 

@@ -38,8 +38,11 @@ const ERROR_CHARS: usize = 150;
 type SharedReplay = Arc<tokio::sync::Mutex<Replay>>;
 
 /// The futures that were used last. Any other is made again from its journal.
-#[derive(Default)]
-pub(in crate::actors) struct Replays(Mutex<Cache>);
+pub(in crate::actors) struct Replays {
+    cache: Mutex<Cache>,
+    /// The version of this binary.
+    deployed: u32,
+}
 
 #[derive(Default)]
 struct Cache {
@@ -59,15 +62,20 @@ impl Cache {
 }
 
 impl Replays {
+    pub(in crate::actors) fn new(deployed: u32) -> Self {
+        Self { cache: Mutex::default(), deployed }
+    }
+
     fn lock(&self) -> MutexGuard<'_, Cache> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn get(&self, code: &Code, actor: &ActorId, run: u64, length: usize) -> SharedReplay {
         // Declared first, so that the application's destructors run after the lock is released.
         let (mut evicted, mut cache) = (Vec::new(), self.lock());
-        let (bytes, replay) =
-            cache.remove(run).unwrap_or_else(|| (0, Arc::new(Replay::new(code, actor, run).into())));
+        let (bytes, replay) = cache
+            .remove(run)
+            .unwrap_or_else(|| (0, Arc::new(Replay::new(code, self.deployed, actor, run).into())));
         while let Some((_, &oldest)) = cache.by_use.first_key_value().filter(|_| cache.bytes > CACHE_BYTES) {
             evicted.push(cache.remove(oldest));
         }
@@ -218,7 +226,7 @@ mod tests {
 
     #[test]
     fn the_future_that_was_used_longest_ago_makes_room() {
-        let (replays, code) = (Replays::default(), Code::new(async |_: Untyped, _| Ok(())));
+        let (replays, code) = (Replays::new(0), Code::new(async |_: Untyped, _| Ok(())));
         let get = |run| replays.get(&code, &ActorId::of::<Run<Untyped>>(""), run, CACHE_BYTES / 10);
         let (used, unused) = (get(0), get(1));
         for run in 2..100 {

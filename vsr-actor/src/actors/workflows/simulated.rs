@@ -16,15 +16,18 @@ use crate::actors::{
 
 pub const TURN: &str = super::TURN;
 
-/// The function of one type of workflow.
-pub struct WorkflowCode(Code);
+/// The function of one type of workflow, and the version of its binary.
+pub struct WorkflowCode(Code, u32);
 
 impl WorkflowCode {
-    pub fn new<W: Workflow, F>(code: impl Fn(W, WorkflowContext<W>) -> F + Send + Sync + 'static) -> Self
+    pub fn new<W: Workflow, F>(
+        code: impl Fn(W, WorkflowContext<W>) -> F + Send + Sync + 'static,
+        deployed: u32,
+    ) -> Self
     where
         F: Future<Output = Result<W::Output, WorkflowError>> + Send + 'static,
     {
-        Self(Code::new(code))
+        Self(Code::new(code), deployed)
     }
 
     /// Returns the message for a turn, or for a step with this output. The second value says why the code is stuck.
@@ -37,7 +40,7 @@ impl WorkflowCode {
         let Some(stored) = stored(view, &effect.actor).filter(|it| it.progress.is_unfinished()) else {
             return (None, None);
         };
-        let replay = Replay::of(&self.0, &effect.actor, &stored);
+        let replay = Replay::of(&self.0, self.1, &effect.actor, &stored);
         let stuck = replay.as_ref().err().cloned();
         let control = match (effect.effect.decode::<Turn>(), effect.effect.decode::<Step>(), replay) {
             (Ok(turn), _, replay) => turn.decided(replay.map(|replay| replay.decision(&turn))),

@@ -2,7 +2,6 @@
 
 use super::{
     Run, Timeline, Workflow, WorkflowContext, WorkflowError, WorkflowMessage, WorkflowStatus,
-    context::decoded,
     journal::{Attempts, MILLISECOND, Outcome, no_value},
     messages::{Control, Internal, Step, TURN, Turn, Untyped},
     replay::{Code, Replay},
@@ -224,7 +223,10 @@ impl<W: Workflow> TestWorkflow<W> {
         if requested.name == TURN {
             let (turn, stored) = (decoded::<Turn>(requested.effect), self.actor.state().stored);
             return Some(
-                turn.decided(Replay::of(&self.code, &self.actor.id, &stored).map(|it| it.decision(&turn))),
+                turn.decided(
+                    Replay::of(&self.code, self.actor.deployed, &self.actor.id, &stored)
+                        .map(|it| it.decision(&turn)),
+                ),
             );
         }
         let step: Step = decoded(requested.effect);
@@ -275,4 +277,10 @@ impl<W> fmt::Debug for TestWorkflow<W> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("TestWorkflow").field(&self.actor).finish()
     }
+}
+
+fn decoded<T: DeserializeOwned>(value: Encoded) -> T {
+    value
+        .decode()
+        .unwrap_or_else(|error| panic!("the workflow has sent another type than the test expects: {error}"))
 }

@@ -562,3 +562,37 @@ async fn a_directory_and_a_backup_of_format_3_open_whole() {
     assert_filled(&alone(&directory.0).await.1).await;
     assert_restored(BACKUP.as_ref()).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn replicas_that_all_start_without_their_records_lose_nothing_once_those_are_back() {
+    let directory = Directory::new();
+    let (cluster, system) = group(&directory).await;
+    fill(&system).await;
+    pass_checkpoints(&system).await;
+    for (from, to) in [("actor-records", "../aside"), ("../aside", "actor-records")] {
+        for id in cluster.ids() {
+            drop(cluster.crash(*id).await);
+            let place =
+                |name: &str| data_of(&directory, *id).join(name.replace("aside", &format!("aside-{}", id.0)));
+            fs::rename(place(from), place(to)).unwrap();
+        }
+        for id in cluster.ids() {
+            drop(cluster.restart(*id).await);
+        }
+        sleep(60 * SECOND).await;
+    }
+    assert_filled(&ActorSystem::new(cluster.client())).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_disk_is_replaced_although_the_primary_has_damage() {
+    let directory = Directory::new();
+    let (cluster, system) = group(&directory).await;
+    let (text, primary) = (store_rotten(&system).await, cluster.primary().await.unwrap());
+    damage(&data_of(&directory, primary), text);
+    let replaced = *cluster.ids().iter().find(|id| **id != primary).unwrap();
+    cluster.replace(replaced).await.unwrap();
+    cluster.await_convergence().await.unwrap();
+    let notes = |actors: &Machine| actors.get::<Probe>("rotten").unwrap().notes;
+    assert_eq!(cluster.handle(replaced).unwrap().client().read_stale(notes).await.unwrap().value, [1]);
+}

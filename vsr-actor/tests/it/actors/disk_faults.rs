@@ -277,3 +277,32 @@ async fn timers_that_are_due_together_are_read_about_once() {
     assert_eq!(system.stats().await.unwrap().timers, 0);
     assert!((TIMERS..3 * TIMERS).contains(&disks[0].scanned.load(Relaxed)), "{:?}", disks[0].scanned);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_view_of_an_actor_that_was_busy_long_ago_reads_few_of_its_events() {
+    let Group { disks, system, .. } = &Group::start(1, config()).await;
+    for _ in 0..1000 {
+        system.run("busy", vec![Publish(0); 10]).await;
+    }
+    for _ in 0..2000 {
+        system.run("other", [Publish(0)]).await;
+    }
+    pass_checkpoints(system).await;
+    disks[0].scanned.store(0, Relaxed);
+    assert!(!system.overview("probe", "busy").await.unwrap().events.is_empty());
+    assert!(disks[0].scanned.load(Relaxed) < 3000, "{:?}", disks[0].scanned);
+}
+
+/// A feed's copy reads such pages, and a pass lists its actors in the same way.
+#[tokio::test(start_paused = true)]
+async fn a_page_of_large_actors_scans_few_more_than_it_returns() {
+    let Group { disks, system, .. } = &Group::start(1, config()).await;
+    for number in 0..100 {
+        system.run(&number.to_string(), [Grow(200_000)]).await;
+    }
+    pass_checkpoints(system).await;
+    disks[0].scanned.store(0, Relaxed);
+    let page = system.find_all::<Probe>().limit(1000).states().await.unwrap();
+    let (rows, scanned) = (page.rows.len() as u64, disks[0].scanned.load(Relaxed));
+    assert!(page.next.is_some() && scanned <= 3 * rows, "{scanned} records were scanned for {rows} rows");
+}

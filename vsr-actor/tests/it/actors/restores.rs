@@ -17,14 +17,14 @@ async fn open(directory: &Path, cluster: ClusterId) -> (Handle<Machine>, ActorSy
 }
 
 /// Writes a backup into a new directory.
-async fn back_up(cluster: &Cluster<Machine>) -> Directory {
+pub(super) async fn back_up(cluster: &Cluster<Machine>) -> Directory {
     let directory = Directory::new();
     std::fs::create_dir_all(&directory.0).unwrap();
     cluster.handle(cluster.ids()[0]).unwrap().backup(directory.0.join("backup"), |_| ()).await.unwrap();
     directory
 }
 
-async fn restore(directory: &Directory, cluster: u8) -> (Handle<Machine>, ActorSystem) {
+pub(super) async fn restore(directory: &Directory, cluster: u8) -> (Handle<Machine>, ActorSystem) {
     // Histories differ by the time of their first operation, and the clock is paused.
     sleep(SECOND).await;
     let (data, cluster) = (directory.0.join(cluster.to_string()), ClusterId(cluster.into()));

@@ -191,3 +191,29 @@ fn a_select_over_new_operations_decides_alike_in_every_replay_after_a_cancellati
     test.on_step("reserve", |_| Ok(()));
     assert_eq!(test.status(), WorkflowStatus::Cancelled, "{:?}", test.timeline().info.stuck);
 }
+
+#[test]
+fn a_field_of_the_journal_that_the_code_does_not_know_makes_the_workflow_stuck() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Quote {
+        discount: Option<u64>,
+    }
+
+    #[derive(Default, Serialize, Deserialize)]
+    struct Renamed {
+        rebate: Option<u64>,
+    }
+
+    let mut test = TestWorkflow::start("key", Flow(0), async |_, cx: Cx| {
+        let quote = cx.step("quote", async |_| Ok(Quote::default())).await?;
+        cx.sleep(DAY).await?;
+        Ok(format!("{:?}", quote.discount))
+    });
+    test.on_step("quote", |_| Ok(Quote { discount: Some(30) })).deploy(async |_, cx: Cx| {
+        let quote = cx.step("quote", async |_| Ok(Renamed::default())).await?;
+        cx.sleep(DAY).await?;
+        Ok(format!("{:?}", quote.rebate))
+    });
+    test.advance(DAY);
+    assert_eq!(test.status(), WorkflowStatus::Stuck, "{:?}", test.result());
+}

@@ -172,3 +172,56 @@ async fn a_retry_of_undo_actions_does_not_spin_on_sleeps_that_the_end_has_remove
     let messages = group.system.stats().await.unwrap().messages_total - before;
     assert!(messages < 50, "{messages} messages while one step was in flight");
 }
+
+#[test]
+fn a_retried_undo_action_keeps_the_key_of_a_step_although_it_skips_another() {
+    let mut test = TestWorkflow::start("key", Flow(0), async |_, cx: Cx| {
+        cx.undo(async |cx: Cx| {
+            if cx.step("is shipped", async |_| Ok(true)).await? {
+                cx.step("recall", async |_| Ok(())).await?;
+            }
+            cx.step("refund", async |_| Ok(())).await
+        });
+        Err("declined".into())
+    });
+    let world = World::default();
+    let bank = world.clone();
+    test.on_step("is shipped", |_| Ok(true)).on_step("recall", |_| Ok(()));
+    test.on_step::<()>("refund", move |attempt| {
+        bank.0.lock().unwrap().push(("refund", attempt.key));
+        Err("the answer was lost".into())
+    });
+    assert_eq!(test.status(), WorkflowStatus::UndoFailed);
+    test.on_step("is shipped", |_| Ok(false)).retry();
+    let keys = world.keys("refund");
+    assert_eq!(keys[0], keys[1]);
+}
+
+/// Two runs with the same start stand for the original group and a restored one.
+#[test]
+fn an_undo_action_does_not_get_the_key_of_another_that_skips_its_step() {
+    let keys = |mut is_refunded: bool| {
+        let mut test = TestWorkflow::start("key", Flow(0), async |_, cx: Cx| {
+            for _card in 0..2 {
+                cx.undo(async |cx: Cx| {
+                    if cx.step("is refunded", async |_| Ok(false)).await? {
+                        return Ok(());
+                    }
+                    cx.step("refund", async |_| Ok(())).await
+                });
+            }
+            Err("declined".into())
+        });
+        // The backup is taken here. The restored group finds that the original has refunded one card.
+        let world = World::default();
+        let bank = world.clone();
+        test.on_step("is refunded", move |_| Ok(std::mem::take(&mut is_refunded)));
+        test.on_step("refund", move |attempt| {
+            bank.0.lock().unwrap().push(("refund", attempt.key));
+            Ok(())
+        });
+        assert_eq!(test.status(), WorkflowStatus::Failed);
+        world.keys("refund")
+    };
+    assert_eq!(keys(true)[..], keys(false)[1..]);
+}

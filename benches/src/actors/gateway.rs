@@ -1,0 +1,88 @@
+//! Calls through the HTTP gateway, beside those through Restate's ingress.
+
+use super::{
+    accounts::{Totals, key},
+    disk::{Order, Orders},
+    measurement::{Restate, Subject, wait},
+    replicas::Replicas,
+    restate::Http,
+};
+use crate::options::Places;
+use axum::serve::ListenerExt;
+use serde_json::json;
+use std::{path::Path, time::Duration};
+use tokio::{net::TcpListener, runtime::Runtime, task::JoinSet};
+use vsr_actor::actors::ActorSystem;
+use vsr_benches::{
+    callers::{self, Caller, WARM_UP},
+    deployment::Fallible,
+    results::{Machine, median},
+};
+use vsr_gateway::Gateway;
+
+const ACTORS: u64 = 100_000;
+const CALLERS: usize = 256;
+const ROUND: Duration = Duration::from_secs(5);
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Options {
+    /// Number of interleaved rounds.
+    #[arg(long, default_value_t = 3)]
+    rounds: usize,
+    #[command(flatten)]
+    restate: Restate,
+    #[command(flatten)]
+    places: Places,
+}
+
+struct Customer(Http);
+
+impl Caller for Customer {
+    async fn call(&mut self, random: u64) -> Result<(), String> {
+        self.0.post(&format!("/order/change?key={}", key(random % ACTORS)), &json!(1)).await.map(drop)
+    }
+}
+
+async fn rate(directory: &Path) -> Fallible<f64> {
+    let mut replicas = Replicas::<Orders>::start(directory).await?;
+    let (system, listener) = (ActorSystem::new(replicas.client()), TcpListener::bind("127.0.0.1:0").await?);
+    let router = Gateway::new("shop")
+        .call::<Order, u64>("change", drop)
+        .router(system.clone(), async |_| Ok(String::new()));
+    let (port, mut customers) = (listener.local_addr()?.port(), Vec::new());
+    let _server = JoinSet::from_iter([
+        axum::serve(listener.tap_io(|it| _ = it.set_nodelay(true)), router).into_future()
+    ]);
+    for _ in 0..CALLERS {
+        customers.push(Customer(Http::connect(port).await?));
+    }
+    let (figures, calls) = callers::run_during(customers, WARM_UP, wait(ROUND), None).await?;
+    replicas.check(Totals::after_deposits(system.stats().await?.actors["order"], calls)).await?;
+    Ok(figures.operations as f64 / figures.seconds)
+}
+
+pub(crate) fn run(Options { rounds, restate, places }: &Options) -> Fallible<()> {
+    println!(
+        "{}\n3 processes, TCP, FileLog, default settings; the first has the gateway and the callers",
+        Machine::this()
+    );
+    let has_restate = restate.check().inspect_err(|reason| println!("Restate is skipped: {reason}")).is_ok();
+    let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+    for _ in 0..*rounds {
+        ours.push(Runtime::new()?.block_on(rate(places.fresh()?.path()))?);
+        if has_restate {
+            theirs.push(restate.rate(
+                Subject::RestateCalls,
+                (ACTORS, CALLERS),
+                ROUND,
+                places.fresh()?.path(),
+            )?);
+        }
+    }
+    let ratios = Vec::from_iter(ours.iter().zip(&theirs).map(|(ours, theirs)| ours / theirs));
+    println!("{CALLERS} connections: {:.0} calls a second", median(ours));
+    if has_restate {
+        println!("Restate: {:.0} a second; ratios {ratios:.1?}, target 10", median(theirs));
+    }
+    Ok(())
+}

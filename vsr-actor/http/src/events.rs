@@ -1,0 +1,142 @@
+//! Server-sent events. The id of an event is its position, so a client can resume at any gateway.
+
+use crate::{
+    Gateway, Problem,
+    request::{ACCESS_TOKEN, Call, KEY, Kind, Parameter},
+    route::{Answer, Route},
+};
+use axum::response::{
+    IntoResponse,
+    sse::{Event, KeepAlive, Sse},
+};
+use futures_util::{StreamExt, stream};
+use schemars::JsonSchema;
+use serde::Serialize;
+use std::{
+    convert::{Infallible, identity},
+    time::{Duration, SystemTime},
+};
+use tokio::time::{Instant, timeout_at};
+use vsr_actor::actors::{Position, Publish, Watch, Watched};
+
+/// How often the caller of a stream is authorized again.
+const RECHECK: Duration = Duration::from_secs(60);
+const RECONNECT: Duration = Duration::from_secs(1);
+
+const AFTER: Parameter = Parameter {
+    name: "after",
+    kind: Kind::Text,
+    description: "The position of a state, a page or an event. By default the stream starts now.",
+};
+const LAST_ID: Parameter = Parameter {
+    name: "Last-Event-ID",
+    kind: Kind::Header,
+    description: "Resumes a stream, and overrides `after`.",
+};
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "{E}Event")]
+struct Data<E> {
+    key: String,
+    event: E,
+    /// When it was committed, in RFC 3339.
+    time: Option<String>,
+}
+
+impl Gateway {
+    /// Adds two streams of server-sent events: `GET /TYPE/events` for one actor, and `/TYPE/all-events`, which takes
+    /// no key and reveals the events of all.
+    ///
+    /// The event `reset` says that some were missed, so the client must read the state again.
+    pub fn events<A: Publish<Event: JsonSchema>>(self) -> Self {
+        streams::<A, _>(identity).into_iter().fold(self, Self::with)
+    }
+}
+
+pub(crate) fn streams<A: Publish, E: Serialize + JsonSchema + 'static>(
+    show: fn(A::Event) -> E,
+) -> [Route; 2] {
+    let routes: [(_, _, &[_]); 2] = [
+        ("events", "Streams the events of one actor.", &[KEY, AFTER, ACCESS_TOKEN, LAST_ID]),
+        ("all-events", "Streams the events of all actors of this type.", &[AFTER, ACCESS_TOKEN, LAST_ID]),
+    ];
+    routes.map(|(name, summary, parameters)| {
+        let mut route =
+            Route::new([A::NAME, name], summary, parameters, move |call| open::<A, E>(call, show));
+        route.is_stream = true;
+        route.returns::<Data<E>>(
+            200,
+            "Each message has JSON as in `x-data`. After the event `reset`, read the state again.",
+        )
+    })
+}
+
+async fn open<A: Publish, E: Serialize + 'static>(call: Call, show: fn(A::Event) -> E) -> Answer {
+    let position = match call.parsed(LAST_ID)?.or(call.parsed(AFTER)?) {
+        Some(position) => position,
+        None => call.system.position().await?,
+    };
+    let follower = Follower::<A, E> {
+        watch: watch::<A>(&call, position),
+        call,
+        show,
+        recheck_at: Instant::now() + RECHECK,
+    };
+    // An error ends the stream, and the client resumes it without a gap.
+    let events = stream::unfold(Some(follower), async |follower| {
+        let mut follower = follower?;
+        Some(match follower.next().await {
+            Ok(event) => (event, Some(follower)),
+            Err(problem) => (Event::default().event("problem").json_data(problem).ok()?, None),
+        })
+    });
+    let events = stream::iter([at(position).retry(RECONNECT)]).chain(events).map(Ok::<_, Infallible>);
+    // Without the header, nginx holds the events back until its buffer is full.
+    Ok(([("x-accel-buffering", "no")], Sse::new(events).keep_alive(KeepAlive::default())).into_response())
+}
+
+struct Follower<A: Publish, E> {
+    call: Call,
+    watch: Watch<A::Event>,
+    show: fn(A::Event) -> E,
+    recheck_at: Instant,
+}
+
+impl<A: Publish, E: Serialize> Follower<A, E> {
+    async fn next(&mut self) -> Result<Event, Problem> {
+        loop {
+            if Instant::now() >= self.recheck_at {
+                (self.call.authorize)(self.call.access.clone()).await?;
+                self.recheck_at = Instant::now() + RECHECK;
+            }
+            let Ok(item) = timeout_at(self.recheck_at, self.watch.next()).await else { continue };
+            return Ok(match item.transpose()? {
+                Some(Watched::Event { key, event, position }) => {
+                    let data = Data { key, event: (self.show)(event), time: self.watch.time().map(rfc3339) };
+                    at(position).data(serde_json::to_string(&data).map_err(Problem::no_json)?)
+                }
+                Some(Watched::Progress(position)) => at(position),
+                Some(Watched::Reset) | None => {
+                    let position = self.call.system.position().await?;
+                    self.watch = watch::<A>(&self.call, position);
+                    at(position).event("reset").data("null")
+                }
+            });
+        }
+    }
+}
+
+fn watch<A: Publish>(call: &Call, position: Position) -> Watch<A::Event> {
+    match &call.access.key {
+        Some(key) => call.system.actor::<A>(key).watch(position),
+        None => call.system.watch::<A>(position),
+    }
+}
+
+fn at(position: Position) -> Event {
+    Event::default().id(position.to_string())
+}
+
+pub(crate) fn rfc3339(time: SystemTime) -> String {
+    humantime::format_rfc3339_millis(time).to_string()
+}

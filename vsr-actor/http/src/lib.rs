@@ -1,0 +1,141 @@
+//! An HTTP and JSON API for [durable actors](vsr_actor::actors), with an OpenAPI document.
+//!
+//! Only the routes that you list exist, so a caller cannot send an internal message. Their bodies and answers derive
+//! [`JsonSchema`](schemars::JsonSchema).
+//!
+//! ```no_run
+//! use vsr_actor::actors::{ActorSystem, doc_example::{Account, Message}};
+//! use vsr_gateway::{Access, Gateway, Problem};
+//!
+//! # async fn user_of(_token: &str) -> Option<String> { None }
+//! /// Each user may reach only the account with that name.
+//! async fn authorize(access: Access) -> Result<String, Problem> {
+//!     let user = user_of(access.bearer_token()?).await.ok_or(Problem::unauthenticated("log in first"))?;
+//!     access.key.filter(|key| *key == user).ok_or(Problem::forbidden("this is not your account"))
+//! }
+//!
+//! fn app(system: ActorSystem) -> axum::Router {
+//!     // POST /api/account/deposit?key=ada
+//!     let gateway = Gateway::new("bank").call::<Account, _>("deposit", Message::Deposit);
+//!     axum::Router::new().nest("/api", gateway.router(system, authorize))
+//! }
+//! ```
+//!
+//! The router bounds the size and the time of a body. Connections are up to your server, or to `vsr-server`, whose
+//! feature `gateway` adds tokens, TLS and CORS.
+#![deny(missing_docs)]
+
+mod access;
+mod calls;
+mod events;
+mod openapi;
+mod problem;
+mod reads;
+mod request;
+mod route;
+mod workflows;
+
+pub use access::Access;
+pub use problem::Problem;
+
+use access::Authorize;
+use axum::{
+    Router,
+    body::Bytes,
+    http::{StatusCode, header::CONTENT_TYPE},
+    routing::{MethodFilter, get, on},
+};
+use route::{Route, Shared};
+use std::{fmt, sync::Arc};
+use vsr_actor::actors::ActorSystem;
+
+/// Six times the default limit of a message, because JSON takes that much for an escaped byte.
+const BODY_BYTES_MAX: usize = 384 << 10;
+
+/// A list of routes. Each has the path `/TYPE/NAME`, and takes the actor's key as `?key=`.
+///
+/// # Panics
+/// Adding a route panics if its path is taken, or if a name has other characters than ASCII letters, digits, `-`, `_`
+/// and `.`.
+#[derive(Clone)]
+#[must_use = "nothing is served before `router`"]
+pub struct Gateway {
+    title: String,
+    routes: Vec<Arc<Route>>,
+    body_bytes_max: usize,
+}
+
+impl Gateway {
+    /// Creates a gateway without routes. `title` names the API in its OpenAPI document.
+    pub fn new(title: impl Into<String>) -> Self {
+        Self { title: title.into(), routes: Vec::new(), body_bytes_max: BODY_BYTES_MAX }
+    }
+
+    /// Sets the size above which a body is refused with status 413. Default: 384 KiB.
+    pub fn body_bytes_max(self, body_bytes_max: usize) -> Self {
+        Self { body_bytes_max, ..self }
+    }
+
+    /// Returns the [name](Access::route) of each route, and whether it takes a key.
+    pub fn routes(&self) -> impl Iterator<Item = (&str, bool)> {
+        self.routes.iter().map(|route| (route.name.as_str(), route.has_key()))
+    }
+
+    /// Returns the OpenAPI 3.1 document, which the router serves at `/openapi.json` without authorization.
+    #[must_use]
+    pub fn openapi(&self) -> serde_json::Value {
+        openapi::document(&self.title, &self.routes)
+    }
+
+    /// Returns the routes as a router, to be [nested](Router::nest) or served as it is.
+    ///
+    /// `authorize` is called before a request's body is read, and every minute during a stream. It returns the
+    /// caller's name, which separates the idempotency keys of different callers.
+    pub fn router<F>(
+        &self,
+        system: ActorSystem,
+        authorize: impl Fn(Access) -> F + Send + Sync + 'static,
+    ) -> Router
+    where
+        F: Future<Output = Result<String, Problem>> + Send + 'static,
+    {
+        self.build(system, Arc::new(move |access| Box::pin(authorize(access))))
+    }
+
+    fn build(&self, system: ActorSystem, authorize: Authorize) -> Router {
+        route::describe_metrics();
+        let shared = Arc::new(Shared { system, authorize, body_bytes_max: self.body_bytes_max });
+        let document = ([(CONTENT_TYPE, "application/json")], Bytes::from(self.openapi().to_string()));
+        let mut router = Router::new().route("/openapi.json", get(document));
+        for route in self.routes.iter().cloned() {
+            let (path, shared) = (format!("/{}", route.name), shared.clone());
+            let method = if route.is_post { MethodFilter::POST } else { MethodFilter::GET };
+            router = router.route(&path, on(method, move |request| route.serve(shared, request)));
+        }
+        let wrong_method = "this route takes another method: see the header Allow";
+        router
+            .method_not_allowed_fallback(Problem::new(
+                StatusCode::METHOD_NOT_ALLOWED,
+                "wrong-method",
+                wrong_method,
+            ))
+            .fallback(Problem::new(
+                StatusCode::NOT_FOUND,
+                "no-route",
+                "there is no such route: see openapi.json",
+            ))
+    }
+
+    fn with(mut self, route: Route) -> Self {
+        let name = &route.name;
+        assert!(self.routes.iter().all(|it| it.name != *name), "two routes are named {name}: rename one");
+        self.routes.push(Arc::new(route));
+        self
+    }
+}
+
+impl fmt::Debug for Gateway {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.routes().map(|(name, _)| name)).finish()
+    }
+}

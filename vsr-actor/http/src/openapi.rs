@@ -1,0 +1,116 @@
+//! Describes the routes in OpenAPI 3.1.
+
+use crate::{
+    Problem,
+    request::{Kind, Parameter},
+    route::{Route, SchemaOf},
+};
+use schemars::{SchemaGenerator, generate::SchemaSettings};
+use serde_json::{Map, Value, json};
+use std::{collections::BTreeMap, sync::Arc};
+use vsr_actor::actors::KEY_BYTES_MAX;
+
+const SCHEMAS: &str = "/components/schemas";
+
+/// Where the schemas of bodies are until they get their names. A type may be read differently than it is written.
+const INPUTS: &str = "/inputs";
+
+const ERRORS: [(u16, &str); 8] = [
+    (400, "A parameter or the body is invalid."),
+    (401, "The token is missing or unknown."),
+    (403, "The caller may not use this route or this key."),
+    (408, "The request arrived too slowly."),
+    (413, "The body, or the actor with this change, exceeds a limit."),
+    (415, "The body is not marked as JSON."),
+    (500, "The application has failed."),
+    (503, "Retry later. With the code `outcome-unknown`, a message may have been handled."),
+];
+
+pub(crate) fn document(title: &str, routes: &[Arc<Route>]) -> Value {
+    let settings =
+        |path: &'static str| SchemaSettings::draft2020_12().with(|it| it.definitions_path = path.into());
+    let mut inputs = settings(INPUTS).for_deserialize().into_generator();
+    let mut outputs = settings(SCHEMAS).for_serialize().into_generator();
+    let paths = Map::from_iter(routes.iter().map(|route| {
+        let method = if route.is_post { "post" } else { "get" };
+        (format!("/{}", route.name), json!({ method: operation(route, &mut inputs, &mut outputs) }))
+    }));
+    let (mut schemas, mut names) = (outputs.take_definitions(true), BTreeMap::new());
+    for (name, schema) in inputs.take_definitions(true) {
+        let mut suffix = String::new();
+        while schemas.get(&format!("{name}{suffix}")).is_some_and(|other| *other != schema) {
+            suffix += "Input";
+        }
+        schemas.insert(format!("{name}{suffix}"), schema);
+        names.insert(name, suffix);
+    }
+    let mut document = json!({
+        "openapi": "3.1.0",
+        "info": { "title": title, "version": "1" },
+        // Relative to the document, so that it holds for a nested router and behind a proxy.
+        "servers": [{ "url": "." }],
+        "security": [{ "token": [] }],
+        "paths": paths,
+        "components": { "schemas": schemas, "securitySchemes": { "token": { "type": "http", "scheme": "bearer" } } },
+    });
+    finish(&mut document, &names);
+    document
+}
+
+fn operation(route: &Route, inputs: &mut SchemaGenerator, outputs: &mut SchemaGenerator) -> Value {
+    let errors =
+        ERRORS.map(|(status, text)| (status, text, SchemaGenerator::subschema_for::<Problem> as SchemaOf));
+    let responses =
+        Map::from_iter(route.responses.iter().chain(&errors).map(|(status, description, schema)| {
+            let content = if route.is_stream && *status == 200 {
+                json!({ "text/event-stream": { "schema": { "type": "string" }, "x-data": schema(outputs) } })
+            } else {
+                json!({ "application/json": { "schema": schema(outputs) } })
+            };
+            (status.to_string(), json!({ "description": description, "content": content }))
+        }));
+    let mut operation = json!({
+        "operationId": route.name.replace('/', "_"),
+        "tags": [route.name.split('/').next()],
+        "summary": route.summary,
+        "parameters": Vec::from_iter(route.parameters.iter().map(parameter)),
+        "responses": responses,
+    });
+    if let Some(schema) = route.body {
+        operation["requestBody"] =
+            json!({ "required": true, "content": { "application/json": { "schema": schema(inputs) } } });
+    }
+    operation
+}
+
+fn parameter(&Parameter { name, kind, description }: &Parameter) -> Value {
+    let schema = match kind {
+        Kind::Key => json!({ "type": "string", "minLength": 1, "maxLength": KEY_BYTES_MAX }),
+        Kind::Text | Kind::Header => json!({ "type": "string" }),
+        Kind::Texts => json!({ "type": "array", "items": { "type": "string" } }),
+        Kind::Number { min, default, max } => {
+            json!({ "type": "integer", "minimum": min, "default": default, "maximum": max })
+        }
+    };
+    let place = if kind == Kind::Header { "header" } else { "query" };
+    json!({ "name": name, "in": place, "required": kind == Kind::Key, "description": description, "schema": schema })
+}
+
+/// Points the references to inputs at their final names, and adds the bound of `u32`, which OpenAPI has no format for.
+fn finish(value: &mut Value, suffixes: &BTreeMap<String, String>) {
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(|item| finish(item, suffixes)),
+        Value::Object(fields) => {
+            if let Some(Value::String(target)) = fields.get_mut("$ref")
+                && let Some(name) = target.strip_prefix(&format!("#{INPUTS}/"))
+            {
+                *target = format!("#{SCHEMAS}/{name}{}", suffixes.get(name).map_or("", String::as_str));
+            }
+            if fields.get("format").is_some_and(|format| format == "uint32") {
+                fields.entry("maximum").or_insert(u32::MAX.into());
+            }
+            fields.values_mut().for_each(|field| finish(field, suffixes));
+        }
+        _ => {}
+    }
+}

@@ -1,0 +1,126 @@
+//! The routes for states, queries and indexes.
+
+use crate::{
+    Gateway,
+    request::{Call, KEY, Kind, Parameter},
+    route::{Route, ok},
+};
+use schemars::JsonSchema;
+use serde::{Serialize, de::DeserializeOwned};
+use vsr_actor::actors::{
+    Actor, ActorError, PAGE_MAX,
+    reads::{ActorQuery, Cursor, Index, KeyPart, TextRange},
+};
+
+const EQUALS: Parameter = Parameter {
+    name: "equals",
+    kind: Kind::Texts,
+    description: "The values of the first parts of the index's key. The other filters apply to the next part.",
+};
+const FROM: Parameter = Parameter { name: "from", kind: Kind::Text, description: "The lowest value." };
+const BELOW: Parameter =
+    Parameter { name: "below", kind: Kind::Text, description: "All values are lower than this." };
+const PREFIX: Parameter = Parameter { name: "prefix", kind: Kind::Text, description: "The start of a text." };
+const AFTER: Parameter =
+    Parameter { name: "after", kind: Kind::Text, description: "The `next` of the previous page." };
+const LIMIT: Parameter = Parameter {
+    name: "limit",
+    kind: Kind::Number { min: 1, default: 100, max: PAGE_MAX },
+    description: "The most rows of the page.",
+};
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "{A}State")]
+struct State<A> {
+    state: A,
+    /// A stream that starts after this position has all later events.
+    position: String,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "{T}Page")]
+struct Page<T> {
+    rows: Vec<Row<T>>,
+    /// Pass this as `after` for the next page. It is null on the last.
+    next: Option<String>,
+    /// A stream that starts after this position has all later events.
+    position: String,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "{T}Row")]
+struct Row<T> {
+    key: String,
+    value: T,
+}
+
+impl Gateway {
+    /// Adds `GET /TYPE/state`, which returns a whole actor, or the default value if it does not exist.
+    pub fn state<A: Actor + JsonSchema>(self) -> Self {
+        let read = async |call: Call| {
+            let (state, position) = call.system.actor::<A>(call.key()).state().await?;
+            ok(&State { state, position: position.to_string() })
+        };
+        self.with(
+            Route::new([A::NAME, "state"], "Reads an actor.", &[KEY], read)
+                .returns::<State<A>>(200, "Its state."),
+        )
+    }
+
+    /// Adds `/TYPE/QUERY`, which returns one actor's answer. It is a `GET` if `Q` is a unit struct, and otherwise a
+    /// `POST` with `Q` as its body.
+    ///
+    /// # Panics
+    /// If [`Actor::reads`] does not declare the query.
+    pub fn query<A, Q>(self) -> Self
+    where
+        A: ActorQuery<Q, Answer: JsonSchema>,
+        Q: Serialize + DeserializeOwned + JsonSchema + Send + 'static,
+    {
+        assert_declared(A::reads().has_query::<Q>(), A::NAME, A::QUERY);
+        let read =
+            async |call: Call| ok(&call.system.actor::<A>(call.key()).query::<Q>(call.json()?).await?);
+        let route = Route::new([A::NAME, A::QUERY], "Queries an actor.", &[KEY], read);
+        self.with(route.takes::<Q>().returns::<A::Answer>(200, "The answer."))
+    }
+
+    /// Adds `/TYPE/INDEX`, which returns a page of an index, with each actor's answer to a [query](Self::query). It
+    /// takes no key, and reveals all actors in the index.
+    ///
+    /// # Panics
+    /// If [`Actor::reads`] does not declare the index and the query.
+    pub fn find<I, Q>(self) -> Self
+    where
+        I: Index<Actor: ActorQuery<Q, Answer: JsonSchema>>,
+        Q: Serialize + DeserializeOwned + JsonSchema + Send + 'static,
+    {
+        let (type_name, query, reads) = (<I::Actor>::NAME, <I::Actor>::QUERY, <I::Actor>::reads());
+        assert_declared(reads.has_index::<I>(), type_name, I::NAME);
+        assert_declared(reads.has_query::<Q>(), type_name, query);
+        let read = move |call: Call| async move {
+            let mut range = TextRange::default();
+            range.equals = call.values.all(EQUALS).map(String::from).collect();
+            [range.from, range.below, range.prefix] =
+                [FROM, BELOW, PREFIX].map(|it| call.values.get(it).map(String::from));
+            let listing =
+                call.system.find_by_name(type_name, I::NAME, range).limit(call.values.number(LIMIT)?);
+            let page =
+                listing.after(call.parsed::<Cursor>(AFTER)?).query_by_name(query, call.json::<Q>()?).await?;
+            let rows = page.rows.into_iter().map(|(key, value)| Ok(Row { key, value: value.decode()? }));
+            ok(&Page::<<I::Actor as ActorQuery<Q>>::Answer> {
+                rows: rows.collect::<Result<_, ActorError>>()?,
+                next: page.next.map(|cursor| cursor.to_string()),
+                position: page.position.to_string(),
+            })
+        };
+        let parts = Vec::from_iter(KeyPart::all_of::<I::Key>().iter().map(KeyPart::to_string)).join(", ");
+        let summary = format!("Lists actors by an index, whose key is: {parts}.");
+        let route =
+            Route::new([type_name, I::NAME], &summary, &[EQUALS, FROM, BELOW, PREFIX, AFTER, LIMIT], read);
+        self.with(route.takes::<Q>().returns::<Page<<I::Actor as ActorQuery<Q>>::Answer>>(200, "One page."))
+    }
+}
+
+fn assert_declared(is_declared: bool, type_name: &str, name: &str) {
+    assert!(is_declared, "the type {type_name:?} does not declare {name:?}: add it to its `reads`");
+}

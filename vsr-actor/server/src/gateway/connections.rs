@@ -1,0 +1,153 @@
+//! The connections of the gateway: their number, their timeouts and their end.
+
+use crate::tls::{Tls, refuse};
+use axum::{Router, http::StatusCode};
+use hyper::server::conn::http1;
+use hyper_util::{
+    rt::{TokioIo, TokioTimer},
+    service::TowerToHyperService,
+};
+use std::time::Duration;
+use tokio::{
+    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy, sink},
+    net::{TcpListener, TcpStream},
+    sync::watch,
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+use tokio_io_timeout::TimeoutWriter;
+use tracing::{debug, warn};
+use vsr_gateway::Problem;
+
+/// How long a connection may be idle, take for its headers, or leave an answer unread.
+const TIMEOUT: Duration = Duration::from_secs(30);
+const HEADER_BYTES_MAX: usize = 32 << 10;
+
+/// The time for requests in flight at a shutdown. Streams and long polls are cut off then.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How many connections beyond the limit are told so at once. Further ones wait to be accepted.
+const REFUSALS_MAX: usize = 32;
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// How much of a refused request is still read, and for how long.
+const LINGER_BYTES_MAX: u64 = 64 << 20;
+const LINGER: Duration = Duration::from_secs(2);
+
+type Stop = watch::Receiver<bool>;
+
+pub(super) async fn serve(
+    listener: TcpListener,
+    tls: Option<Tls>,
+    router: Router,
+    places: usize,
+    mut stop: Stop,
+) {
+    let (mut open, mut refused, mut is_failing) = (JoinSet::new(), JoinSet::new(), false);
+    loop {
+        let accepted = tokio::select! {
+            biased;
+            _ = stop.changed() => break,
+            Some(_) = open.join_next() => continue,
+            Some(_) = refused.join_next() => continue,
+            accepted = listener.accept(), if open.len() < places || refused.len() < REFUSALS_MAX => accepted,
+        };
+        let was_failing = std::mem::replace(&mut is_failing, accepted.is_err());
+        match accepted {
+            Ok((stream, _)) if open.len() < places => {
+                _ = open.spawn(connection(stream, tls.clone(), router.clone(), stop.clone()))
+            }
+            Ok((stream, _)) => _ = refused.spawn(timeout(LINGER, turn_away(stream, tls.clone()))),
+            Err(error) => {
+                if !was_failing {
+                    warn!(%error, "cannot accept connections at the gateway; retrying");
+                }
+                sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    }
+    drop(listener);
+    _ = timeout(SHUTDOWN_TIMEOUT, async { while open.join_next().await.is_some() {} }).await;
+}
+
+async fn turn_away(stream: TcpStream, tls: Option<Tls>) -> std::io::Result<()> {
+    let message = "the gateway has too many connections: retry, or raise --http-connections";
+    let answer = whole_response(StatusCode::SERVICE_UNAVAILABLE, "unavailable", message);
+    let Some(tls) = tls else { return refuse(stream, &answer).await };
+    close(tls.accept(stream, &answer).await?, &answer).await
+}
+
+async fn connection(stream: TcpStream, tls: Option<Tls>, router: Router, stop: Stop) {
+    // Nagle's algorithm would delay an event that closely follows another.
+    _ = stream.set_nodelay(true);
+    let Some(tls) = tls else { return answer_all(stream, router, stop).await };
+    let needs_tls =
+        whole_response(StatusCode::BAD_REQUEST, "bad-request", "this port requires TLS: use https://");
+    match tls.accept(stream, &needs_tls).await {
+        Ok(stream) => answer_all(stream, router, stop).await,
+        Err(error) => debug!(%error, "a connection at the gateway was refused"),
+    }
+}
+
+async fn answer_all(stream: impl AsyncRead + AsyncWrite, router: Router, mut stop: Stop) {
+    let mut stream = TimeoutWriter::new(stream);
+    stream.set_timeout(Some(TIMEOUT));
+    let mut connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(TIMEOUT)
+        .max_buf_size(HEADER_BYTES_MAX)
+        .serve_connection(TokioIo::new(Box::pin(stream)), TowerToHyperService::new(router));
+    let ended = tokio::select! {
+        ended = &mut connection => ended,
+        _ = stop.changed() => {
+            std::pin::Pin::new(&mut connection).graceful_shutdown();
+            return drop(connection.await);
+        }
+    };
+    let (parts, mut last_words) = (connection.into_parts(), Vec::new());
+    if ended.is_err_and(|error| error.is_timeout()) && !parts.read_buf.is_empty() {
+        let message = format!("the headers did not arrive within {TIMEOUT:?}: send the request again");
+        last_words = whole_response(StatusCode::REQUEST_TIMEOUT, "timeout", &message);
+    }
+    _ = timeout(LINGER, close(parts.io.into_inner(), &last_words)).await;
+}
+
+/// Closing a socket with unread data resets the connection, and the client would lose the answer.
+async fn close(mut stream: impl AsyncRead + AsyncWrite + Unpin, last_words: &[u8]) -> std::io::Result<()> {
+    stream.write_all(last_words).await?;
+    _ = stream.shutdown().await;
+    copy(&mut stream.take(LINGER_BYTES_MAX), &mut sink()).await.map(drop)
+}
+
+/// Returns the answer for a connection whose request was not parsed.
+fn whole_response(status: StatusCode, code: &'static str, message: &str) -> Vec<u8> {
+    let body = serde_json::json!(Problem::new(status, code, message)).to_string();
+    let retry = if status.is_server_error() { "retry-after: 1\r\n" } else { "" };
+    let headers = format!("content-type: application/json\r\ncontent-length: {}\r\n{retry}", body.len());
+    format!("HTTP/1.1 {status}\r\n{headers}connection: close\r\n\r\n{body}").into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::duplex;
+
+    /// Sends bytes, and reads nothing until the server has given up.
+    async fn answer_to(request: &str) -> String {
+        let ((mut client, server), (_running, stop)) = (duplex(4 * HEADER_BYTES_MAX), watch::channel(false));
+        client.write_all(request.as_bytes()).await.expect("it has room");
+        let router = Router::new().fallback(async || "x".repeat(1 << 20));
+        timeout(2 * TIMEOUT, answer_all(server, router, stop)).await.expect("the connection ends");
+        let mut answer = String::new();
+        client.read_to_string(&mut answer).await.map(|_| answer).expect("text")
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn idle_slow_and_stalled_clients_are_disconnected() {
+        assert_eq!(answer_to("").await, "");
+        assert!(answer_to("GET / HTTP/1.1\r\nHost").await.starts_with("HTTP/1.1 408"));
+        let long = format!("GET / HTTP/1.1\r\nCookie: {}", "x".repeat(2 * HEADER_BYTES_MAX));
+        assert!(answer_to(&long).await.starts_with("HTTP/1.1 431"));
+        assert_eq!(answer_to("GET / HTTP/1.1\r\n\r\n").await.len(), 4 * HEADER_BYTES_MAX);
+    }
+}

@@ -1,0 +1,194 @@
+//! The file that grants routes and keys to tokens. It has only their hashes.
+
+use ring::digest::{SHA256, digest};
+use serde::Deserialize;
+use std::{
+    collections::HashMap,
+    fs,
+    path::PathBuf,
+    sync::{Arc, PoisonError, RwLock},
+    time::Duration,
+};
+use tracing::{error, info, warn};
+use vsr_actor::pki::{Reloaded, keep_reloading};
+use vsr_gateway::{Access, Gateway, Problem};
+
+const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
+const NAME_BYTES_MAX: usize = 128;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct File {
+    token: Vec<Grant>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+struct Grant {
+    name: String,
+    sha256: String,
+    /// Routes that take a key.
+    #[serde(default)]
+    routes: Vec<String>,
+    #[serde(default)]
+    key_prefixes: Vec<String>,
+    /// Routes that reveal all actors of a type.
+    #[serde(default)]
+    listings: Vec<String>,
+}
+
+/// By the hash of their token.
+type Grants = HashMap<String, Vec<Grant>>;
+
+pub(super) struct Tokens {
+    path: PathBuf,
+    gateway: Gateway,
+    /// The text that was last accepted, and its grants.
+    current: RwLock<(Option<String>, Grants)>,
+}
+
+impl Tokens {
+    pub(super) fn read(path: PathBuf, gateway: &Gateway) -> Result<Arc<Self>, String> {
+        let tokens = Self { path, gateway: gateway.clone(), current: RwLock::default() };
+        tokens.reload().map(|_| Arc::new(tokens))
+    }
+
+    /// Returns whether the file has changed.
+    fn reload(&self) -> Result<bool, String> {
+        let invalid = |reason| format!("cannot use the --http-tokens file {}: {reason}", self.path.display());
+        let text = fs::read_to_string(&self.path).map_err(|error| invalid(error.to_string()))?;
+        if self.current.read().unwrap_or_else(PoisonError::into_inner).0.as_ref() == Some(&text) {
+            return Ok(false);
+        }
+        let grants = parse(&text, &self.gateway).map_err(invalid)?;
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) = (Some(text), grants);
+        Ok(true)
+    }
+
+    pub(super) async fn keep_reloaded(self: Arc<Self>) {
+        let report = |reloaded: Reloaded| {
+            if reloaded.is_renewed {
+                info!("the gateway has reloaded its tokens");
+            }
+            if let Some(reason) = reloaded.new_reason {
+                error!("the gateway's earlier tokens stay valid: {reason}");
+            }
+        };
+        keep_reloading(RELOAD_INTERVAL, move || self.reload(), report).await;
+    }
+
+    /// Returns the caller's name.
+    pub(super) fn authorize(&self, access: &Access) -> Result<String, Problem> {
+        // The time of the lookup depends only on the hash, which reveals nothing about a valid token.
+        let hash = digest(&SHA256, access.bearer_token()?.as_bytes());
+        let digits = hash.as_ref().iter().flat_map(|byte| [byte >> 4, byte & 15]);
+        let hash: String = digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect();
+        let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
+        let grants = current
+            .1
+            .get(&hash)
+            .ok_or_else(|| Problem::unauthenticated("the token is unknown or was revoked"))?;
+        let has_route = |patterns: &[String]| patterns.iter().any(|pattern| matches(pattern, &access.route));
+        let allows = |grant: &&Grant| match &access.key {
+            Some(key) => has_route(&grant.routes) && grant.key_prefixes.iter().any(|it| key.starts_with(it)),
+            None => has_route(&grant.listings),
+        };
+        grants.iter().find(allows).map(|grant| grant.name.clone()).ok_or_else(|| {
+            let (route, what) =
+                (&access.route, access.key.as_ref().map_or("as a listing", |_| "with this key"));
+            Problem::forbidden(format!("the token has no grant for {route} {what}"))
+        })
+    }
+}
+
+fn matches(pattern: &str, route: &str) -> bool {
+    pattern.strip_suffix('*').map_or(pattern == route, |start| route.starts_with(start))
+}
+
+fn parse(text: &str, gateway: &Gateway) -> Result<Grants, String> {
+    // The parser's own text quotes the line, into which a token may have been pasted.
+    let File { token } = toml::from_str(text).map_err(|error| {
+        let before = text.bytes().take(error.span().map_or(0, |span| span.start));
+        format!("line {}: {}", before.filter(|byte| *byte == b'\n').count() + 1, error.message())
+    })?;
+    let mut grants = Grants::new();
+    for grant in token {
+        grant.check(gateway).map_err(|reason| format!("the token {:?}: {reason}", grant.name))?;
+        let same = grants.entry(grant.sha256.to_ascii_lowercase()).or_default();
+        if let Some(other) = same.first().filter(|other| other.name != grant.name) {
+            return Err(format!(
+                "{:?} and {:?} have the same token: give each its own",
+                other.name, grant.name
+            ));
+        }
+        same.push(grant);
+    }
+    Ok(grants)
+}
+
+impl Grant {
+    fn check(&self, gateway: &Gateway) -> Result<(), String> {
+        if !(1..=NAME_BYTES_MAX).contains(&self.name.len()) {
+            return Err(format!("its name must have 1 to {NAME_BYTES_MAX} bytes"));
+        }
+        if self.sha256.len() != 64 || !self.sha256.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+            return Err("sha256 must be the 64 digits that `printf %s TOKEN | sha256sum` prints".into());
+        }
+        if !self.routes.is_empty() && self.key_prefixes.is_empty() {
+            return Err(
+                r#"it has routes but no keys: add key-prefixes, or `key-prefixes = [""]` for all"#.into()
+            );
+        }
+        if !self.listings.is_empty() && !self.key_prefixes.iter().all(String::is_empty) {
+            return Err(
+                "listings reveal all keys, whatever key-prefixes says: remove them, or grant them in a \
+                        second [[token]] with the same name and hash"
+                    .into(),
+            );
+        }
+        for (field, patterns, takes_key) in
+            [("routes", &self.routes, true), ("listings", &self.listings, false)]
+        {
+            let known =
+                Vec::from_iter(gateway.routes().filter(|it| it.1 == takes_key).map(|(route, _)| route));
+            // Only a warning, so that a rollback can start with the file of a later release.
+            for pattern in
+                patterns.iter().filter(|pattern| !known.iter().any(|route| matches(pattern, route)))
+            {
+                warn!(
+                    token = self.name,
+                    pattern,
+                    "a grant matches none of the gateway's {field}: {}",
+                    known.join(", ")
+                );
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_from_windows_works_and_each_mistake_is_named() {
+        let entry = |name: &str| format!("[[token]]\nname = '{name}'\nsha256 = '{}'\n", "A".repeat(64));
+        let parsed = |text: &str| parse(text, &Gateway::new(""));
+        let saved = format!("\u{feff}{}", entry("ada").repeat(2).replace('\n', "\r\n"));
+        assert_eq!(parsed(&saved).map(|grants| grants[&"a".repeat(64)].len()), Ok(2));
+        assert_eq!(parsed("token = []").map(|grants| grants.len()), Ok(0));
+        for (text, expected) in [
+            (String::new(), "missing field `token`"),
+            (entry("ada") + "token = 'secret'", "line 4: unknown field `token`"),
+            (entry("ada").replace("AA'", "secret'"), "64 digits"),
+            (entry("ada") + "routes = ['*']", "add key-prefixes"),
+            (entry("ada") + "listings = ['*']\nkey-prefixes = ['ada/']", "reveal all keys"),
+            (entry("ada") + &entry("bob"), "the same token"),
+            (entry(""), "its name"),
+        ] {
+            let error = parsed(&text).err().unwrap_or_default();
+            assert!(error.contains(expected) && !error.contains("secret"), "{text}: {error}");
+        }
+    }
+}

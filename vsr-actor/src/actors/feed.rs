@@ -1,0 +1,235 @@
+//! Brings the events of one actor type into a database, each exactly once.
+//!
+//! Apply each [batch](FeedBatch) in one transaction that also moves the stored cursor:
+//!
+//! ```no_run
+//! use vsr_actor::actors::{doc_example::Account, feed::*, prelude::*};
+//!
+//! # async fn load_cursor() -> String { String::new() }
+//! # async fn apply(_: FeedBatch<Account>) -> bool { true }
+//! async fn run(system: ActorSystem) -> Result<(), Box<dyn std::error::Error>> {
+//!     loop {
+//!         let mut feed = system.feed::<Account>(load_cursor().await.parse()?);
+//!         // `apply` starts with `UPDATE cursor SET at = $to WHERE at = $from`. If that matches no row, another
+//!         // feeder was faster, so it rolls back and returns false.
+//!         while apply(feed.next().await?).await {}
+//!     }
+//! }
+//! ```
+
+use super::{
+    ActorError, ActorSystem, PAGE_MAX, Position, Publish,
+    connection::{Commits, READ_INTERVAL, is_temporary},
+    read::Read,
+    reads::{Cursor, InvalidCursor, Page},
+    state::{
+        events::{Batch, Event, Filter},
+        keys,
+    },
+    watch::read_events,
+};
+use std::{
+    fmt,
+    str::FromStr,
+    time::{Duration, SystemTime},
+};
+use tokio::time::{Instant, sleep, timeout};
+
+/// How often a feed without events moves its cursor, or tries to reach the group again.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// How far a database has followed a feed. Store its text form, which has only digits, letters, `-` and `.`.
+///
+/// The default, whose text is empty, starts with the first event.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FeedCursor {
+    position: Position,
+    /// During a copy, its last actor. The database has all actors up to that one as of `position`.
+    copied: Option<Cursor>,
+}
+
+/// One transaction of a feed. It may have no items, and then only keeps the cursor from becoming too old.
+#[non_exhaustive]
+pub struct FeedBatch<A: Publish> {
+    /// The cursor that the database must have before.
+    pub from: FeedCursor,
+    /// The cursor that it has afterwards.
+    pub to: FeedCursor,
+    /// The items, in order.
+    pub items: Vec<FeedItem<A, A::Event>>,
+}
+
+/// One change for the database.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum FeedItem<A, E> {
+    /// An actor has published an event.
+    #[non_exhaustive]
+    Event {
+        /// The actor's key.
+        key: String,
+        /// The event.
+        event: E,
+        /// It is unique, also across restores.
+        position: Position,
+        /// See [`Watch::time`](super::Watch::time).
+        time: Option<SystemTime>,
+    },
+    /// Events are missing, because they have expired or the group was restored. A copy of all actors follows, so delete
+    /// all rows, or mark them as stale.
+    Reset,
+    /// The state of an actor, which replaces its rows. Exactly the events that it does not contain will follow.
+    #[non_exhaustive]
+    Actor {
+        /// The actor's key.
+        key: String,
+        /// Its state.
+        state: A,
+    },
+    /// The copy is complete. Delete the rows that are still stale.
+    Copied,
+}
+
+/// The batches that keep a database up to date with the actors of one type.
+pub struct EventFeed<A> {
+    system: ActorSystem,
+    commits: Commits,
+    /// The end of the last batch, and when that was returned.
+    cursor: FeedCursor,
+    returned_at: Instant,
+    /// There is no event of this type between the cursor and this position.
+    scanned: Position,
+    /// The next actors of a copy. They wait until the earlier ones have reached the same position.
+    page: Option<Page<(String, A)>>,
+}
+
+type Items<A> = Vec<FeedItem<A, <A as Publish>::Event>>;
+
+impl ActorSystem {
+    /// Returns the [feed](crate::actors::feed) of one actor type, from a stored cursor on.
+    #[must_use]
+    pub fn feed<A: Publish>(&self, cursor: FeedCursor) -> EventFeed<A> {
+        let (commits, scanned) = (Commits::new(self.connection.clone()), cursor.position);
+        EventFeed { system: self.clone(), commits, cursor, returned_at: Instant::now(), scanned, page: None }
+    }
+}
+
+impl<A: Publish> EventFeed<A> {
+    /// Waits for the next batch. While the group cannot be reached, it logs warnings and keeps trying. This method is
+    /// cancel safe.
+    ///
+    /// # Errors
+    /// An error that waiting does not end, such as an event that is [`Unreadable`](ActorError::Unreadable) for this
+    /// binary. The feed stays where it is, and skips nothing.
+    pub async fn next(&mut self) -> Result<FeedBatch<A>, ActorError> {
+        loop {
+            match self.step().await {
+                Ok(Some((items, to))) => {
+                    (self.returned_at, self.scanned) = (Instant::now(), to.position);
+                    return Ok(FeedBatch {
+                        from: std::mem::replace(&mut self.cursor, to.clone()),
+                        to,
+                        items,
+                    });
+                }
+                Ok(None) => {}
+                Err(error) if is_temporary(&error) => {
+                    tracing::warn!(target: "vsr::actors", %error, "a feed cannot reach the group, and keeps trying");
+                    sleep(INTERVAL).await;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    async fn step(&mut self) -> Result<Option<(Items<A>, FeedCursor)>, ActorError> {
+        let system = &self.system;
+        let page_after =
+            |cursor: Option<Cursor>| system.find_all::<A>().limit(PAGE_MAX).after(cursor).states();
+        let copied = self.cursor.copied.clone();
+        if copied.is_some() && self.page.is_none() {
+            self.page = Some(page_after(copied.clone()).await?);
+        }
+        let read = Read::Events { after: Some(self.scanned), filter: Filter::Type(A::NAME.into()) };
+        let Some(Batch { events, through, head, .. }) = read_events(&*system.connection, read).await? else {
+            self.page = None;
+            let first = page_after(None).await?;
+            crate::observe::count_watch_reset();
+            return Ok(Some(with_page(vec![FeedItem::Reset], first)));
+        };
+        // After a restore, the page may be from a history that this one does not continue.
+        if self.page.take_if(|page| page.position.era != head.era).is_some() {
+            return Ok(None);
+        }
+        let position = self.page.as_ref().map_or(through, |page| page.position.min(through));
+        let order = |key: &str| keys::of_actor(A::NAME, key);
+        let last = copied.as_ref().map(|cursor| order(&String::from_utf8_lossy(&cursor.0)));
+        let is_copied = |event: &Event| last.as_ref().is_none_or(|last| order(event.actor.key()) <= *last);
+        let mut items = Vec::new();
+        for (position, event) in events.iter().filter(|(at, event)| *at <= position && is_copied(event)) {
+            let (key, time) = (event.actor.key().into(), event.system_time());
+            items.push(FeedItem::Event { key, event: event.bytes.decode()?, position: *position, time });
+        }
+        if let Some(page) = self.page.take_if(|page| page.position == position) {
+            return Ok(Some(with_page(items, page)));
+        }
+        if !items.is_empty() || position != self.cursor.position && self.returned_at.elapsed() >= INTERVAL {
+            return Ok(Some((items, FeedCursor { position, copied })));
+        }
+        self.scanned = position;
+        if through == head {
+            sleep(READ_INTERVAL).await;
+            _ = timeout(INTERVAL, self.commits.next()).await;
+        }
+        Ok(None)
+    }
+}
+
+fn with_page<A: Publish>(mut items: Items<A>, page: Page<(String, A)>) -> (Items<A>, FeedCursor) {
+    items.extend(page.rows.into_iter().map(|(key, state)| FeedItem::Actor { key, state }));
+    items.extend(page.next.is_none().then_some(FeedItem::Copied));
+    (items, FeedCursor { position: page.position, copied: page.next })
+}
+
+/// Starts a feed without the events up to this position.
+impl From<Position> for FeedCursor {
+    fn from(position: Position) -> Self {
+        Self { position, copied: None }
+    }
+}
+
+impl fmt::Display for FeedCursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self.position, &self.copied) {
+            (Position::START, None) => Ok(()),
+            (position, None) => write!(f, "{position}"),
+            (position, Some(copied)) => write!(f, "{position}.{copied}"),
+        }
+    }
+}
+
+impl FromStr for FeedCursor {
+    type Err = InvalidCursor;
+
+    fn from_str(text: &str) -> Result<Self, InvalidCursor> {
+        let (position, copied) = text.split_once('.').map_or((text, None), |(at, rest)| (at, Some(rest)));
+        let cursor = Self {
+            position: position.parse().unwrap_or_default(),
+            copied: copied.map(str::parse).transpose()?,
+        };
+        // Databases compare the text, so another spelling would never match.
+        if cursor.to_string() == text { Ok(cursor) } else { Err(InvalidCursor) }
+    }
+}
+
+impl<A: Publish> fmt::Debug for FeedBatch<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "FeedBatch({} items to {})", self.items.len(), self.to)
+    }
+}
+
+impl<A> fmt::Debug for EventFeed<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("EventFeed").field(&self.cursor).finish()
+    }
+}

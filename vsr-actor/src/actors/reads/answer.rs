@@ -1,0 +1,172 @@
+//! Reads a page of actors at a replica. The application's code runs off the replica's task.
+
+use super::{catalog::Catalog, range::Range};
+use crate::{
+    actors::{
+        ActorId, Encoded, Failure, PAGE_MAX, Position,
+        limits::{PAGE_BYTES, at_most},
+        state::{
+            State,
+            indexes::{FAILED, LISTED},
+            keys, layers,
+            record::ActorRecord,
+            scans,
+        },
+        types::ActorType,
+    },
+    encoding::on_disk::Reading,
+};
+use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
+use vsr_disk::Bytes;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(in crate::actors) struct Search {
+    pub(in crate::actors) type_name: SmolStr,
+    pub(in crate::actors) source: Source,
+    pub(in crate::actors) select: Select,
+    pub(in crate::actors) after: Option<Encoded>,
+    pub(in crate::actors) limit: usize,
+}
+
+/// Which actors a page has.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(in crate::actors) enum Source {
+    /// It need not exist.
+    One(SmolStr),
+    All,
+    Index(SmolStr, Range),
+}
+
+/// What a page has of each actor.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(in crate::actors) enum Select {
+    Key,
+    State,
+    Query(SmolStr, Encoded),
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(in crate::actors) struct Rows {
+    pub(in crate::actors) rows: Vec<(String, Encoded)>,
+    pub(in crate::actors) next: Option<Encoded>,
+    pub(in crate::actors) position: Position,
+}
+
+/// The keys of actors, each with the cursor behind it, and whether more follow.
+type Candidates = Reading<Result<(Vec<(SmolStr, Bytes)>, bool), Failure>>;
+
+impl Search {
+    pub(in crate::actors) fn start(
+        self,
+        state: &State,
+        catalog: &Catalog,
+        actor_type: &'static ActorType,
+    ) -> Result<Reading<Result<Rows, Failure>>, Failure> {
+        if !(1..=PAGE_MAX).contains(&self.limit) {
+            return Err(Failure::InvalidRead { reason: format!("the limit must be from 1 to {PAGE_MAX}") });
+        }
+        let (version, position, limits) = (state.head.version, state.head.history.head(), state.head.limits);
+        let query = match &self.select {
+            Select::Query(name, query) => {
+                at_most("message_bytes_max", query.len() as u64, limits.message_bytes_max)?;
+                let run = catalog.types.get(actor_type.name).and_then(|it| it.queries.get(name.as_str()));
+                Some((*run.ok_or_else(|| Failure::UnknownQuery { name: name.to_string() })?, query.clone()))
+            }
+            Select::Key | Select::State => None,
+        };
+        let value_of = move |record: &ActorRecord<'_>| {
+            let Some((run, query)) = &query else { return (actor_type.current_state)(record, version) };
+            let answer = run(record, version, query)?;
+            at_most("state_bytes_max", answer.len() as u64, limits.state_bytes_max).map(|()| answer)
+        };
+        let (candidates, store, below) =
+            (self.candidates(state, catalog)?, state.store.clone(), state.below.clone());
+        Ok(Reading::later(move || {
+            let (candidates, has_more) = match candidates.wait()? {
+                Ok(candidates) => candidates,
+                Err(failure) => return Ok(Err(failure)),
+            };
+            let (mut rows, mut bytes, mut last) = (Vec::new(), 0, None);
+            for (key, cursor) in candidates {
+                if rows.len() == self.limit || bytes >= PAGE_BYTES {
+                    return Ok(Ok(Rows { rows, next: last, position }));
+                }
+                let actor = ActorId { key, type_name: self.type_name.clone() };
+                let mut value = Encoded(Bytes::default());
+                if !matches!(self.select, Select::Key) {
+                    let stored = layers::record(&store, below.as_ref(), &actor).wait()?;
+                    let record = stored.as_deref().map_or_else(ActorRecord::default, ActorRecord::of);
+                    value = match value_of(&record) {
+                        Ok(value) => value,
+                        Err(failure) => return Ok(Err(failure)),
+                    };
+                    bytes += actor.key.len() + record.state.len().max(value.len());
+                }
+                rows.push((actor.key.into(), value));
+                last = Some(Encoded(cursor));
+            }
+            Ok(Ok(Rows { rows, next: last.filter(|_| has_more), position }))
+        }))
+    }
+
+    fn candidates(&self, state: &State, catalog: &Catalog) -> Result<Candidates, Failure> {
+        match &self.source {
+            Source::One(key) => Ok(Reading::Now(Ok((vec![(key.clone(), Bytes::default())], false)))),
+            Source::All => {
+                let after =
+                    self.after.as_ref().map(|it| keys::text(it).ok_or_else(foreign_cursor)).transpose()?;
+                let (from, limits) = ((self.type_name.clone(), after), (self.limit, PAGE_BYTES));
+                Ok(scans::actor_keys(&state.store, state.below.as_ref(), from, limits).map(
+                    |(found, has_more)| {
+                        Ok((found.iter().map(|key| (key.clone(), key.as_bytes().into())).collect(), has_more))
+                    },
+                ))
+            }
+            Source::Index(name, range) => self.in_index(state, catalog, name, range),
+        }
+    }
+
+    fn in_index(
+        &self,
+        state: &State,
+        catalog: &Catalog,
+        name: &str,
+        range: &Range,
+    ) -> Result<Candidates, Failure> {
+        let (name, declared) = (name.to_owned(), catalog.indexes_of(&self.type_name));
+        let Some(index) = declared.iter().map(|it| &it.definition).find(|it| it.name == name) else {
+            return Err(Failure::UnknownIndex { name });
+        };
+        let (start, end) = range.bounds(&index.key)?;
+        let [mut start, end, failed, listed] =
+            [&start[..], &end, &[FAILED], &[LISTED]].map(|bound| keys::in_index(index.id, bound));
+        if let Some(after) = &self.after {
+            if !after.starts_with(&listed) {
+                return Err(foreign_cursor());
+            }
+            start = start.max(keys::after(after.to_vec()));
+        }
+        let indexes = &state.head.indexes;
+        // A new group has not defined its indexes yet.
+        if !state.store.totals.actors.contains_key(&self.type_name) {
+            Ok(Reading::Now(Ok((Vec::new(), false))))
+        } else if !state.has_results {
+            Err(Failure::needs_format_2("an index"))
+        } else if !indexes.is_ready(&self.type_name, index) {
+            Err(Failure::IndexNotReady { name })
+        } else if indexes.counts(index.id)[usize::from(FAILED)] > 0 {
+            let key_of = |found: Vec<(SmolStr, _)>| found.iter().map(|(key, _)| key.as_str()).collect();
+            Ok(state
+                .index_entries(failed..listed, 1)
+                .map(move |it| Err(Failure::IndexFailed { name, key: key_of(it) })))
+        } else {
+            // One entry beyond the limit shows that another page follows.
+            Ok(state.index_entries(start..end, self.limit + 1).map(|found| Ok((found, false))))
+        }
+    }
+}
+
+fn foreign_cursor() -> Failure {
+    Failure::InvalidRead { reason: "the cursor is from another listing: start without one".into() }
+}

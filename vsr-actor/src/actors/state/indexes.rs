@@ -1,0 +1,154 @@
+//! The stored form of the application's [indexes](crate::actors::reads).
+//!
+//! Each actor's record lists its entries, and the table of entries has exactly those. So any binary can remove them,
+//! whichever code has computed them. After the definitions have changed, one *pass* over the actors of a type fills new
+//! indexes, corrects changed ones and empties removed ones.
+
+use crate::actors::reads::{IndexStats, KeyPart};
+use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    iter,
+};
+
+/// The byte behind the id in an entry. An actor for which `keys` has failed has one entry without a key.
+pub(in crate::actors) const FAILED: u8 = 0;
+pub(in crate::actors) const LISTED: u8 = 1;
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(in crate::actors) struct Definition {
+    pub(in crate::actors) id: u64,
+    pub(in crate::actors) name: SmolStr,
+    pub(in crate::actors) revision: u32,
+    pub(in crate::actors) key: Vec<KeyPart>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(in crate::actors) struct TypeDefinition {
+    /// The version to which the actors are upgraded before they are indexed.
+    pub(in crate::actors) version: u32,
+    pub(in crate::actors) indexes: Vec<Definition>,
+}
+
+/// The indexes of one binary.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(in crate::actors) struct Definitions {
+    /// A hash of `types`, or 0 if there are none.
+    pub(in crate::actors) fingerprint: u64,
+    pub(in crate::actors) types: BTreeMap<SmolStr, TypeDefinition>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(in crate::actors) struct Pass {
+    /// The last actor that was visited.
+    pub(in crate::actors) after: Option<SmolStr>,
+    visited: u64,
+    /// The indexes that cannot be read before its end.
+    unfilled: BTreeSet<u64>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(in crate::actors) struct Indexes {
+    /// Those of the binary that has written the last result.
+    pub(in crate::actors) definitions: Definitions,
+    /// By the name of the type.
+    pub(in crate::actors) passes: BTreeMap<SmolStr, Pass>,
+    /// The numbers of failed and of listed entries, by the id of their index.
+    counts: BTreeMap<u64, [u64; 2]>,
+}
+
+impl Indexes {
+    /// Begins a pass for each type whose definition changes.
+    pub(in crate::actors) fn define(&mut self, new: &Definitions) {
+        let old = std::mem::replace(&mut self.definitions, new.clone());
+        for name in old.types.keys().chain(new.types.keys()) {
+            let (old, new) = (old.types.get(name), new.types.get(name));
+            if old != new {
+                let mut unfilled = self.passes.remove(name).unwrap_or_default().unfilled;
+                let indexes = new.into_iter().flat_map(|it| &it.indexes);
+                unfilled.extend(
+                    indexes.filter(|it| old.is_none_or(|old| !old.indexes.contains(it))).map(|it| it.id),
+                );
+                self.passes.insert(name.clone(), Pass { unfilled, ..Pass::default() });
+            }
+        }
+    }
+
+    /// Moves a pass behind an actor, or ends it.
+    pub(in crate::actors) fn advance(&mut self, type_name: &str, last: Option<&str>, visited: u64) {
+        match self.passes.get_mut(type_name).zip(last) {
+            Some((pass, last)) => (pass.after, pass.visited) = (Some(last.into()), pass.visited + visited),
+            None => _ = self.passes.remove(type_name),
+        }
+    }
+
+    pub(in crate::actors) fn count(&mut self, entry: &[u8], is_added: bool) {
+        let Some((id, [mark, ..])) = entry.split_first_chunk() else { return };
+        let counts = self.counts.entry(u64::from_be_bytes(*id)).or_default();
+        let count = &mut counts[usize::from(*mark != FAILED)];
+        *count = count.saturating_add_signed(if is_added { 1 } else { -1 });
+        if *counts == [0; 2] {
+            self.counts.remove(&u64::from_be_bytes(*id));
+        }
+    }
+
+    pub(in crate::actors) fn counts(&self, id: u64) -> [u64; 2] {
+        self.counts.get(&id).copied().unwrap_or_default()
+    }
+
+    /// Returns whether all actors are listed as this definition says.
+    pub(in crate::actors) fn is_ready(&self, type_name: &str, index: &Definition) -> bool {
+        self.definitions.types.get(type_name).is_some_and(|it| it.indexes.contains(index))
+            && self.passes.get(type_name).is_none_or(|pass| !pass.unfilled.contains(&index.id))
+    }
+
+    pub(in crate::actors) fn stats(&self) -> Vec<IndexStats> {
+        let all = self.definitions.types.iter().flat_map(|(name, it)| iter::repeat(name).zip(&it.indexes));
+        let mut stats = Vec::from_iter(all.map(|(type_name, index)| {
+            let [failed_actors, entries] = self.counts(index.id);
+            IndexStats {
+                actor_type: type_name.to_string(),
+                name: index.name.to_string(),
+                key: index.key.clone(),
+                is_ready: self.is_ready(type_name, index),
+                visited: self.passes.get(type_name).map(|pass| pass.visited),
+                entries,
+                failed_actors,
+            }
+        }));
+        stats.sort_by(|one, other| (&one.actor_type, &one.name).cmp(&(&other.actor_type, &other.name)));
+        stats
+    }
+}
+
+pub(in crate::actors) fn id_of(type_name: &str, index: &str) -> u64 {
+    vsr_core::checksum(&[type_name.as_bytes(), &[u8::MAX], index.as_bytes()].concat())
+}
+
+/// Appends an entry to the list in a record, behind its length.
+pub(in crate::actors) fn put_entry(id: u64, mark: u8, key: &[u8], list: &mut Vec<u8>) {
+    list.extend(((size_of_val(&id) + 1 + key.len()) as u16).to_be_bytes());
+    list.extend(id.to_be_bytes());
+    list.push(mark);
+    list.extend(key);
+}
+
+/// Iterates over the list in a record, which is sorted.
+pub(in crate::actors) fn entries_in(mut list: &[u8]) -> impl Iterator<Item = &[u8]> {
+    iter::from_fn(move || {
+        let (length, rest) = list.split_first_chunk()?;
+        let entry;
+        (entry, list) = rest.split_at_checked(u16::from_be_bytes(*length).into())?;
+        Some(entry)
+    })
+}
+
+/// Iterates over the entries that only the first of two lists has.
+pub(in crate::actors) fn difference<'a>(list: &'a [u8], other: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
+    let mut others = entries_in(other).peekable();
+    entries_in(list).filter(move |entry| {
+        while others.next_if(|other| other < entry).is_some() {}
+        others.peek() != Some(entry)
+    })
+}
