@@ -46,8 +46,9 @@ pub trait Engine: Send + Sync {
     /// If the value cannot be read. Damage is never reported as a missing key or as an older value.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError>;
 
-    /// Returns the records from this key on, as they are now. While the scan exists, it keeps their space in use.
-    fn scan(&self, from: &[u8]) -> Scan;
+    /// Returns the records from one key on and before another, as they are now. While the scan exists, it keeps their
+    /// space in use.
+    fn scan(&self, from: &[u8], end: Option<&[u8]>) -> Scan;
 
     /// Stores all changes or none, and returns once they would survive a power cut. If compaction has fallen
     /// behind, it waits for that first.

@@ -24,12 +24,13 @@ impl Engine for MemoryEngine {
         Ok(self.records().get(key).cloned())
     }
 
-    fn scan(&self, from: &[u8]) -> Scan {
+    fn scan(&self, from: &[u8], end: Option<&[u8]>) -> Scan {
         let (records, mut start) = (self.records().clone(), Bound::Included(Bytes::from(from)));
+        let end = end.map(Bytes::from);
         Box::new(iter::from_fn(move || {
             let (key, value) = records.range::<Bytes, _>((start.as_ref(), Bound::Unbounded)).next()?;
             start = Bound::Excluded(key.clone());
-            Some(Ok((key.clone(), value.clone())))
+            end.as_ref().is_none_or(|end| key < end).then(|| Ok((key.clone(), value.clone())))
         }))
     }
 

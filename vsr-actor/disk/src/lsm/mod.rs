@@ -12,6 +12,7 @@ use files::Files;
 use lsm_tree::{AbstractTree, AnyTree, Guard, SeqNo, compaction::Leveled};
 use std::{
     array, fmt,
+    ops::Bound,
     path::PathBuf,
     sync::{Arc, Mutex, PoisonError, RwLock, Weak},
 };
@@ -126,13 +127,21 @@ impl Engine for LsmEngine {
         self.read(|tree| Ok(tree.get(key, NEWEST)?.map(|value| Bytes::from(&*value))))
     }
 
-    fn scan(&self, from: &[u8]) -> Scan {
+    fn scan(&self, from: &[u8], end: Option<&[u8]>) -> Scan {
+        if end.is_some_and(|end| end <= from) {
+            return Box::new(std::iter::empty());
+        }
         let (files, shared) = (self.files.clone(), Arc::new(Mutex::new(None::<Scan>)));
         // `lsm-tree` panics at a bound that cannot be a key.
         let (start, from) = (&from[..from.len().min(KEY_BYTES_MAX)], Bytes::from(from));
+        let start = if start.is_empty() { Bound::Unbounded } else { Bound::Included(start) };
+        let end = match end {
+            Some(end) if end.len() > KEY_BYTES_MAX => Bound::Included(&end[..KEY_BYTES_MAX]),
+            Some(end) => Bound::Excluded(end),
+            None => Bound::Unbounded,
+        };
         let opened = self.read(|tree| {
-            let records =
-                if start.is_empty() { tree.iter(NEWEST, None) } else { tree.range(start.., NEWEST, None) };
+            let records = tree.range::<&[u8], _>((start, end), NEWEST, None);
             let records = records.map(move |record| match record.into_inner() {
                 Ok((key, value)) => Ok((Bytes::from(&*key), Bytes::from(&*value))),
                 Err(error) => Err(files.error(error)),

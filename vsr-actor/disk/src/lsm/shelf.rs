@@ -117,8 +117,8 @@ impl Engine for Locked {
         self.engine.get(key)
     }
 
-    fn scan(&self, from: &[u8]) -> Scan {
-        self.engine.scan(from)
+    fn scan(&self, from: &[u8], end: Option<&[u8]>) -> Scan {
+        self.engine.scan(from, end)
     }
 
     fn commit(&self, changes: &mut dyn Iterator<Item = Change>) -> Result<(), EngineError> {

@@ -107,10 +107,11 @@ impl Current {
     }
 
     /// Has no deletions.
-    fn scan(&self, from: &[u8]) -> Changes<'static, EngineError> {
-        let stored = self.engine.as_ref().map(|engine| engine.scan(from)).into_iter().flatten();
+    fn scan(&self, from: &[u8], end: Option<&[u8]>) -> Changes<'static, EngineError> {
+        let stored = self.engine.as_ref().map(|engine| engine.scan(from, end)).into_iter().flatten();
         let (pending, ledger) = (self.pending.clone().unwrap_or_default(), self.ledger.clone());
-        let indexes = pending.partition_point(|(key, _)| key[..] < *from)..pending.len();
+        let index_of = |bound: &[u8]| pending.partition_point(|(key, _)| key[..] < *bound);
+        let indexes = index_of(from)..end.map_or(pending.len(), index_of);
         let stored = Box::new(stored.map(|record| record.map(|(key, value)| (key, Some(value)))));
         Box::new(merge(indexes.map(move |at| pending[at].clone()), stored).filter(
             move |record| match record {
@@ -259,27 +260,31 @@ impl Records {
     fn open_scan(
         &self,
         from: &[u8],
+        end: Option<&[u8]>,
         view: u64,
     ) -> Result<(Arc<Current>, Changes<'static, EngineError>), ReadError> {
         loop {
             let current = self.current(view)?;
-            let scan = current.scan(from);
+            let scan = current.scan(from, end);
             if self.newest.load(SeqCst) <= current.number {
                 return Ok((current, scan));
             }
         }
     }
 
-    /// Returns the ledger, and the records from this key on. They end after an error.
+    /// Returns the ledger, and the records from one key on and before another. They end after an error. Without
+    /// `end`, finding the next record could mean reading millions that have expired or were deleted.
     ///
     /// # Errors
     /// See [`ReadError`].
     pub fn scan(
         self: &Arc<Self>,
         from: &[u8],
+        end: &[u8],
         view: u64,
     ) -> Result<(Arc<Ledger>, Changes<'static, ReadError>), ReadError> {
-        let (current, scan) = self.open_scan(from, view)?;
+        let (current, scan) = self.open_scan(from, Some(end), view)?;
+        let end = Bytes::from(end);
         let (records, number, mut scan) = (self.clone(), current.number, Some(scan));
         let (mut resume_at, mut last, mut attempts) = (Bytes::from(from), None::<Bytes>, 1);
         let resuming = iter::from_fn(move || {
@@ -296,7 +301,7 @@ impl Records {
                     return Some(Err(records.fail(error)));
                 }
                 resume_at = last.take().map_or(resume_at.clone(), |key| [&key[..], &[0]].concat().into());
-                match records.open_scan(&resume_at, number) {
+                match records.open_scan(&resume_at, Some(&end), number) {
                     Ok((_, again)) => scan = Some(again),
                     Err(error) => return Some(Err(error)),
                 }
@@ -311,7 +316,7 @@ impl Records {
     /// # Errors
     /// If the view is outdated.
     pub fn scan_all(self: &Arc<Self>, view: u64) -> Result<(u64, Arc<Ledger>, Verified), ReadError> {
-        let (current, scan) = self.open_scan(&FIRST_KEY, view)?;
+        let (current, scan) = self.open_scan(&FIRST_KEY, None, view)?;
         let (records, expected, mut sum, mut scan) =
             (self.clone(), current.ledger.total(), Sum::default(), Some(scan));
         let verified = iter::from_fn(move || {

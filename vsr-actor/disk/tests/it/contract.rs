@@ -26,7 +26,10 @@ fn reads_see_the_last_commit_and_scans_their_own_whenever_compaction_runs() {
         for number in 1..=40 {
             HISTORY.commit(engine, number).unwrap();
             let from = key(random.u32(..HISTORY.keys));
-            scans.push((engine.scan(&from), HISTORY.after(number).split_off(&from)));
+            scans.push((engine.scan(&from, None), HISTORY.after(number).split_off(&from)));
+            let end = key(random.u32(..HISTORY.keys));
+            let within = HISTORY.after(number).into_iter().filter(|(key, _)| (&from..&end).contains(&key));
+            scans.push((engine.scan(&from, Some(&end)), within.collect()));
             if random.bool() {
                 engine.compact(&Expired::default()).unwrap();
             }
@@ -74,7 +77,13 @@ fn the_shortest_and_longest_keys_and_values_are_kept() {
         }
         let too_long = vec![7; KEY_BYTES_MAX + 1];
         assert_eq!((engine.get(&[]).unwrap(), engine.get(&too_long).unwrap()), (None, None));
-        assert!(engine.scan(&too_long).map(|record| record.unwrap().0).eq([[8].into()]));
+        assert!(engine.scan(&too_long, None).map(|record| record.unwrap().0).eq([[8].into()]));
+        let count = |from: &[u8], end: &[u8]| engine.scan(from, Some(end)).map(Result::unwrap).count();
+        assert_eq!([count(&[], &too_long), count(&[], &too_long[1..]), count(&[], &[])], [2, 1, 0]);
+        assert_eq!(
+            [count(&[8], &[8]), count(&[9], &[0]), count(&too_long, &[&too_long[..], &[0]].concat())],
+            [0; 3]
+        );
     });
 }
 

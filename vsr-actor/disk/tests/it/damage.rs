@@ -120,7 +120,7 @@ fn compaction_does_not_hide_damage_and_a_scan_ends_at_it() {
     let engine = LsmEngine::open(&sample.directory, CACHE).unwrap();
     (6..=9).for_each(|number| HISTORY.commit(&engine, number).unwrap());
     assert!(matches!(engine.compact(&Expired::default()), Err(EngineError::Damaged { .. })));
-    assert!(matches!(engine.scan(&[]).collect::<Vec<_>>()[..], [Err(EngineError::Damaged { .. })]));
+    assert!(matches!(engine.scan(&[], None).collect::<Vec<_>>()[..], [Err(EngineError::Damaged { .. })]));
     fs::write(file, bytes).unwrap();
     compact_fully(&engine, &Expired::default());
     assert_eq!(HISTORY.check(&engine), 9);
@@ -134,7 +134,7 @@ fn an_engine_that_cannot_be_opened_again_after_a_failed_write_fails_its_reads() 
     let engine = LsmEngine::create(&path, 0).unwrap();
     fs::remove_dir_all(&path).unwrap();
     engine.commit(&mut [change].into_iter()).unwrap_err();
-    for error in [engine.get(&key(1)).unwrap_err(), engine.scan(b"").next().unwrap().unwrap_err()] {
+    for error in [engine.get(&key(1)).unwrap_err(), engine.scan(b"", None).next().unwrap().unwrap_err()] {
         assert!(matches!(error, EngineError::Io { .. } | EngineError::Damaged { .. }), "{error}");
     }
 }

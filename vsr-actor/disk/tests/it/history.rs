@@ -60,7 +60,7 @@ pub(crate) fn last_number(engine: &dyn Engine) -> u32 {
 }
 
 pub(crate) fn scanned(engine: &dyn Engine) -> Result<Records, EngineError> {
-    engine.scan(&[]).collect()
+    engine.scan(&[], None).collect()
 }
 
 pub(crate) fn compact_fully(engine: &dyn Engine, expired: &Expired) {

@@ -115,7 +115,7 @@ fn a_view_that_lacks_the_newest_checkpoint_reads_nothing() {
         (Some(value(3)), None)
     );
     assert_eq!(records.get(&key(1, 0), 2), Err(ReadError::Outdated));
-    assert_eq!(records.scan(&[1], 2).err(), Some(ReadError::Outdated));
+    assert_eq!(records.scan(&[1], &[2], 2).err(), Some(ReadError::Outdated));
 }
 
 /// Lets a test act between a read of the engine and its return, and hides a record from scans.
@@ -162,10 +162,12 @@ impl Engine for Hooked<Arc<dyn Engine>> {
         read
     }
 
-    fn scan(&self, from: &[u8]) -> Scan {
+    fn scan(&self, from: &[u8], end: Option<&[u8]>) -> Scan {
         let hidden = self.1.hidden.lock().unwrap().clone();
         Box::new(
-            self.0.scan(from).filter(move |record| record.as_ref().ok().map(|it| &it.0) != hidden.as_ref()),
+            self.0
+                .scan(from, end)
+                .filter(move |record| record.as_ref().ok().map(|it| &it.0) != hidden.as_ref()),
         )
     }
 

@@ -14,7 +14,7 @@ fn overwritten_records_are_freed_once_no_scan_needs_them() {
     HISTORY.commit(&engine, 1).unwrap();
     let one_copy = bytes_in(&directory);
     (2..=8).for_each(|number| HISTORY.commit(&engine, number).unwrap());
-    let scan = engine.scan(&[]);
+    let scan = engine.scan(&[], None);
     compact_fully(&engine, &Expired::default());
     assert!(bytes_in(&directory) > 6 * one_copy);
     drop(scan);
@@ -28,7 +28,7 @@ fn a_failed_commit_leaves_no_file_and_ends_the_scans() {
     let directory = parent.path().join("records");
     let engine = LsmEngine::create(&directory, CACHE).unwrap();
     HISTORY.commit(&engine, 1).unwrap();
-    let (before, mut scan) = (files(&directory.join("tables")), engine.scan(&[]));
+    let (before, mut scan) = (files(&directory.join("tables")), engine.scan(&[], None));
     // The next manifest cannot be created.
     fs::create_dir(directory.join("v2")).unwrap();
     assert!(matches!(HISTORY.commit(&engine, 2), Err(EngineError::Io { .. })));
@@ -45,7 +45,7 @@ fn a_scan_that_outlives_its_engine_deletes_no_file_of_the_next() {
     let directory = parent.path().join("records");
     let engine = LsmEngine::create(&directory, CACHE).unwrap();
     (0..3).for_each(|number| engine.commit(&mut [(key(number), Some([].into()))].into_iter()).unwrap());
-    let (scan, mut expired) = (engine.scan(&[]), Expired::default());
+    let (scan, mut expired) = (engine.scan(&[], None), Expired::default());
     expired.ranges.push(key(0)..key(3));
     compact_fully(&engine, &expired);
     drop(engine);

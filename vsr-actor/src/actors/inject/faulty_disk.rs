@@ -81,12 +81,14 @@ impl Engine for FaultyEngine {
         self.1.read().and_then(|()| self.0.get(key))
     }
 
-    fn scan(&self, from: &[u8]) -> Scan {
+    fn scan(&self, from: &[u8], end: Option<&[u8]>) -> Scan {
         let faults = self.1.clone();
         // A scan that is resumed after a fault has no other, because it may have to skip many expired records.
         let is_resumed = faults.run.swap(0, Relaxed) > 0;
         Box::new(
-            self.0.scan(from).map(move |record| if is_resumed { record } else { faults.read().and(record) }),
+            self.0
+                .scan(from, end)
+                .map(move |record| if is_resumed { record } else { faults.read().and(record) }),
         )
     }
 

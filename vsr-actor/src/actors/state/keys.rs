@@ -119,6 +119,12 @@ pub(super) fn is_event_through(key: &[u8], last: Position) -> bool {
     matches!(key[0], EVENTS | EVENTS_BY_ACTOR) && position_in(key) <= Some(last)
 }
 
+/// Returns the lowest key behind all that start with `prefix`, whose last byte is a table or the end of a text.
+pub(super) fn end_of(mut prefix: Vec<u8>) -> Vec<u8> {
+    *prefix.last_mut().expect("a prefix starts with its table") += 1;
+    prefix
+}
+
 /// Returns the lowest key behind `key`.
 pub(in crate::actors) fn after(mut key: Vec<u8>) -> Vec<u8> {
     key.push(0);

@@ -25,11 +25,7 @@ impl Below {
         prefix: Vec<u8>,
         from: &[u8],
     ) -> Result<(Arc<Ledger>, Changes<'static, ReadError>), ReadError> {
-        let (ledger, records) = self.records.scan(from, self.number)?;
-        let is_within = move |record: &Result<vsr_disk::Change, _>| {
-            record.as_ref().map_or(true, |(key, _)| key.starts_with(&prefix))
-        };
-        Ok((ledger, Box::new(records.take_while(is_within))))
+        self.records.scan(from, &keys::end_of(prefix), self.number)
     }
 
     fn stores<'a>(&'a self, newest: &'a Store) -> impl Iterator<Item = &'a Store> {
@@ -176,7 +172,7 @@ impl State {
             );
         };
         Reading::later(move || {
-            let stored: Changes<'_, _> = below.scan(vec![keys::INDEXES], &start)?.1;
+            let stored: Changes<'_, _> = below.records.scan(&start, &end, below.number)?.1;
             let all =
                 below.stores(&store).fold(stored, |older, store| merge(entry_changes(store, &start), older));
             let within = all.take_while(|record| record.as_ref().map_or(true, |(key, _)| key[..] < end[..]));

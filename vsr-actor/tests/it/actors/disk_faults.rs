@@ -26,6 +26,7 @@ enum Fault {
     ReadsHang,
     /// Each read takes a millisecond.
     Slow,
+    NoCompaction,
 }
 
 #[derive(Debug, Default)]
@@ -107,9 +108,9 @@ impl Engine for Faulty<Arc<dyn Engine>> {
         if fault == Fault::Unreadable { Err(failed()) } else { self.0.get(key) }
     }
 
-    fn scan(&self, from: &[u8]) -> Scan {
+    fn scan(&self, from: &[u8], end: Option<&[u8]>) -> Scan {
         let control = self.1.clone();
-        Box::new(self.0.scan(from).inspect(move |_| _ = control.scanned.fetch_add(1, Relaxed)))
+        Box::new(self.0.scan(from, end).inspect(move |_| _ = control.scanned.fetch_add(1, Relaxed)))
     }
 
     fn commit(&self, changes: &mut dyn Iterator<Item = Change>) -> Result<(), EngineError> {
@@ -118,7 +119,7 @@ impl Engine for Faulty<Arc<dyn Engine>> {
     }
 
     fn compact(&self, expired: &Expired) -> Result<bool, EngineError> {
-        self.0.compact(expired)
+        if *self.1.fault.lock().unwrap() == Fault::NoCompaction { Ok(false) } else { self.0.compact(expired) }
     }
 }
 
@@ -305,4 +306,24 @@ async fn a_page_of_large_actors_scans_few_more_than_it_returns() {
     let page = system.find_all::<Probe>().limit(1000).states().await.unwrap();
     let (rows, scanned) = (page.rows.len() as u64, disks[0].scanned.load(Relaxed));
     assert!(page.next.is_some() && scanned <= 3 * rows, "{scanned} records were scanned for {rows} rows");
+}
+
+/// The keys of an import expire together, and a quiet group may not compact them for a long time.
+#[tokio::test(start_paused = true)]
+async fn timers_and_listings_do_not_read_the_expired_records_behind_their_own() {
+    let Group { disks, system, .. } = &Group::start(1, config()).await;
+    disks[0].set(Fault::NoCompaction);
+    system.limit(|it| it.idempotency_retention = 10 * SECOND).await;
+    for number in 0..1000 {
+        system.probe("ada").with_idempotency_key(number.to_string()).request(vec![]).await.unwrap();
+    }
+    system.run("bob", [timer("t", 120_000, [Note(1)])]).await;
+    sleep(60 * SECOND).await;
+    pass_checkpoints(system).await;
+    disks[0].scanned.store(0, Relaxed);
+    sleep(61 * SECOND).await;
+    pass_checkpoints(system).await;
+    assert_eq!(system.notes("bob").await, [1]);
+    assert_eq!(system.list::<Probe>(None).await.unwrap().len(), 2);
+    assert!(disks[0].scanned.load(Relaxed) < 20, "{:?}", disks[0].scanned);
 }
