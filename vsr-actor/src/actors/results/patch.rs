@@ -17,6 +17,9 @@ const BLOCK: usize = 16;
 /// After this many new bytes in a row, a range is searched in the whole old record.
 const NEAR_BYTES: usize = 64;
 
+/// That search hashes the whole old record, which is not worth it for a shorter rest, as after an append to a journal.
+const REST_BYTES_MIN: usize = 128;
+
 #[derive(Serialize, Deserialize)]
 struct Piece<'a> {
     #[serde(serialize_with = "as_bytes")]
@@ -44,7 +47,9 @@ pub(in crate::actors) fn write(old: &[u8], new: &[u8], into: &mut Vec<u8>) -> bo
         let has_block = |start: &usize| old.get(*start..).is_some_and(|rest| rest.starts_with(block));
         let found = near.into_iter().find(has_block).or_else(|| {
             let index = || old.chunks_exact(BLOCK).zip((0..old.len()).step_by(BLOCK)).rev().collect();
-            (at - done >= NEAR_BYTES).then(|| blocks.get_or_insert_with(index).get(block).copied())?
+            let is_worthwhile =
+                at - done >= NEAR_BYTES && (blocks.is_some() || new.len() - at >= REST_BYTES_MIN);
+            is_worthwhile.then(|| blocks.get_or_insert_with(index).get(block).copied())?
         });
         let Some(start) = found else {
             at += 1;

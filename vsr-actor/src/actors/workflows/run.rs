@@ -10,6 +10,7 @@ use crate::actors::{
     Actor, ActorContext, ActorId, Encoded, Failure, Position, Publish,
     execution::repeats::compare,
     reads::Reads,
+    state::record::as_bytes,
     value::{append, encoded_checked},
 };
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
@@ -192,9 +193,13 @@ impl<W> fmt::Debug for Run<W> {
 /// The journal comes first, so that a patch keeps it in place.
 impl Serialize for Stored {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        #[derive(Serialize)]
+        #[serde(transparent)]
+        struct Raw<'a>(#[serde(serialize_with = "as_bytes")] &'a [u8]);
+
         let mut progress = Vec::with_capacity(128);
         append(&self.progress, &mut progress);
-        (FORMAT, Encoded(self.journal[..].into()), Encoded(progress.into())).serialize(serializer)
+        (FORMAT, Raw(&self.journal), Raw(&progress)).serialize(serializer)
     }
 }
 
