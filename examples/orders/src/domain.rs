@@ -52,6 +52,8 @@ impl Actor for Product {
         let count = u64::from(count);
         match message {
             Stock::Add { cents, .. } => (self.stocked, self.cents) = (self.stocked + count, cents),
+            Stock::Reserve(0) => return Err("the count must be at least 1".into()),
+            Stock::Reserve(_) if self.stocked == 0 => return Err("no such product".into()),
             Stock::Reserve(_) if self.taken + count > self.stocked => return Err("sold out".into()),
             Stock::Reserve(_) => self.taken += count,
             Stock::Release(_) => self.taken = self.taken.saturating_sub(count),

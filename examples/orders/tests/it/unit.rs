@@ -72,3 +72,13 @@ async fn a_subscription_whose_key_is_used_again_does_not_count_the_old_orders() 
     }
     assert_eq!(shipped, shop.stats().await.unwrap().workflows["order"].completed);
 }
+
+#[test]
+fn a_product_says_why_it_refuses_a_reservation() {
+    let mut pen = vsr_actor::actors::TestActor::<Product>::new("pen");
+    assert_eq!(pen.request(Stock::Reserve(1)).unwrap(), Err("no such product".into()));
+    pen.request(Stock::Add { count: 1, cents: 250 }).unwrap().unwrap();
+    assert_eq!(pen.request(Stock::Reserve(0)).unwrap(), Err("the count must be at least 1".into()));
+    assert_eq!(pen.request(Stock::Reserve(2)).unwrap(), Err("sold out".into()));
+    assert_eq!(pen.request(Stock::Reserve(1)).unwrap(), Ok(250));
+}

@@ -125,7 +125,7 @@ pub(in crate::actors) async fn answer(system: &ActorSystem, stats: &Stats, reque
                     Some("It is stuck, and undoes its work once its code matches again.")
                 }
                 (Change::Cancel, _) if is_failing => Some(
-                    "It waits for a step that keeps failing. `workflows show` has the effect for `effects discard`.",
+                    "It waits for a step that is being retried. If that cannot succeed, `workflows show` has its effect for `effects discard`.",
                 ),
                 (Change::Retry, WorkflowStatus::Running) => {
                     Some("It was not stuck. To end the backoff of a step, use `effects retry`.")
