@@ -1,4 +1,4 @@
-//! Runs all benchmarks, each in a separate process, and writes the results and plots that are committed.
+//! Writes the results and plots that are committed. Each benchmark runs in a separate process.
 
 use crate::plot;
 use std::{path::PathBuf, process::Command};

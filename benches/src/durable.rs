@@ -76,7 +76,7 @@ fn print(results: &Results, options: &Options, absent: &[Absent]) {
 
 /// Starts a system once, and runs all loads on it.
 async fn measure(system: &System, round: usize, options: &Options) -> Result<Vec<Measured>, String> {
-    let directory = options.places.fresh()?;
+    let directory = options.places.disk.fresh()?;
     let running = Running::start(system, directory.path()).await?;
     let mut all = Vec::new();
     for count in &options.loads.clients {

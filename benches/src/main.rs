@@ -73,9 +73,11 @@ enum Command {
     /// A backup of one `actors` measurement.
     #[command(hide = true)]
     ActorsBackup(actors::Backup),
-    /// Actors on disk, deployed in the same way: tens of millions of them, restarts, a backup, a lost disk, and
-    /// idempotency keys. With the defaults it takes about an hour, and needs 60 GB.
+    /// Actors on disk, deployed in the same way: tens of millions of them, restarts, a backup and a lost disk.
+    /// With the defaults it takes about an hour, and needs 60 GB.
     ActorsOnDisk(actors::disk::Options),
+    /// Calls with a new idempotency key each, deployed in the same way: their rate and memory over ten minutes.
+    IdempotencyKeys(actors::disk::KeyOptions),
     /// Workflows, deployed in the same way: against Restate if it is installed, with long journals, and asleep.
     Workflows(actors::workflows::Options),
     /// Indexes, deployed in the same way: their cost for calls, and pages among ten million actors.
@@ -109,7 +111,7 @@ enum Command {
     CatchUp(catch_up::Options),
     /// The machine itself: CPU and disk latencies, and stalls under load.
     Machine(machine::Options),
-    /// Runs all benchmarks, and writes the results and plots for docs/performance.
+    /// Runs the benchmarks whose results and plots are in docs/performance, and writes those.
     All(all::Options),
     /// Draws the results of earlier runs as SVG.
     Plot(plot::Options),
@@ -131,6 +133,9 @@ fn main() -> ExitCode {
         Command::ActorsOnce(options) => actors::once::run(&options).map_err(|error| error.to_string()),
         Command::ActorsBackup(options) => actors::backup(&options).map_err(|error| error.to_string()),
         Command::ActorsOnDisk(options) => actors::disk::run(&options).map_err(|error| error.to_string()),
+        Command::IdempotencyKeys(options) => {
+            actors::disk::run_keys(&options).map_err(|error| error.to_string())
+        }
         Command::Workflows(options) => actors::workflows::run(&options).map_err(|error| error.to_string()),
         Command::Indexes(options) => actors::indexes::run(&options).map_err(|error| error.to_string()),
         Command::Gateway(options) => actors::gateway::run(&options).map_err(|error| error.to_string()),

@@ -27,24 +27,33 @@ pub(crate) struct Loads {
     pub(crate) connections: usize,
 }
 
-/// The paths of a server benchmark.
+/// The disk of a server benchmark.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Places {
+pub(crate) struct Disk {
     /// The directory for the servers' data. Its disk is the one that is measured.
     #[arg(long, default_value = ".")]
     directory: PathBuf,
+}
+
+impl Disk {
+    /// Creates a temporary directory for one start of a system.
+    pub(crate) fn fresh(&self) -> Result<TempDir, String> {
+        tempfile::tempdir_in(&self.directory)
+            .map_err(|error| format!("cannot create a directory in {}: {error}", self.directory.display()))
+    }
+}
+
+/// The paths of a server benchmark whose results can be stored.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Places {
+    #[command(flatten)]
+    pub(crate) disk: Disk,
     /// Write the results to this file as JSON.
     #[arg(long)]
     json: Option<PathBuf>,
 }
 
 impl Places {
-    /// Creates a temporary directory for one start of a system.
-    pub(crate) fn fresh(&self) -> Result<TempDir, String> {
-        tempfile::tempdir_in(&self.directory)
-            .map_err(|error| format!("cannot create a directory in {}: {error}", self.directory.display()))
-    }
-
     /// Writes the results if `--json` was given.
     pub(crate) fn write(&self, results: &Results) -> Result<(), String> {
         self.json.as_ref().map_or(Ok(()), |path| results.write(path))

@@ -54,7 +54,7 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
 
 /// Starts a system once, and runs all loads on it.
 async fn measure(system: &System, round: usize, options: &Options) -> Result<Vec<Measured>, String> {
-    let directory = options.places.fresh()?;
+    let directory = options.places.disk.fresh()?;
     let running = Running::start(system, directory.path()).await?;
     running.fill().await?;
     let mut all = Vec::new();

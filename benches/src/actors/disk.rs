@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     group::{said, seconds},
-    options::Places,
+    options::Disk,
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -41,14 +41,20 @@ const STEADY_RATE: u32 = 3000;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
-    /// Number of actors of 130 bytes, or 0 to skip all that needs them. A restart is also measured at a tenth.
+    /// Number of actors of 130 bytes. A restart is also measured at a tenth.
     #[arg(long, default_value_t = 50_000_000)]
     actors: u64,
-    /// How long calls with a new idempotency key each are made, or 0 to skip that.
-    #[arg(long, default_value_t = 600.0)]
-    key_seconds: f64,
     #[command(flatten)]
-    places: Places,
+    disk: Disk,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct KeyOptions {
+    /// How long the calls with keys are made.
+    #[arg(long, default_value_t = 600.0)]
+    seconds: f64,
+    #[command(flatten)]
+    disk: Disk,
 }
 
 pub(super) type Orders = Actors<Order>;
@@ -195,20 +201,21 @@ impl Shop {
 }
 
 pub(crate) fn run(options: &Options) -> Fallible<()> {
+    measure(many_actors(options.disk.fresh()?.path(), options.actors.max(10 * HOT_SET)))
+}
+
+/// It needs a process of its own, because the allocator keeps the memory of an earlier primary.
+pub(crate) fn run_keys(options: &KeyOptions) -> Fallible<()> {
+    measure(keys(options.disk.fresh()?.path(), seconds(options.seconds)?))
+}
+
+fn measure(benchmark: impl Future<Output = Fallible<()>>) -> Fallible<()> {
     println!(
         "{}\n3 processes, TCP, FileLog, default settings; the first also has the callers",
         Machine::this()
     );
     // Not spawned: questions to the backups block, and must not hold up a worker thread.
-    Runtime::new()?.block_on(async {
-        if options.actors > 0 {
-            many_actors(options.places.fresh()?.path(), options.actors.max(10 * HOT_SET)).await?;
-        }
-        if options.key_seconds > 0.0 {
-            keys(options.places.fresh()?.path(), seconds(options.key_seconds)?).await?;
-        }
-        Ok(())
-    })
+    Runtime::new()?.block_on(benchmark)
 }
 
 async fn many_actors(directory: &Path, count: u64) -> Fallible<()> {

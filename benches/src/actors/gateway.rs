@@ -7,7 +7,7 @@ use super::{
     replicas::Replicas,
     restate::Http,
 };
-use crate::options::Places;
+use crate::options::Disk;
 use axum::serve::ListenerExt;
 use serde_json::json;
 use std::{path::Path, time::Duration};
@@ -32,7 +32,7 @@ pub(crate) struct Options {
     #[command(flatten)]
     restate: Restate,
     #[command(flatten)]
-    places: Places,
+    disk: Disk,
 }
 
 struct Customer(Http);
@@ -61,7 +61,7 @@ async fn rate(directory: &Path) -> Fallible<f64> {
     Ok(figures.operations as f64 / figures.seconds)
 }
 
-pub(crate) fn run(Options { rounds, restate, places }: &Options) -> Fallible<()> {
+pub(crate) fn run(Options { rounds, restate, disk }: &Options) -> Fallible<()> {
     println!(
         "{}\n3 processes, TCP, FileLog, default settings; the first has the gateway and the callers",
         Machine::this()
@@ -69,13 +69,13 @@ pub(crate) fn run(Options { rounds, restate, places }: &Options) -> Fallible<()>
     let has_restate = restate.check().inspect_err(|reason| println!("Restate is skipped: {reason}")).is_ok();
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
     for _ in 0..*rounds {
-        ours.push(Runtime::new()?.block_on(rate(places.fresh()?.path()))?);
+        ours.push(Runtime::new()?.block_on(rate(disk.fresh()?.path()))?);
         if has_restate {
             theirs.push(restate.rate(
                 Subject::RestateCalls,
                 (ACTORS, CALLERS),
                 ROUND,
-                places.fresh()?.path(),
+                disk.fresh()?.path(),
             )?);
         }
     }

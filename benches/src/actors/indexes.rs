@@ -5,7 +5,7 @@ use super::{
     measurement::wait,
     replicas::Replicas,
 };
-use crate::{group::said, options::Places};
+use crate::{group::said, options::Disk};
 use serde::{Deserialize, Serialize};
 use std::{path::Path, time::Duration};
 use tokio::{runtime::Runtime, task::JoinSet};
@@ -33,7 +33,7 @@ pub(crate) struct Options {
     #[arg(long, default_value_t = 10_000_000)]
     actors: u64,
     #[command(flatten)]
-    places: Places,
+    disk: Disk,
 }
 
 pub(super) type Tickets = Actors<(Ticket<false>, Ticket<true>)>;
@@ -163,7 +163,7 @@ pub(crate) fn run(options: &Options) -> Fallible<()> {
 }
 
 async fn calls(options: &Options) -> Fallible<()> {
-    let directories = [options.places.fresh()?, options.places.fresh()?];
+    let directories = [options.disk.fresh()?, options.disk.fresh()?];
     let (regular, indexed) =
         (group::<false>(directories[0].path(), FEW).await?, group::<true>(directories[1].path(), FEW).await?);
     for moves in 0..=2 {
@@ -182,7 +182,7 @@ async fn calls(options: &Options) -> Fallible<()> {
 }
 
 async fn pages(options: &Options, count: u64) -> Fallible<()> {
-    let directories = [options.places.fresh()?, options.places.fresh()?];
+    let directories = [options.disk.fresh()?, options.disk.fresh()?];
     let (large, small) = (
         group::<true>(directories[0].path(), count).await?,
         group::<true>(directories[1].path(), FEW).await?,

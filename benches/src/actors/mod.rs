@@ -204,7 +204,7 @@ impl Options {
             ("clients", self.clients.to_string()),
             ("seconds", seconds.to_string()),
         ];
-        let directory = self.places.fresh()?;
+        let directory = self.places.disk.fresh()?;
         let mut arguments =
             vec!["actors-once".to_owned(), format!("--directory={}", directory.path().display())];
         arguments.extend(parameters.iter().map(|(name, value)| format!("--{name}={value}")));

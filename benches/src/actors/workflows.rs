@@ -5,7 +5,7 @@ use super::{
     measurement::{Restate, Subject, wait},
     replicas::Replicas,
 };
-use crate::{group::said, options::Places};
+use crate::{group::said, options::Disk};
 use serde::{Deserialize, Serialize};
 use std::{
     path::Path,
@@ -51,7 +51,7 @@ pub(crate) struct Options {
     #[command(flatten)]
     restate: Restate,
     #[command(flatten)]
-    places: Places,
+    disk: Disk,
 }
 
 pub(super) type Chains = Actors<Run<Chain>>;
@@ -160,7 +160,7 @@ pub(crate) fn run(options: &Options) -> Fallible<()> {
             lengths(options).await?;
         }
         if options.sleepers > 0 {
-            sleepers(options.places.fresh()?.path(), options.sleepers).await?;
+            sleepers(options.disk.fresh()?.path(), options.sleepers).await?;
         }
         Ok(())
     })
@@ -171,14 +171,14 @@ async fn rates(options: &Options) -> Fallible<()> {
         options.restate.check().inspect_err(|reason| println!("Restate is skipped: {reason}")).is_ok();
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
     for _ in 0..options.rounds {
-        let directory = options.places.fresh()?;
+        let directory = options.disk.fresh()?;
         let group = Group::start(directory.path(), STEPS).await?;
         let (figures, _) =
             callers::run_during(vec![group.starter.clone(); CALLERS], WARM_UP, wait(ROUND), None).await?;
         ours.push(figures.operations as f64 / figures.seconds);
         group.finish().await?;
         if has_restate {
-            let directory = options.places.fresh()?;
+            let directory = options.disk.fresh()?;
             theirs.push(options.restate.rate(
                 Subject::RestateWorkflows,
                 (2, CALLERS),
@@ -202,7 +202,7 @@ async fn lengths(options: &Options) -> Fallible<()> {
     let mut costs = [10, 100, 1000].map(|steps| (steps, Vec::new(), Vec::new()));
     for _ in 0..options.rounds {
         for (steps, rates, micros) in &mut costs {
-            let directory = options.places.fresh()?;
+            let directory = options.disk.fresh()?;
             let mut group = Group::start(directory.path(), *steps).await?;
             let before = group.replicas.cpu_seconds()?;
             rates.push(CHAIN_STEPS as f64 / group.run_each(CHAINS, CHAIN_STEPS / CHAINS / *steps).await?);

@@ -74,7 +74,7 @@ async fn measure(
     options: &Options,
 ) -> Result<Vec<Measured>, String> {
     let wrong = |error: String| format!("{system}, {preset}: {error}");
-    let directory = options.places.fresh()?;
+    let directory = options.places.disk.fresh()?;
     let mut group = Group::start(system, directory.path(), timers).await?;
     let mut all = Vec::new();
     for round in 1..=options.times {
