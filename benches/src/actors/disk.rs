@@ -185,6 +185,17 @@ impl Shop {
         Ok((took + begun.elapsed()).as_secs_f64())
     }
 
+    /// Waits until compaction has ended, so that it does not slow down the next measurement.
+    async fn settle(&mut self) -> Fallible<()> {
+        loop {
+            let before = self.replicas.cpu_seconds()?;
+            sleep(Duration::from_secs(1)).await;
+            if self.replicas.cpu_seconds()? - before < 0.25 {
+                return Ok(());
+            }
+        }
+    }
+
     fn print_memory(&mut self) -> Fallible<()> {
         let samples = self.replicas.samples()?;
         let (now, peak) = (samples.map(|it| it.resident_mib.round()), samples.map(|it| it.peak_mib.round()));
@@ -229,6 +240,10 @@ async fn many_actors(directory: &Path, count: u64) -> Fallible<()> {
             orders.end
         );
         shop.print_memory()?;
+        if orders.end == count {
+            // Before the restart, after which a replica scans all its records for minutes.
+            hot_set(&mut shop, directory).await?;
+        }
         println!(
             "  serving {:.2} s after kill -9, target at most 5, and twice that for a tenth",
             shop.restart(|| Ok(())).await?
@@ -236,20 +251,6 @@ async fn many_actors(directory: &Path, count: u64) -> Fallible<()> {
     }
     shop.check().await?;
 
-    let mut in_memory = Shop::start(&directory.join(IN_MEMORY)).await?;
-    in_memory.create(0..HOT_SET).await?;
-    shop.rate(HOT_SET, false, 2 * ROUND).await?;
-    let (mut rates, mut ratios) = (Vec::new(), Vec::new());
-    for _ in 0..ROUNDS {
-        let rate = shop.rate(HOT_SET, false, ROUND).await?;
-        ratios.push(rate / in_memory.rate(HOT_SET, false, ROUND).await?);
-        rates.push(rate);
-    }
-    drop(in_memory);
-    println!(
-        "a hot set of {HOT_SET}: {:.0} calls a second, {ratios:.2?} of actors in memory, target 0.7",
-        median(rates)
-    );
     println!("all actors evenly: {:.0} calls a second", shop.rate(count, false, 2 * ROUND).await?);
     shop.check().await?;
 
@@ -265,6 +266,25 @@ async fn many_actors(directory: &Path, count: u64) -> Fallible<()> {
     );
     callers.try_join_next().transpose()?.map_or(Ok(()), Err)?;
     shop.print_memory()
+}
+
+async fn hot_set(shop: &mut Shop, directory: &Path) -> Fallible<()> {
+    let mut in_memory = Shop::start(&directory.join(IN_MEMORY)).await?;
+    in_memory.create(0..HOT_SET).await?;
+    shop.rate(HOT_SET, false, 2 * ROUND).await?;
+    let (mut rates, mut ratios) = (Vec::new(), Vec::new());
+    for _ in 0..ROUNDS {
+        shop.settle().await?;
+        let rate = shop.rate(HOT_SET, false, 2 * ROUND).await?;
+        shop.settle().await?;
+        ratios.push(rate / in_memory.rate(HOT_SET, false, 2 * ROUND).await?);
+        rates.push(rate);
+    }
+    println!(
+        "  a hot set of {HOT_SET}: {:.0} calls a second, {ratios:.2?} of actors in memory, target 0.7",
+        median(rates)
+    );
+    Ok(())
 }
 
 async fn keys(directory: &Path, time: Duration) -> Fallible<()> {

@@ -42,7 +42,8 @@ impl ReplicaTask {
         prepare: Prepare,
     ) -> Result<(), ReplicaError> {
         let stage = called("stage", || self.writes.storage.stage())?;
-        self.background.snapshots.write(part, prepare, stage, self.user.machine.types().clone());
+        let on_disk = self.checkpoints.as_ref().is_some_and(|it| it.is_on_disk());
+        self.background.snapshots.write(part, prepare, stage, self.user.machine.types().clone(), on_disk);
         Ok(())
     }
 

@@ -4,6 +4,7 @@
 mod chunks;
 mod job;
 mod replaced;
+mod same_thread;
 mod snapshots;
 mod staging;
 

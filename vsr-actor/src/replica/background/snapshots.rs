@@ -1,7 +1,7 @@
 //! Serializes the replica's state and combines it with the protocol's part into a snapshot. The state is
 //! streamed into a stage, so it need not fit into memory.
 
-use super::job::Job;
+use super::{job::Job, same_thread::SameThread};
 use crate::{
     ErrorChain, Frozen, ReplicaError, Stage, StorageError, codec::UnreadableState, replica::types::TypeCheck,
     util::panics::called,
@@ -17,6 +17,7 @@ use vsr_core::{BlobError, OpNumber, ProtocolPart, Snapshot, State};
 #[derive(Default)]
 pub(crate) struct Snapshots {
     writing: Option<Writing>,
+    checkpoints: SameThread,
     /// Why the last snapshot failed, if it did.
     pub(crate) failed: Option<BlobError>,
 }
@@ -44,11 +45,12 @@ impl Snapshots {
         prepare: Prepare,
         stage: Box<dyn Stage>,
         types: TypeCheck,
+        has_records_on_disk: bool,
     ) {
         let wanted = Arc::new(());
         let is_wanted = Arc::downgrade(&wanted);
         let op = part.op();
-        let job = Job::start(move || {
+        let work = move || {
             let (frozen, whole) = match called("snapshot", prepare)? {
                 Ok(prepared) => prepared,
                 Err(error) => return Ok(Err(error)),
@@ -62,7 +64,8 @@ impl Snapshots {
             });
             Ok(state
                 .map(|state| Arc::new(whole.into_iter().fold(part.with(state), Snapshot::with_whole_state))))
-        });
+        };
+        let job = if has_records_on_disk { self.checkpoints.start(work) } else { Job::start(work) };
         self.writing = Some(Writing { op, job, _wanted: wanted });
     }
 

@@ -23,8 +23,9 @@ use std::{
 use vsr_core::{BlobError, Now, OpNumber, Replica, Snapshot, Time};
 use vsr_disk::{Checkpoint, EngineError, Home, Records, Shelf, Whole};
 
-/// Each of the two caches gets one part in this many of the memory.
-const CACHE_SHARE: u64 = 4;
+/// Each of the two caches gets one part in this many of the memory. It takes about twice that, because several
+/// threads fill it, and the allocator keeps the evicted entries of each.
+const CACHE_SHARE: u64 = 8;
 
 /// Changes that take this share of the memory start a checkpoint. At twice as much, applying waits for that.
 const CHANGES_SHARE: u64 = 8;
