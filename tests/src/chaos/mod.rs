@@ -23,6 +23,7 @@ mod workload;
 use group::{Group, Setting};
 use nemesis::{FaultLog, Nemesis, weather};
 use plan::{Counts, Plan};
+use proxy::{Link, Network};
 pub(crate) use remote::Process;
 use remote::RemoteClients;
 use std::{
@@ -246,6 +247,9 @@ impl Arguments {
             upgrade(&mut group, program).await?;
         }
         let network = group.network.clone();
+        if stale {
+            read_stale(&network, &shared).await?;
+        }
         let (end, mut storms) = (Instant::now() + time, Counts::default());
         let fault_log = if self.broken == Some(Broken::RolledBack) {
             roll_back(&mut group, time).await?
@@ -326,6 +330,15 @@ async fn upgrade(group: &mut Group, program: &Path) -> Result<(), Box<dyn Error>
         group.restart(id).await?;
     }
     Ok(())
+}
+
+/// Reads at a replica that has missed a write. Random faults do not always cause that in a short run.
+async fn read_stale(network: &Network, workload: &Workload) -> Result<(), Box<dyn Error>> {
+    let (writer, reader) = (0, 1);
+    network.set(|from, to| (from == reader || to == reader).then_some(Link::Cut));
+    let read = tokio::time::timeout(Duration::from_secs(60), workload.write_then_read(writer, reader)).await;
+    network.heal();
+    Ok(read.map_err(|_| "no write and stale read within a minute while one replica is cut off")?)
 }
 
 /// Rolls back the disks of all replicas, which loses the writes acknowledged in the meantime.

@@ -63,6 +63,50 @@ impl Workload {
     pub(super) async fn pause(&self) -> RwLockWriteGuard<'_, ()> {
         self.running.write().await
     }
+
+    /// Writes a new key at one replica, and then reads it at another. It repeats each until it is answered.
+    pub(super) async fn write_then_read(&self, writer: usize, reader: usize) {
+        let key = Key { kind: Kind::Register, number: u64::MAX };
+        let write = Act::Write(self.next.fetch_add(1, Ordering::Relaxed));
+        for (replica, act) in [(writer, write), (reader, Act::Read)] {
+            let attempt = async || {
+                self.ask(&mut self.connect(self.addresses[replica]).await?, Operation { key, act }).await
+            };
+            while matches!(attempt().await, None | Some(Reply::Error(_))) {
+                sleep(RETRY_AFTER).await;
+            }
+        }
+    }
+
+    async fn connect(&self, address: SocketAddr) -> Option<Connection> {
+        let mut connection = timeout(PATIENCE, Connection::open(address)).await.ok()?.ok()?;
+        if self.stale_reads {
+            let readonly = ["READONLY".to_owned()];
+            timeout(PATIENCE, connection.ask(&[&readonly])).await.ok()?.ok()?;
+        }
+        Some(connection)
+    }
+
+    /// Sends an operation, and records its outcome. After `None`, the connection must be closed, because a late
+    /// reply would be mistaken for that of the next operation.
+    async fn ask(&self, connection: &mut Connection, operation: Operation) -> Option<Reply> {
+        let commands = operation.commands();
+        let commands: Vec<_> = commands.iter().map(Vec::as_slice).collect();
+        let ticket = self.history.invoke(operation);
+        let reply = timeout(PATIENCE, connection.ask(&commands)).await.ok()?.ok()?.pop()?;
+        match &reply {
+            Reply::Error(text) => match outcome(text) {
+                ErrorOutcome::NotExecuted => self.history.refused(ticket),
+                ErrorOutcome::Unknown => {}
+                ErrorOutcome::Unexpected => {
+                    let message = format!("{operation:?} was answered by {text:?}");
+                    self.history.returned(ticket, Observed::Unexpected(message));
+                }
+            },
+            reply => self.history.returned(ticket, operation.seen(reply)),
+        }
+        Some(reply)
+    }
 }
 
 /// Clients that work until they are told to stop.
@@ -130,25 +174,9 @@ impl Client {
 
     async fn carry_out(&mut self, operation: Operation) {
         let Some(mut connection) = self.connected().await else { return sleep(RETRY_AFTER).await };
-        let commands = operation.commands();
-        let commands: Vec<_> = commands.iter().map(Vec::as_slice).collect();
-        let ticket = self.shared.history.invoke(operation);
-        // Without an answer the connection is given up: a late answer is not taken for that of another
-        // request.
-        let Ok(Ok(replies)) = timeout(PATIENCE, connection.ask(&commands)).await else { return };
-        let Some(reply) = replies.last() else { return };
-        match reply {
-            Reply::Error(text) => match outcome(text) {
-                ErrorOutcome::NotExecuted => self.shared.history.refused(ticket),
-                ErrorOutcome::Unknown => {}
-                ErrorOutcome::Unexpected => {
-                    let message = format!("{operation:?} was answered by {text:?}");
-                    self.shared.history.returned(ticket, Observed::Unexpected(message));
-                }
-            },
-            reply => self.shared.history.returned(ticket, operation.seen(reply)),
+        if self.shared.ask(&mut connection, operation).await.is_some() {
+            self.connection = Some(connection);
         }
-        self.connection = Some(connection);
     }
 
     async fn connected(&mut self) -> Option<Connection> {
@@ -156,13 +184,7 @@ impl Client {
         if let Some(connection) = self.connection.take().filter(|_| !self.random.chance(10)) {
             return Some(connection);
         }
-        let address = self.random.pick(&self.shared.addresses);
-        let mut connection = timeout(PATIENCE, Connection::open(address)).await.ok()?.ok()?;
-        if self.shared.stale_reads {
-            let readonly = ["READONLY".to_owned()];
-            timeout(PATIENCE, connection.ask(&[&readonly])).await.ok()?.ok()?;
-        }
-        Some(connection)
+        self.shared.connect(self.random.pick(&self.shared.addresses)).await
     }
 }
 
