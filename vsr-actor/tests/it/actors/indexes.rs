@@ -300,3 +300,24 @@ async fn the_ticks_of_timers_do_not_speed_up_a_pass() {
     let (slices, millis) = (visited().await - before, began.elapsed().as_millis() as u64);
     assert!((1..=millis / 10 + 2).contains(&slices), "{slices} slices of the pass in {millis} ms");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_pass_waits_while_deliveries_are_held() {
+    let directory = Directory::new();
+    let (replica, system) = &deploy::<0, 0>(&directory).await;
+    put_four(system).await;
+    replica.shutdown().await.unwrap();
+
+    let mut config = config();
+    config.hold_deliveries = true;
+    let builder = ReplicaBuilder::new(ID, [ID], Actors::<Post<1>>::default()).config(config);
+    let replica = builder.data_dir(&directory.0).start().await.unwrap();
+    let system = &ActorSystem::new(replica.client());
+    put(system, "e", "go", 2).await;
+    sleep(60 * SECOND).await;
+    assert_eq!(tagged(system, "go").await, Err(Failure::IndexNotReady { name: "by-tag".into() }.into()));
+    replica.shutdown().await.unwrap();
+
+    let (_replica, system) = &deploy::<1, 0>(&directory).await;
+    assert_eq!((filled(system).await, tagged(system, "go").await), (6, Ok("e a".into())));
+}
