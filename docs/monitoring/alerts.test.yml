@@ -157,6 +157,21 @@ tests:
         exp_samples:
           - { labels: '{alertname="VsrBackupBehind", job="kv", instance="b"}', value: 1 }
 
+  - name: a catch-up has used half of its log
+    interval: 1m
+    input_series:
+      - { series: 'vsr_up{job="kv", instance="a", group="0", replica="0"}', values: 1x20 }
+      - { series: 'vsr_catch_up_bytes{job="kv", instance="a", group="0", replica="0"}', values: 0+100x10 }
+      - { series: 'vsr_catch_up_limit_bytes{job="kv", instance="a", group="0", replica="0"}', values: 1000x10 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="VsrCatchUpSlow", job="kv", instance="a"}', value: 1 }
+
   - name: a catch-up starts again
     interval: 1m
     input_series:

@@ -89,6 +89,13 @@ groups:
           summary: Replica {{ $labels.peer }} of group {{ $labels.group }} is lagging behind the primary
           description: Its disk, CPU or network is slower than those of the other replicas.
 
+      - alert: VsrCatchUpSlow
+        expr: vsr_catch_up_bytes > vsr_catch_up_limit_bytes / 2
+        labels: { severity: warning }
+        annotations:
+          summary: A replica of group {{ $labels.group }} has used half of the log that {{ $labels.instance }} can keep for it
+          description: If it uses all, its transfer starts again. Reduce the writes until it has caught up.
+
       - alert: VsrCatchUpRestarted
         expr: increase(vsr_catch_ups_abandoned_total[30m]) > 0
         labels: { severity: warning }

@@ -340,6 +340,8 @@ meters! {
     log_operations: Gauge;
     /// Memory of the trimmed entries that are kept for replicas that are catching up or unreachable.
     catch_up_bytes: Gauge;
+    /// The value of `vsr_catch_up_bytes` above which a transfer to another replica starts again.
+    catch_up_limit_bytes: Gauge;
     /// Open sessions.
     sessions: Gauge;
     /// Pending reads that bypass the log.

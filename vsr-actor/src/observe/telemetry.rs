@@ -175,6 +175,7 @@ impl Telemetry {
         meters.snapshot_number.take(status.snapshot.0 as f64);
         meters.log_operations.take(status.log_ops as f64);
         meters.catch_up_bytes.take(status.catch_up_bytes as f64);
+        meters.catch_up_limit_bytes.take(status.catch_up_bytes_max as f64);
         meters.sessions.take(status.sessions as f64);
         meters.reads_waiting.take(status.reads as f64);
     }

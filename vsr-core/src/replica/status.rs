@@ -42,6 +42,8 @@ pub struct Status {
     pub log_ops: u64,
     /// The memory of the trimmed entries that are kept for replicas that are catching up or unreachable.
     pub catch_up_bytes: u64,
+    /// The `catch_up_bytes` above which a transfer to another replica starts again.
+    pub catch_up_bytes_max: u64,
     /// The number of open sessions.
     pub sessions: usize,
     /// The number of pending reads.
@@ -79,6 +81,7 @@ impl Status {
             snapshot: op,
             log_ops: 0,
             catch_up_bytes: 0,
+            catch_up_bytes_max: 0,
             sessions: 0,
             reads: 0,
             peers: 0,
@@ -136,6 +139,7 @@ impl Replica {
             snapshot: self.snapshot.as_ref().map_or(OpNumber(0), |snapshot| snapshot.op()),
             log_ops: self.log.op().0 - self.log.base().0,
             catch_up_bytes: self.served.bytes(),
+            catch_up_bytes_max: self.catch_up_bytes_max(),
             sessions: self.sessions.len(),
             reads: self.reads.len(),
             peers: self.peers.up(),

@@ -2,7 +2,12 @@
 
 use super::{Capture, alone};
 use crate::{
-    actors::{Attempt, EffectConfig, doc_example::*, prelude::*},
+    actors::{
+        Attempt, EffectConfig,
+        doc_example::*,
+        prelude::*,
+        reads::{Index, Reads},
+    },
     observe::{ACTOR_METRICS, ACTOR_PROCESS_METRICS},
 };
 use std::{future::pending, time::Duration};
@@ -48,6 +53,7 @@ async fn every_replica_reports_its_actors_and_attempts_and_resets_are_counted() 
         assert_eq!(capture.gauge("vsr_actor_pending_effects", &labels[..2]), Some(1.0));
         assert_eq!(capture.gauge("vsr_actor_effects_held", &labels[..2]), Some(0.0));
         assert_eq!(capture.gauge("vsr_actors", &labels), Some(2.0));
+        assert_eq!(capture.gauge("vsr_catch_up_limit_bytes", &labels[..2]), Some(f64::from(512 << 20)));
     }
     system.hold_effects(None).await.unwrap();
     system.actor::<Account>("cy").request(Message::Remind).await.unwrap();
@@ -73,4 +79,49 @@ async fn every_replica_reports_its_actors_and_attempts_and_resets_are_counted() 
     assert_eq!(capture.total("vsr_actor_watch_resets_total"), 1);
     let described = capture.described();
     assert!(ACTOR_METRICS.iter().chain(ACTOR_PROCESS_METRICS).all(|it| described.contains(it.name)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_index_is_reported_until_its_actor_has_changed() {
+    #[derive(Default, serde::Serialize, serde::Deserialize)]
+    struct Divisor(u32);
+
+    impl Actor for Divisor {
+        const NAME: &str = "divisor";
+        type Message = u32;
+        type Reply = ();
+
+        fn handle_commit(&mut self, _: &mut ActorContext<Self>, divisor: u32) {
+            self.0 = divisor;
+        }
+
+        fn reads() -> Reads<Self> {
+            Reads::new().index::<ByShare>()
+        }
+    }
+
+    struct ByShare;
+
+    impl Index for ByShare {
+        const NAME: &str = "by-share";
+        type Actor = Divisor;
+        type Key = u32;
+
+        fn keys(_: &str, divisor: &Divisor) -> impl IntoIterator<Item = u32> {
+            [100 / divisor.0]
+        }
+    }
+
+    let _alone = alone().await;
+    let capture = Capture::default();
+    let _recorder = metrics::set_default_local_recorder(&capture);
+    let cluster = Cluster::in_process(2, Actors::<Divisor>::default).await.unwrap();
+    let actor = ActorSystem::new(cluster.client()).actor::<Divisor>("a");
+    for (divisor, failed) in [(1, 0.0), (0, 1.0), (2, 0.0)] {
+        actor.request(divisor).await.unwrap();
+        until(|| {
+            capture.gauge("vsr_actor_indexes_failed", &[("group", "0"), ("replica", "1")]) == Some(failed)
+        })
+        .await;
+    }
 }

@@ -193,6 +193,13 @@ impl Replica {
         self.served.pins.extend(new);
     }
 
+    /// Returns the most memory for the entries that a replica needs after its transfer.
+    pub(crate) fn catch_up_bytes_max(&self) -> u64 {
+        let allowance =
+            |it: &Arc<Snapshot>| it.header().bytes().max(it.whole().header().bytes() / WHOLE_SHARE);
+        self.config.limits.log_bytes_max.max(self.snapshot.as_ref().map_or(0, allowance))
+    }
+
     /// Releases the entries below all pins, and then the lowest pins until the entries are within their limit.
     fn release_unneeded(&mut self) {
         if self.served.trimmed.op() != self.log.base() {
@@ -204,12 +211,8 @@ impl Replica {
                 return self.served.release_through(OpNumber(u64::MAX));
             };
             self.served.release_through(from);
-            let (limits, bytes) = (&self.config.limits, self.served.bytes);
-            let allowance =
-                |it: &Arc<Snapshot>| it.header().bytes().max(it.whole().header().bytes() / WHOLE_SHARE);
-            let snapshot_bytes = self.snapshot.as_ref().map_or(0, allowance);
-            if bytes
-                <= if has_asked { limits.log_bytes_max.max(snapshot_bytes) } else { limits.absent_bytes() }
+            let bytes = self.served.bytes;
+            if bytes <= if has_asked { self.catch_up_bytes_max() } else { self.config.limits.absent_bytes() }
             {
                 return;
             }
