@@ -116,6 +116,7 @@ async fn a_failed_index_is_reported_until_its_actor_has_changed() {
     let capture = Capture::default();
     let _recorder = metrics::set_default_local_recorder(&capture);
     let cluster = Cluster::in_process(2, Actors::<Divisor>::default).await.unwrap();
+    tokio::spawn(Effects::new().run(cluster.handle(crate::ReplicaId(1)).unwrap()));
     let actor = ActorSystem::new(cluster.client()).actor::<Divisor>("a");
     for (divisor, failed) in [(1, 0.0), (0, 1.0), (2, 0.0)] {
         actor.request(divisor).await.unwrap();
