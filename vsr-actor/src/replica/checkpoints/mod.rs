@@ -23,7 +23,7 @@ use std::{
 use vsr_core::{BlobError, Now, OpNumber, Replica, Snapshot, Time};
 use vsr_disk::{Checkpoint, EngineError, Home, Records, Shelf, Whole};
 
-/// Each of the two caches gets one part in this many of the memory. It takes about twice that, because several
+/// Each of the two caches gets one part in this many of the memory. As much again is set aside, because several
 /// threads fill it, and the allocator keeps the evicted entries of each.
 const CACHE_SHARE: u64 = 8;
 
