@@ -312,3 +312,17 @@ fn two_readers_that_begin_together_both_outlast_their_checkpoint() {
     set_and_flush(&records, 500, 2);
     assert!(read(&whole, 1000) == read(&whole, 1000));
 }
+
+/// On a backup replica, only checkpoints fill the cache, and each passes every changed record once.
+#[test]
+fn a_full_cache_takes_in_a_new_hot_set() {
+    // The cache has room for about 4000 records.
+    const HOT: u64 = 2000;
+    let (home, _directory) = home();
+    let records = Records::new(home, 1);
+    let earlier = (HOT..10_000).map(|number| (key(1, number), Some(value(0)))).collect();
+    prepare(&records, earlier, (0, [FOREVER; 2])).publish();
+    (1..=3).for_each(|to| drop(set_and_flush(&records, HOT, to)));
+    let cached = (0..HOT).filter(|number| records.cached_for(&key(1, *number), u64::MAX) == Some(value(3)));
+    assert_eq!(cached.count() as u64, HOT);
+}
