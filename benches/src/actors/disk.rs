@@ -36,6 +36,12 @@ const HOT_SET: u64 = 100_000;
 const ROUNDS: usize = 3;
 const ROUND: Duration = Duration::from_secs(5);
 
+/// A round that includes several checkpoints, and the compaction that they cause.
+const LONG_ROUND: Duration = Duration::from_secs(60);
+
+/// The most calls between two checkpoints.
+const CHECKPOINT_CALLS: u64 = 650_000;
+
 /// The calls per second during a backup and a repair.
 const STEADY_RATE: u32 = 3000;
 
@@ -185,17 +191,6 @@ impl Shop {
         Ok((took + begun.elapsed()).as_secs_f64())
     }
 
-    /// Waits until compaction has ended, so that it does not slow down the next measurement.
-    async fn settle(&mut self) -> Fallible<()> {
-        loop {
-            let before = self.replicas.cpu_seconds()?;
-            sleep(Duration::from_secs(1)).await;
-            if self.replicas.cpu_seconds()? - before < 0.25 {
-                return Ok(());
-            }
-        }
-    }
-
     fn print_memory(&mut self) -> Fallible<()> {
         let samples = self.replicas.samples()?;
         let (now, peak) = (samples.map(|it| it.resident_mib.round()), samples.map(|it| it.peak_mib.round()));
@@ -271,12 +266,16 @@ async fn many_actors(directory: &Path, count: u64) -> Fallible<()> {
 async fn hot_set(shop: &mut Shop, directory: &Path) -> Fallible<()> {
     let mut in_memory = Shop::start(&directory.join(IN_MEMORY)).await?;
     in_memory.create(0..HOT_SET).await?;
-    shop.rate(HOT_SET, false, 2 * ROUND).await?;
+    // A backup replica loads an actor only at a checkpoint, so all caches are warm after two of those.
+    let before = shop.shopper.calls.load(Relaxed);
+    while shop.shopper.calls.load(Relaxed) - before < 2 * CHECKPOINT_CALLS {
+        shop.rate(HOT_SET, false, ROUND).await?;
+    }
+    shop.replicas.settle().await?;
     let (mut rates, mut ratios) = (Vec::new(), Vec::new());
     for _ in 0..ROUNDS {
-        shop.settle().await?;
-        let rate = shop.rate(HOT_SET, false, 2 * ROUND).await?;
-        shop.settle().await?;
+        let rate = shop.rate(HOT_SET, false, LONG_ROUND).await?;
+        shop.replicas.settle().await?;
         ratios.push(rate / in_memory.rate(HOT_SET, false, 2 * ROUND).await?);
         rates.push(rate);
     }

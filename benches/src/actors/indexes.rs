@@ -144,6 +144,7 @@ async fn group<const IS_INDEXED: bool>(directory: &Path, count: u64) -> Fallible
     }));
     creators.join_all().await.into_iter().collect::<Result<(), _>>()?;
     replicas.check(Totals::after_deposits(count, if IS_INDEXED { 2 * count } else { 0 })).await?;
+    replicas.settle().await?;
     Ok(replicas)
 }
 
@@ -193,6 +194,9 @@ async fn pages(options: &Options, count: u64) -> Fallible<()> {
         ("answers of any actors", Load::Answers(all), Load::Answers(few)),
         ("answers of a hot set", Load::Answers(few), Load::Answers(few)),
     ] {
+        // Fills the caches, as far as this load can.
+        rate(&large, in_large, 2).await?;
+        rate(&small, in_small, 2).await?;
         let (mut micros, mut ratios) = (Vec::new(), Vec::new());
         for _ in 0..options.rounds {
             let pages = rate(&large, in_large, 1).await?;

@@ -74,6 +74,17 @@ impl<M: WithTotals> Replicas<M> {
         Ok(self.samples()?.iter().map(|it| it.cpu_seconds).sum())
     }
 
+    /// Waits until compaction has ended, so that it does not slow down the next measurement.
+    pub(super) async fn settle(&mut self) -> Fallible<()> {
+        loop {
+            let before = self.cpu_seconds()?;
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            if self.cpu_seconds()? - before < 0.25 {
+                return Ok(());
+            }
+        }
+    }
+
     /// Checks that every replica has the expected totals. All calls must have been answered.
     pub(super) async fn check(&mut self, expected: Totals) -> Fallible<()> {
         // A linearizable read first, because this replica may no longer be the primary.
