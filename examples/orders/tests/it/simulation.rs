@@ -86,7 +86,11 @@ fn the_count_of_events_follows_a_checkpoint_at_once() {
 #[test]
 #[ignore = "takes minutes: see .ci/release"]
 fn two_thousand_seeds_pass() {
-    simulation::<0>(1).seeds(2000).run().unwrap();
+    std::thread::scope(|threads| {
+        for first in (1..=2000).step_by(500) {
+            threads.spawn(move || drop(simulation::<0>(first).seeds(500).run().unwrap()));
+        }
+    });
 }
 
 #[test]
