@@ -1,10 +1,10 @@
 //! Integration tests of the runtime through its public API. Most run on tokio's paused clock; those with
 //! sockets or threads use real time.
 
-mod actors;
 mod callbacks;
 mod client;
 mod codec;
+#[path = "../common/mod.rs"]
 mod common;
 mod former_names;
 mod hosting;

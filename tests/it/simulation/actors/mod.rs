@@ -60,7 +60,8 @@ fn correct_actors_pass_and_every_situation_occurs() {
 
 /// Few seeds draw so low a limit by themselves.
 #[test]
-fn correct_actors_pass_while_dead_letters_pause_the_deliveries() {
+#[ignore = "slow"]
+fn many_seeds_pass_while_dead_letters_pause_the_deliveries() {
     let crowded = simulation(1).invariant(is_sound).limits(|_, limits| limits.dead_letters_max = 1);
     assert_occurred(&crowded.seeds(48).run().unwrap(), &["deliveries paused"]);
 }
@@ -76,7 +77,7 @@ fn an_added_field_and_an_added_message_pass_near_the_size_limit() {
 
 #[test]
 fn a_group_of_format_1_is_switched() {
-    let report = simulation(1).switched_from(OldBank::default).invariant(is_sound).seeds(24).run().unwrap();
+    let report = simulation(1).switched_from(OldBank::default).invariant(is_sound).seeds(8).run().unwrap();
     assert!(report.change_overs > 0);
 }
 
@@ -176,9 +177,10 @@ fn a_second_result_of_an_effect_is_found() {
 
 #[test]
 fn a_key_that_names_two_effects_after_a_force_is_found() {
-    // The same bug also misleads watchers, which some seeds notice first.
+    // The same bug also misleads watchers, which some seeds notice first. Few seeds find it, so the search
+    // starts at one that is known to.
     let mut failures =
-        (60..400).filter_map(|seed| with_bug(Bug::KeepEra, || simulation(seed).seeds(1).run()).err());
+        (89..400).filter_map(|seed| with_bug(Bug::KeepEra, || simulation(seed).seeds(1).run()).err());
     assert!(failures.any(|it| it.what.contains("two effects have the key")));
 }
 

@@ -1,6 +1,6 @@
 //! Data is never read with types that have changed, however it reaches a replica.
 
-use crate::{common::deliver, storage::file_log::Directory};
+use crate::common::{Directory, deliver};
 use serde::de::DeserializeOwned;
 use std::{
     fmt::Debug,

@@ -1,9 +1,6 @@
 //! The groups of a node on disk: what they cost, and how they are found and started again.
 
-use crate::{
-    common::{Journal, add, read},
-    storage::file_log::Directory,
-};
+use crate::common::{Directory, Journal, add, read};
 use std::{fs, path::Path, time::Duration};
 use tokio::{task::JoinSet, time::sleep};
 use vsr_actor::{

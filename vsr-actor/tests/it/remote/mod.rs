@@ -3,9 +3,7 @@
 mod edge_cases;
 mod faults;
 mod groups;
-mod line;
 mod lines;
-pub(crate) mod network;
 mod recovery;
 mod rules;
 mod seeded;
@@ -13,7 +11,10 @@ mod strangers;
 mod tcp;
 mod types;
 
-use network::Network;
+use crate::common::{
+    line,
+    network::{self, Network},
+};
 use std::{sync::Arc, time::Duration};
 use vsr_actor::{ClientPort, Config, ConnectError, Query, RemoteClient, prelude::*};
 

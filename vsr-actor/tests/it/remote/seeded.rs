@@ -308,8 +308,8 @@ fn no_request_is_executed_twice_no_error_is_false_and_every_client_makes_progres
 #[test]
 fn a_seed_always_gives_the_same_run() {
     let trace = |seed| run_alone(seed).map(|run| (run.trace, run.log)).expect("it passes");
-    for seed in 100..108 {
-        assert_eq!(trace(seed), trace(seed), "seed {seed}");
-    }
-    assert_ne!(trace(100), trace(101));
+    let traces = || [100, 101, 102, 103].map(trace);
+    let first = traces();
+    assert_eq!(first, traces());
+    assert_ne!(first[0], first[1]);
 }

@@ -188,7 +188,7 @@ async fn an_operation_without_names_cannot_stop_a_release_with_other_types() {
             self.0
         }
     }
-    let directory = crate::storage::file_log::Directory::new();
+    let directory = crate::common::Directory::new();
     let cluster =
         Cluster::builder(1, || Bank::<Deposit>(0, PhantomData)).data_dir(&directory.0).start().await;
     let cluster = Arc::new(cluster.unwrap());

@@ -1,6 +1,6 @@
 //! Reconfiguration over TCP while the group serves.
 
-use crate::storage::file_log::Directory;
+use crate::common::Directory;
 use std::time::Duration;
 use tokio::{
     net::TcpListener,

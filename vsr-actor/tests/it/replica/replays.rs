@@ -1,8 +1,8 @@
 //! A state machine whose `handle_commit` has changed since its log was written.
 
-use crate::{
-    state_machine::upgrades::{IDS, Machines},
-    storage::file_log::Directory,
+use crate::common::{
+    Directory,
+    machines::{IDS, Machines},
 };
 use std::time::Duration;
 use tokio::time::sleep;

@@ -1,6 +1,6 @@
 //! A second seeded group next to a running one, and reconfigurations right after a crash.
 
-use crate::{common::deliver, storage::file_log::Directory};
+use crate::common::{Directory, deliver};
 use std::time::Duration;
 use tokio::{task::JoinSet, time::advance};
 use vsr_actor::{

@@ -1,7 +1,7 @@
 //! States larger than memory are streamed when a snapshot is taken, sent, received and restored. Also covers
 //! a storage that is full or unreadable.
 
-use crate::storage::file_log::Directory;
+use crate::common::Directory;
 use bytes::Bytes;
 use std::{
     fmt, io,

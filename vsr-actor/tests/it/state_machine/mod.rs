@@ -6,4 +6,4 @@ mod restoring;
 mod slow_snapshots;
 mod snapshots;
 mod ticks;
-pub(crate) mod upgrades;
+mod upgrades;

@@ -1,6 +1,6 @@
 //! The protocol keeps running while a serde state is encoded, however long that takes.
 
-use crate::{common::is_pending, storage::file_log::Directory};
+use crate::common::{Directory, is_pending};
 use serde::Serializer;
 use std::{
     pin::pin,

@@ -1,15 +1,13 @@
 //! Changing the types and the behaviour of a running group without losing its data.
 
-use crate::{
-    common::{Journal, deliver, read},
-    storage::file_log::Directory,
+use crate::common::{
+    Directory, Journal,
+    machines::{IDS, Machines},
+    read,
 };
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
-use tokio::task::JoinSet;
-use vsr_actor::{
-    Config, FileLog, Handle, InProcessNetwork, Payload, ReplicaBuilder, ReplicaId, RequestError, prelude::*,
-};
+use vsr_actor::{FileLog, Payload, ReplicaBuilder, RequestError, prelude::*};
 
 /// The program of the first month.
 mod first {
@@ -93,44 +91,6 @@ mod second {
                 }
             }
         }
-    }
-}
-
-pub(crate) const IDS: [ReplicaId; 3] = [ReplicaId(0), ReplicaId(1), ReplicaId(2)];
-
-pub(crate) struct Machines {
-    network: InProcessNetwork,
-    directory: Directory,
-    pumps: JoinSet<()>,
-    pub(crate) config: Config,
-}
-
-impl Machines {
-    pub(crate) fn new() -> Self {
-        let mut config = Config::default();
-        (config.limits.snapshot_interval_ops, config.limits.log_keep_ops) = (8, 4);
-        let (network, directory) = (InProcessNetwork::default(), Directory::new());
-        Self { network, directory, pumps: JoinSet::new(), config }
-    }
-
-    pub(crate) async fn start<M: StateMachine + Default>(&mut self, id: ReplicaId) -> Handle<M> {
-        self.try_start(id).await.expect("the directory is its own")
-    }
-
-    pub(crate) async fn start_all<M: StateMachine + Default>(&mut self) -> [Handle<M>; 3] {
-        [self.start(IDS[0]).await, self.start(IDS[1]).await, self.start(IDS[2]).await]
-    }
-
-    pub(crate) async fn try_start<M: StateMachine + Default>(
-        &mut self,
-        id: ReplicaId,
-    ) -> Result<Handle<M>, vsr_actor::ReplicaError> {
-        let (transport, arrived) = self.network.connect(id, 1024);
-        let builder = ReplicaBuilder::new(id, IDS, M::default()).config(self.config.clone());
-        let replica =
-            builder.transport(transport).data_dir(self.directory.0.join(id.to_string())).start().await?;
-        deliver(&mut self.pumps, arrived, &replica);
-        Ok(replica)
     }
 }
 

@@ -1,9 +1,6 @@
 //! Backups of a running group, and groups that are restored or seeded from a state.
 
-use crate::{
-    common::{Journal, add, cluster, read},
-    storage::file_log::Directory,
-};
+use crate::common::{Directory, Journal, add, cluster, read};
 use std::{fs, sync::mpsc};
 use vsr_actor::{Backup, BackupError, Config, FileLog, ReplicaBuilder, ReplicaId, vsr_core::ClusterId};
 

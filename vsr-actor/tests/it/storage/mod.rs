@@ -1,6 +1,6 @@
 //! Logs on disk, the faults of disks, and backups.
 
 mod backups;
-pub(crate) mod file_log;
+mod file_log;
 mod full_disks;
 mod volumes;

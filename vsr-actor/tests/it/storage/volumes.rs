@@ -1,7 +1,7 @@
 //! Replicas whose volume is mounted late, is full, hangs, or loses power.
 #![cfg(unix)]
 
-use crate::storage::file_log::Directory;
+use crate::common::Directory;
 use std::{
     fs::{self, File},
     path::{Path, PathBuf},

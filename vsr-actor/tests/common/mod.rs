@@ -1,5 +1,12 @@
 //! The state machines and helpers that the tests share.
 
+mod directory;
+pub(crate) mod line;
+pub(crate) mod machines;
+pub(crate) mod network;
+
+pub(crate) use directory::Directory;
+
 use std::{
     future::{Future, poll_fn},
     pin::Pin,

@@ -5,7 +5,7 @@ use super::{
     format_1::founded,
     *,
 };
-use crate::remote::network::Network;
+use crate::common::network::Network;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use vsr_actor::{
     TraceContext,
@@ -83,7 +83,7 @@ async fn a_discarded_effect_stays_until_its_actor_is_notified_or_it_is_deleted()
     for id in &ids {
         system.discard_effects(Some(*id)).await.unwrap();
     }
-    sleep(HOUR).await;
+    sleep(300 * SECOND).await;
     let effect = system.failing_effects(None).await.unwrap().remove(0);
     assert_eq!((effect.status, effect.progress.attempts), (EffectStatus::Discarded, 0));
     assert!(effect.progress.last_error.unwrap().contains("no function is registered"));
@@ -140,7 +140,7 @@ async fn a_success_without_a_message_is_not_repeated_and_the_largest_effect_can_
     tokio::spawn(effects.run_in(&cluster));
     let (sender, size) = (system.actor::<Sender>("ada"), (64 << 10) - 3);
     sender.request(Ok(size)).await.unwrap();
-    sleep(HOUR).await;
+    sleep(300 * SECOND).await;
     let status = system.effects(None).await.unwrap().remove(0).status;
     assert!(matches!(&status, EffectStatus::Failed(why) if why.contains("it has succeeded")), "{status:?}");
     assert_eq!(count.load(Relaxed), 1);

@@ -16,33 +16,33 @@ use vsr_actor::{
 };
 
 /// The tags of the messages, from docs/formats.md.
-pub(super) const REQUEST: u32 = 2;
-pub(super) const REPLY: u32 = 3;
+pub(crate) const REQUEST: u32 = 2;
+pub(crate) const REPLY: u32 = 3;
 
 /// The address of a load balancer, which gives each new connection to the next replica that is ready.
 const BALANCER: ReplicaId = ReplicaId(100);
 
 #[derive(Clone, Copy, Debug, Hash)]
-pub(super) struct Frame {
+pub(crate) struct Frame {
     /// Counts the connections from 0.
-    pub(super) connection: usize,
-    pub(super) replica: ReplicaId,
-    pub(super) to_port: bool,
+    pub(crate) connection: usize,
+    pub(crate) replica: ReplicaId,
+    pub(crate) to_port: bool,
     tag: u32,
 }
 
 impl Frame {
-    pub(super) fn is_request(self) -> bool {
+    pub(crate) fn is_request(self) -> bool {
         self.to_port && self.tag == REQUEST
     }
 
-    pub(super) fn is_reply(self) -> bool {
+    pub(crate) fn is_reply(self) -> bool {
         !self.to_port && self.tag == REPLY
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Fault {
+pub(crate) enum Fault {
     None,
     /// Delays this frame and those behind it.
     Delay(Duration),
@@ -84,7 +84,7 @@ impl Network {
         network
     }
 
-    pub(super) fn serving(
+    pub(crate) fn serving(
         serve: impl Fn(ReplicaId, DuplexStream) -> io::Result<()> + Send + 'static,
     ) -> Self {
         let state = State { serve: Box::new(serve), rule: Box::new(|_| Fault::None), connections: 0 };
@@ -92,17 +92,17 @@ impl Network {
     }
 
     /// Returns this network as a client at the end of `line` sees it.
-    pub(super) fn over(&self, line: &Line) -> Self {
+    pub(crate) fn over(&self, line: &Line) -> Self {
         Self(self.0.clone(), Access { line: Some(line.clone()), ..self.1 })
     }
 
     /// Returns this network as a client behind the load balancer sees it.
-    pub(super) fn balanced(&self) -> Self {
+    pub(crate) fn balanced(&self) -> Self {
         Self(self.0.clone(), Access { is_balanced: true, ..self.1.clone() })
     }
 
     /// New connections go to this cluster.
-    pub(super) fn lead_to<M: StateMachine>(
+    pub(crate) fn lead_to<M: StateMachine>(
         &self,
         cluster: &Arc<Cluster<M>>,
         port: fn(ClientPort<M>) -> ClientPort<M>,
@@ -126,29 +126,29 @@ impl Network {
     }
 
     /// Refuses new connections.
-    pub(super) fn close(&self) {
+    pub(crate) fn close(&self) {
         self.0.lock().unwrap().serve = Box::new(|_, _| Err(io::ErrorKind::ConnectionRefused.into()));
     }
 
-    pub(super) fn set_rule(&self, rule: impl FnMut(Frame) -> Fault + Send + 'static) {
+    pub(crate) fn set_rule(&self, rule: impl FnMut(Frame) -> Fault + Send + 'static) {
         self.0.lock().unwrap().rule = Box::new(rule);
     }
 
-    pub(super) fn heal(&self) {
+    pub(crate) fn heal(&self) {
         self.set_rule(|_| Fault::None);
     }
 
-    pub(super) fn connections(&self) -> usize {
+    pub(crate) fn connections(&self) -> usize {
         self.0.lock().unwrap().connections
     }
 
     /// Returns a stream straight to a port, without faults.
-    pub(super) fn raw(&self, id: ReplicaId) -> io::Result<DuplexStream> {
+    pub(crate) fn raw(&self, id: ReplicaId) -> io::Result<DuplexStream> {
         let (ours, theirs) = duplex(1 << 16);
         (self.0.lock().unwrap().serve)(id, theirs).map(|()| ours)
     }
 
-    pub(super) fn dial(&self, replica: ReplicaId) -> io::Result<DuplexStream> {
+    pub(crate) fn dial(&self, replica: ReplicaId) -> io::Result<DuplexStream> {
         if self.1.is_balanced && replica != BALANCER {
             return Err(io::ErrorKind::HostUnreachable.into());
         }
@@ -217,7 +217,7 @@ impl Network {
         }
     }
 
-    pub(super) async fn connect_with<M: StateMachine>(
+    pub(crate) async fn connect_with<M: StateMachine>(
         &self,
         builder: RemoteClientBuilder<M>,
     ) -> Result<RemoteClient<M>, ConnectError> {

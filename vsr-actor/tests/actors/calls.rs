@@ -1,7 +1,7 @@
 //! Calls, reads, listing and idempotency keys.
 
 use super::*;
-use crate::remote::network::Network;
+use crate::common::network::Network;
 use std::collections::{BTreeSet, HashMap};
 use vsr_actor::{Outcome, actors::PAGE_MAX};
 

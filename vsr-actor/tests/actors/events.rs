@@ -1,7 +1,7 @@
 //! Watches: order, resuming, slow watchers and failovers.
 
 use super::*;
-use crate::remote::network::Network;
+use crate::common::network::Network;
 
 async fn publish(system: &ActorSystem, key: &str, events: std::ops::Range<u64>) {
     for event in events {

@@ -1,7 +1,7 @@
 //! Actor types that change between binaries.
 
 use super::*;
-use crate::{state_machine::upgrades::IDS, storage::file_log::Directory};
+use crate::common::{Directory, machines::IDS};
 use std::ops::RangeInclusive;
 use vsr_actor::{Handle, Outcome, ReplicaBuilder, ReplicaError, RequestError, StateMachine};
 

@@ -1,9 +1,9 @@
 //! Handlers that change between binaries, or are not deterministic.
 
 use super::*;
-use crate::{
-    state_machine::upgrades::{IDS, Machines},
-    storage::file_log::Directory,
+use crate::common::{
+    Directory,
+    machines::{IDS, Machines},
 };
 use std::{
     collections::HashSet,

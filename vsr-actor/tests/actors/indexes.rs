@@ -1,7 +1,7 @@
 //! Indexes and queries.
 
 use super::*;
-use crate::storage::file_log::Directory;
+use crate::common::Directory;
 use std::{
     cmp::Reverse,
     ops::{Bound, RangeInclusive},

@@ -1,7 +1,7 @@
 //! Actors in a data directory, on the real engine.
 
 use super::*;
-use crate::storage::file_log::Directory;
+use crate::common::Directory;
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -291,7 +291,7 @@ async fn a_full_budget_refuses_new_keys_and_drops_old_events() {
     let (_replica, system) = alone(&directory.0).await;
     system
         .set_disk_limits(disk_limits(|it| {
-            (it.idempotency_disk_bytes_max, it.event_disk_bytes_max) = (3000, 3000)
+            (it.idempotency_disk_bytes_max, it.event_disk_bytes_max) = (1000, 3000)
         }))
         .await
         .unwrap();

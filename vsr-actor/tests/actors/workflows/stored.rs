@@ -1,7 +1,7 @@
 //! Workflows in backups: restores, and the format of their journals.
 
 use super::*;
-use crate::storage::file_log::Directory;
+use crate::common::Directory;
 use std::path::Path;
 use vsr_actor::{FileLog, Handle, ReplicaBuilder, ReplicaId, vsr_core::ClusterId};
 

@@ -5,7 +5,7 @@
 //! still there when a test looks for them.
 
 use super::{effects::Gateway, *};
-use crate::storage::file_log::Directory;
+use crate::common::Directory;
 use std::{fs, path::Path};
 use vsr_actor::{
     FileLog, Handle, ReplicaBuilder, ReplicaId, Snapshot, StateMachine,

@@ -15,7 +15,8 @@ use tokio::{
 };
 use vsr_actor::actors::{EffectConfig, EffectStatus, Retry};
 
-const HOUR: Duration = Duration::from_secs(3600);
+/// Longer than any backoff.
+const DELAY: Duration = Duration::from_secs(300);
 
 #[tokio::test(start_paused = true)]
 async fn effects_start_without_a_delay() {
@@ -54,7 +55,7 @@ async fn a_requested_delay_and_the_count_of_attempts_outlast_a_failover() {
     let (attempts, mut attempted) = mpsc::unbounded_channel();
     let effects = Effects::new().register(EffectConfig::new(), move |_: Payment, attempt: Attempt| {
         attempts.send((attempt.number, Instant::now())).unwrap();
-        let retry = if attempt.number == 1 { Retry::after(HOUR, "429") } else { Retry::never("410") };
+        let retry = if attempt.number == 1 { Retry::after(DELAY, "429") } else { Retry::never("410") };
         async { Err::<u64, _>(Opaque(retry)) }
     });
     run_beside_each_replica(&effects, &cluster);
@@ -62,11 +63,11 @@ async fn a_requested_delay_and_the_count_of_attempts_outlast_a_failover() {
     let (_, first) = attempted.recv().await.unwrap();
     sleep(60 * SECOND).await;
     let progress = system.failing_effects(None).await.unwrap().remove(0).progress;
-    assert_eq!((progress.attempts, progress.last_error.as_deref()), (1, Some("retry after 3600s: 429")));
+    assert_eq!((progress.attempts, progress.last_error.as_deref()), (1, Some("retry after 300s: 429")));
 
     cluster.crash(cluster.primary().await.unwrap()).await.unwrap();
     let (number, second) = attempted.recv().await.unwrap();
-    assert!(number == 2 && (second - first).abs_diff(HOUR) < SECOND, "{number} after {:?}", second - first);
+    assert!(number == 2 && (second - first).abs_diff(DELAY) < SECOND, "{number} after {:?}", second - first);
     until_done(&system).await;
     assert_eq!((system.notes("ada").await, attempted.len()), (vec![GAVE_UP], 0));
 }
@@ -77,7 +78,7 @@ async fn a_rate_limit_spaces_the_attempts_of_one_type() {
     let (mut gateway, effects) = Gateway::new(|it| *it = it.rate_limit(4, SECOND));
     tokio::spawn(effects.on(async |_: Letter, _| Ok(())).run_in(&cluster));
     // An idle time saves no attempts for a burst.
-    sleep(HOUR).await;
+    sleep(10 * SECOND).await;
     system.run("ada", [vec![Charge(1); 9], vec![Mail(1); 50]].concat()).await;
     let began = Instant::now();
     for number in 0..9 {

@@ -1,7 +1,7 @@
 //! A stored value is kept whole or refused: in one binary, in a rolling upgrade and after a rollback.
 
 use super::*;
-use crate::storage::file_log::Directory;
+use crate::common::Directory;
 use serde::de::DeserializeOwned;
 use std::{
     collections::{BTreeMap, HashSet},

@@ -1,9 +1,9 @@
 //! Groups that `34a88bf` has founded: they keep the rules of format 1 until a new version becomes active.
 
 use super::{fields::Cell, limits::too_large, *};
-use crate::{
-    state_machine::upgrades::{IDS, Machines},
-    storage::file_log::Directory,
+use crate::common::{
+    Directory,
+    machines::{IDS, Machines},
 };
 use std::{collections::HashSet, io};
 use vsr_actor::{Commit, ErrorChain, Frozen, Handle, Payload, Snapshot, StateMachine};

@@ -4,7 +4,7 @@ use super::{
     fields::{Long, Short, Value, long, started},
     *,
 };
-use crate::storage::file_log::Directory;
+use crate::common::Directory;
 use vsr_actor::actors::EffectConfig;
 
 /// Emits its message as an effect.

@@ -1,7 +1,7 @@
 //! Effects and watches in a group that was restored from a backup, or forced.
 
 use super::{effects::Gateway, *};
-use crate::storage::file_log::Directory;
+use crate::common::Directory;
 use std::path::Path;
 use vsr_actor::{Backup, FileLog, Handle, ReplicaBuilder, ReplicaId, vsr_core::ClusterId};
 

@@ -1,8 +1,13 @@
 //! Durable actors. Most tests use one actor type whose message is a script.
+//!
+//! They are a binary of their own, so that they compile in parallel with the other tests.
 
 mod asks;
 mod backpressure;
 mod calls;
+#[path = "../common/mod.rs"]
+#[allow(dead_code, reason = "the binary `it` uses the rest")]
+mod common;
 mod deploys;
 #[cfg(feature = "disk")]
 mod disk;

@@ -17,12 +17,12 @@ const PACKET_BYTES: usize = 16 << 10;
 
 /// All connections over a line share its bandwidth.
 #[derive(Clone)]
-pub(super) struct Line {
-    pub(super) up: Arc<Direction>,
-    pub(super) down: Arc<Direction>,
+pub(crate) struct Line {
+    pub(crate) up: Arc<Direction>,
+    pub(crate) down: Arc<Direction>,
 }
 
-pub(super) struct Direction {
+pub(crate) struct Direction {
     bytes_per_second: u64,
     delay: Duration,
     busy_until: Mutex<Instant>,
@@ -30,7 +30,7 @@ pub(super) struct Direction {
 }
 
 impl Line {
-    pub(super) fn new(megabits: u64, round_trip: Duration) -> Self {
+    pub(crate) fn new(megabits: u64, round_trip: Duration) -> Self {
         let direction = || {
             let (bytes_per_second, busy_until) = (megabits * 125_000, Mutex::new(Instant::now()));
             Arc::new(Direction { bytes_per_second, delay: round_trip / 2, busy_until, carried: 0.into() })
@@ -39,7 +39,7 @@ impl Line {
     }
 
     /// Returns the client's end of a connection that leads over this line to `far`.
-    pub(super) fn extend(&self, far: DuplexStream) -> DuplexStream {
+    pub(crate) fn extend(&self, far: DuplexStream) -> DuplexStream {
         let (ours, near) = duplex(1 << 16);
         let ((from_client, to_client), (from_port, to_port)) = (split(near), split(far));
         tokio::spawn(self.up.clone().carry(from_client, to_port));
@@ -48,7 +48,7 @@ impl Line {
     }
 
     /// Returns the bytes that have passed in both directions.
-    pub(super) fn carried(&self) -> usize {
+    pub(crate) fn carried(&self) -> usize {
         self.up.carried.load(Ordering::Relaxed) + self.down.carried.load(Ordering::Relaxed)
     }
 }
