@@ -77,7 +77,7 @@ fn an_added_field_and_an_added_message_pass_near_the_size_limit() {
 
 #[test]
 fn a_group_of_format_1_is_switched() {
-    let report = simulation(1).switched_from(OldBank::default).invariant(is_sound).seeds(8).run().unwrap();
+    let report = simulation(1).switched_from(OldBank::default).invariant(is_sound).seeds(24).run().unwrap();
     assert!(report.change_overs > 0);
 }
 

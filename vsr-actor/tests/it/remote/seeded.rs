@@ -308,7 +308,7 @@ fn no_request_is_executed_twice_no_error_is_false_and_every_client_makes_progres
 #[test]
 fn a_seed_always_gives_the_same_run() {
     let trace = |seed| run_alone(seed).map(|run| (run.trace, run.log)).expect("it passes");
-    let traces = || [100, 101, 102, 103].map(trace);
+    let traces = || (100..108).map(trace).collect::<Vec<_>>();
     let first = traces();
     assert_eq!(first, traces());
     assert_ne!(first[0], first[1]);
