@@ -13,12 +13,15 @@ const TAIL_CHUNKS: usize = 8;
 pub(in crate::actors) struct SortedMap<K, V> {
     /// No chunk is empty.
     chunks: VecDeque<Arc<VecDeque<(K, V)>>>,
+    /// For each chunk, a key above those of earlier chunks, and above none of its own. Searching the chunks
+    /// themselves would miss the CPU's cache twice per step.
+    bounds: VecDeque<K>,
     len: usize,
 }
 
 impl<K, V> Default for SortedMap<K, V> {
     fn default() -> Self {
-        Self { chunks: VecDeque::new(), len: 0 }
+        Self { chunks: VecDeque::new(), bounds: VecDeque::new(), len: 0 }
     }
 }
 
@@ -37,13 +40,13 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
 
     /// Returns the chunk for `key`, and the index at which the key is or belongs.
     fn search(&self, key: &K) -> (usize, Result<usize, usize>) {
-        let is_before = |chunk: &Arc<VecDeque<(K, V)>>| chunk[0].0 <= *key;
+        let is_before = |bound: &K| bound <= key;
         // Behind a backlog, the newest entries are the busy ones, and a full search would miss the CPU's cache.
         let tail = self.chunks.len().saturating_sub(TAIL_CHUNKS);
-        let chunk = if self.chunks.get(tail).is_some_and(is_before) {
-            tail + self.chunks.range(tail + 1..).take_while(|chunk| is_before(chunk)).count()
+        let chunk = if self.bounds.get(tail).is_some_and(is_before) {
+            tail + self.bounds.range(tail + 1..).take_while(|bound| is_before(bound)).count()
         } else {
-            self.chunks.partition_point(is_before).saturating_sub(1)
+            self.bounds.partition_point(is_before).saturating_sub(1)
         };
         (
             chunk,
@@ -66,15 +69,34 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
             self.len += 1;
             return match self.chunks.back_mut().filter(|chunk| chunk.len() < CHUNK_MAX) {
                 Some(chunk) => Arc::make_mut(chunk).push_back((key, value)),
-                None => self.chunks.push_back(Arc::new([(key, value)].into())),
+                None => {
+                    self.bounds.push_back(key.clone());
+                    self.chunks.push_back(Arc::new([(key, value)].into()));
+                }
             };
         }
-        let (index, at) = self.search(&key);
+        match self.search(&key) {
+            (index, Ok(at)) => Arc::make_mut(&mut self.chunks[index])[at].1 = value,
+            (index, Err(at)) => self.insert_at(index, at, key, value),
+        }
+    }
+
+    /// Removes the key if it is there, and inserts it otherwise. Returns whether it was inserted.
+    pub(in crate::actors) fn toggle(&mut self, key: K, value: V) -> bool {
+        let (index, found) = self.search(&key);
+        match found {
+            Ok(at) => _ = self.remove_at(index, at),
+            Err(_) if self.last().is_none_or(|(last, _)| *last < key) => self.insert(key, value),
+            Err(at) => self.insert_at(index, at, key, value),
+        }
+        found.is_err()
+    }
+
+    fn insert_at(&mut self, index: usize, at: usize, key: K, value: V) {
+        if at == 0 {
+            self.bounds[index] = key.clone();
+        }
         let chunk = Arc::make_mut(&mut self.chunks[index]);
-        let at = match at {
-            Ok(at) => return chunk[at].1 = value,
-            Err(at) => at,
-        };
         // Doubling would leave a quarter of the memory unused.
         if chunk.len() == chunk.capacity() {
             chunk.reserve_exact(CHUNK_MAX / 8 + 1);
@@ -84,6 +106,7 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
         if chunk.len() > CHUNK_MAX {
             let upper = chunk.split_off(CHUNK_MAX / 2);
             chunk.shrink_to_fit();
+            self.bounds.insert(index + 1, upper[0].0.clone());
             self.chunks.insert(index + 1, Arc::new(upper));
         }
     }
@@ -103,6 +126,7 @@ impl<K: Ord + Clone, V: Clone> SortedMap<K, V> {
         self.len -= 1;
         if chunk.is_empty() {
             self.chunks.remove(index);
+            self.bounds.remove(index);
         } else if index > 0 && chunk.len() * 4 < chunk.capacity() {
             chunk.shrink_to_fit();
         }
@@ -177,12 +201,16 @@ mod tests {
     fn a_sorted_map_behaves_like_a_btree_map_and_leaves_its_clones_unchanged() {
         let (mut map, mut model, mut clones) = (SortedMap::default(), BTreeMap::new(), Vec::new());
         for step in 0..5000 {
-            let (choice, key) = (mix(step) % 8, mix(!step) % 80);
+            let (choice, key) = (mix(step) % 9, mix(!step) % 80);
             match choice {
                 0..=3 => (map.insert(key, step), model.insert(key, step)).0,
                 4 => assert_eq!(map.remove(&key), model.remove(&key)),
                 5 => assert_eq!(map.pop_first(), model.pop_first()),
                 6 => assert_eq!(map.get_mut(&key).map(|it| *it += 1), model.get_mut(&key).map(|it| *it += 1)),
+                7 => assert_eq!(
+                    map.toggle(key, step),
+                    model.remove(&key).is_none() && model.insert(key, step).is_none()
+                ),
                 _ => clones.push((map.clone(), model.clone())),
             }
             assert_eq!((map.get(&key), map.len()), (model.get(&key), model.len() as u64));

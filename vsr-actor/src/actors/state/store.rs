@@ -250,11 +250,10 @@ impl Store {
     /// Adds an entry that no layer has, or removes one that exists. So a second change undoes the first.
     pub(in crate::actors) fn change_entry(&mut self, key: EntryKey, is_added: bool) {
         let bytes = ENTRY_BYTES + key.len() as u64;
-        if self.entries.remove(&key).is_some() {
-            self.bytes = self.bytes.saturating_sub(bytes);
-        } else {
+        if self.entries.toggle(key, is_added) {
             self.bytes += bytes;
-            self.entries.insert(key, is_added);
+        } else {
+            self.bytes = self.bytes.saturating_sub(bytes);
         }
     }
 
