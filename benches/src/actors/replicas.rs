@@ -146,5 +146,7 @@ async fn totals<M: WithTotals>(replica: &Replica<M>, op: u64) -> Fallible<Totals
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    Ok(replica.handle.client().read_stale(M::totals).await?.value)
+    // Adding up millions of actors on disk takes minutes.
+    let client = replica.handle.client().with_deadline(Duration::from_secs(3600));
+    Ok(client.read_stale(M::totals).await?.value)
 }

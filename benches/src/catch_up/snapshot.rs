@@ -58,12 +58,22 @@ struct Trio {
     watches: [Watch; 3],
 }
 
-/// Starts the group once, and stops and restarts a replica in each round.
+/// Each round has a new group. A primary keeps entries for a replica that has just been catching up, so that
+/// replica might not need a second snapshot.
 pub(super) async fn measure(mib: u64, rounds: usize, directory: &Path) -> Result<Vec<Figures>, String> {
+    let mut figures = Vec::new();
+    for round in 1..=rounds {
+        eprintln!("round {round} of {rounds}: a snapshot");
+        figures.push(measure_once(mib, directory).await?);
+    }
+    Ok(figures)
+}
+
+async fn measure_once(mib: u64, directory: &Path) -> Result<Figures, String> {
     let directory = tempfile::tempdir_in(directory)
         .map_err(|error| format!("cannot create a directory in {}: {error}", directory.display()))?;
     let trio = Trio::new(mib, directory.path())?;
-    let result = trio.rounds(rounds).await;
+    let result = trio.run().await;
     for node in &trio.nodes {
         // The result of the shutdown does not matter.
         let _ = node.shutdown().await;
@@ -105,7 +115,7 @@ impl Trio {
         self.runtimes[index].spawn(started).await.map_err(said)?
     }
 
-    async fn rounds(&self, rounds: usize) -> Result<Vec<Figures>, String> {
+    async fn run(&self) -> Result<Figures, String> {
         let mut handles = Vec::new();
         for index in 0..IDS.len() {
             handles.push(self.start(index).await?);
@@ -113,12 +123,7 @@ impl Trio {
         let client = handles[PRIMARY].client();
         // The reply arrives once the group has formed, which needs all replicas.
         client.request(Put { key: 0, value: Bytes::new() }).await.map_err(said)?;
-        let mut figures = Vec::new();
-        for round in 1..=rounds {
-            eprintln!("round {round} of {rounds}: a snapshot");
-            figures.push(self.round(&client, &handles[PRIMARY]).await?);
-        }
-        Ok(figures)
+        self.round(&client, &handles[PRIMARY]).await
     }
 
     async fn round(&self, client: &Client<Table>, primary: &Handle<Table>) -> Result<Figures, String> {
