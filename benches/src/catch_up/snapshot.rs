@@ -38,6 +38,9 @@ const PACE: Duration = Duration::from_millis(10);
 /// p50 and p99 are computed per slot of this length, and the median over all slots is reported.
 const SLOT: Duration = Duration::from_millis(200);
 const BASELINE: Duration = Duration::from_secs(4);
+/// A backup may ask for entries while the group forms. If it stops within the next 6 s, the primary keeps all
+/// later entries for it, and it needs no snapshot. No status shows when that time is over.
+const SETTLING: Duration = Duration::from_secs(10);
 /// The timeout for each step.
 const PATIENCE: Duration = Duration::from_secs(180);
 
@@ -58,8 +61,6 @@ struct Trio {
     watches: [Watch; 3],
 }
 
-/// Each round has a new group. A primary keeps entries for a replica that has just been catching up, so that
-/// replica might not need a second snapshot.
 pub(super) async fn measure(mib: u64, rounds: usize, directory: &Path) -> Result<Vec<Figures>, String> {
     let mut figures = Vec::new();
     for round in 1..=rounds {
@@ -123,6 +124,7 @@ impl Trio {
         let client = handles[PRIMARY].client();
         // The reply arrives once the group has formed, which needs all replicas.
         client.request(Put { key: 0, value: Bytes::new() }).await.map_err(said)?;
+        tokio::time::sleep(SETTLING).await;
         self.round(&client, &handles[PRIMARY]).await
     }
 
