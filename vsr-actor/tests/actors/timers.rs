@@ -168,7 +168,8 @@ async fn a_repeating_timer_continues_after_a_failed_round_and_needs_a_period() {
     system.run("ada", [SetBroken(true), SetInterval("t".into(), 1000, vec![PanicIfBroken, Note(1)])]).await;
     system.until(|stats| stats.dead_letters == 2).await;
     system.run("ada", [SetBroken(false)]).await;
-    sleep(SECOND).await;
+    // Between two rounds, because a read at the instant of a round can come before or after it.
+    sleep(SECOND * 3 / 2).await;
     assert_eq!(system.notes("ada").await, [1]);
     assert_eq!(system.failure("ada", [SetInterval("t".into(), 0, vec![])]).await, Failure::Panicked);
 }
