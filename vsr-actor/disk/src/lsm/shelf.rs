@@ -17,15 +17,15 @@ const DAMAGED: &str = "damaged";
 #[derive(Debug)]
 pub struct DirectoryShelf {
     directory: PathBuf,
-    /// Held while an engine exists without its lock.
-    creating: Mutex<()>,
+    /// Locked while an engine exists without its own lock.
+    is_closed: Mutex<bool>,
 }
 
 impl DirectoryShelf {
     /// Creates a shelf without accessing the directory.
     #[must_use]
     pub fn new(directory: PathBuf) -> Self {
-        Self { directory, creating: Mutex::default() }
+        Self { directory, is_closed: Mutex::default() }
     }
 
     fn place(&self, name: u64) -> PathBuf {
@@ -33,7 +33,10 @@ impl DirectoryShelf {
     }
 
     fn create_place(&self, place: &Path) -> io::Result<File> {
-        let _creating = lock(&self.creating);
+        let is_closed = lock(&self.is_closed);
+        if *is_closed {
+            return Err(io::Error::other("the replica has stopped"));
+        }
         let mut builder = fs::DirBuilder::new();
         #[cfg(unix)]
         std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
@@ -47,6 +50,10 @@ impl DirectoryShelf {
         unless(ErrorKind::NotFound, fs::remove_file(place.join(DAMAGED)))?;
         Ok(file)
     }
+}
+
+fn is_open(place: &Path) -> bool {
+    File::open(place.join(LOCK)).is_ok_and(|file| file.try_lock().is_err())
 }
 
 fn unless(harmless: ErrorKind, result: io::Result<()>) -> io::Result<()> {
@@ -81,13 +88,16 @@ impl Shelf for DirectoryShelf {
     }
 
     fn remove_others(&self, kept: &[u64]) {
-        let _creating = lock(&self.creating);
+        let is_closed = lock(&self.is_closed);
+        if *is_closed {
+            return;
+        }
         for entry in fs::read_dir(&self.directory).into_iter().flatten().flatten() {
             let name = entry.file_name().to_str().and_then(|name| u64::from_str_radix(name, 16).ok());
             let Some(place) = name.filter(|name| !kept.contains(name)).map(|name| self.place(name)) else {
                 continue;
             };
-            if File::open(place.join(LOCK)).ok().is_none_or(|file| file.try_lock().is_ok()) {
+            if !is_open(&place) {
                 drop(fs::remove_dir_all(place));
             }
         }
@@ -103,6 +113,14 @@ impl Shelf for DirectoryShelf {
 
     fn directory(&self) -> Option<&Path> {
         Some(&self.directory)
+    }
+
+    fn close(&self) {
+        *lock(&self.is_closed) = true;
+    }
+
+    fn is_in_use(&self) -> bool {
+        fs::read_dir(&self.directory).into_iter().flatten().flatten().any(|entry| is_open(&entry.path()))
     }
 }
 

@@ -1,6 +1,10 @@
 //! Locks a directory for one replica. The operating system releases the lock when the process exits.
 
-use super::files::{failed_at, owner_only};
+use super::{
+    files::{failed_at, owner_only},
+    names::ACTOR_RECORDS,
+    shelf_at,
+};
 use crate::StorageError;
 use std::{
     fs::{File, TryLockError},
@@ -25,7 +29,8 @@ pub(super) fn take(directory: &Path) -> Result<Lock, StorageError> {
     let path = directory.join(NAME);
     let file = owner_only().create(true).truncate(false).open(&path);
     let file = file.map_err(|error| failed_at(&path.display(), "open", error))?;
-    wait(file, File::try_lock, directory, "stop it, or give this replica another directory")
+    wait(&|| file.try_lock(), directory, "stop it, or give this replica another directory")
+        .map(|()| Lock(file))
 }
 
 /// Takes the lock for reading, which needs no write access. Returns `None` if there is no lock file: then no
@@ -33,22 +38,28 @@ pub(super) fn take(directory: &Path) -> Result<Lock, StorageError> {
 pub(super) fn share(directory: &Path) -> Result<Option<Lock>, StorageError> {
     let path = directory.join(NAME);
     match File::open(&path) {
-        Ok(file) => wait(file, File::try_lock_shared, directory, "stop it first").map(Some),
+        Ok(file) => wait(&|| file.try_lock_shared(), directory, "stop it first").map(|()| Some(Lock(file))),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(failed_at(&path.display(), "open", error)),
     }
 }
 
+/// Waits for the commits and compactions of a stopped replica, which go on after it has released the lock.
+pub(super) fn wait_for_engines(directory: &Path) -> Result<(), StorageError> {
+    let Some(shelf) = shelf_at(directory.join(ACTOR_RECORDS)) else { return Ok(()) };
+    let check = || if shelf.is_in_use() { Err(TryLockError::WouldBlock) } else { Ok(()) };
+    wait(&check, directory, "try again when it has finished writing its actors")
+}
+
 fn wait(
-    file: File,
-    try_lock: fn(&File) -> Result<(), TryLockError>,
+    try_lock: &dyn Fn() -> Result<(), TryLockError>,
     directory: &Path,
     advice: &str,
-) -> Result<Lock, StorageError> {
+) -> Result<(), StorageError> {
     let until = Instant::now() + PATIENCE;
     loop {
-        match try_lock(&file) {
-            Ok(()) => return Ok(Lock(file)),
+        match try_lock() {
+            Ok(()) => return Ok(()),
             Err(TryLockError::WouldBlock) if Instant::now() < until => thread::sleep(PAUSE),
             Err(TryLockError::WouldBlock) => {
                 let what =

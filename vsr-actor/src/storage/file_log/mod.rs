@@ -95,6 +95,7 @@ struct Open {
     /// Present if the runtime's clock is paused.
     hold: Option<Hold>,
     stages: Stages,
+    shelf: Option<Arc<dyn Shelf>>,
     persisted: Persisted,
 }
 
@@ -197,6 +198,9 @@ impl FileLog {
             return Ok(());
         }
         let _lock = lock::take(&self.directory)?;
+        if unwanted(names::ACTOR_RECORDS) {
+            lock::wait_for_engines(&self.directory)?;
+        }
         prepare(&self.directory)?;
         let files = Directory(self.directory.clone());
         let remove = || {
@@ -260,7 +264,10 @@ impl LogStorage for FileLog {
     }
 
     fn shelf(&self) -> Option<Arc<dyn Shelf>> {
-        let shelf = shelf_at(self.directory.join(names::ACTOR_RECORDS))?;
+        let shelf = match &self.open {
+            Some(open) => open.shelf.clone()?,
+            None => shelf_at(self.directory.join(names::ACTOR_RECORDS))?,
+        };
         if let Some(open) = self.open.as_ref().filter(|_| self.durability != Durability::Sync) {
             open.persisted.note(
                 "the log is not fsynced before a write is acknowledged, so after a crash of the machine this replica \
@@ -312,13 +319,15 @@ fn open(
     }
     let hold = paused::is_paused().then(Hold::default);
     let stages = Stages::new(files);
-    let left = stages.clone();
+    let shelf = shelf_at(directory.join(names::ACTOR_RECORDS));
+    let (used_stages, used_shelf) = (stages.clone(), shelf.clone());
     let release = move || {
-        left.close();
+        used_stages.close();
+        used_shelf.inspect(|shelf| shelf.close());
         drop(lock);
     };
     let writer =
         Writer::start(&pool::POOL, Work::new(opened.engine, persisted.clone(), hold.clone()), release);
     let writer = writer.map_err(|error| failed("start a thread for", error))?;
-    Ok((Open { writer, hold, stages, persisted }, opened.restored))
+    Ok((Open { writer, hold, stages, shelf, persisted }, opened.restored))
 }

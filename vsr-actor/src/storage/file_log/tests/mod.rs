@@ -10,6 +10,8 @@ mod memory;
 mod mixtures;
 mod offline;
 mod pool;
+#[cfg(feature = "disk")]
+mod records;
 mod script;
 mod sizes;
 mod stages;
