@@ -1,7 +1,7 @@
 //! The calls that wait for a place in a session's window, in the order of their arrival.
 
-use super::queued_request::QueuedRequest;
-use std::collections::{BTreeMap, BTreeSet};
+use super::{queued_request::QueuedRequest, serial_map::SerialMap};
+use std::collections::BTreeSet;
 use tokio::{sync::oneshot, time::Instant};
 
 pub(super) enum Waiter<R> {
@@ -14,14 +14,14 @@ pub(super) enum Waiter<R> {
 
 pub(super) struct Backlog<R> {
     /// By serial, each with its deadline.
-    waiters: BTreeMap<u64, (Instant, Waiter<R>)>,
+    waiters: SerialMap<(Instant, Waiter<R>)>,
     /// The same entries by deadline, so that expiring one does not visit the others.
     deadlines: BTreeSet<(Instant, u64)>,
 }
 
 impl<R> Backlog<R> {
     pub(super) fn new() -> Self {
-        Self { waiters: BTreeMap::new(), deadlines: BTreeSet::new() }
+        Self { waiters: SerialMap::new(), deadlines: BTreeSet::new() }
     }
 
     pub(super) fn insert(&mut self, serial: u64, deadline: Instant, waiter: Waiter<R>) {
@@ -30,14 +30,14 @@ impl<R> Backlog<R> {
     }
 
     pub(super) fn remove(&mut self, serial: u64) -> Option<Waiter<R>> {
-        let (deadline, waiter) = self.waiters.remove(&serial)?;
+        let (deadline, waiter) = self.waiters.remove(serial)?;
         self.deadlines.remove(&(deadline, serial));
         Some(waiter)
     }
 
     /// Removes the waiter that came first, and returns it with its serial.
     pub(super) fn pop_first(&mut self) -> Option<(u64, Waiter<R>)> {
-        let serial = *self.waiters.first_key_value()?.0;
+        let serial = self.waiters.oldest()?;
         Some((serial, self.remove(serial)?))
     }
 
@@ -51,10 +51,15 @@ impl<R> Backlog<R> {
         self.deadlines.first().map(|(deadline, _)| *deadline)
     }
 
-    pub(super) fn newest_requests_first(&mut self) -> impl Iterator<Item = &mut QueuedRequest<R>> {
-        self.waiters.values_mut().rev().filter_map(|(_, waiter)| match waiter {
-            Waiter::Request(request) => Some(request),
-            Waiter::Submit(_) => None,
-        })
+    /// Unshares the requests that have arrived since the last call.
+    pub(super) fn unshare(&mut self) {
+        self.waiters.visit_newest_first(|(_, waiter)| match waiter {
+            Waiter::Request(request) if request.is_unshared => false,
+            Waiter::Request(request) => {
+                request.unshare();
+                true
+            }
+            Waiter::Submit(_) => true,
+        });
     }
 }

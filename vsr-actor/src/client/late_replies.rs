@@ -1,5 +1,6 @@
 //! Keeps the outcomes of requests that no caller is waiting for, for `Client::resolve`.
 
+use super::serial_map::SerialMap;
 use crate::{RequestError, state_machine::replies::ReplyReceiver};
 use std::collections::BTreeMap;
 
@@ -7,7 +8,7 @@ use std::collections::BTreeMap;
 pub(super) struct LateReplies<R> {
     pub(super) max: usize,
     /// Replies that no caller has taken, whether they have arrived or not.
-    replies: BTreeMap<u64, ReplyReceiver<R>>,
+    replies: SerialMap<ReplyReceiver<R>>,
     /// The errors of requests that were not executed, or whose outcome will never be known.
     errors: BTreeMap<u64, RequestError>,
     /// Errors of requests before this one are forgotten.
@@ -27,19 +28,18 @@ pub(super) enum Found<R> {
 
 impl<R> LateReplies<R> {
     pub(super) fn new(max: usize) -> Self {
-        Self { max, replies: BTreeMap::new(), errors: BTreeMap::new(), complete_from: 0 }
+        Self { max, replies: SerialMap::new(), errors: BTreeMap::new(), complete_from: 0 }
     }
 
     /// Stores the receiver of a reply, unless the request already has one. Returns the receiver that is no
     /// longer kept.
     #[must_use]
     pub(super) fn keep_reply(&mut self, serial: u64, reply: ReplyReceiver<R>) -> Option<ReplyReceiver<R>> {
-        if self.replies.contains_key(&serial) || self.errors.contains_key(&serial) {
+        if self.replies.contains(serial) || self.errors.contains_key(&serial) {
             return Some(reply);
         }
         self.replies.insert(serial, reply);
-        let full = self.replies.len() > self.max;
-        full.then(|| self.replies.pop_first()).flatten().map(|(_, oldest)| oldest)
+        if self.replies.len() > self.max { self.replies.remove(self.replies.oldest()?) } else { None }
     }
 
     /// Stores the error of a request. Returns the receiver that is no longer kept.
@@ -52,7 +52,7 @@ impl<R> LateReplies<R> {
             // An old request may fail after newer ones, and must not bring those back as executed.
             self.complete_from = self.complete_from.max(oldest + 1);
         }
-        self.replies.remove(&serial)
+        self.replies.remove(serial)
     }
 
     /// Looks up a request. A reply is returned only once, an error any number of times.
@@ -60,7 +60,7 @@ impl<R> LateReplies<R> {
         if let Some(error) = self.errors.get(&serial) {
             return Found::Error(error.clone());
         }
-        match self.replies.remove(&serial) {
+        match self.replies.remove(serial) {
             Some(reply) => Found::Reply(reply),
             None if serial < self.complete_from => Found::Forgotten,
             None => Found::Nothing,

@@ -13,10 +13,12 @@ mod queue;
 mod queued_request;
 pub(crate) mod read_job;
 mod read_route;
+mod reader;
 mod reads;
 mod request_id;
 mod resolve;
 pub(crate) mod scratch;
+mod serial_map;
 pub(crate) mod session;
 pub(crate) mod source;
 #[cfg(test)]

@@ -81,7 +81,8 @@ impl<M: StateMachine> Client<M> {
         Q: Clone + Send + Sync + 'static,
     {
         let read = Arc::new(move |machine: &M| machine.start_query(query.clone()));
-        self.run_read(|| ReadJob::off_task(Some(ReadKind::Linearizable), read.clone()))
+        self.reader()
+            .run(&|| ReadJob::off_task(Some(ReadKind::Linearizable), read.clone()))
             .await
             .map(|(answer, _)| answer)
     }
@@ -134,6 +135,6 @@ impl<M: StateMachine> Client<M> {
             let (job, outcome) = ReadJob::new(None, read.clone());
             (ReadJob { waits_for: op, ..job }, outcome)
         };
-        self.run_read(new_job).await.map(|((), op)| op)
+        self.reader().run(&new_job).await.map(|((), op)| op)
     }
 }

@@ -297,8 +297,8 @@ impl<R> RequestQueue<R> {
     /// Gives each operation its own memory. Requests that may wait for long must not keep blocks alive
     /// that other sessions have filled.
     pub(super) fn unshare(&mut self) {
-        let backlog = self.backlog.newest_requests_first().take_while(|request| !request.is_unshared);
-        backlog.chain(&mut self.window).for_each(QueuedRequest::unshare);
+        self.backlog.unshare();
+        self.window.iter_mut().for_each(QueuedRequest::unshare);
     }
 
     fn index(&self, number: u64) -> Option<usize> {

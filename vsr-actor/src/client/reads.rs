@@ -1,21 +1,9 @@
-//! Reads. A read changes nothing, so the client tries one replica after the other until one serves it.
+//! Reads with a closure, at each level of consistency.
 
-use super::Client;
-use crate::{
-    Outcome, RequestError, Stale, StateMachine, Token,
-    client::{
-        endpoints::quiet_since,
-        read_job::{Attempt, ReadJob},
-        read_route::Asked,
-    },
-    util::timers::after,
-};
-use std::{future::poll_fn, pin::Pin, sync::Arc, task::Poll};
-use tokio::{
-    sync::{mpsc, oneshot},
-    time::Instant,
-};
-use vsr_core::{OpNumber, ReadKind, Refusal};
+use super::{Client, read_job::ReadJob, reader::Reader};
+use crate::{RequestError, Stale, StateMachine, Token};
+use std::sync::Arc;
+use vsr_core::{OpNumber, ReadKind};
 
 impl<M: StateMachine> Client<M> {
     /// Runs `read` on the current state and returns its result.
@@ -45,7 +33,7 @@ impl<M: StateMachine> Client<M> {
     /// [`NoPrimary`](RequestError::NoPrimary) if no quorum was reachable before the deadline,
     /// [`Overloaded`](RequestError::Overloaded), [`Behind`](RequestError::Behind),
     /// [`Stopped`](RequestError::Stopped) and [`ReadPanicked`](RequestError::ReadPanicked). The outcome is
-    /// always [`NotExecuted`](Outcome::NotExecuted).
+    /// always [`NotExecuted`](crate::Outcome::NotExecuted).
     pub async fn read_linearizable<T: Send + 'static>(
         &self,
         read: impl Fn(&M) -> T + Send + Sync + 'static,
@@ -149,130 +137,15 @@ impl<M: StateMachine> Client<M> {
         read: impl Fn(&M) -> T + Send + Sync + 'static,
     ) -> Result<(T, OpNumber), RequestError> {
         let read = Arc::new(read);
-        self.run_read(|| ReadJob::new(kind, read.clone())).await
+        self.reader().run(&|| ReadJob::new(kind, read.clone())).await
     }
 
-    /// Sends a new job to one replica after the other, until one serves it or the deadline passes.
-    pub(crate) async fn run_read<T>(
-        &self,
-        new_job: impl Fn() -> (ReadJob, oneshot::Receiver<Attempt<T>>),
-    ) -> Result<(T, OpNumber), RequestError> {
-        let begun = Instant::now();
-        let deadline = after(begun, self.deadline);
-        let (session, timers) = (&self.owner.session, &self.owner.timers);
-        let mut endpoints = self.route.endpoints.clone();
-        let mut backoff = self.route.config.backoff();
-        let (mut last, mut refusal) = (None, None);
-        let mut attempts = Attempts { newest: None, earlier: Vec::new(), is_long_poll: false };
-        let mut asked = None;
-        loop {
-            let (found, is_patient) = {
-                let endpoints = endpoints.borrow_and_update();
-                let open = last.filter(|index| attempts.is_open(*index) && !attempts.is_long_poll).zip(asked);
-                let kept = open.and_then(|(index, asked)| self.route.keep(&endpoints, index, asked));
-                let is_patient = kept.is_some();
-                if !is_patient {
-                    let now = if last.is_none() { begun } else { Instant::now() };
-                    asked = self.route.config.is_remote.then(|| Asked::at(now, &endpoints));
-                }
-                (kept.or_else(|| self.route.choose(&endpoints, session.replica(), last)), is_patient)
-            };
-            if last.is_some() && !is_patient && !attempts.is_long_poll {
-                session.stalled.notify_one();
-            }
-            let retry_at = after(Instant::now(), backoff.wait()).min(deadline);
-            if let Some((index, queue)) = found {
-                last = Some(index);
-                let answered = async {
-                    attempts.ask(index, queue, &new_job).await?;
-                    loop {
-                        match attempts.next().await {
-                            (from, Some(Attempt::Seen(value, op))) => return Some(Ok((from, value, op))),
-                            (_, Some(Attempt::Failed(error))) => return Some(Err(error)),
-                            (_, Some(Attempt::Refused(reason))) => refusal = Some(reason),
-                            (_, None) => {}
-                        }
-                        attempts.is_open(index).then_some(())?;
-                    }
-                };
-                if let Some(answer) = timers.timeout_at(retry_at, answered).await.flatten() {
-                    let (from, value, op) = answer?;
-                    session.saw(op);
-                    session.set_replica(from);
-                    return Ok((value, op));
-                }
-            }
-            // The session is closed if its runtime has shut down, and then there are no timers.
-            let is_closed = session.state().is_closed();
-            if is_closed
-                || timers.timeout_at(retry_at, endpoints.changed()).await.is_some_and(|it| it.is_err())
-            {
-                return Err(RequestError::Stopped { outcome: Outcome::NotExecuted });
-            }
-            if !is_patient {
-                backoff.grow();
-            }
-            if Instant::now() >= deadline {
-                if let Some(reason) = session.state().refused.clone() {
-                    return Err(RequestError::Refused { reason });
-                }
-                let (waited, hint) = (begun.elapsed(), self.primary_hint());
-                let is_moving = |index: usize| quiet_since(&endpoints.borrow()[index], begun) > begun;
-                return Err(match refusal {
-                    None if last.is_some_and(is_moving) => RequestError::Overloaded { waited },
-                    Some(Refusal::Overloaded) => RequestError::Overloaded { waited },
-                    Some(Refusal::Behind) => RequestError::Behind { waited, hint },
-                    _ => RequestError::NoPrimary { waited, hint },
-                });
-            }
+    pub(crate) fn reader(&self) -> Reader<'_> {
+        Reader {
+            session: &*self.owner.session,
+            timers: &self.owner.timers,
+            route: &self.route,
+            deadline: self.deadline,
         }
-    }
-}
-
-/// The unanswered attempts of one read, each with the index of its replica. The first answer counts, so a
-/// read succeeds even if it takes longer than the delay between retries.
-struct Attempts<T> {
-    /// Kept apart so that a read without a retry allocates no list.
-    newest: Option<(usize, oneshot::Receiver<Attempt<T>>)>,
-    earlier: Vec<(usize, oneshot::Receiver<Attempt<T>>)>,
-    /// The read waits for an operation, so silence says nothing about its replica.
-    is_long_poll: bool,
-}
-
-impl<T> Attempts<T> {
-    fn is_open(&self, replica: usize) -> bool {
-        self.newest.iter().chain(&self.earlier).any(|(index, _)| *index == replica)
-    }
-
-    /// Sends a job to a replica, unless that has one already. Returns `None` if the replica has stopped.
-    async fn ask(
-        &mut self,
-        replica: usize,
-        queue: mpsc::Sender<ReadJob>,
-        new_job: impl Fn() -> (ReadJob, oneshot::Receiver<Attempt<T>>),
-    ) -> Option<()> {
-        if !self.is_open(replica) {
-            let (job, outcome) = new_job();
-            self.is_long_poll = job.waits_for > OpNumber(0);
-            queue.send(job).await.ok()?;
-            self.earlier.extend(self.newest.replace((replica, outcome)));
-        }
-        Some(())
-    }
-
-    /// Waits until an attempt ends. It has no result if its replica has stopped.
-    async fn next(&mut self) -> (usize, Option<Attempt<T>>) {
-        let (replica, attempt) = poll_fn(|context| {
-            let mut open = self.newest.iter_mut().chain(&mut self.earlier);
-            let ended = open.find_map(|(replica, outcome)| match Pin::new(outcome).poll(context) {
-                Poll::Ready(attempt) => Some((*replica, attempt.ok())),
-                Poll::Pending => None,
-            });
-            ended.map_or(Poll::Pending, Poll::Ready)
-        })
-        .await;
-        self.newest.take_if(|(index, _)| *index == replica);
-        self.earlier.retain(|(index, _)| *index != replica);
-        (replica, attempt)
     }
 }

@@ -102,7 +102,7 @@ impl<M: StateMachine> RemoteClient<M> {
             let work = Box::new(EncodedQuery { name: M::NAME, query: query.clone(), to });
             (ReadJob { kind, waits_for, work }, outcome)
         };
-        let (answer, op): (Bytes, _) = self.client.run_read(new_job).await?;
+        let (answer, op): (Bytes, _) = self.client.reader().run(&new_job).await?;
         Ok(Stale::new(M::Answer::decode_named(&answer, 0..answer.len())?, op))
     }
 }
