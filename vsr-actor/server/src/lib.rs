@@ -3,7 +3,7 @@
 //! [`Server`] gives a state machine a command line, settings from flags, the environment and a TOML file, a
 //! port for remote clients, and an admin port with health checks, metrics and a live page.
 //!
-//! ```no_run
+//! ```no_run,standalone_crate
 //! # use vsr_actor::doc_example::Counter;
 //! fn main() -> std::process::ExitCode {
 //!     vsr_server::Server::new("counter", Counter::default).run()

@@ -31,7 +31,7 @@ use vsr_actor::{
 /// A state machine as a service. [`run`](Self::run) gives it a command line, and [`start`](Self::start)
 /// starts a replica from the application's own `main`.
 ///
-/// ```no_run
+/// ```no_run,standalone_crate
 /// use vsr_server::{Server, Settings};
 ///
 /// # use vsr_actor::doc_example::Counter;
@@ -188,7 +188,7 @@ impl<M: StateMachine> Server<M> {
     /// Adds a subcommand with the flags `A`, or replaces the built-in one of that name. The documentation of
     /// `A` is its help text. [`process`](crate::process) has the means to run it.
     ///
-    /// ```no_run
+    /// ```no_run,standalone_crate
     /// use vsr_server::{AdminClient, Server, process::{self, Level}};
     ///
     /// # use vsr_actor::doc_example::Counter;

@@ -2,7 +2,7 @@
 //!
 //! Apply each [batch](FeedBatch) in one transaction that also moves the stored cursor:
 //!
-//! ```no_run
+//! ```no_run,standalone_crate
 //! use vsr_actor::actors::{doc_example::Account, feed::*, prelude::*};
 //!
 //! # async fn load_cursor() -> String { String::new() }

@@ -28,7 +28,7 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
     /// the [route](Self::route) `/actors`. The metrics and the live page show the actors and their pending work.
     /// A graceful shutdown first lets the attempts in flight [finish](Effects::shutdown_timeout).
     ///
-    /// ```no_run
+    /// ```no_run,standalone_crate
     /// use vsr_actor::actors::{Actors, Effects};
     /// use vsr_server::Server;
     ///
@@ -71,7 +71,7 @@ impl<T: ActorTypes, const VERSION: u32> Server<Actors<T, VERSION>> {
     /// code 2. It is called within a tokio runtime only in [`dev`](Program::is_dev). A program that calls
     /// [`start`](Self::start) has parsed its own flags, and uses `with_actors`.
     ///
-    /// ```no_run
+    /// ```no_run,standalone_crate
     /// use vsr_actor::actors::{Actors, EffectError, Effects};
     /// use vsr_server::{Program, Server, settings::Layer};
     ///

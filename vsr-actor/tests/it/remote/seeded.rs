@@ -13,6 +13,7 @@ use std::{
     collections::BTreeMap,
     hash::{DefaultHasher, Hash, Hasher},
     sync::{Arc, Mutex},
+    thread,
     time::Duration,
 };
 use tokio::{
@@ -288,7 +289,12 @@ fn run_alone(seed: u64) -> Option<Run> {
 fn no_request_is_executed_twice_no_error_is_false_and_every_client_makes_progress() {
     let number = |name, default| std::env::var(name).map_or(default, |it| it.parse().expect("a number"));
     let (first, count, mut kinds) = (number("VSR_SEED", 0), number("VSR_SEEDS", 40), BTreeMap::new());
-    let runs: Vec<_> = (first..first + count).filter_map(run_alone).collect();
+    let threads = thread::available_parallelism().map_or(1, usize::from);
+    let share = |start| (start..first + count).step_by(threads).filter_map(run_alone).collect::<Vec<_>>();
+    let runs: Vec<_> = thread::scope(|scope| {
+        let shares: Vec<_> = (first..).take(threads).map(|start| scope.spawn(move || share(start))).collect();
+        shares.into_iter().flat_map(|share| share.join().unwrap()).collect()
+    });
     assert_eq!(runs.len() as u64, count, "seeds that passed");
     for Run { results, log, .. } in runs {
         for (item, result) in results {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use std::{
     fmt, io,
     sync::{
-        Arc,
+        Arc, LazyLock,
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Duration,
@@ -139,7 +139,9 @@ struct Large(i64);
 
 /// The state's part at an index.
 fn part(total: i64, index: usize) -> [u8; 4096] {
-    std::array::from_fn(|place| (total as usize).wrapping_mul(31).wrapping_add(index * 7 + place) as u8)
+    static COUNTING: LazyLock<Vec<u8>> = LazyLock::new(|| (0..=255).cycle().take(4096 + 255).collect());
+    let first = (total as usize).wrapping_mul(31).wrapping_add(index * 7) % 256;
+    *COUNTING[first..].first_chunk().unwrap()
 }
 
 impl Snapshot for Large {
