@@ -43,7 +43,7 @@ macro_rules! connection {
             }
 
             async fn read(&self, read: Read) -> Result<ReadAnswer, ActorError> {
-                Ok(self.$query(read).await??)
+                Ok(self.$query(read).await?.0?)
             }
 
             async fn applied_after(&self, op: OpNumber) -> Result<OpNumber, RequestError> {

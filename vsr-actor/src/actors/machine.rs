@@ -7,7 +7,8 @@ use super::{
     format_1::{Buffers, Engine},
     on_disk::Disk,
     operation::Command,
-    read::{Read, ReadAnswer},
+    read::Read,
+    read_result::ReadResult,
     reads::catalog::Catalog,
     state::{State, readable::Binary, record::ActorRecord},
     type_list::{find, for_each},
@@ -214,16 +215,16 @@ impl<T: ActorTypes, const VERSION: u32> Snapshot for Actors<T, VERSION> {
 }
 
 impl<T: ActorTypes, const VERSION: u32> Query<Read> for Actors<T, VERSION> {
-    type Answer = Result<ReadAnswer, super::Failure>;
+    type Answer = ReadResult;
 
     const NAME: &'static str = "vsr.actors";
 
     fn query(&self, read: Read) -> Self::Answer {
-        read.start(self).expect()
+        self.start_query(read).expect()
     }
 
     fn start_query(&self, read: Read) -> Reading<Self::Answer> {
-        read.start(self)
+        read.start(&self.state, &self.catalog, find::<T>, &|| self.stats()).map(ReadResult)
     }
 }
 

@@ -97,6 +97,7 @@ mod outputs;
 mod overview;
 mod position;
 mod read;
+mod read_result;
 pub mod reads;
 mod results;
 mod state;

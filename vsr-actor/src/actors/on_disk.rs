@@ -64,7 +64,7 @@ impl<T: ActorTypes, const VERSION: u32> OnDisk for Actors<T, VERSION> {
     fn checkpoint(&mut self) -> Option<Plan> {
         // Until the switch to format 2, the previous release must be able to read every snapshot.
         let disk = self.disk.as_ref().filter(|_| self.state.has_results)?;
-        Some(self.state.checkpoint(|| Records::new(disk.home.clone(), entropy())))
+        Some(self.state.checkpoint(&|| Records::new(disk.home.clone(), entropy())))
     }
 
     fn release(&mut self) -> Option<Box<dyn Send>> {

@@ -1,26 +1,26 @@
 //! The reads of the actor layer. They change nothing, and create no actor.
 
 use super::{
-    ActorId, ActorLimits, ActorOverview, ActorTypes, Actors, DeadLetter, DiskLimits, Encoded, Failure,
-    PendingEffect, Position, StoredActor, StoredTimer,
+    ActorId, ActorLimits, ActorOverview, DeadLetter, DiskLimits, Encoded, Failure, PendingEffect, Position,
+    StoredActor, StoredTimer,
     limits::PAGE_BYTES,
     reads::{
         IndexStats,
         answer::{Rows, Search},
+        catalog::Catalog,
     },
     state::{
         State,
         events::{Batch, Filter},
         record::ActorRecord,
     },
-    type_list::find,
-    types::ActorType,
+    types::{ActorType, Find},
     workflows::{WorkflowCounts, WorkflowInfo, read_page, read_status},
 };
 use crate::encoding::on_disk::Reading;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// The most entries of one page.
 pub const PAGE_MAX: usize = 1000;
@@ -206,9 +206,12 @@ impl Stats {
 }
 
 impl Read {
-    pub(super) fn start<T: ActorTypes, const VERSION: u32>(
+    pub(super) fn start(
         self,
-        actors: &Actors<T, VERSION>,
+        state: &State,
+        catalog: &Arc<Catalog>,
+        find: Find,
+        stats: &dyn Fn() -> Stats,
     ) -> Reading<Result<ReadAnswer, Failure>> {
         let type_name = match &self {
             Self::Actor(actor)
@@ -220,7 +223,7 @@ impl Read {
             | Self::Events { filter: Filter::Type(type_name), .. } => Some(type_name),
             _ => None,
         };
-        match type_name.map(|name| find::<T>(name)) {
+        match type_name.map(|name| find(name)) {
             Some(Err(unknown)) => return Reading::Now(Err(unknown)),
             Some(Ok(found))
                 if !found.is_workflow && matches!(self, Self::Workflow(_) | Self::Workflows { .. }) =>
@@ -229,14 +232,14 @@ impl Read {
             }
             _ => {}
         }
-        let (state, head) = (&actors.state, actors.state.head.history.head());
+        let head = state.head.history.head();
         Reading::Now(Ok(match self {
             Self::Nothing => ReadAnswer::Nothing,
             Self::Actor(actor) => {
-                return stored::<T>(state, &actor).map(move |it| Ok(ReadAnswer::Actor(it?, head)));
+                return stored(state, find, &actor).map(move |it| Ok(ReadAnswer::Actor(it?, head)));
             }
             Self::Overview(actor) => {
-                let overview = ActorOverview::of(state, &actor).zip(stored::<T>(state, &actor));
+                let overview = ActorOverview::of(state, &actor).zip(stored(state, find, &actor));
                 return overview.map(|(it, actor)| {
                     Ok(ReadAnswer::Overview(Box::new(ActorOverview { actor: actor?, ..it })))
                 });
@@ -249,8 +252,7 @@ impl Read {
                 return read_page(state, type_name, after).map(|page| page.map(ReadAnswer::Workflows));
             }
             Self::Search(search) => {
-                let started =
-                    find::<T>(&search.type_name).and_then(|it| search.start(state, &actors.catalog, it));
+                let started = find(&search.type_name).and_then(|it| search.start(state, catalog, it));
                 return started
                     .unwrap_or_else(|it| Reading::Now(Err(it)))
                     .map(|rows| rows.map(ReadAnswer::Rows));
@@ -264,7 +266,7 @@ impl Read {
                     .read_events(after.unwrap_or(head), filter)
                     .map(|batch| Ok(ReadAnswer::Events(batch)));
             }
-            Self::Stats => ReadAnswer::Stats(Box::new(actors.stats())),
+            Self::Stats => ReadAnswer::Stats(Box::new(stats())),
             Self::DeadLetters { after } => {
                 let letters = state.head.dead_letters.iter_after(after).map(|(_, letter)| letter);
                 ReadAnswer::DeadLetters(page(letters, |it| it.message.len()))
@@ -280,8 +282,8 @@ impl Read {
     }
 }
 
-fn stored<T: ActorTypes>(state: &State, actor: &ActorId) -> Reading<Result<Option<StoredActor>, Failure>> {
-    let (actor_type, version) = (find::<T>(&actor.type_name), state.head.version);
+fn stored(state: &State, find: Find, actor: &ActorId) -> Reading<Result<Option<StoredActor>, Failure>> {
+    let (actor_type, version) = (find(&actor.type_name), state.head.version);
     state
         .record(actor)
         .map(move |record| record.map(|it| decoded(actor_type?, &ActorRecord::of(&it), version)).transpose())

@@ -14,7 +14,7 @@ pub struct PayloadError {
 }
 
 impl PayloadError {
-    pub(super) fn of<T>(why: String) -> Self {
+    pub(crate) fn of<T>(why: String) -> Self {
         Self { wanted: type_name::<T>(), why }
     }
 }

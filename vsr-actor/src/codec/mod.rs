@@ -35,7 +35,7 @@ pub(crate) use error::UnreadableState;
 pub(crate) use layout::Layout;
 pub(crate) use lost_fields::{lost_field, missing_field, with_unknown_fields};
 pub(crate) use named::{
-    MARK_BYTES, decode_named, decode_unmarked, encode_named, encode_unmarked, encode_unmarked_checked,
+    MARK, MARK_BYTES, decode_named, decode_unmarked, encode_named, encode_unmarked, encode_unmarked_checked,
     encode_unmarked_leniently, is_named, named_schema, restore_named,
 };
 pub(crate) use startup_check::{unfit_operation, unfit_state};

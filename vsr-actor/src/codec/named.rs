@@ -9,7 +9,7 @@ use super::{
     formats::{Format, Named},
     layout::{Kind, probe::samples},
     nesting::{DepthLimit, NAMED_MAX, on_large_stack, read_nested, with_remedy, write_nested},
-    round_trip::check_named,
+    round_trip::{Decodes, check_named},
     serializer::{Observed, WriteObserver},
     unnamed::{WrittenState, decode, restore},
     verified::Unverified,
@@ -26,7 +26,7 @@ use std::{
 
 /// In bincode, no variant, length or string starts with these bytes, nor does a multi-byte number in a state.
 /// Other operations may by chance, so one that is not valid MessagePack is decoded without names.
-const MARK: [u8; MARK_BYTES] = [0xff, 0xc1, 0xc1, 0xff];
+pub(crate) const MARK: [u8; MARK_BYTES] = [0xff, 0xc1, 0xc1, 0xff];
 
 pub(crate) const MARK_BYTES: usize = 4;
 
@@ -147,7 +147,9 @@ pub(crate) fn encode_unmarked_checked<T: Serialize + DeserializeOwned>(
 ) -> Result<(), String> {
     let before = into.len();
     let unverified = write_unverified(value, into)?;
-    unverified.verify(|_| check_named::<T>(&into[before..]).map_err(|why| with_remedy(&why, REMEDY)))
+    let decodes: Decodes =
+        |bytes, depth| Named::read_in_place::<T>(bytes, depth, &Cell::new(Ignored::Nothing)).is_ok();
+    unverified.verify(|_| check_named::<T>(&into[before..], decodes).map_err(|why| with_remedy(&why, REMEDY)))
 }
 
 /// Decodes plain MessagePack.
@@ -158,7 +160,8 @@ pub(crate) fn decode_unmarked<T: DeserializeOwned>(from: &[u8]) -> Result<(T, Ig
 }
 
 fn verify<T: Serialize + DeserializeOwned>(unverified: Unverified, bytes: &[u8]) -> Result<(), String> {
-    unverified.verify(|_| check_named::<T>(&bytes[MARK_BYTES..]))
+    let decodes: Decodes = |bytes, depth| Named::read::<T>(bytes, depth, ()).is_ok();
+    unverified.verify(|_| check_named::<T>(&bytes[MARK_BYTES..], decodes))
 }
 
 /// Appends an operation or a reply if it can be decoded again.

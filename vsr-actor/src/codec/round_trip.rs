@@ -24,7 +24,8 @@ pub(super) fn check_unnamed<F: Format, T: Serialize + DeserializeOwned>(
     bytes: &[u8],
     skipped: Option<&'static str>,
 ) -> Result<bool, String> {
-    isolated::<F, T>(bytes, || {
+    let decodes: Decodes = |bytes, depth| F::read::<T>(bytes, depth, ()).is_ok();
+    isolated(bytes, decodes, &|| {
         let first = round_trip::<F, T>(bytes);
         if let Some(field) = skipped {
             // Skipping is harmless for a field without bytes, which is then skipped again.
@@ -55,9 +56,13 @@ pub(super) fn check_unnamed<F: Format, T: Serialize + DeserializeOwned>(
 
 /// Like [`check_unnamed`], for a named value: fields may have any order, and be missing if the type allows
 /// it.
-pub(super) fn check_named<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<bool, String> {
+pub(super) fn check_named<T: Serialize + DeserializeOwned>(
+    bytes: &[u8],
+    decodes: Decodes,
+) -> Result<bool, String> {
     let round_trip = |bytes: &[u8]| {
         let trace = ReadTrace::default();
+        // Not in place: that accepts types which borrow a string, and a snapshot is read from a stream.
         let value: T = Named::read(bytes, DepthLimit::LARGE_STACK, trace.recorder())?;
         let unread = UnreadField { trace: &trace, field: Cell::new(None) };
         let written = write::<Named>(&Observed::new(&value, &unread))?;
@@ -66,7 +71,7 @@ pub(super) fn check_named<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Resu
             None => Ok((value, written, trace.has_untyped.get())),
         }
     };
-    isolated::<Named, T>(bytes, || {
+    isolated(bytes, decodes, &|| {
         // serde decodes tagged, untagged and flattened values from a buffer. Neither their cases nor their
         // fields are seen, so the result holds for this value alone.
         let (value, first, has_untyped) = round_trip(bytes)?;
@@ -85,16 +90,20 @@ pub(super) fn check_named<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Resu
     })
 }
 
+/// Returns whether the checked type can be decoded within a depth. It should use the decoder that the type needs
+/// anyway, because each other decoder or observer compiles its `Deserialize` again.
+pub(super) type Decodes = fn(&[u8], DepthLimit<'_>) -> bool;
+
 /// Runs the check of `bytes` on a stack that is large enough. Catches panics of the user's code, which would
 /// otherwise stop the replica.
-fn isolated<F: Format, T: DeserializeOwned>(
+fn isolated(
     bytes: &[u8],
-    check: impl FnOnce() -> Result<bool, String>,
+    decodes: Decodes,
+    check: &dyn Fn() -> Result<bool, String>,
 ) -> Result<bool, String> {
     // Mapping a large stack costs far more than checking a small value, and every resent reply is checked.
     const SMALL_BYTES: usize = 4 << 10;
-    let is_small =
-        || bytes.len() <= SMALL_BYTES && is_shallow(|depth| F::read::<T>(bytes, depth, ()).is_ok());
+    let is_small = || bytes.len() <= SMALL_BYTES && is_shallow(|depth| decodes(bytes, depth));
     let checked = caught(|| if is_small() { check() } else { on_large_stack(check) });
     checked.map_err(|panic| format!("it panics when it is decoded: {panic}"))?
 }

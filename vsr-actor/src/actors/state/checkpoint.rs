@@ -99,7 +99,7 @@ impl State {
     }
 
     /// Freezes the tables. The plan, which may block, makes a checkpoint of all layers that the records lack.
-    pub(in crate::actors) fn checkpoint(&mut self, create: impl FnOnce() -> Arc<Records>) -> Plan {
+    pub(in crate::actors) fn checkpoint(&mut self, create: &dyn Fn() -> Arc<Records>) -> Plan {
         let (below, expiry) = (self.freeze(create), (self.now(), self.keep()));
         let head = self.head_only();
         Box::new(move || {

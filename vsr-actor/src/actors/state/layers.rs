@@ -282,11 +282,11 @@ mod tests {
         let bytes = |round: u8| (0..=255).chain(0..=255).chain([round]).collect::<Vec<u8>>();
         let mut state = State { has_results: true, ..State::default() };
         Arc::make_mut(&mut state.store).write(&actor, &bytes(0), true);
-        state.checkpoint(create)().unwrap().publish();
+        state.checkpoint(&create)().unwrap().publish();
         state.release();
         let mut links = Vec::new();
         for round in 1..=20 {
-            let (plan, mut change) = (state.checkpoint(create), Vec::new());
+            let (plan, mut change) = (state.checkpoint(&create), Vec::new());
             assert!(patch::write(&bytes(round - 1), &bytes(round), &mut change));
             state.patch(&actor, &change).unwrap();
             if let Some(Found::Patched(link)) = state.store.find(&actor) {
