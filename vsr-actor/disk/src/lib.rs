@@ -94,8 +94,8 @@ pub trait Shelf: fmt::Debug + RefUnwindSafe + Send + Sync {
     /// Returns the directory of the engines, or `None` if they are in memory.
     fn directory(&self) -> Option<&Path>;
 
-    /// Stops this value from creating and removing engines, because the directory passes to its next user. Waits for
-    /// the calls in progress. Open engines stay usable.
+    /// Stops this value from creating, opening and removing engines, because the directory passes to its next user.
+    /// Open engines stay usable.
     fn close(&self) {}
 
     /// Returns whether anyone has an engine in the directory open, and may therefore still write to it.

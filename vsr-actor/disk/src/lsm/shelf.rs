@@ -6,7 +6,7 @@ use std::{
     fs::{self, File},
     io::{self, ErrorKind},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, MutexGuard},
 };
 
 const LOCK: &str = "lock";
@@ -17,7 +17,9 @@ const DAMAGED: &str = "damaged";
 #[derive(Debug)]
 pub struct DirectoryShelf {
     directory: PathBuf,
-    /// Locked while an engine exists without its own lock.
+    /// Held while an engine exists without its lock.
+    creating: Mutex<()>,
+    /// Not held while an unused engine is deleted, which takes longer than a stopping replica can wait.
     is_closed: Mutex<bool>,
 }
 
@@ -25,18 +27,29 @@ impl DirectoryShelf {
     /// Creates a shelf without accessing the directory.
     #[must_use]
     pub fn new(directory: PathBuf) -> Self {
-        Self { directory, is_closed: Mutex::default() }
+        Self { directory, creating: Mutex::default(), is_closed: Mutex::default() }
     }
 
     fn place(&self, name: u64) -> PathBuf {
         self.directory.join(format!("{name:016x}"))
     }
 
-    fn create_place(&self, place: &Path) -> io::Result<File> {
+    /// Fails if the shelf is closed, and otherwise keeps it open until the guard is dropped.
+    fn keep_open(&self) -> io::Result<MutexGuard<'_, bool>> {
         let is_closed = lock(&self.is_closed);
-        if *is_closed {
-            return Err(io::Error::other("the replica has stopped"));
-        }
+        if *is_closed { Err(io::Error::other("the replica has stopped")) } else { Ok(is_closed) }
+    }
+
+    fn lock_place(&self, place: &Path, open_file: fn(&Path) -> io::Result<File>) -> io::Result<File> {
+        let open = self.keep_open()?;
+        let file = open_file(&place.join(LOCK))?;
+        drop(open);
+        file.lock()?;
+        self.keep_open().map(|_| file)
+    }
+
+    fn create_place(&self, place: &Path) -> io::Result<File> {
+        let (_creating, open) = (lock(&self.creating), self.keep_open()?);
         let mut builder = fs::DirBuilder::new();
         #[cfg(unix)]
         std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
@@ -44,8 +57,8 @@ impl DirectoryShelf {
             unless(ErrorKind::AlreadyExists, builder.create(directory))?;
             sync_directory(&directory.join(".."))?;
         }
-        let file = File::create(place.join(LOCK))?;
-        file.lock()?;
+        drop(open);
+        let file = self.lock_place(place, |path| File::create(path))?;
         unless(ErrorKind::NotFound, fs::remove_dir_all(place.join(TREE)))?;
         unless(ErrorKind::NotFound, fs::remove_file(place.join(DAMAGED)))?;
         Ok(file)
@@ -77,8 +90,8 @@ impl Shelf for DirectoryShelf {
     fn open(&self, name: u64, cache_bytes: u64) -> Result<Arc<dyn Engine>, EngineError> {
         let place = self.place(name);
         // A copy may be read-only, or may have left out the lock.
-        let file = File::open(place.join(LOCK)).or_else(|_| File::create(place.join(LOCK)));
-        let lock = file.and_then(|file| file.lock().map(|()| file)).map_err(|error| match error.kind() {
+        let lock = self.lock_place(&place, |path| File::open(path).or_else(|_| File::create(path)));
+        let lock = lock.map_err(|error| match error.kind() {
             ErrorKind::NotFound => {
                 EngineError::Damaged { directory: place.clone(), reason: "it is missing".into() }
             }
@@ -88,16 +101,13 @@ impl Shelf for DirectoryShelf {
     }
 
     fn remove_others(&self, kept: &[u64]) {
-        let is_closed = lock(&self.is_closed);
-        if *is_closed {
-            return;
-        }
+        let _creating = lock(&self.creating);
         for entry in fs::read_dir(&self.directory).into_iter().flatten().flatten() {
             let name = entry.file_name().to_str().and_then(|name| u64::from_str_radix(name, 16).ok());
             let Some(place) = name.filter(|name| !kept.contains(name)).map(|name| self.place(name)) else {
                 continue;
             };
-            if !is_open(&place) {
+            if !is_open(&place) && self.keep_open().is_ok() {
                 drop(fs::remove_dir_all(place));
             }
         }

@@ -169,7 +169,8 @@ impl FileLog {
 
     /// Removes all files of the log, as if the disk were lost. Other files in the directory stay. The replica
     /// must be stopped. The next replica that starts here is a new incarnation, which the group does not
-    /// know. Blocks until the files are removed.
+    /// know. Blocks until the files are removed, and first for up to 5 s while the stopped replica finishes
+    /// writing its actors.
     ///
     /// # Errors
     /// Returns an error if the directory is in use or cannot be changed.

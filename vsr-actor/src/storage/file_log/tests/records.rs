@@ -36,6 +36,7 @@ async fn a_late_job_does_not_change_the_engines_of_the_next_replica() {
     drop(new.create(1, 1 << 20).unwrap());
     old.remove_others(&[]);
     assert!(new.open(1, 1 << 20).is_ok());
+    assert!(old.open(1, 1 << 20).is_err());
     assert!(old.create(2, 1 << 20).is_err());
     log.close().await;
 }
