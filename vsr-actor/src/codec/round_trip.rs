@@ -62,7 +62,7 @@ pub(super) fn check_named<T: Serialize + DeserializeOwned>(
 ) -> Result<bool, String> {
     let round_trip = |bytes: &[u8]| {
         let trace = ReadTrace::default();
-        // Not in place: that accepts types which borrow a string, and a snapshot is read from a stream.
+        // `read_in_place` would accept types that borrow a string, which cannot be restored from a stream.
         let value: T = Named::read(bytes, DepthLimit::LARGE_STACK, trace.recorder())?;
         let unread = UnreadField { trace: &trace, field: Cell::new(None) };
         let written = write::<Named>(&Observed::new(&value, &unread))?;

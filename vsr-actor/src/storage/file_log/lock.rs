@@ -44,7 +44,7 @@ pub(super) fn share(directory: &Path) -> Result<Option<Lock>, StorageError> {
     }
 }
 
-/// Waits for the commits and compactions of a stopped replica, which go on after it has released the lock.
+/// Waits for the commits and compactions of a stopped replica, which continue after it has released the lock.
 pub(super) fn wait_for_engines(directory: &Path) -> Result<(), StorageError> {
     let Some(shelf) = shelf_at(directory.join(ACTOR_RECORDS)) else { return Ok(()) };
     let check = || if shelf.is_in_use() { Err(TryLockError::WouldBlock) } else { Ok(()) };
