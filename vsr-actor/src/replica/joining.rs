@@ -5,7 +5,11 @@ use super::{
     background::Job,
     checkpoints::{self, Checkpoints},
     outbox::Outbox,
-    replay::{Replay, mark::Mark},
+    replay::{
+        Replay,
+        mark::Mark,
+        unordered::{ReplyOrder, UnorderedReplies},
+    },
     task::{Joined, Mailbox, ReadyToRun, ReplicaTask, depths, run},
     types::exchange::Exchange,
     user_code::UserCode,
@@ -216,6 +220,12 @@ impl JoiningReplica {
         job.done().await;
         let (directory, file, mark) =
             job.take().flatten().ok_or_else(|| StorageError::new("the runtime was shut down"))??;
+
+        if (self.user.machine.of_type.reply_order)() != ReplyOrder::Fixed {
+            let snapshot = restored.snapshot.as_ref().map(|snapshot| snapshot.op()).unwrap_or_default();
+            self.user.machine.unordered_replies = Some(UnorderedReplies::after(snapshot));
+        }
+
         let mut replay = Replay::new(&self.user.machine.of_type, file, mark, restored);
         replay.directory = directory.map(Arc::new);
         Ok(replay)

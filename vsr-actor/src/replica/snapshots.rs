@@ -4,6 +4,7 @@ use super::{
     background::{Job, Prepare},
     loan::Purpose,
     machine::{AnyMachine, StateReader, restore},
+    replay::unordered::UnorderedReplies,
     task::ReplicaTask,
 };
 use crate::{
@@ -28,6 +29,10 @@ impl ReplicaTask {
             return Ok(());
         };
         self.user.machine.enter_version(self.core.version_at(op.next()));
+        if let Some(replies) = &mut self.user.machine.unordered_replies {
+            let durable = self.core.durable_snapshot().map(|snapshot| snapshot.op());
+            replies.begin(op, durable.unwrap_or_default());
+        }
         self.telemetry.snapshot_begun(&self.core, op);
         let now = self.clock.now().monotonic;
         match self.begin_checkpoint(now) {
@@ -127,6 +132,9 @@ impl ReplicaTask {
     pub(super) fn install(&mut self, snapshot: Arc<Snapshot>) -> Result<(), ReplicaError> {
         self.user.machine.version = self.core.version_at(snapshot.op().next());
         self.user.machine.reply_digest.iter_mut().for_each(|digest| digest.skip_interval());
+        if let Some(replies) = &mut self.user.machine.unordered_replies {
+            *replies = UnorderedReplies::after(snapshot.op());
+        }
         let uses_disk = self.checkpoints.as_ref().is_some_and(|it| it.is_on_disk());
         if snapshot.state().len() > SMALL_BYTES || uses_disk || self.loan.is_some() {
             // The state machine is taken away now, so that nothing mistakes the old state for the new one.

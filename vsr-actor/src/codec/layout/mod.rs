@@ -103,12 +103,15 @@ pub(crate) struct Layout {
     /// Grows whenever something is recorded.
     #[serde(skip)]
     revision: u64,
+    /// Whether probing has met a `HashMap` or a `HashSet`.
+    #[serde(skip)]
+    pub(crate) has_hash_table: bool,
 }
 
 impl Default for Layout {
     fn default() -> Self {
         let root = Node::new(Kind::Fields, Vec::new(), 1);
-        Self { nodes: vec![root], index: HashMap::new(), revision: 0 }
+        Self { nodes: vec![root], index: HashMap::new(), revision: 0, has_hash_table: false }
     }
 }
 
@@ -204,6 +207,11 @@ impl Layout {
     /// Returns whether the layout describes every value of the type.
     pub(crate) fn is_exact(&self) -> bool {
         self.is_complete() && !self.has(Part::Dynamic)
+    }
+
+    /// Returns whether a value may contain a list, a set or a map. A text may hold one too, as in JSON.
+    pub(crate) fn may_have_collection(&self) -> bool {
+        !self.is_exact() || self.nodes.iter().any(|node| matches!(node.kind, Kind::List | Kind::Text))
     }
 
     fn has(&self, part: Part) -> bool {

@@ -110,6 +110,12 @@ impl Generator<'_> {
     fn record<V>(&self, kind: Kind, len: usize, names: &[&str]) -> Result<usize, Error> {
         let steps = self.probe.steps.get() + 1;
         self.probe.steps.set(steps);
+        // The visitor of a collection is named after it.
+        if kind == Kind::List
+            && ["::HashMap<", "::HashSet<"].iter().any(|name| std::any::type_name::<V>().contains(name))
+        {
+            self.probe.layout.borrow_mut().has_hash_table = true;
+        }
         let node = self.probe.layout.borrow_mut().record(self.slot, (number_of::<V>(), kind, len), names);
         node.filter(|_| self.depth < DEPTH_MAX && steps < STEPS_MAX).ok_or_else(stop)
     }

@@ -4,6 +4,7 @@
 use crate::{
     Commit, Frozen, Payload, PayloadError, StateMachine,
     encoding::{self, on_disk::OnDisk, results},
+    replica::replay::unordered::ReplyOrder,
     replica::types,
     util::panics::caught,
 };
@@ -31,6 +32,7 @@ pub(crate) struct MachineType {
     pub(crate) clones_for_snapshot: bool,
     pub(crate) has_serde_state: bool,
     pub(crate) compared_reply_bytes: usize,
+    pub(crate) reply_order: fn() -> ReplyOrder,
     /// Returns why some operations or states could not be decoded.
     pub(crate) unfit: fn() -> Option<String>,
 }
@@ -46,6 +48,7 @@ impl MachineType {
             clones_for_snapshot: M::CLONE_FOR_SNAPSHOT.is_some(),
             has_serde_state: M::state_type().is_some(),
             compared_reply_bytes: M::Reply::compared_bytes(),
+            reply_order: ReplyOrder::of::<M>,
             unfit: types::unfit::<M>,
         }
     }

@@ -7,7 +7,10 @@ mod state_reader;
 pub(crate) use erased::{AnyMachine, Erased, MachineType};
 pub(crate) use state_reader::StateReader;
 
-use super::{replay::mark::Digests, types::TypeCheck};
+use super::{
+    replay::{mark::Digests, unordered::UnorderedReplies},
+    types::TypeCheck,
+};
 use crate::{
     Frozen, ReplicaError, StateMachine, StorageError,
     codec::{Description, StoredType},
@@ -40,8 +43,9 @@ pub(crate) struct Machine {
     checked_through: Option<OpNumber>,
     /// Whether applied operations have added to the description of the types.
     pub(crate) types_have_grown: bool,
-    /// Only with named encoding.
     pub(crate) reply_digest: Option<Replies>,
+    /// Only if replays are checked, and a reply may contain a collection.
+    pub(crate) unordered_replies: Option<UnorderedReplies>,
 }
 
 const LENT: &str = "a machine that is lent is not asked";
@@ -60,7 +64,8 @@ impl Machine {
             types: TypeCheck::new::<M>(),
             checked_through: Some(OpNumber(0)),
             types_have_grown: false,
-            reply_digest: if const { M::NAMED_SINCE.is_some() } { Some(Replies::new::<M>()) } else { None },
+            reply_digest: Replies::new::<M>(),
+            unordered_replies: None,
         }
     }
 
@@ -120,6 +125,9 @@ impl Machine {
         let done = caught(|| machine.apply(entry, range, mode, applied));
         if let Some(digest) = &mut self.reply_digest {
             digest.add(&applied.bytes, &applied.ends, self.of_type.compared_reply_bytes);
+        }
+        if let Some(digest) = &mut self.unordered_replies {
+            digest.add(entry.op(start), &applied.bytes, &applied.ends);
         }
         done.and_then(|done| done)
             .map_err(|reason| ReplicaError::Poisoned { op: entry.op(start + applied.ends.len()), reason })

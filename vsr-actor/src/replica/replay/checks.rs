@@ -1,6 +1,11 @@
 //! Runs the checks of a start on the replica's task, and renews the note for the next one.
 
-use super::{Mark, differs, noted_op};
+use super::{
+    Mark, differs,
+    mark::Digests,
+    noted_op,
+    unordered::{ReplyOrder, UnorderedReplies},
+};
 use crate::{
     ReplicaError, StorageError,
     codec::{MARK_BYTES, is_named, missing_field},
@@ -24,6 +29,15 @@ const NOTE_INTERVAL: Duration = Duration::from_millis(100);
 /// An expensive `digest` lengthens the interval, so that it takes at most one part in this many of the time.
 const DIGEST_SHARE: u32 = 100;
 
+const OTHER_ORDER: &str = "the log was replayed with replies whose parts have another order, as those of a `HashMap` \
+    do. A `BTreeMap` or a sorted list would be checked exactly";
+
+const OTHER_BYTES: &str = "the log was replayed with replies that have other bytes. That is harmless if they contain a \
+    `HashMap`, which the note of the earlier run cannot tell from a changed state machine";
+
+const OTHER_TYPE: &str = "cannot check that the log was replayed with the same results, because the reply type has \
+    changed and the state machine has no `digest`";
+
 impl ReplicaTask {
     /// Runs the checks of a start.
     pub(crate) async fn check_replay(&mut self) -> Result<(), ReplicaError> {
@@ -36,19 +50,36 @@ impl ReplicaTask {
         let expected = self.replay.expected.filter(|mark| self.core.hash_at(mark.op) == Some(mark.hash));
         if let (Some(mark), Some(file)) = (expected, self.replay.file.clone()) {
             self.replay_through(mark.op).await?;
-            match self.user.machine.digests(self.core.reply_digest())?.agree(mark.digests) {
-                Some(true) => {}
-                Some(false) => return Err(differs(self.core.status().snapshot, mark.op, &file)),
-                None => self.writes.persisted.note(
-                    "cannot check that the log was replayed with the same results, because the reply type has \
-                     changed and the state machine has no `digest`",
-                ),
+            if !self.agrees_with(&mark)? {
+                return Err(differs(self.core.status().snapshot, mark.op, &file));
             }
         }
         (self.replay.expected, self.replay.newer_snapshot) = (None, None);
         self.core.stop_applying_at(None);
         self.replay.passed.take().map(|passed| passed.send(()));
         Ok(())
+    }
+
+    /// Compares the replay with the note of the earlier run, and warns of what it cannot compare.
+    fn agrees_with(&self, mark: &Mark) -> Result<bool, ReplicaError> {
+        let machine = &self.user.machine;
+        let replayed = machine.digests(self.core.reply_digest())?;
+        let only_replies_differ =
+            Digests { replies: mark.digests.replies, ..replayed }.agree(mark.digests) == Some(true);
+        let is_random = (machine.of_type.reply_order)() == ReplyOrder::Random;
+
+        let warning = match (replayed.agree(mark.digests), &machine.unordered_replies) {
+            (Some(false), Some(replies)) if only_replies_differ => match replies.agree(&mark.unordered) {
+                // A changed program may have swapped two values.
+                Some(true) if is_random || mark.program == self.replay.program => OTHER_ORDER,
+                None if is_random => OTHER_BYTES,
+                _ => return Ok(false),
+            },
+            (Some(agrees), _) => return Ok(agrees),
+            (None, _) => OTHER_TYPE,
+        };
+        self.writes.persisted.note(warning);
+        Ok(true)
     }
 
     async fn replay_through(&mut self, op: OpNumber) -> Result<(), ReplicaError> {
@@ -94,8 +125,16 @@ impl ReplicaTask {
         };
         let op = noted_op(&self.core);
         let digests = self.user.machine.digests(self.core.reply_digest())?;
-        let mark =
-            Mark { op, hash: self.core.hash_at(op).unwrap_or_default(), digests, binary: self.replay.binary };
+        let unordered =
+            self.user.machine.unordered_replies.as_ref().map(UnorderedReplies::digests).unwrap_or_default();
+        let mark = Mark {
+            op,
+            hash: self.core.hash_at(op).unwrap_or_default(),
+            digests,
+            binary: self.replay.binary,
+            unordered,
+            program: self.replay.program,
+        };
         self.replay.noted = Some(op);
         // At the switch, the earlier note must stay until a snapshot covers the requests.
         if op > OpNumber(0) || !self.core.logs_results() {

@@ -3,6 +3,7 @@
 //! It is overwritten in place and never flushed, so it may be out of date or missing. It cannot be wrong,
 //! because it names the log by its hash, and ends with a checksum.
 
+use super::unordered::{DIGESTS_MAX, SinceSnapshot};
 use crate::{StorageError, storage::APPLIED_FILE};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -26,6 +27,10 @@ pub(crate) struct Mark {
     pub(crate) digests: Digests,
     /// The `VERSION` of the binary, and the snapshot from which the first binary of that version started.
     pub(crate) binary: (u32, OpNumber),
+    /// Earlier releases ignore the fields from here on, and write zeros.
+    pub(crate) unordered: [Option<SinceSnapshot>; DIGESTS_MAX],
+    /// Identifies the executable and the type of the state machine.
+    pub(crate) program: [u8; 3],
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,7 +96,14 @@ mod tests {
     fn a_file_of_format_1_is_read() {
         let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/applied_v1");
         let digests = Digests { schema: 3, replies: 4, state: Some(5) };
-        let mark = Mark { op: OpNumber(1), hash: Hash(2), digests, binary: (6, OpNumber(7)) };
+        let mark = Mark {
+            op: OpNumber(1),
+            hash: Hash(2),
+            digests,
+            binary: (6, OpNumber(7)),
+            unordered: [None; DIGESTS_MAX],
+            program: [0; 3],
+        };
         assert_eq!(Mark::read(file.as_ref()).unwrap(), Some(mark));
     }
 
@@ -101,7 +113,15 @@ mod tests {
         let file = directory.join("mark");
         let digests = Digests { schema: u32::MAX, replies: u64::MAX, state: Some(u128::MAX) };
         let last = OpNumber(u64::MAX);
-        let mark = Mark { op: last, hash: Hash(u128::MAX), digests, binary: (u32::MAX, last) };
+        let unordered = [Some(SinceSnapshot { snapshot: u32::MAX, digest: u32::MAX }); DIGESTS_MAX];
+        let mark = Mark {
+            op: last,
+            hash: Hash(u128::MAX),
+            digests,
+            binary: (u32::MAX, last),
+            unordered,
+            program: [u8::MAX; 3],
+        };
         mark.write(&file).unwrap();
         assert_eq!(Mark::read(&file).unwrap(), Some(mark));
         let bytes = fs::read(&file).unwrap();

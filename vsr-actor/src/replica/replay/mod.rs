@@ -6,6 +6,7 @@
 
 mod checks;
 pub(crate) mod mark;
+pub(crate) mod unordered;
 
 use super::{background::Job, machine::MachineType};
 use crate::{ReplicaError, StorageError, storage::Pinned};
@@ -28,6 +29,7 @@ pub(super) struct Replay {
     /// A snapshot that a higher version has written, and that version.
     newer_snapshot: Option<(Arc<Snapshot>, u32)>,
     binary: (u32, OpNumber),
+    program: [u8; 3],
     noted: Option<OpNumber>,
     next_at: Time,
     writing: Option<Job<io::Result<()>>>,
@@ -47,6 +49,7 @@ impl Replay {
         Self {
             file: Some(file),
             expected,
+            program: program_id(own),
             newer_snapshot: restored.snapshot.clone().filter(|_| is_rolled_back).map(|it| (it, before.0)),
             binary: if before.0 == own.version { before } else { (own.version, base) },
             ..Self::default()
@@ -69,6 +72,14 @@ impl Replay {
         let is_behind = self.file.is_some() && self.noted != Some(noted_op(core));
         is_behind.then_some(self.next_at)
     }
+}
+
+/// Returns a value that changes with each build.
+fn program_id(machine: &MachineType) -> [u8; 3] {
+    let file = std::env::current_exe().and_then(std::fs::metadata).ok();
+    let identity = (machine.name, file.map(|file| (file.len(), file.modified().ok())));
+    let [first, second, third, ..] = vsr_core::checksum(format!("{identity:?}").as_bytes()).to_le_bytes();
+    [first, second, third]
 }
 
 /// A result is not computed again, so a group that logs them needs no new notes.

@@ -4,7 +4,7 @@ use crate::common::{
     Directory,
     machines::{IDS, Machines},
 };
-use std::time::Duration;
+use std::{collections::HashMap, time::Duration};
 use tokio::time::sleep;
 use vsr_actor::{ClusterError, ErrorChain, ReplicaBuilder, ReplicaError, ReplicaId, prelude::*};
 
@@ -151,4 +151,108 @@ async fn a_graceful_stop_under_load_leaves_no_log_to_replay() {
     assert_eq!(status.snapshot, status.applied);
     let changed = ReplicaBuilder::new(id, [id], Bank::<1>::default()).data_dir(&directory.0);
     changed.start().await.unwrap();
+}
+
+/// Replies with all balances, which each run encodes in another order.
+#[derive(Default, Serialize, Deserialize)]
+struct Balances<const FEE: u64>(HashMap<u64, u64>);
+
+impl<const FEE: u64> StateMachine for Balances<FEE> {
+    type Operation = u64;
+    type Reply = HashMap<u64, u64>;
+
+    fn handle_commit(&mut self, _: &Commit, account: u64) -> Self::Reply {
+        *self.0.entry(account).or_default() += 5 - FEE;
+        self.0.clone()
+    }
+}
+
+/// Makes 20 deposits and crashes. Returns the sum of the balances.
+async fn deposit_and_crash(directory: &Directory) -> u64 {
+    let mut config = vsr_actor::Config::default();
+    // No round ends at a snapshot, which would leave nothing to replay.
+    config.limits.snapshot_interval_ops = 35;
+    let builder = Cluster::builder(1, Balances::<0>::default).config(config).data_dir(&directory.0);
+    let cluster = builder.start().await.unwrap();
+
+    let mut balances = HashMap::new();
+    for account in 0..20 {
+        balances = cluster.client().request(account).await.unwrap();
+        sleep(SECOND).await;
+    }
+    cluster.crash(ReplicaId(0)).await.unwrap();
+    balances.values().sum()
+}
+
+#[tokio::test(start_paused = true)]
+async fn replies_with_a_hash_map_pass_the_check_unless_their_values_differ() {
+    let directory = Directory::new();
+    // The later rounds start from snapshots.
+    for round in 1..=4 {
+        assert_eq!(deposit_and_crash(&directory).await, 100 * round);
+        let error = refusal(alone::<Balances<1>>(&directory).await);
+        assert!(error.contains("replays the log with other results"), "{error}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn replies_with_a_hash_map_pass_with_the_note_of_an_earlier_release() {
+    type EarlierFields = ([u8; 12], u64, u128, (u32, u64, Option<u128>), (u32, u64));
+
+    let directory = Directory::new();
+    deposit_and_crash(&directory).await;
+
+    let file = directory.0.join("replica-0/applied");
+    let mut note = std::fs::read(&file).unwrap();
+    let (_, length): (EarlierFields, _) =
+        bincode::decode_from_slice(&note, bincode::config::standard()).unwrap();
+    note.truncate(length);
+    note.resize(120, 0);
+    note.extend(vsr_core::checksum(&note).to_le_bytes());
+    std::fs::write(file, note).unwrap();
+
+    assert_eq!(deposit_and_crash(&directory).await, 200);
+}
+
+#[tokio::test(start_paused = true)]
+async fn replicas_whose_hash_maps_have_one_order_by_chance_do_not_outvote_the_third() {
+    for _ in 0..10 {
+        let mut config = vsr_actor::Config::default();
+        config.replicated.digest_interval_ops = 4;
+        let cluster = Cluster::builder(3, Balances::<0>::default).config(config).start().await.unwrap();
+        let client = cluster.client();
+        for account in [0, 0, 1, 1, 1] {
+            client.request(account).await.unwrap();
+        }
+        sleep(10 * SECOND).await;
+        cluster.shutdown().await.expect("no replica has stopped");
+    }
+}
+
+/// Replies with a list in the order of a `HashMap`. `BUILD` stands for a changed binary.
+#[derive(Default, Serialize, Deserialize)]
+struct Listing<const BUILD: u8>(HashMap<u64, ()>);
+
+impl<const BUILD: u8> StateMachine for Listing<BUILD> {
+    type Operation = u64;
+    type Reply = Vec<u64>;
+
+    fn handle_commit(&mut self, _: &Commit, account: u64) -> Vec<u64> {
+        self.0.insert(account, ());
+        self.0.keys().copied().collect()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_an_unchanged_program_may_reorder_a_list() {
+    let directory = Directory::new();
+    let cluster = alone::<Listing<0>>(&directory).await.unwrap();
+    for account in 0..20 {
+        cluster.client().request(account).await.unwrap();
+    }
+    sleep(SECOND).await;
+    cluster.crash(ReplicaId(0)).await.unwrap();
+
+    assert!(refusal(alone::<Listing<1>>(&directory).await).contains("other results"));
+    alone::<Listing<0>>(&directory).await.unwrap();
 }
