@@ -53,3 +53,13 @@ fn a_forced_replica_sends_no_membership_before_it_knows_the_receiver() {
                  restart R1\nrun 1s\nexpect sent R0->R1 Bootstrap\nrelease\nsettle\nexpect R1 stopped Removed\n";
     scenario::run(story, Mutations::default()).unwrap_or_else(|failure| panic!("{failure}"));
 }
+
+#[test]
+fn a_jump_of_time_is_found_in_a_group_that_logs_results() {
+    let story = "cluster 3 can_log_results=yes\nclients c1\nrequest R0 c1 put x 1\nsettle\n\
+                 clock R0 86400s\nrun 2s\nrequest R0 c1 put x 2\nsettle\n";
+    scenario::run(story, Mutations::default()).unwrap_or_else(|failure| panic!("{failure}"));
+
+    let failure = scenario::run(story, Mutations::default().with(Mutation::FollowAnyClock)).unwrap_err();
+    assert!(failure.to_string().contains("B8 steady time"), "{failure}");
+}

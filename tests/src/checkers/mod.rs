@@ -194,19 +194,23 @@ impl Checkers {
         self.uniqueness.on_send(message)
     }
 
+    /// A primary that logs results begins to execute requests.
+    pub(crate) fn on_work(&mut self, replica: usize, boot: u64, now: Now, status: &vsr_core::Status) {
+        self.time.on_work(replica, boot, now, status);
+    }
+
     /// All that a replica sent in a turn that began at `now`.
     pub(crate) fn on_sent(
         &mut self,
         replica: usize,
-        (boot, logs_results): (u64, bool),
+        boot: u64,
         now: Now,
         sent: &[(ReplicaId, Message)],
     ) -> Result<(), Violation> {
         if self.unchecked {
             return Ok(());
         }
-        sent.iter()
-            .try_for_each(|(_, message)| self.time.on_sent(replica, (boot, logs_results), now, message))
+        sent.iter().try_for_each(|(_, message)| self.time.on_sent(replica, boot, now, message))
     }
 
     pub(crate) fn on_write(&mut self, replica: usize, write: &Write) -> Result<(), Violation> {

@@ -2,7 +2,8 @@
 //! whatever the wall clock does. Only the first operation of a view may jump, after the group was stopped.
 
 use super::Violation;
-use vsr_core::{Body, Entry, Message, Now, OpNumber, Time, ViewNumber};
+use std::collections::BTreeMap;
+use vsr_core::{Body, Entry, Message, Now, OpNumber, Status, Time, ViewNumber};
 
 /// The last operation that a replica proposed.
 #[derive(Clone, Copy, Debug)]
@@ -14,36 +15,64 @@ struct Proposed {
     at: Time,
 }
 
+/// When a primary that logs results has executed its requests. A result keeps that time, however late it is proposed.
+#[derive(Clone, Debug, Default)]
+struct Executions {
+    boot: u64,
+    view: ViewNumber,
+    /// By the first operation of each work.
+    times: BTreeMap<OpNumber, Time>,
+}
+
 #[derive(Debug)]
-pub(super) struct SteadyTime(Vec<Option<Proposed>>);
+pub(super) struct SteadyTime {
+    proposed: Vec<Option<Proposed>>,
+    executions: Vec<Executions>,
+}
 
 impl SteadyTime {
     pub(super) fn new(replicas: usize) -> Self {
-        Self(vec![None; replicas])
+        Self { proposed: vec![None; replicas], executions: vec![Executions::default(); replicas] }
+    }
+
+    /// A replica has taken a work, whose results will follow the end of its log.
+    pub(super) fn on_work(&mut self, replica: usize, boot: u64, now: Now, status: &Status) {
+        let executions = &mut self.executions[replica];
+        if (executions.boot, executions.view) != (boot, status.view) {
+            *executions = Executions { boot, view: status.view, times: BTreeMap::new() };
+        }
+        executions.times.insert(status.op.next(), now.monotonic);
     }
 
     /// What a replica sent in a turn that began at `now`.
     pub(super) fn on_sent(
         &mut self,
         replica: usize,
-        (boot, logs_results): (u64, bool),
+        boot: u64,
         now: Now,
         message: &Message,
     ) -> Result<(), Violation> {
         let Body::Prepare { entry, .. } = &message.body else { return Ok(()) };
         let view = message.view;
-        let last = self.0[replica].filter(|last| last.boot == boot && last.view == view);
+        let last = self.proposed[replica].filter(|last| last.boot == boot && last.view == view);
         if entry.view() != view || last.is_some_and(|last| entry.first() <= last.op) {
             return Ok(()); // It was proposed before, and is sent again.
         }
-        // A result keeps the time at which its request was executed.
-        if logs_results {
-            return Ok(());
-        }
-        let at = now.monotonic;
-        self.0[replica] =
+
+        let at = self.executions[replica].time_of(boot, entry).unwrap_or(now.monotonic);
+        self.proposed[replica] =
             Some(Proposed { boot, view, op: entry.last(), timestamp: entry.last_timestamp(), at });
         last.map_or(Ok(()), |last| last.check(entry, at))
+    }
+}
+
+impl Executions {
+    /// Returns `None` for an entry that holds no results.
+    fn time_of(&self, boot: u64, entry: &Entry) -> Option<Time> {
+        if (self.boot, self.view) != (boot, entry.view()) || entry.is_boundary() {
+            return None;
+        }
+        self.times.range(..=entry.first()).next_back().map(|(_, time)| *time)
     }
 }
 

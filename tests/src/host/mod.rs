@@ -202,19 +202,6 @@ impl Host {
         self.config.replica
     }
 
-    /// Returns the count of its starts, and whether its group logs results.
-    pub(crate) fn run(&self) -> (u64, bool) {
-        let stored = || self.disk.record()?.membership.as_ref();
-        (
-            self.boots,
-            self.core
-                .as_ref()
-                .and_then(Replica::membership)
-                .or_else(stored)
-                .is_some_and(|it| it.logs_results()),
-        )
-    }
-
     /// Returns the replica's status, or `None` if it is down.
     #[must_use]
     pub fn status(&self) -> Option<Status> {

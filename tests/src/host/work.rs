@@ -67,6 +67,7 @@ impl Host {
         let Some(mut work) = self.works.out.is_none().then(|| core.take_work(now, effects)).flatten() else {
             return Ok(!effects.is_empty());
         };
+        watch.checkers.on_work(self.index, self.boots, now, &core.status());
         self.works.count += 1;
         let draw = mix(self.works.count);
         watch.trace.fold(draw);
