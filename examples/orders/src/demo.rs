@@ -9,6 +9,9 @@ use vsr_actor::actors::ActorSystem;
 pub(crate) struct Demo {}
 
 pub(crate) async fn place_orders(shop: ActorSystem) -> Result<String, Box<dyn Error>> {
+    println!(
+        "Placing some orders. The mock provider fails some charges once, so expect a warning and a retry."
+    );
     for (product, count, cents) in [("pen", 500, 250), ("desk", 10, 40_000)] {
         let product = shop.actor::<Product>(product).with_idempotency_key("first delivery");
         product.request(Stock::Add { count, cents }).await??;

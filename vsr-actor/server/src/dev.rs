@@ -133,7 +133,7 @@ impl<M: StateMachine> Dev<M> {
         hints: &(dyn Fn(ReplicaId) -> String + Sync),
     ) -> Result<String, DevError> {
         let primary = self.group.cluster.primary().await?;
-        Ok(self.group.banner(primary, port, &hints(primary)))
+        Ok(self.group.overview(primary, port) + &hints(primary) + self.group.how_to_stop())
     }
 
     /// Closes the connections, then stops the replicas.
@@ -244,10 +244,11 @@ impl DevGroup {
         })
     }
 
-    pub(crate) fn banner(&self, primary: ReplicaId, port: &dyn Fn(usize) -> String, hints: &str) -> String {
-        let (place, fate) = match &self.data {
-            Some(data) => (format!("on {}", data.display()), "the data is kept for the next start"),
-            None => ("in memory".to_owned(), "the data is then lost"),
+    /// Returns the start of the banner: the replicas and their addresses.
+    pub(crate) fn overview(&self, primary: ReplicaId, port: &dyn Fn(usize) -> String) -> String {
+        let place = match &self.data {
+            Some(data) => format!("on {}", data.display()),
+            None => "in memory".to_owned(),
         };
         let mut text = format!("Three replicas in this process, {place}:\n");
         for (index, replica) in self.cluster.ids().into_iter().take(REPLICAS).enumerate() {
@@ -258,7 +259,15 @@ impl DevGroup {
         if let Some(page) = self.page {
             let _ = writeln!(text, "\nLive page:  http://{page}/");
         }
-        format!("{text}\n{hints}Press Ctrl-C to stop; {fate}.")
+        text + "\n"
+    }
+
+    /// Returns the last line of the banner.
+    pub(crate) fn how_to_stop(&self) -> &'static str {
+        match self.data {
+            Some(_) => "Press Ctrl-C to stop; the data is kept for the next start.",
+            None => "Press Ctrl-C to stop; the data is then lost.",
+        }
     }
 
     pub(crate) fn shutdown(mut self) -> BoxFuture<'static, Result<(), DevError>> {

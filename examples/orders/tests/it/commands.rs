@@ -12,6 +12,7 @@ fn the_demo_prints_what_the_readme_shows() {
     let (_, expected) = include_str!("../../README.md").split_once("```text\n").unwrap();
     let (expected, _) = expected.split_once("```").unwrap();
     until(|| if demo.output().contains(expected) { Ok(()) } else { Err(demo.output()) });
+    assert!(demo.output().starts_with("Three replicas"), "{}", demo.output());
     demo.stop();
 }
 

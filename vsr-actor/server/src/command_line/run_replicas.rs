@@ -146,10 +146,12 @@ async fn dev(app: App, port: u16, flags: DevFlags, matches: &ArgMatches) -> Outc
     }
     tokio::select! {
         primary = dev.cluster.primary() => {
+            // The addresses come first, because a demo takes time and may log.
+            print(&(dev.overview(primary?, &|index| addresses[index].clone()) + &hints));
             if let Some(demo) = demo {
-                hints += &((demo.start)(matches, dev.cluster.clone()).await? + "\n\n");
+                print(&((demo.start)(matches, dev.cluster.clone()).await? + "\n\n"));
             }
-            print(&format!("{}\n", dev.banner(primary?, &|index| addresses[index].clone(), &hints)));
+            print(&format!("{}\n", dev.how_to_stop()));
             stop.received().await?;
         }
         result = stop.received() => result?,
