@@ -3,10 +3,6 @@
 use crate::{COUNTED, scenarios::Scenario};
 use std::process::Command;
 
-/// Enough for all that is done once in so many operations, too few for a snapshot, which other threads write
-/// out.
-const OPERATIONS: u64 = 8192;
-
 /// What an operation of a scenario costs.
 #[derive(Clone, Debug)]
 pub(crate) struct Cost {
@@ -28,16 +24,18 @@ pub(crate) fn all() -> Result<Vec<Cost>, String> {
         println!("valgrind is not installed: instructions are not counted.");
     }
     let one = |scenario| {
-        let allocations = per_operation(|operations| allocations(scenario, operations))?;
-        let instructions = counts.then(|| per_operation(|operations| instructions(scenario, operations)));
+        let allocations = per_operation(scenario, allocations)?;
+        let instructions = counts.then(|| per_operation(scenario, instructions));
         Ok(Cost { scenario, allocations, instructions: instructions.transpose()? })
     };
     Scenario::ALL.into_iter().map(one).collect()
 }
 
-fn per_operation(count: impl Fn(u64) -> Result<u64, String>) -> Result<f64, String> {
-    let (once, twice) = (count(OPERATIONS)?, count(2 * OPERATIONS)?);
-    Ok((twice as f64 - once as f64) / OPERATIONS as f64)
+fn per_operation(scenario: Scenario, count: fn(Scenario, u64) -> Result<u64, String>) -> Result<f64, String> {
+    let operations = scenario.operations();
+    let once = count(scenario, operations)?;
+    let twice = count(scenario, 2 * operations)?;
+    Ok((twice as f64 - once as f64) / operations as f64)
 }
 
 fn allocations(scenario: Scenario, operations: u64) -> Result<u64, String> {

@@ -1,9 +1,11 @@
 //! The measured workloads. Each executes the same operations in the same order on every run.
 
+mod actors;
 mod codec;
 mod core;
 mod group;
 
+use actors::Work;
 use std::fmt;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -20,11 +22,41 @@ pub(crate) enum Scenario {
     Core64,
     /// A Prepare of 64 operations, encoded and decoded; what one operation of it costs.
     Codec64,
+    /// A call to a small actor.
+    Call,
+    /// A call to an actor with 100 items.
+    Call100,
+    /// A call that sends a message to another actor.
+    Transfer,
+    /// A call that requests an effect, whose result returns to the actor.
+    Effect,
+    /// A workflow of three steps, from its start to its result.
+    Workflow3,
 }
 
 impl Scenario {
-    pub(crate) const ALL: [Self; 6] =
-        [Self::Group1, Self::Group64, Self::Group256, Self::Core1, Self::Core64, Self::Codec64];
+    pub(crate) const ALL: [Self; 11] = [
+        Self::Group1,
+        Self::Group64,
+        Self::Group256,
+        Self::Core1,
+        Self::Core64,
+        Self::Codec64,
+        Self::Call,
+        Self::Call100,
+        Self::Transfer,
+        Self::Effect,
+        Self::Workflow3,
+    ];
+
+    /// Returns how many operations are measured: enough for all periodic work, but too few for a snapshot, which other
+    /// threads write.
+    pub(crate) fn operations(self) -> u64 {
+        match self {
+            Self::Call100 | Self::Effect | Self::Workflow3 => 1024,
+            _ => 8192,
+        }
+    }
 
     /// Does so many operations, from nothing to the end.
     ///
@@ -38,6 +70,11 @@ impl Scenario {
             Self::Core1 => core::run(1, operations, true),
             Self::Core64 => core::run(64, operations, false),
             Self::Codec64 => codec::run(64, operations),
+            Self::Call => actors::run(Work::Call { items: 0 }, operations),
+            Self::Call100 => actors::run(Work::Call { items: 100 }, operations),
+            Self::Transfer => actors::run(Work::Transfer, operations),
+            Self::Effect => actors::run(Work::Effect, operations),
+            Self::Workflow3 => actors::run(Work::Workflow, operations),
         }
     }
 }
@@ -51,6 +88,11 @@ impl fmt::Display for Scenario {
             Self::Core1 => "core1",
             Self::Core64 => "core64",
             Self::Codec64 => "codec64",
+            Self::Call => "call",
+            Self::Call100 => "call100",
+            Self::Transfer => "transfer",
+            Self::Effect => "effect",
+            Self::Workflow3 => "workflow3",
         })
     }
 }

@@ -1,0 +1,158 @@
+//! Actors and workflows on three replicas in memory, on one thread, with a fixed seed and a paused clock.
+
+use std::{error::Error, time::Duration};
+use tokio::{task::JoinSet, time::sleep};
+use vsr_actor::actors::{
+    prelude::*,
+    workflows::{Run, Workflow, WorkflowContext, WorkflowError},
+};
+
+const CALLERS: u64 = 64;
+const ACCOUNTS: u64 = 512;
+
+type Bank = Actors<(Account, Run<Order>)>;
+type Outcome = Result<(), Box<dyn Error + Send + Sync>>;
+
+/// One operation.
+#[derive(Clone, Copy)]
+pub(super) enum Work {
+    Call { items: u64 },
+    Transfer,
+    Effect,
+    Workflow,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Account {
+    received: u64,
+    sent: u64,
+    items: Vec<Item>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Item {
+    product: String,
+    quantity: u64,
+    cents: u64,
+    is_shipped: bool,
+}
+
+impl Item {
+    fn new(number: u64) -> Self {
+        Self { product: format!("product-{number}"), quantity: 2, cents: 1000 + number, is_shipped: false }
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+enum Message {
+    Open { items: u64 },
+    Deposit,
+    Transfer { to: String },
+    Collect,
+}
+
+impl Actor for Account {
+    const NAME: &str = "account";
+    type Message = Message;
+    type Reply = u64;
+
+    fn handle_commit(&mut self, cx: &mut ActorContext<Self>, message: Message) -> u64 {
+        match message {
+            Message::Open { items } => self.items = (0..items).map(Item::new).collect(),
+            Message::Deposit => self.received += 1,
+            Message::Transfer { to } => {
+                self.sent += 1;
+                cx.send::<Self>(to, Message::Deposit);
+            }
+            Message::Collect => cx.effect(Charge),
+        }
+        self.received
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Charge;
+
+impl Effect for Charge {
+    const NAME: &str = "charge";
+    type Actor = Account;
+    type Output = ();
+
+    fn into_message(self, result: Result<(), GaveUp>) -> Option<Message> {
+        result.ok().map(|()| Message::Deposit)
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Order(u64);
+
+impl Workflow for Order {
+    const NAME: &str = "order";
+    type Signal = ();
+    type Output = u64;
+}
+
+async fn order(Order(mut value): Order, cx: WorkflowContext<Order>) -> Result<u64, WorkflowError> {
+    for name in ["reserve", "charge", "ship"] {
+        value = cx.step(name, async move |_| Ok(value + 1)).await?;
+    }
+    Ok(value)
+}
+
+pub(super) fn run(work: Work, operations: u64) -> Result<(), String> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build();
+    let runtime = runtime.map_err(|error| format!("no runtime: {error}"))?;
+    runtime.block_on(load(work, operations)).map_err(|error| error.to_string())
+}
+
+async fn load(work: Work, operations: u64) -> Outcome {
+    let cluster = Cluster::builder(3, Bank::default).seed(1).start().await?;
+    tokio::spawn(Effects::new().on(async |_: Charge, _| Ok(())).workflow(order).run_in(&cluster));
+    let system = ActorSystem::new(cluster.client());
+
+    let items = if let Work::Call { items } = work { items } else { 0 };
+    for number in 0..ACCOUNTS {
+        system.actor::<Account>(account_key(number)).request(Message::Open { items }).await?;
+    }
+
+    let mut callers = JoinSet::new();
+    for caller in 0..CALLERS {
+        callers.spawn(call(system.clone(), work, (caller..operations).step_by(CALLERS as usize)));
+    }
+    callers.join_all().await.into_iter().collect::<Outcome>()?;
+
+    // The paused clock advances only when all effects and messages are done.
+    sleep(Duration::from_secs(1)).await;
+    let finished = cluster.client().read_linearizable(finished_operations).await?;
+    if finished != operations {
+        return Err(format!("{finished} of {operations} operations have finished").into());
+    }
+    Ok(cluster.shutdown().await?)
+}
+
+async fn call(system: ActorSystem, work: Work, numbers: impl Iterator<Item = u64>) -> Outcome {
+    for number in numbers {
+        let message = match work {
+            Work::Call { .. } => Message::Deposit,
+            Work::Transfer => Message::Transfer { to: account_key(number + ACCOUNTS / 2) },
+            Work::Effect => Message::Collect,
+            Work::Workflow => {
+                let workflow = system.workflow(number.to_string());
+                workflow.start(Order(number)).await?;
+                workflow.result().await??;
+                continue;
+            }
+        };
+        system.actor::<Account>(account_key(number)).request(message).await?;
+    }
+    Ok(())
+}
+
+fn account_key(number: u64) -> String {
+    (number % ACCOUNTS).to_string()
+}
+
+fn finished_operations(bank: &Bank) -> u64 {
+    let deposits: u64 = bank.iter::<Account>().map(|(_, account)| account.received).sum();
+    deposits + bank.stats().workflows[Order::NAME].completed
+}
