@@ -12,9 +12,9 @@ from listing import Crate, Fact, broken
 
 HERE = Path(__file__).resolve().parent
 RELEASED = HERE / "released.txt"
-PACKAGES = ["vsr-core", "vsr-actor", "vsr-server", "vsr-test"]
+PACKAGES = ["vsr-core", "vsr-actor", "vsr-gateway", "vsr-server", "vsr-test"]
 # Hidden items are no promise, but a hidden variant or a hidden required method still breaks users.
-RUSTDOC_FLAGS = ["-Zunstable-options", "--output-format=json", "--document-hidden-items"]
+RUSTDOC_FLAGS = ["-Zunstable-options", "--output-format=json", "--document-hidden-items", "-Dwarnings"]
 # Every new rule needs a switch that turns it off in tests, so these two enums grow.
 EXEMPT = ("vsr_core::Mutation has exactly", "vsr_test::disk::StorageMutation has exactly")
 
@@ -25,7 +25,7 @@ def facts_of(workspace: Path) -> set[Fact]:
         command = ["cargo", *arguments, "--no-deps", "--locked", "--all-features", "--quiet"]
         return subprocess.check_output(command, cwd=workspace, env=environment, text=True)
 
-    # The same selection as the documentation step of CI, so that no dependency is checked again.
+    # The same selection as the lints of CI, so that no dependency is checked again.
     cargo("doc", "--workspace", "--lib")
     metadata = json.loads(cargo("metadata", "--format-version=1"))
     facts: set[Fact] = set()

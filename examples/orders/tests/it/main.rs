@@ -9,9 +9,17 @@ mod commands;
 #[cfg(unix)]
 mod gateway;
 #[cfg(unix)]
+mod load;
+#[cfg(unix)]
+mod openapi;
+#[cfg(unix)]
+mod released;
+#[cfg(unix)]
 mod shop;
 mod simulation;
 mod unit;
+#[cfg(unix)]
+mod upgrade;
 
 use orders::{domain::*, provider::Provider};
 use vsr_actor::actors::workflows::*;

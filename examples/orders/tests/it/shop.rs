@@ -16,7 +16,7 @@ pub(crate) const NEXT: &str = env!("CARGO_BIN_EXE_orders-next");
 pub(crate) struct Shop {
     pub(crate) runtime: Runtime,
     pub(crate) directory: Directory,
-    servers: u16,
+    pub(crate) servers: u16,
     /// The port of the mock. Each server has the next four.
     first_port: u16,
 }
@@ -101,6 +101,13 @@ impl Shop {
         })
     }
 
+    pub(crate) fn primary(&self) -> u16 {
+        let leads = |status: Value| status["ready"] == true && status["protocol"]["is_primary"] == true;
+        until(|| {
+            (0..self.servers).find(|id| self.status(*id).is_ok_and(leads)).ok_or("there is no primary".into())
+        })
+    }
+
     pub(crate) fn ledger(&self) -> Ledger {
         json(self.first_port, "/").unwrap()
     }
@@ -112,7 +119,7 @@ impl Shop {
     }
 }
 
-fn json<T: serde::de::DeserializeOwned>(port: u16, path: &str) -> Result<T, String> {
+pub(crate) fn json<T: serde::de::DeserializeOwned>(port: u16, path: &str) -> Result<T, String> {
     let answer = get(("127.0.0.1", port), path).map_err(|error| error.to_string())?;
     serde_json::from_str(answer.split_once("\r\n\r\n").unwrap_or_default().1).map_err(|_| answer)
 }

@@ -1,0 +1,213 @@
+//! The directories and the backup of release `7e24123` open, and their workflows finish with that release's step keys.
+//! `tests/fixtures/README.md` describes them.
+
+use crate::shop::{CURRENT, NEXT, Shop, json};
+use axum::{
+    Json, Router,
+    extract::{Path, State},
+    http::{HeaderMap, StatusCode},
+    routing::post,
+};
+use serde_json::Value;
+use std::{
+    collections::BTreeSet,
+    fs,
+    sync::{Arc, Mutex},
+};
+use vsr_test_support::{Process, command};
+
+const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/7e24123");
+
+/// A provider that lists the requests that it receives.
+#[derive(Default)]
+struct Recorder {
+    requests: Mutex<BTreeSet<String>>,
+    has_outage: bool,
+}
+
+async fn record(
+    State(recorder): State<Arc<Recorder>>,
+    Path(path): Path<String>,
+    headers: HeaderMap,
+    Json(body): Json<Value>,
+) -> StatusCode {
+    let order = body["order"].as_str().unwrap();
+    // This order starts after the fixtures were written, so the release draws its keys at random.
+    let key = if order == "sleeping/1" { "any" } else { headers["Idempotency-Key"].to_str().unwrap() };
+    recorder.requests.lock().unwrap().insert(format!("{order} {path} {} {key}\n", body["cents"]));
+
+    match (order, path.as_str()) {
+        _ if !recorder.has_outage => StatusCode::OK,
+        ("retrying", "charges") | ("undoing", "refunds") => StatusCode::SERVICE_UNAVAILABLE,
+        ("undo-failed", "refunds") => StatusCode::PAYMENT_REQUIRED,
+        _ => StatusCode::OK,
+    }
+}
+
+struct Group {
+    servers: Vec<Process>,
+    shop: Shop,
+    recorder: Arc<Recorder>,
+    /// The variables of all servers.
+    variables: String,
+}
+
+impl Group {
+    fn new(servers: u16, recorder: Recorder) -> Self {
+        let shop = Shop::new(servers);
+        let recorder = Arc::new(recorder);
+        let listener = shop.runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();
+        let mut variables = format!("ORDERS_PROVIDER_URL=http://{}", listener.local_addr().unwrap());
+        if servers > 1 {
+            // The directories store the id, whose default follows from the ports.
+            variables += " ORDERS_CLUSTER_ID=7";
+        }
+        let routes = Router::new().route("/{path}", post(record)).with_state(recorder.clone());
+        shop.runtime.spawn(axum::serve(listener, routes).into_future());
+        Self { servers: Vec::new(), shop, recorder, variables }
+    }
+
+    fn from_directories(binary: &str) -> Self {
+        let mut group = Self::new(3, Recorder::default());
+        let mut tar = command("tar", "-xzf", &group.shop.directory);
+        assert!(tar.arg(format!("{FIXTURES}/directories.tar.gz")).status().unwrap().success());
+        group.restart(binary, "");
+        group
+    }
+
+    fn from_backup(binary: &str) -> Self {
+        let mut group = Self::new(1, Recorder::default());
+        let shop = &group.shop;
+        fs::copy(format!("{FIXTURES}/backup.bin"), shop.directory.join("backup")).unwrap();
+        let line = format!("restore --from backup --data data-0 --peer 0=127.0.0.1:{}", shop.ports(0)[0]);
+        shop.spawn(binary, &line).await_success();
+
+        group.restart(binary, "");
+        group.shop.ok("effects resume");
+        group
+    }
+
+    /// Kills all servers, and starts them with this binary.
+    fn restart(&mut self, binary: &str, variables: &str) {
+        let variables = format!("{} {variables}", self.variables);
+        self.servers.clear();
+        self.servers.extend((0..self.shop.servers).map(|id| self.shop.start(binary, id, &variables)));
+        (0..self.shop.servers).for_each(|id| _ = self.shop.await_ready(id));
+    }
+
+    fn await_status(&self, workflow: &str, key: &str, status: &str) {
+        self.shop.await_output(&format!("workflows list {workflow}"), &format!("\n{key} {status} "));
+    }
+
+    /// Brings all workflows to their ends, and returns the requests that the provider has received.
+    fn finish(mut self, next_release: &str) -> String {
+        self.await_status("order", "stuck", "stuck");
+        self.await_status("order", "undo-failed", "undo-failed");
+        self.shop.ok(r#"actors send order waiting {"Signal":true}"#);
+        self.shop.ok(r#"actors send order parent/0 {"Signal":true}"#);
+        self.shop.ok(r#"actors send order rejected {"Signal":false}"#);
+        self.shop.ok("workflows retry order undo-failed");
+        for (workflow, key, status) in [
+            ("order", "waiting", "completed"),
+            ("order", "rejected", "failed"),
+            ("order", "retrying", "completed"),
+            ("order", "undoing", "cancelled"),
+            ("order", "undo-failed", "cancelled"),
+            ("subscription", "parent", "completed"),
+            ("subscription", "sleeping", "completed"),
+        ] {
+            self.await_status(workflow, key, status);
+        }
+
+        // Only the code that started the stuck order can continue it.
+        self.restart(next_release, "CARELESS=1");
+        self.shop.ok("workflows retry order --all");
+        self.await_status("order", "stuck", "completed");
+
+        for (product, taken) in [("pen", 3), ("desk", 3)] {
+            let product = self.shop.connect().actor::<orders::domain::Product>(product);
+            assert_eq!(self.shop.runtime.block_on(product.state()).unwrap().0.taken, taken);
+        }
+        self.recorder.requests.lock().unwrap().iter().cloned().collect()
+    }
+
+    fn order_a_desk(&self, key: &str) {
+        self.shop.ok(&format!(r#"actors send order {key} {{"Start":{}}}"#, order_of("desk")));
+        self.shop.await_output(&format!("workflows show order {key}"), "wait for a signal");
+    }
+
+    fn subscribe(&self, key: &str, product: &str, months: u8) {
+        let plan = format!(r#"{{"order":{},"months":{months}}}"#, order_of(product));
+        self.shop.ok(&format!(r#"actors send subscription {key} {{"Start":{plan}}}"#));
+    }
+}
+
+fn order_of(product: &str) -> String {
+    serde_json::to_string(&crate::of(product, 1)).unwrap()
+}
+
+fn released_requests() -> String {
+    fs::read_to_string(format!("{FIXTURES}/requests.txt")).unwrap()
+}
+
+#[test]
+fn the_workflows_in_the_directories_finish_with_their_keys() {
+    assert_eq!(Group::from_directories(CURRENT).finish(NEXT), released_requests());
+}
+
+#[test]
+fn the_workflows_in_the_backup_finish_with_their_keys() {
+    assert_eq!(Group::from_backup(CURRENT).finish(NEXT), released_requests());
+}
+
+#[test]
+#[ignore = "needs the binaries of the release: see tests/fixtures/README.md"]
+fn write_the_fixtures() {
+    const CENTURY: u64 = 36_500 * 86_400;
+    const MONTH: u64 = 30 * 86_400;
+
+    let former = std::env::var("FORMER_ORDERS").unwrap();
+    let former_next = format!("{former}-next");
+    let library = std::env::var("LIBFAKETIME").unwrap();
+    let clock = |seconds| format!("LD_PRELOAD={library} DONT_FAKE_MONOTONIC=1 FAKETIME=+{seconds}");
+
+    let mut group = Group::new(3, Recorder { has_outage: true, ..Recorder::default() });
+    group.restart(&former, &clock(CENTURY));
+    group.shop.ok(r#"actors send product pen {"Add":{"count":500,"cents":250}}"#);
+    group.shop.ok(r#"actors send product desk {"Add":{"count":9,"cents":40000}}"#);
+    group.subscribe("sleeping", "pen", 2);
+    group.shop.await_output("workflows show subscription sleeping", "child order sleeping/0 done");
+
+    let almost_a_month_later = clock(CENTURY + MONTH - 12);
+    group.restart(&former_next, &format!("{almost_a_month_later} CARELESS=1 ORDERS_HOLD_VERSION=true"));
+    group.order_a_desk("stuck");
+    group.restart(&former, &almost_a_month_later);
+    group.shop.ok(r#"actors send order stuck {"Signal":true}"#);
+
+    group.subscribe("parent", "desk", 1);
+    for key in ["waiting", "rejected", "undoing", "undo-failed"] {
+        group.order_a_desk(key);
+    }
+    group.shop.ok("workflows cancel order undo-failed");
+    group.shop.ok("workflows cancel order undoing");
+    group.shop.ok(&format!(r#"actors send order retrying {{"Start":{}}}"#, order_of("pen")));
+    group.await_status("order", "undo-failed", "undo-failed");
+    group.shop.await_output("workflows show order parent/0", "wait for a signal");
+    for key in ["undoing", "retrying"] {
+        group.shop.await_output(&format!("workflows show order {key}"), "503 Service");
+    }
+
+    group.shop.ok("backup --to backup");
+    fs::copy(group.shop.directory.join("backup"), format!("{FIXTURES}/backup.bin")).unwrap();
+    let document: Value = json(group.shop.ports(0)[3], "/openapi.json").unwrap();
+    fs::write(format!("{FIXTURES}/openapi.json"), format!("{document:#}\n")).unwrap();
+    group.shop.await_output("workflows show subscription sleeping", "sleep pending");
+
+    group.servers.clear();
+    let mut tar = command("tar", "--sparse -cz data-0 data-1 data-2 -f", &group.shop.directory);
+    assert!(tar.arg(format!("{FIXTURES}/directories.tar.gz")).status().unwrap().success());
+
+    let requests = Group::from_directories(&former).finish(&former_next);
+    assert_eq!(Group::from_backup(&former).finish(&former_next), requests);
+    fs::write(format!("{FIXTURES}/requests.txt"), requests).unwrap();
+}
