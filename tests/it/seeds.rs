@@ -160,3 +160,16 @@ fn an_old_binary_seeds_a_group_that_it_can_run() {
 fn kept_entries_do_not_overfill_the_log_of_a_new_view() {
     assert_eq!(run(159, Options::default()).violation, None);
 }
+
+/// Returns the first of the seeds that CI derives from the source tree.
+pub(crate) fn fresh_seed() -> u64 {
+    std::env::var("FRESH_SEED").map_or(1, |seed| seed.parse().expect("FRESH_SEED is a number"))
+}
+
+#[test]
+#[ignore = "its seeds change: see .ci/run"]
+fn fresh_seeds_hold_all_properties() {
+    for seed in (fresh_seed()..).take(100) {
+        assert_eq!(run(seed, Options::default()).violation, None, "see `vsr-test shrink --seed {seed}`");
+    }
+}

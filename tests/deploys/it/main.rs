@@ -61,7 +61,7 @@ fn changed_handlers_are_deployed_and_rolled_back_between_crashes() {
 }
 
 #[test]
-#[ignore = "needs a build of 34a88bf: see .ci/run"]
+#[ignore = "needs a build of 34a88bf: see .ci/release"]
 fn a_group_of_34a88bf_switches_to_logging_results_under_load() {
     let Some(former) = former() else { return };
     let library = current(DETERMINISTIC);
@@ -113,7 +113,7 @@ fn a_group_of_34a88bf_switches_to_logging_results_under_load() {
 
 /// Shows that the checks detect the faults of a library that runs handlers again when it replays its log.
 #[test]
-#[ignore = "needs a build of 34a88bf: see .ci/run"]
+#[ignore = "needs a build of 34a88bf: see .ci/release"]
 fn a_changed_handler_rewrites_the_history_of_34a88bf() {
     let Some(former) = former() else { return };
     let mut group = Group::start(former, "", &[former.binary]);

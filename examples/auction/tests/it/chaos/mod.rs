@@ -108,7 +108,7 @@ fn run(is_careless: bool, script: impl FnOnce(&mut Faults<'_>, &mut Random)) -> 
 }
 
 #[test]
-#[ignore = "takes a minute: see .ci/run"]
+#[ignore = "takes a minute: see .ci/release"]
 fn the_site_survives_kills_a_lost_disk_and_an_upgrade() {
     let (mut kills, mut failovers) = ([0; 5], 0);
     let (history, interrupted) = run(false, |faults, random| {
@@ -170,7 +170,7 @@ fn the_checker_finds_each_kind_of_damage() {
 }
 
 #[test]
-#[ignore = "part of the chaos test: see .ci/run"]
+#[ignore = "part of the chaos test: see .ci/release"]
 fn careless_users_are_detected() {
     let (history, _) = run(true, |faults, _| FRONTS.into_iter().for_each(|front| faults.crash(front)));
     let found = history.check().0;

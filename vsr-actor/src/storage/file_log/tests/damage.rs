@@ -136,7 +136,7 @@ fn a_bit_of_every_byte_of_every_file() {
 }
 
 #[test]
-#[ignore = "takes half a minute: .ci/run has the time"]
+#[ignore = "takes half a minute: .ci/release has the time"]
 fn every_bit_of_every_file() {
     turn_bits(|_| (0..8).collect());
 }
@@ -176,7 +176,7 @@ fn every_seventh_length_of_every_file() {
 }
 
 #[test]
-#[ignore = "takes as long as a hundred others: .ci/run has the time"]
+#[ignore = "takes as long as a hundred others: .ci/release has the time"]
 fn every_length_of_every_file() {
     cut_to_multiples_of(1);
 }
