@@ -8,6 +8,7 @@ use super::{
     replay::{
         Replay,
         mark::Mark,
+        program_id,
         unordered::{ReplyOrder, UnorderedReplies},
     },
     task::{Joined, Mailbox, ReadyToRun, ReplicaTask, depths, run},
@@ -215,18 +216,23 @@ impl JoiningReplica {
         let Some(file) = self.storage.types_file().map(|types| Mark::path(&types)) else {
             return Ok(Replay::default());
         };
-        let mut job =
-            Job::start(move || Mark::read(&file).map(|mark| (Pinned::around(&file).ok(), file, mark)));
+        let own = self.user.machine.of_type;
+        let order = (own.reply_order)();
+        let mut job = Job::start(move || {
+            let program = if order == ReplyOrder::Chosen { program_id(own.name) } else { [0; 3] };
+            Mark::read(&file).map(|mark| (Pinned::around(&file).ok(), file, mark, program))
+        });
         job.done().await;
-        let (directory, file, mark) =
+        let (directory, file, mark, program) =
             job.take().flatten().ok_or_else(|| StorageError::new("the runtime was shut down"))??;
 
-        if (self.user.machine.of_type.reply_order)() != ReplyOrder::Fixed {
+        if order != ReplyOrder::Fixed {
             let snapshot = restored.snapshot.as_ref().map(|snapshot| snapshot.op()).unwrap_or_default();
             self.user.machine.unordered_replies = Some(UnorderedReplies::after(snapshot));
         }
 
         let mut replay = Replay::new(&self.user.machine.of_type, file, mark, restored);
+        replay.program = program;
         replay.directory = directory.map(Arc::new);
         Ok(replay)
     }

@@ -9,15 +9,16 @@ pub(crate) mod mark;
 pub(crate) mod unordered;
 
 use super::{background::Job, machine::MachineType};
-use crate::{ReplicaError, StorageError, storage::Pinned};
+use crate::{ReplicaError, StorageError, storage::Pinned, util::random::mix};
 use mark::Mark;
 use std::{
-    io,
+    fs::File,
+    io::{self, Read},
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, LazyLock},
 };
 use tokio::sync::oneshot;
-use vsr_core::{Entry, OpNumber, Replica, Restored, Snapshot, Time};
+use vsr_core::{Entry, OpNumber, Replica, Restored, Snapshot, Time, checksum};
 
 #[derive(Default)]
 pub(super) struct Replay {
@@ -29,7 +30,7 @@ pub(super) struct Replay {
     /// A snapshot that a higher version has written, and that version.
     newer_snapshot: Option<(Arc<Snapshot>, u32)>,
     binary: (u32, OpNumber),
-    program: [u8; 3],
+    pub(super) program: [u8; 3],
     noted: Option<OpNumber>,
     next_at: Time,
     writing: Option<Job<io::Result<()>>>,
@@ -49,7 +50,6 @@ impl Replay {
         Self {
             file: Some(file),
             expected,
-            program: program_id(own),
             newer_snapshot: restored.snapshot.clone().filter(|_| is_rolled_back).map(|it| (it, before.0)),
             binary: if before.0 == own.version { before } else { (own.version, base) },
             ..Self::default()
@@ -74,12 +74,23 @@ impl Replay {
     }
 }
 
-/// Returns a value that changes with each build.
-fn program_id(machine: &MachineType) -> [u8; 3] {
-    let file = std::env::current_exe().and_then(std::fs::metadata).ok();
-    let identity = (machine.name, file.map(|file| (file.len(), file.modified().ok())));
-    let [first, second, third, ..] = vsr_core::checksum(format!("{identity:?}").as_bytes()).to_le_bytes();
+/// Identifies this executable by its content, and a state machine in it by its type's name. The first call blocks.
+pub(super) fn program_id(machine: &str) -> [u8; 3] {
+    static EXECUTABLE: LazyLock<u64> = LazyLock::new(|| executable_checksum().unwrap_or_default());
+
+    let [first, second, third, ..] = (*EXECUTABLE ^ checksum(machine.as_bytes())).to_le_bytes();
     [first, second, third]
+}
+
+fn executable_checksum() -> io::Result<u64> {
+    let file = File::open(std::env::current_exe()?)?;
+    let mut chunk = Vec::new();
+    let mut sum = 0;
+    while (&file).take(1 << 16).read_to_end(&mut chunk)? > 0 {
+        sum = mix(sum) ^ checksum(&chunk);
+        chunk.clear();
+    }
+    Ok(sum)
 }
 
 /// A result is not computed again, so a group that logs them needs no new notes.
