@@ -22,6 +22,7 @@ pub struct Work {
     pub(crate) number: u64,
     pub(crate) starts_over: bool,
     pub(crate) version: u32,
+    pub(crate) has_older_member: bool,
     pub(crate) first: OpNumber,
     pub(crate) timestamp: u64,
     pub(crate) result_bytes_max: usize,
@@ -70,6 +71,13 @@ impl Work {
     #[must_use]
     pub fn version(&self) -> u32 {
         self.version
+    }
+
+    /// Returns whether a member has reported the active version with release `7e24123`. The host must then write only
+    /// results which that release can read.
+    #[must_use]
+    pub fn has_older_member(&self) -> bool {
+        self.has_older_member
     }
 
     /// Returns the largest size of a result, and of a part.

@@ -79,6 +79,9 @@ pub trait Actor: Default + Serialize + DeserializeOwned + Send + 'static {
     #[doc(hidden)]
     const IS_WORKFLOW: bool = false;
 
+    #[doc(hidden)]
+    const WORKFLOW_RETENTION: Option<super::workflows::Retention> = None;
+
     /// The messages that the actor receives from callers, other actors, timers and effects.
     type Message: Serialize + DeserializeOwned + Send + 'static;
 

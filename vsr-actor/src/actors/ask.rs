@@ -12,9 +12,23 @@ pub(super) enum Extra {
     /// The sender receives this message once the value has been handled.
     Ask(Encoded),
     Answer(Result<Encoded, Failure>),
+    /// Like `Ask`, with another message if the handler has neither changed its actor nor emitted anything. Since format 6.
+    AskIfChanged {
+        changed: Encoded,
+        unchanged: Encoded,
+    },
 }
 
 impl Extra {
+    /// Returns the message that carries the answer, if this is a question.
+    pub(super) fn then(&self, has_changed: bool) -> Option<&Encoded> {
+        match self {
+            Self::Ask(then) => Some(then),
+            Self::AskIfChanged { changed, unchanged } => Some(if has_changed { changed } else { unchanged }),
+            Self::Answer(_) => None,
+        }
+    }
+
     pub(super) fn with(&self, message: &[u8]) -> Encoded {
         let mut bytes = vec![MARK];
         append(self, &mut bytes);

@@ -171,6 +171,18 @@ pub enum Failure {
         /// Which one, and what is expected.
         reason: String,
     },
+    /// A workflow has named itself as its child.
+    #[error("a workflow cannot be its own child: give the child another key")]
+    OwnChild,
+    /// The reason of a dead letter that reports an operation which a workflow has left without seeing it fail.
+    #[error(
+        "a workflow has ended without awaiting an operation that failed: {reason}. Make up for it, and discard this"
+    )]
+    #[non_exhaustive]
+    Unnoticed {
+        /// The operation and its error.
+        reason: String,
+    },
 }
 
 fn advice_for(limit: &str) -> &'static str {

@@ -45,7 +45,8 @@ pub(super) enum Command {
     DiscardDeadLetters(Option<u64>),
     SetLimits(Box<ActorLimits>),
     // Release 34a88bf cannot decode the rest, so clients send them only to a group that logs results.
-    /// Precedes an attempt that may have ended a process before.
+    /// Precedes an attempt that may have ended a process before. Its count is 1 if the effect has ended, or if another
+    /// runner was faster.
     AnnounceAttempt {
         id: Position,
         unreported: u32,
@@ -61,6 +62,11 @@ pub(super) enum Command {
     HoldEffects(Option<SmolStr>),
     ResumeEffectType(SmolStr),
     SetDiskLimits(DiskLimits),
+    /// Like `FinishEffect`, unless another runner has begun an attempt meanwhile. Since format 6.
+    FinishUntried {
+        id: Position,
+        type_name: SmolStr,
+    },
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

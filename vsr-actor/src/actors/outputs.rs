@@ -1,6 +1,7 @@
 //! What a handler has emitted.
 
 use super::{ActorId, Encoded, Failure, Position, workflows::WorkflowStatus};
+use crate::TraceContext;
 use smol_str::SmolStr;
 
 /// A timer that has fired.
@@ -25,12 +26,17 @@ pub(super) struct Outputs {
     pub(super) dropped_field: Option<String>,
     /// The status of a workflow before and after the message, if that has changed.
     pub(super) status: Option<(Option<WorkflowStatus>, Option<WorkflowStatus>)>,
+    /// The trace of the messages and effects. It is that of the handled message, unless a workflow has its own.
+    pub(super) trace: Option<TraceContext>,
+    /// Whether the actor is a workflow that bounds its journal. It must be able to record that it has reached a limit.
+    pub(super) limits_own_size: bool,
 }
 
 impl Outputs {
     pub(super) fn clear(&mut self) {
         self.list.clear();
         self.entries.clear();
+        self.limits_own_size = false;
         (self.deletes, self.failure, self.dropped_field, self.status) = (false, None, None, None);
     }
 
@@ -59,9 +65,17 @@ impl Outputs {
 
 pub(super) enum Output {
     Send(ActorId, Encoded),
-    SetTimer { name: SmolStr, due: u64, period: u64, note: u64, message: Encoded },
+    SetTimer {
+        name: SmolStr,
+        due: u64,
+        period: u64,
+        note: u64,
+        message: Encoded,
+    },
     CancelTimer(SmolStr),
     Effect(SmolStr, Encoded),
     CancelEffect(Position),
+    /// Cancels an effect only if it has had no attempt.
+    WithdrawEffect(Position),
     Event(Encoded),
 }

@@ -20,6 +20,13 @@ pub struct Position {
 impl Position {
     /// The position before the first operation.
     pub const START: Self = Self { op: 0, index: 0, era: 0 };
+
+    /// Returns the position behind which a list starts with this effect.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn previous(self) -> Self {
+        Self { index: self.index.saturating_sub(1), ..self }
+    }
 }
 
 /// The text is not a [`Position`].

@@ -58,6 +58,11 @@ impl Summary {
     }
 }
 
+/// Returns a hash that equal values have in every binary. Journals store it, so it must never change.
+pub(super) fn content_hash(value: &impl Serialize) -> Option<u64> {
+    Summary::with(value, Rules { is_exact: true, ..Rules::default() }).ok().map(|summary| summary.hash)
+}
+
 impl<'a> Rules<'a> {
     fn nested<T: Serialize + ?Sized>(self, value: &T) -> Result<Summary, Error> {
         stacker::maybe_grow(64 << 10, 1 << 20, || value.serialize(self))

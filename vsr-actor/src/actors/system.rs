@@ -10,6 +10,7 @@ use super::{
     state::events::Filter,
     value::decode,
     watch::Feed,
+    workflows::parking_message,
 };
 use crate::{Client, RemoteClient, TraceContext};
 use bytes::Bytes;
@@ -170,7 +171,8 @@ impl ActorSystem {
         self.execute(Command::RetryDeadLetters(id)).await
     }
 
-    /// Deletes one dead letter, or all for `None`, and returns their number.
+    /// Deletes one dead letter, or all for `None`, and returns their number. One for which a workflow waits is delivered
+    /// again instead, until that workflow is deleted.
     pub async fn discard_dead_letters(&self, id: Option<u64>) -> Result<u64, ActorError> {
         self.execute(Command::DiscardDeadLetters(id)).await
     }
@@ -214,13 +216,21 @@ impl ActorSystem {
         self.execute(Command::DiscardEffects(id)).await
     }
 
-    /// Removes an effect without a message to its actor. Returns whether it was still pending.
+    /// Removes an effect without a message to its actor. Returns whether it was still pending. A workflow that waits
+    /// for the effect becomes stuck.
     pub async fn delete_effect(&self, id: Position) -> Result<bool, ActorError> {
-        let before = Position { index: id.index.saturating_sub(1), ..id };
-        let Some(effect) = self.effects(Some(before)).await?.into_iter().find(|it| it.id == id) else {
+        let Some(effect) = self.effects(Some(id.previous())).await?.into_iter().find(|it| it.id == id) else {
             return Ok(false);
         };
-        Ok(self.execute(Command::FinishEffect { id, type_name: effect.actor.type_name }).await? > 0)
+
+        let reason = "an operator has deleted its effect. Retry the workflow to run it, or cancel the workflow to give it up";
+        let message = parking_message(&effect, reason).map(|message| Bytes::from_owner(message.0));
+        let finish = Command::FinishEffect { id, type_name: effect.actor.type_name };
+        let count = match self.connection.execute(finish.clone(), message.unwrap_or_default()).await {
+            Err(ActorError::Failed(Failure::UnknownType { .. })) => self.execute(finish).await?,
+            reply => decode(&reply?)?,
+        };
+        Ok(count > 0)
     }
 
     /// Changes the limits of the group. Nothing stored is dropped, except for old events and expired keys.

@@ -410,6 +410,7 @@ impl<A: Actor> TestActor<A> {
             find: None,
             seed: seed.into(),
             writer: Some(self.deployed),
+            has_format_6: true,
             position,
             timer,
             outputs: &mut outputs,
@@ -437,7 +438,7 @@ impl<A: Actor> TestActor<A> {
                 Output::CancelEffect(id) => {
                     _ = self.effects.entry(id).and_modify(|it| it.is_cancelled = true)
                 }
-                Output::SetTimer { .. } | Output::CancelTimer(_) => {}
+                Output::SetTimer { .. } | Output::CancelTimer(_) | Output::WithdrawEffect(_) => {}
             }
         }
         Ok(())

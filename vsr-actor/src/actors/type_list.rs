@@ -42,6 +42,7 @@ impl<A: Actor> ActorTypes for A {
                 name: A::NAME,
                 since: A::SINCE,
                 is_workflow: A::IS_WORKFLOW,
+                retention: A::WORKFLOW_RETENTION,
                 decode_message: decode_message::<A>,
                 check_state: |state| decode::<A>(state).map(drop),
                 current_state: current_state::<A>,

@@ -21,6 +21,7 @@ pub struct ActorType {
     pub(super) name: &'static str,
     pub(super) since: u32,
     pub(super) is_workflow: bool,
+    pub(super) retention: Option<super::workflows::Retention>,
     pub(super) decode_message: fn(&[u8]) -> Result<AnyMessage, Failure>,
     pub(super) check_state: fn(&[u8]) -> Result<(), PayloadError>,
     /// Returns the state as of the given version.
@@ -44,6 +45,8 @@ pub(super) struct Call<'a> {
     pub(super) seed: std::cell::Cell<u64>,
     /// The version of this binary, or `None` under the rules of format 1.
     pub(super) writer: Option<u32>,
+    /// Whether the state has format 6, so that new workflows get journals of format 2.
+    pub(super) has_format_6: bool,
     /// The position of the last effect or event.
     pub(super) position: Position,
     /// `None` unless the message is that of a timer.

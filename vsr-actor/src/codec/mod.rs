@@ -36,7 +36,7 @@ pub(crate) use layout::Layout;
 pub(crate) use lost_fields::{lost_field, missing_field, with_unknown_fields};
 pub(crate) use named::{
     MARK, MARK_BYTES, decode_named, decode_unmarked, encode_named, encode_unmarked, encode_unmarked_checked,
-    encode_unmarked_leniently, is_named, named_schema, restore_named,
+    encode_unmarked_leniently, is_named, named_schema, restore_named, sample,
 };
 pub(crate) use startup_check::{unfit_operation, unfit_state};
 pub use stored_type::StoredType;

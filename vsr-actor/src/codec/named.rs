@@ -200,6 +200,13 @@ pub(crate) fn named_schema<T: Serialize + DeserializeOwned>() -> u64 {
     schema
 }
 
+/// Returns a generated value, if the type accepts one.
+pub(crate) fn sample<T: DeserializeOwned>() -> Option<T> {
+    let mut first = None;
+    samples::<T>(|value| _ = first.get_or_insert(value));
+    first
+}
+
 impl WrittenState {
     /// Like [`of`](Self::of), with names.
     pub(crate) fn named<T: Serialize + DeserializeOwned>(state: &T) -> Result<Self, UnreadableState> {

@@ -66,6 +66,8 @@ meters! {
     actor_effect_attempts_total: Counter by "outcome": &'static str;
     /// Watches that ended with `Reset`.
     actor_watch_resets_total: Counter;
+    /// Signals that workflows have accepted, but have not taken before their end. `workflows show` has their values.
+    workflow_unread_signals_total: Counter;
 }
 
 /// The gauges of the actors at one replica.
@@ -150,4 +152,8 @@ impl AttemptCounters {
 /// Counts a reset. A watch has at most one, so it keeps no handle.
 pub(crate) fn count_watch_reset() {
     ProcessMeters::register(&[].into()).actor_watch_resets_total.take(1);
+}
+
+pub(crate) fn count_unread_signals(count: u64) {
+    ProcessMeters::register(&[].into()).workflow_unread_signals_total.take(count);
 }

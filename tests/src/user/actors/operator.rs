@@ -124,7 +124,8 @@ impl Operator {
             }
             4..7 => {
                 let (id, ..) = ledger.dead_letters.get(prng.index(ledger.dead_letters.len()))?;
-                let discards = self.discards_letters && prng.chance(500);
+                // A dead letter for which a workflow waits is delivered again, which the model does not know.
+                let discards = self.discards_letters && model.stats.workflows.is_empty() && prng.chance(500);
                 let command = if discards { Input::DiscardDeadLetters } else { Input::RetryDeadLetters };
                 command(is_for_one.then_some(*id))
             }

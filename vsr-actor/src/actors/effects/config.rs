@@ -38,6 +38,8 @@ pub struct EffectConfig {
     /// The time between the starts of two attempts, which [`rate_limit`](Self::rate_limit) sets. The default is
     /// zero.
     pub start_interval: Duration,
+    /// Whether there is only one attempt, also across failovers. The default is `false`.
+    pub at_most_once: bool,
 }
 
 impl Default for EffectConfig {
@@ -57,6 +59,7 @@ impl EffectConfig {
             attempts_max: None,
             concurrency: 64,
             start_interval: Duration::ZERO,
+            at_most_once: false,
         }
     }
 
@@ -93,6 +96,27 @@ impl EffectConfig {
         let start_interval =
             period.checked_div(attempts).expect("a rate limit must allow at least one attempt");
         Self { start_interval, ..self }
+    }
+
+    /// Allows only one attempt, also across failovers, for a receiver without idempotency keys.
+    ///
+    /// The attempt is recorded before it begins, which takes one more commit. If it fails, or if a crash cuts it off, the
+    /// effect is given up, and may or may not have reached its receiver. An operator's retry and a restore can still
+    /// repeat it.
+    #[must_use]
+    pub const fn at_most_once(self) -> Self {
+        Self { at_most_once: true, ..self }
+    }
+
+    /// Resolves a minimum above the maximum in favour of the one that was set.
+    pub(super) fn consistent(mut self, name: &str) -> Self {
+        let defaults = Self::new();
+        if self.backoff_max == defaults.backoff_max {
+            self.backoff_max = self.backoff_max.max(self.backoff_min);
+        } else if self.backoff_min > self.backoff_max && self.backoff_min != defaults.backoff_min {
+            tracing::warn!(target: "vsr::actors", name, "backoff_min is above backoff_max, so only backoff_max applies");
+        }
+        self
     }
 }
 

@@ -1,6 +1,6 @@
 //! The application's function for one type of effect, without its types.
 
-use super::{Attempt, EffectError, job::Shared};
+use super::{Attempt, EffectError, job::Shared, scheduler::Job};
 use crate::{
     actors::{
         Effect, Encoded, Failure, GaveUp, PendingEffect,
@@ -28,12 +28,22 @@ pub(in crate::actors) trait Function: Send + Sync {
     async fn run(
         &self,
         shared: &Shared,
-        effect: &PendingEffect,
+        job: &Job,
         version: u32,
         attempt: Attempt,
     ) -> Result<Outcome, Unfinished>;
 
     fn give_up(&self, effect: &PendingEffect, gave_up: GaveUp) -> Outcome;
+
+    /// Returns the message for a step that was cancelled before its first attempt.
+    fn withdrawn(&self, _: &PendingEffect) -> Option<Bytes> {
+        None
+    }
+
+    /// Returns a message if the actor waits for an operator in the place of its effect.
+    fn parked(&self, _: &PendingEffect, _reason: &str) -> Option<Bytes> {
+        None
+    }
 }
 
 pub(super) struct Typed<E, R>(pub(super) R, pub(super) PhantomData<fn(E)>);
@@ -49,11 +59,12 @@ where
     async fn run(
         &self,
         _: &Shared,
-        effect: &PendingEffect,
+        job: &Job,
         version: u32,
         attempt: Attempt,
     ) -> Result<Outcome, Unfinished> {
-        let (writer, effect) = (effect.writer, &effect.effect);
+        let writer = job.effect.writer;
+        let effect = &job.effect.effect;
         let running = match decode_whole(effect) {
             Ok((_, Some(Loss { field, .. }))) if writer >= version => {
                 return Err(Unfinished::Unable(Failure::unknown_field::<E>(&field, writer).to_string()));

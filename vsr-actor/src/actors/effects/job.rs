@@ -10,11 +10,12 @@ use super::{
 use crate::{
     ErrorChain,
     actors::{
-        ActorError, GaveUp,
+        ActorError, Failure, GaveUp,
         connection::{GroupClient, RETRY_DELAY, is_temporary},
         limits::nanoseconds,
         operation::Command,
         state::head::shortened,
+        value::decode,
         workflows::Replays,
     },
     observe::{AttemptCounters, effect_span},
@@ -35,6 +36,8 @@ const NO_FUNCTION: &str =
 
 const SET_ASIDE: &str = "it is set aside, because the primary has crashed several times in a row during its attempts, \
     which may be the cause: look for a stack overflow or a lack of memory, and then retry it";
+
+const CUT_OFF: &str = "its only attempt was cut off, so it may or may not have reached its receiver";
 
 /// What the jobs of one runner share.
 pub(in crate::actors) struct Shared {
@@ -64,6 +67,7 @@ impl Worker {
     pub(super) async fn run(&self, abort: oneshot::Receiver<()>) -> Option<(Setback, String)> {
         let Job { work, attempt, backoff, .. } = self.job;
         let done = match work {
+            Work::Notify if self.job.is_withdrawn() => self.withdraw().await,
             Work::Attempt | Work::AnnouncedAttempt => self.attempt_and_finish(abort).await,
             Work::Notify => self.notify().await,
             Work::SetAside => self.fail(SET_ASIDE).await,
@@ -75,7 +79,14 @@ impl Worker {
                 let delay = if let Some(Advice::After(delay)) = advice { delay } else { backoff };
                 (Setback { attempts: attempt, delay }, delay, error)
             }
+            // A report would erase the announcement of the only attempt.
+            Problem::Unable(error) if self.job.has_used_only_attempt() => {
+                return Some((uncounted(backoff), error));
+            }
             Problem::Unable(error) => (uncounted(backoff), Duration::ZERO, error),
+            Problem::Aborted if self.job.config.at_most_once => {
+                (Setback { attempts: attempt, delay: Duration::ZERO }, Duration::ZERO, CUT_OFF.into())
+            }
             Problem::Aborted => (uncounted(Duration::ZERO), Duration::ZERO, "the attempt was cut off".into()),
         };
         self.report(setback.attempts, &error, reported).await;
@@ -83,17 +94,24 @@ impl Worker {
     }
 
     async fn attempt_and_finish(&self, abort: oneshot::Receiver<()>) -> Result<(), Problem> {
-        let (effect, function) = (&self.job.effect, self.function()?);
-        if self.job.work == Work::AnnouncedAttempt {
-            let announce =
-                Command::AnnounceAttempt { id: effect.id, unreported: effect.progress.unreported + 1 };
-            self.commit(announce, Bytes::new()).await.map_err(Problem::Unable)?;
+        let function = self.function()?;
+        if self.job.config.at_most_once && self.version.is_none() {
+            return Err(Problem::Unable(Failure::needs_format_2("at_most_once").to_string()));
         }
-        let attempted = select! {
-            biased;
-            attempted = self.attempt(function.clone()) => attempted,
-            _ = abort => Err(Problem::Aborted),
+
+        let attempted = if self.job.has_used_only_attempt() {
+            Err(Problem::Failed(CUT_OFF.into(), None))
+        } else if self.job.work == Work::AnnouncedAttempt && !self.announce().await? {
+            // The next reading shows what has become of the effect.
+            return Ok(());
+        } else {
+            select! {
+                biased;
+                attempted = self.attempt(function.clone()) => attempted,
+                _ = abort => Err(Problem::Aborted),
+            }
         };
+
         match attempted {
             Ok(outcome) => match self.finish(outcome).await {
                 Ok(()) => Ok(()),
@@ -116,10 +134,30 @@ impl Worker {
         }
     }
 
+    /// Returns whether the attempt may begin.
+    async fn announce(&self) -> Result<bool, Problem> {
+        let effect = &self.job.effect;
+        let announce = Command::AnnounceAttempt { id: effect.id, unreported: effect.progress.unreported + 1 };
+        let outdated =
+            commit(&*self.shared.connection, announce, Bytes::new()).await.map_err(Problem::Unable)?;
+        Ok(outdated == 0)
+    }
+
+    async fn withdraw(&self) -> Result<(), Problem> {
+        let effect = &self.job.effect;
+        let Some(message) = self.function.as_ref().and_then(|function| function.withdrawn(effect)) else {
+            return self.notify().await;
+        };
+        let finish = Command::FinishUntried { id: effect.id, type_name: effect.actor.type_name.clone() };
+        self.commit(finish, message).await.map_err(Problem::Unable)
+    }
+
     /// Runs the function in a task of its own, which also catches a panic in a destructor after a timeout.
     async fn attempt(&self, function: Arc<dyn Function>) -> Result<Outcome, Problem> {
-        let (effect, limit, counters) =
-            (self.job.effect.clone(), self.job.config.timeout, &self.shared.counters);
+        let job = self.job.clone();
+        let effect = &self.job.effect;
+        let limit = job.config.timeout;
+        let counters = &self.shared.counters;
         let (key, trace, number) = (effect.id.to_string(), effect.progress.trace, self.job.attempt);
         let span =
             trace.map_or_else(tracing::Span::none, |trace| effect_span(trace, effect.name(), &key, number));
@@ -128,7 +166,7 @@ impl Worker {
             .map_err(|error| Problem::Unable(format!("cannot start its threads: {error}")))?;
         // Format 1 does not say who wrote an effect, so all count as older than this binary.
         let (version, shared) = (self.version.unwrap_or(u32::MAX), self.shared.clone());
-        let run = async move { timeout(limit, function.run(&shared, &effect, version, attempt)).await };
+        let run = async move { timeout(limit, function.run(&shared, &job, version, attempt)).await };
         let mut task = JoinSet::new();
         task.spawn_on(run.instrument(span).with_current_subscriber(), &runtime);
         let failed = |error| Err(Problem::Failed(error, None));
@@ -181,6 +219,12 @@ impl Worker {
     /// Leaves the effect to an operator.
     async fn fail(&self, reason: &str) -> Result<(), Problem> {
         let (effect, reason) = (&self.job.effect, shortened(reason));
+        if let Some(message) = self.function.as_ref().and_then(|function| function.parked(effect, reason))
+            && self.finish(Ok(Some(message))).await.is_ok()
+        {
+            return Ok(());
+        }
+
         tracing::warn!(target: "vsr::actors", name = effect.name(), key = %effect.id, reason, "an effect waits for an operator");
         self.commit(Command::FailEffect { id: effect.id, reason: reason.into() }, Bytes::new())
             .await
@@ -196,22 +240,23 @@ impl Worker {
     }
 
     async fn commit(&self, command: Command, message: Bytes) -> Result<(), String> {
-        commit(&*self.shared.connection, command, message).await
+        commit(&*self.shared.connection, command, message).await.map(drop)
     }
 }
 
-/// Repeats a command until it is committed. Executing one of a runner's commands twice is harmless.
+/// Repeats a command until it is committed, and returns its count. Executing one of a runner's commands twice is
+/// harmless.
 pub(super) async fn commit(
     connection: &dyn GroupClient,
     command: Command,
     message: Bytes,
-) -> Result<(), String> {
+) -> Result<u64, String> {
     loop {
         let result: Result<_, ActorError> =
             caught_future(connection.execute(command.clone(), message.clone())).await?;
         match result {
             Err(error) if is_temporary(&error) => sleep(RETRY_DELAY).await,
-            result => return result.map(drop).map_err(|error| error.to_string()),
+            result => return result.and_then(|count| Ok(decode(&count)?)).map_err(|error| error.to_string()),
         }
     }
 }

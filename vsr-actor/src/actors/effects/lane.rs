@@ -101,6 +101,11 @@ impl Lane {
             if is_on_time { self.next_start } else { now }.saturating_add(self.config.start_interval);
     }
 
+    /// Keeps the rate limit across a failover, just before which the former primary may have started an attempt.
+    pub(super) fn assume_start(&mut self, time: Duration) {
+        self.next_start = self.next_start.max(time.saturating_add(self.config.start_interval));
+    }
+
     pub(super) fn end(&mut self, actor: &ActorId, has_failed: bool, now: Duration) {
         self.change(actor, |share| share.running -= 1);
         self.running -= 1;

@@ -15,15 +15,16 @@ pub(super) use runner::Listeners;
 use super::{
     Actor, ActorId, ActorTypes, Actors, Effect,
     state::effects::Kind,
-    workflows::{Code, TURN, Workflow, WorkflowContext, WorkflowError, WorkflowFunction},
+    workflows::{Code, MissingCode, TURN, Workflow, WorkflowContext, WorkflowError, WorkflowFunction},
 };
-use crate::{Cluster, Handle, Status, TraceContext};
+use crate::{Cluster, Handle, Status, TraceContext, util::timers::after};
 use function::{Function, Typed};
 use runner::Runner;
 use shape::EffectFunction;
 use std::{
     collections::BTreeMap, error::Error, fmt, future::pending, marker::PhantomData, sync::Arc, time::Duration,
 };
+use tokio::time::{Instant, timeout_at};
 
 /// The error of an attempt at an effect. Any error converts into it with `?`, and a [`Retry`] decides when the
 /// next attempt follows.
@@ -197,15 +198,18 @@ impl Effects {
         let Some(code) = self.workflows.get(W::NAME).cloned() else {
             panic!("the workflow {:?} has no code: call `Effects::workflow` first", W::NAME);
         };
-        let function = Arc::new(WorkflowFunction(code));
+        let function = Arc::new(WorkflowFunction { code, at_most_once: config.at_most_once });
         self.functions.insert((W::NAME.into(), name.into()), Registered { name, config, function });
         self
     }
 
-    /// Steps need no registration, and share the function of their workflow's turns.
-    fn function_for(&self, (actor, name): Kind) -> Option<Arc<dyn Function>> {
-        let name = if self.workflows.contains_key(actor.as_str()) { TURN.into() } else { name };
-        self.functions.get(&(actor, name)).map(|it| it.function.clone())
+    /// Steps without settings need no registration, and share the function of their workflow's turns.
+    fn function_for(&self, kind: Kind) -> Option<Arc<dyn Function>> {
+        let (actor, name) = &kind;
+        match self.functions.get(&kind).or_else(|| self.functions.get(&(actor.clone(), TURN.into()))) {
+            Some(registered) => Some(registered.function.clone()),
+            None => (name == TURN).then(|| Arc::new(MissingCode) as _),
+        }
     }
 
     /// Sets how long [`run_until`](Self::run_until) waits for the attempts in flight. The default is 10 s.
@@ -224,9 +228,9 @@ impl Effects {
         self.run_until(replica, pending()).await;
     }
 
-    /// Like [`run`](Self::run), with a graceful stop. Once `stop` completes, it starts no attempt, and returns when
-    /// those in flight have ended, or after the [timeout](Self::shutdown_timeout). Shut the replica down after that,
-    /// so that the next primary need not repeat them.
+    /// Like [`run`](Self::run), with a graceful stop. Once `stop` completes, it returns when the attempts in flight
+    /// have ended, or after the [timeout](Self::shutdown_timeout). Meanwhile only workflows go on, whose last attempts get
+    /// two more seconds. Shut the replica down after that, so that the next primary need not repeat them.
     ///
     /// ```
     /// use std::time::Duration;
@@ -245,14 +249,24 @@ impl Effects {
         stop: impl Future<Output = ()>,
     ) {
         let names = self.names().collect();
+        let shutdown_timeout = self.shutdown_timeout;
         let mut runner = Runner::new(self, replica.client());
-        tokio::select! {
+        let is_stopping = runner.jobs.is_stopping.clone();
+        let stopped = async {
+            stop.await;
+            is_stopping.send_replace(true);
+            let deadline = after(Instant::now(), shutdown_timeout);
+            _ = timeout_at(deadline, is_stopping.closed()).await;
+            deadline
+        };
+
+        let deadline = tokio::select! {
             biased;
-            () = stop => {}
+            deadline = stopped => deadline,
             () = lead_while_primary(&mut runner, &replica) => return,
             never = super::metrics::record(&replica, names) => match never {},
-        }
-        runner.jobs.stop().await;
+        };
+        runner.jobs.stop(deadline).await;
     }
 
     /// Returns a future that runs the effects of an in-process cluster until the cluster is shut down. Spawn

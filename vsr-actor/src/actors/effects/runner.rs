@@ -12,19 +12,20 @@ use crate::{
         connection::{Commits, RETRY_DELAY},
         operation::Command,
         state::effects::{EffectTable, Kind},
+        workflows::TURN,
     },
     observe::AttemptCounters,
     util::timers::after,
 };
 use bytes::Bytes;
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 use tokio::{
     select,
-    sync::oneshot,
+    sync::{oneshot, watch},
     task::{JoinError, JoinSet},
     time::{Instant, sleep, sleep_until, timeout},
 };
@@ -38,6 +39,9 @@ const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a stop waits to report the attempts that it has cut off.
 const REPORT_TIME: Duration = Duration::from_secs(1);
+
+/// How long a stop waits for the attempts that began during it. No workflow moves meanwhile.
+const DRAIN_TIME: Duration = Duration::from_secs(2);
 
 /// The runners that wait for news in one replica's table.
 #[derive(Default)]
@@ -80,6 +84,10 @@ pub(super) struct Jobs {
     aborts: BTreeMap<Position, oneshot::Sender<()>>,
     /// When a failure of each kind was last logged, and how many have followed.
     logged: BTreeMap<Kind, (Instant, u64)>,
+    /// The steps that have settings, but have not run here yet.
+    unused_settings: BTreeSet<Kind>,
+    /// Whether a graceful stop has begun. Each job from before that holds a receiver.
+    pub(super) is_stopping: watch::Sender<bool>,
 }
 
 impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
@@ -89,11 +97,29 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
             replays: crate::actors::workflows::Replays::new(VERSION),
             counters: AttemptCounters::new(),
         });
-        let scheduler = Scheduler::new(effects.functions.iter().map(|(kind, it)| (kind.clone(), it.config)));
+        let scheduler = Scheduler::new(
+            effects
+                .functions
+                .iter()
+                .map(|(kind, registered)| (kind.clone(), registered.config.consistent(registered.name))),
+        );
+        let is_step =
+            |(actor_type, name): &&Kind| name != TURN && effects.workflows.contains_key(actor_type.as_str());
+        let unused_settings = effects.functions.keys().filter(is_step).cloned().collect();
         let (tasks, aborts, logged) = Default::default();
         Self {
             client,
-            jobs: Jobs { effects, shared, scheduler, origin: Instant::now(), tasks, aborts, logged },
+            jobs: Jobs {
+                effects,
+                shared,
+                scheduler,
+                origin: Instant::now(),
+                tasks,
+                aborts,
+                logged,
+                unused_settings,
+                is_stopping: watch::Sender::new(false),
+            },
         }
     }
 
@@ -126,6 +152,9 @@ impl<T: ActorTypes, const VERSION: u32> Runner<T, VERSION> {
 impl Jobs {
     /// Consumes the reading, so that the replica need not copy the parts of the table that it changes next.
     fn start(&mut self, pending: Pending, version: u32) {
+        let is_stopping = *self.is_stopping.borrow();
+        self.scheduler.stopping = is_stopping.then(|| self.effects.workflows.keys().copied().collect());
+
         let plan = self.scheduler.plan(&pending, self.origin.elapsed());
         plan.aborts.iter().for_each(|id| _ = self.aborts.remove(id));
         for job in plan.jobs {
@@ -134,8 +163,11 @@ impl Jobs {
             let function = self.effects.function_for(job.effect.kind());
             let version = pending.has_results.then_some(version);
             let worker = Worker { job, function, version, shared: self.shared.clone() };
+            self.unused_settings.remove(&worker.job.effect.kind());
+            let delays_stop = (!is_stopping).then(|| self.is_stopping.subscribe());
             self.tasks.spawn(async move {
                 let setback = worker.run(abort).await;
+                drop(delays_stop);
                 (worker.job, setback)
             });
         }
@@ -169,6 +201,7 @@ impl Jobs {
         self.scheduler.end_job(&job, setback.as_ref().map(|(setback, _)| *setback), self.origin.elapsed());
         let Some((_, reason)) = setback.filter(|_| !was_aborted) else { return };
         let (effect, now) = (&job.effect, Instant::now());
+        self.warn_of_unused_settings(&effect.kind());
         match self.logged.get_mut(&effect.kind()).filter(|(at, _)| now < *at + LOG_INTERVAL) {
             Some((_, unlogged)) => *unlogged += 1,
             None => {
@@ -179,6 +212,25 @@ impl Jobs {
         }
     }
 
+    /// A step that fails with the default settings may be the one that a misspelt name was meant for.
+    fn warn_of_unused_settings(&mut self, failed: &Kind) {
+        if self.effects.functions.contains_key(failed) {
+            return;
+        }
+
+        let (workflow, step) = failed;
+        self.unused_settings.retain(|(actor_type, unused)| {
+            if actor_type == workflow {
+                tracing::warn!(
+                    target: "vsr::actors", %workflow, %step, %unused,
+                    "a step is retried with the default settings, and no step has used those of another name yet: check \
+                     the name in `step_config`"
+                );
+            }
+            actor_type != workflow
+        });
+    }
+
     /// Waits for the jobs in flight, and starts none. Cancel safe.
     pub(super) async fn finish(&mut self) {
         while let Some(ended) = self.tasks.join_next().await {
@@ -186,9 +238,9 @@ impl Jobs {
         }
     }
 
-    /// Gives the attempts in flight their time, and then cuts them off.
-    pub(super) async fn stop(&mut self) {
-        if timeout(self.effects.shutdown_timeout, self.finish()).await.is_err() {
+    /// Gives the last attempts a moment, but no time beyond `deadline`, and then cuts them off.
+    pub(super) async fn stop(&mut self, deadline: Instant) {
+        if timeout(DRAIN_TIME.min(deadline - Instant::now()), self.finish()).await.is_err() {
             let count = std::mem::take(&mut self.aborts).len();
             tracing::warn!(target: "vsr::actors", count, "the shutdown cuts off attempts, which the next primary repeats");
             let _ = timeout(REPORT_TIME, self.finish()).await;

@@ -67,7 +67,7 @@ pub enum Work {
     Attempt,
     /// An attempt that must be announced first.
     AnnouncedAttempt,
-    /// Tells the actor that the effect is discarded.
+    /// Tells the actor that the effect is discarded, or withdrawn before its first attempt.
     Notify,
     /// Leaves an effect that may have ended several processes to an operator.
     SetAside,
@@ -82,6 +82,8 @@ pub(in crate::actors) struct Job {
     pub(in crate::actors) config: EffectConfig,
     /// The delay before the next job if this one fails.
     pub(in crate::actors) backoff: Duration,
+    /// Whether the effect is known to have had no attempt.
+    pub(in crate::actors) is_untried: bool,
 }
 
 impl Job {
@@ -94,7 +96,15 @@ impl Job {
     }
 
     pub(in crate::actors) fn is_last(&self) -> bool {
-        self.config.attempts_max.is_some_and(|max| self.attempt >= max)
+        self.config.at_most_once || self.config.attempts_max.is_some_and(|max| self.attempt >= max)
+    }
+
+    pub(super) fn has_used_only_attempt(&self) -> bool {
+        self.config.at_most_once && (self.attempt > 1 || self.effect.progress.unreported > 0)
+    }
+
+    pub(super) fn is_withdrawn(&self) -> bool {
+        self.effect.progress.is_cancelled && self.is_untried
     }
 }
 
@@ -120,12 +130,18 @@ struct Known {
     entry: Option<u64>,
     is_running: bool,
     is_inherited: bool,
+    is_untried: bool,
     due: Duration,
     attempts: u32,
     /// The jobs that have ended without an outcome, including those that did not run the function.
     setbacks: u32,
     /// Its retries, and whether it is discarded. A change in either ends the backoff.
     commands: (u32, bool),
+}
+
+/// Returns whether an effect ends without another attempt.
+fn is_called_off(effect: &PendingEffect, is_untried: bool) -> bool {
+    effect.status == EffectStatus::Discarded || effect.progress.is_cancelled && is_untried
 }
 
 /// Times are durations since any fixed instant.
@@ -144,6 +160,8 @@ pub(in crate::actors) struct Scheduler {
     /// The suspect that is running, and when the next one may start anyway, because it blocks past its timeout.
     suspect: Option<(Position, Duration)>,
     waiting_suspects: Vec<Position>,
+    /// During a graceful stop, the types of workflows, which alone go on.
+    pub(super) stopping: Option<Vec<&'static str>>,
 }
 
 #[derive(Clone, Copy)]
@@ -197,6 +215,10 @@ impl Scheduler {
         for (kind, lane) in &mut lanes {
             // A notice runs code of the application too, so an operator can hold it.
             lane.is_held = kind.as_ref().map_or(table.holds.all, |(_, name)| table.is_held(name));
+            if let Some(((actor_type, _), workflows)) = kind.as_ref().zip(self.stopping.as_ref()) {
+                // The stop may cut a late attempt off, which would use up the only one.
+                lane.is_held |= lane.config.at_most_once || !workflows.contains(&actor_type.as_str());
+            }
             while let Some(ticket) = lane.pop(now) {
                 plan.jobs.extend(self.start(ticket, lane, pending, now));
             }
@@ -217,11 +239,17 @@ impl Scheduler {
             return None;
         };
         let (progress, (time, then)) = (&effect.progress, term.times);
+        // An earlier primary may have begun an attempt without a word.
+        let is_untried = id > term.start
+            && progress.is_blank()
+            && self.known.get(&id).is_none_or(|known| known.is_untried);
+        let is_discarded = is_called_off(effect, is_untried);
         let commands = (progress.retries, is_discarded);
         let fresh = Known {
             entry: None,
             is_running: false,
             is_inherited: id <= term.start || progress.retries > 0,
+            is_untried,
             due: progress
                 .retry_at
                 .filter(|_| !is_discarded)
@@ -232,7 +260,7 @@ impl Scheduler {
         };
         let known = self.known.remove(&id);
         let mut known = match known {
-            Some(known) if known.commands == commands => known,
+            Some(known) if known.commands == commands => Known { is_untried, ..known },
             Some(_) => Known { due: now, ..fresh },
             None => fresh,
         };
@@ -240,6 +268,9 @@ impl Scheduler {
             self.entries += 1;
             known.entry = Some(self.entries);
             let lane = self.lanes.entry(Some(effect.kind()).filter(|_| !is_discarded)).or_default();
+            if id <= term.start {
+                lane.assume_start(then);
+            }
             lane.push((id, self.entries), &effect.actor, known.due, now);
         }
         self.known.insert(id, known);
@@ -256,7 +287,7 @@ impl Scheduler {
     ) -> Option<Job> {
         let known = self.known.get_mut(&id).filter(|known| known.entry == Some(entry))?;
         let is_current = |it: &&Arc<PendingEffect>| {
-            !it.is_failed() && (it.status == EffectStatus::Discarded) == known.commands.1
+            !it.is_failed() && is_called_off(it, known.is_untried) == known.commands.1
         };
         let Some(effect) = pending.table.pending.get(&id).filter(is_current) else {
             // If it still exists, the cursor is about to reach it.
@@ -266,9 +297,11 @@ impl Scheduler {
         known.entry = None;
         let unreported = effect.progress.unreported;
         let work = match () {
-            () if effect.status == EffectStatus::Discarded => Work::Notify,
+            () if known.commands.1 => Work::Notify,
             () if unreported >= UNREPORTED_MAX => Work::SetAside,
-            () if known.is_inherited && pending.has_results => Work::AnnouncedAttempt,
+            () if (known.is_inherited || lane.config.at_most_once) && pending.has_results => {
+                Work::AnnouncedAttempt
+            }
             () => Work::Attempt,
         };
         if work == Work::AnnouncedAttempt && unreported >= UNREPORTED_SUSPECT {
@@ -287,6 +320,7 @@ impl Scheduler {
             attempt,
             config,
             backoff: backoff(id, known.setbacks, &config),
+            is_untried: mem::take(&mut known.is_untried),
         })
     }
 

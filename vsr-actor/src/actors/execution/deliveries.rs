@@ -13,10 +13,12 @@ use crate::{
         ask::Extra,
         bugs::Bug,
         limits::is_full,
+        operation::Command,
         outputs::{Fired, Output},
         results::Step,
         state::{Envelope, Head, head::shortened, record::ActorRecord, store::Due, waiting::Cause},
         types::Source,
+        workflows,
     },
     observe::commit_span,
 };
@@ -138,6 +140,25 @@ impl Engine<'_> {
         Ok(())
     }
 
+    /// Delivers a dead letter again, or all, if a workflow would otherwise wait for it forever.
+    pub(super) fn rescue_dead_letters(&mut self, id: Option<u64>) -> Result<(), ReadError> {
+        let letters = self.fork.head.dead_letters.clone();
+        let chosen: Vec<_> = match id {
+            Some(id) => letters.get(&id).into_iter().collect(),
+            None => letters.iter().map(|(_, letter)| letter).collect(),
+        };
+
+        for letter in chosen {
+            if (self.fork.binary.find)(&letter.to.type_name).is_ok_and(|receiver| receiver.is_workflow)
+                && let Some(workflow) = workflows::waiting_workflow(letter)
+                && self.record(workflow)?.is_some_and(|record| workflows::awaits(&record))
+            {
+                self.emit(&Step::Command(Command::RetryDeadLetters(Some(letter.id)), &[]));
+            }
+        }
+        Ok(())
+    }
+
     fn deliver_message(
         &mut self,
         envelope: &Envelope,
@@ -173,9 +194,11 @@ impl Engine<'_> {
                 Delivered::Waits
             }
             Err(Stopped::Failed(failed)) => {
-                if let (Some(Extra::Ask(then)), Some(asker)) = (Extra::split(message).0, from) {
+                if let (Some(question), Some(asker)) = (Extra::split(message).0, from)
+                    && let Some(then) = question.then(false)
+                {
                     failed.warn_of_panic(to);
-                    let answer = Extra::Answer(Err(failed.failure)).with(&then);
+                    let answer = Extra::Answer(Err(failed.failure)).with(then);
                     #[cfg(feature = "inject")]
                     inject::answers(&answer);
                     self.emit_outputs(&[Output::Send(asker.clone(), answer)], *trace);

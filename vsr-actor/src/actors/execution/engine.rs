@@ -81,11 +81,15 @@ impl<'a> Engine<'a> {
         result.clear();
         result.push(0);
         append(&Header { distance, writer }, result);
+        let begins_format_6 = fork.may_begin_format_6(commit.version);
         let cursor = Cursor::begin(&mut fork.head, commit, writer);
         let begins_era = !std::mem::replace(&mut fork.has_era, true) && !Bug::KeepEra.is_planted();
         let mut engine = Self { fork, committed, commit, slice, cursor };
         if begins_era {
             engine.emit(&Step::BeginEra(mix(commit.seed ^ mix(commit.view.0))));
+        }
+        if begins_format_6 {
+            engine.emit(&Step::BeginFormat6);
         }
         if engine.fork.head.indexes.definitions.fingerprint != engine.fork.catalog.definitions.fingerprint {
             engine.define_indexes();
@@ -162,14 +166,24 @@ impl<'a> Engine<'a> {
             split_request(operation).map_err(|why| Failure::unencodable::<Command>(why.to_string()))?;
         // The message for an effect often contains the effect, so it may be twice as large.
         let bytes_max = self.fork.head.limits.message_bytes_max;
-        if !matches!(command, Command::FinishEffect { .. }) || message.len() as u64 > 2 * bytes_max {
+        let is_exempt = match &command {
+            // A workflow has checked its values against the limit at the time of its request.
+            Command::FinishEffect { type_name, .. } | Command::FinishUntried { type_name, .. } => {
+                message.len() as u64 <= 2 * bytes_max || self.fork.head.workflows.contains_key(type_name)
+            }
+            _ => false,
+        };
+        if !is_exempt {
             at_most("message_bytes_max", message.len() as u64, bytes_max)?;
         }
         match command {
             Command::Call { to, idempotency } => return self.call(&to, idempotency, (message, trace), reply),
             Command::SetLimits(ref limits) => limits.check()?,
+            Command::DiscardDeadLetters(id) => self.rescue_dead_letters(id).map_err(Unanswered::Unread)?,
             // The message is stored as this binary's, although a newer one may have sent it.
-            Command::FinishEffect { ref type_name, .. } if !message.is_empty() => {
+            Command::FinishEffect { ref type_name, .. } | Command::FinishUntried { ref type_name, .. }
+                if !message.is_empty() =>
+            {
                 let decode = (self.fork.binary.find)(type_name)?.decode_message;
                 caught(|| decode(message).map(drop)).map_err(|_| Failure::Panicked)??;
             }
@@ -269,6 +283,7 @@ impl<'a> Engine<'a> {
         source: Source<'_>,
     ) -> Result<(), Stopped> {
         let mut outputs = std::mem::take(&mut self.fork.buffers.outputs);
+        outputs.trace = trace;
         let (Fork { head, binary, catalog, warned, .. }, commit) = (&mut *self.fork, self.commit);
         let is_request = matches!(source, Source::Caller(_));
         let handled = (|| {
@@ -285,6 +300,7 @@ impl<'a> Engine<'a> {
                 find: Some(binary.find),
                 seed: (commit.seed ^ mix(head.handled + 1)).into(),
                 writer: Some(binary.version),
+                has_format_6: head.has_format_6,
                 position: head.history.head(),
                 timer,
                 outputs: &mut outputs,
@@ -331,7 +347,7 @@ impl<'a> Engine<'a> {
                 ..record
             };
             self.write(to, old, Some(&record).filter(|_| !outputs.deletes));
-            self.emit_outputs(&outputs.list, trace);
+            self.emit_outputs(&outputs.list, outputs.trace);
             outputs
                 .status
                 .into_iter()
@@ -351,6 +367,7 @@ impl<'a> Engine<'a> {
                 Output::Send(to, message) => self.emit(&Step::Send(to.into(), message)),
                 Output::Effect(name, effect) => self.emit(&Step::Effect(name, effect)),
                 Output::CancelEffect(id) => self.emit(&Step::CancelEffect(*id)),
+                Output::WithdrawEffect(id) => self.emit(&Step::WithdrawEffect(*id)),
                 Output::Event(event) => self.emit(&Step::Event(event)),
                 Output::SetTimer { .. } | Output::CancelTimer(_) => 0,
             };

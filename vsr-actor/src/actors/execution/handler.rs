@@ -8,6 +8,7 @@ use crate::{
         outputs::Output,
         reads::catalog::list_entries,
         state::record::ActorRecord,
+        summary::content_hash,
         types::{Call, Delivery, Failed, Source, check_active, upgraded},
         value::{Loss, decode, decode_whole, encode_checked, encode_stored, encoded_checked},
     },
@@ -26,7 +27,7 @@ pub(in crate::actors) fn handle<A: Actor>(
     let handled = caught(|| {
         let message = match source {
             Source::Caller(_) => {
-                let message = decode(message).map_err(|it| Failure::unencodable::<A::Message>(it.why))?;
+                let message = decode_call::<A>(message)?;
                 check_active(A::introduced_in(&message).max(A::SINCE), active)?;
                 message
             }
@@ -57,15 +58,25 @@ pub(in crate::actors) fn handle<A: Actor>(
         if let Some(Extra::Answer(answer)) = &extra {
             cx.answer = Some(answer.clone());
         }
+        let content_before =
+            matches!(extra, Some(Extra::AskIfChanged { .. })).then(|| content_hash(&actor)).flatten();
         let replied = actor.handle_commit(&mut cx, message);
         #[cfg(feature = "inject")]
         crate::actors::inject::may_panic();
         let Call { outputs, timer, commit, sender, actor: id, .. } = cx.call;
         outputs.failure.take().map_or(Ok(()), Err)?;
+        let has_changed = || {
+            content_before.is_none()
+                || content_before != content_hash(&actor)
+                || outputs.deletes
+                || !outputs.list.is_empty()
+        };
         if let Source::Caller(reply) = source {
             encode_checked(&replied, reply)?;
             at_most("state_bytes_max", reply.len() as u64, limits.state_bytes_max)?;
-        } else if let (Some(Extra::Ask(then)), Some(asker)) = (&extra, sender) {
+        } else if let (Some(then), Some(asker)) =
+            (extra.as_ref().and_then(|extra| extra.then(has_changed())), sender)
+        {
             let reply = encoded_checked(&replied)?;
             at_most("message_bytes_max", reply.len() as u64, limits.message_bytes_max)?;
             outputs.list.push(Output::Send(asker.clone(), Extra::Answer(Ok(reply)).with(then)));
@@ -94,9 +105,25 @@ pub(in crate::actors) fn handle<A: Actor>(
         }
         // An actor that is already above the limit may stay as it is, and shrink.
         let size = record.bytes() - stored.len() as u64 + outputs.bytes.len() as u64;
-        if size > size_before { at_most("state_bytes_max", size, limits.state_bytes_max) } else { Ok(()) }
+        if size > size_before && !outputs.limits_own_size {
+            at_most("state_bytes_max", size, limits.state_bytes_max)
+        } else {
+            Ok(())
+        }
     });
     Ok(handled.map_err(Failed::panicked)??)
+}
+
+/// A workflow stores its input and its signals, so it refuses those that it would not store whole.
+fn decode_call<A: Actor>(bytes: &[u8]) -> Result<A::Message, Failure> {
+    match A::IS_WORKFLOW.then(|| decode_whole(bytes)) {
+        Some(Ok((message, None))) => Ok(message),
+        Some(Ok((_, Some(Loss { field, .. })))) => Err(Failure::unencodable::<A::Message>(format!(
+            "the primary does not know its field `{field}`, and would lose it. Repeat the call after the deploy, or let it \
+             wait with `Workflow::introduced_in`"
+        ))),
+        _ => decode(bytes).map_err(|error| Failure::unencodable::<A::Message>(error.why)),
+    }
 }
 
 /// Decides about a stored field that this binary does not know. Returns the known part of the actor if the

@@ -1,4 +1,5 @@
-//! Makes the stored [indexes](crate::actors::state::indexes) those of this binary.
+//! Makes the stored [indexes](crate::actors::state::indexes) those of this binary. The same pass applies a changed
+//! retention to the workflows that have ended.
 
 use super::{RESULT_BYTES, engine::Engine};
 use crate::{
@@ -8,6 +9,7 @@ use crate::{
         reads::catalog::list_entries,
         results::Step,
         state::{PASS_INTERVAL, record::ActorRecord},
+        workflows::wake_for_retention,
     },
     util::panics::caught,
 };
@@ -69,6 +71,12 @@ impl Engine<'_> {
             record.set_writer(record.writer());
             self.emit(&Step::Visited(actor.into()));
             self.write(actor, Some(&old), Some(&ActorRecord { entries: &entries, ..record }));
+        }
+
+        let retention = (binary.find)(&actor.type_name).ok().and_then(|actor_type| actor_type.retention);
+        if let Some(wake) = retention.and_then(|retention| wake_for_retention(&old, retention)) {
+            self.emit(&Step::Visited(actor.into()));
+            self.emit(&Step::Send(actor.into(), &wake));
         }
         Ok(())
     }

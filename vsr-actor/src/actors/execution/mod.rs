@@ -47,6 +47,8 @@ pub(super) struct Fork {
     pub(super) has_era: bool,
     /// When a pass over the actors may continue.
     pass_due: u64,
+    /// Whether a member has reported a release that cannot read format 6.
+    has_older_member: bool,
 }
 
 /// Memory that is reused from one message to the next.
@@ -71,7 +73,16 @@ impl Fork {
             warned,
             has_era: false,
             pass_due: 0,
+            has_older_member: false,
         }
+    }
+
+    /// A format begins with a group or with a version, because no earlier binary may return then.
+    fn may_begin_format_6(&self, active: u32) -> bool {
+        let is_new_version = |last| last < active && active == self.binary.version;
+        !self.head.has_format_6
+            && !self.has_older_member
+            && self.head.result_version.is_none_or(is_new_version)
     }
 
     /// Returns a copy that continues from the same results.
@@ -112,6 +123,7 @@ impl Executor for Fork {
     fn execute(&mut self, work: &mut Work, lent: Lent, slice: &Slice) -> Result<(), ReadError> {
         let committed = lent.downcast::<Committed>().expect("the same state machine has lent it");
         self.rebase(&committed);
+        self.has_older_member = work.has_older_member();
         self.buffers.loader.load_ahead(work, &committed, slice);
         while let Some(item) = work.next_request() {
             let commit = Commit::of_work(work, &item);

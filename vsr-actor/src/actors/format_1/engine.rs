@@ -236,6 +236,7 @@ impl<'a> Engine<'a> {
             find: Some(*find),
             seed,
             writer: None,
+            has_format_6: false,
             position: state.head.history.head(),
             timer: None,
             outputs,
@@ -284,7 +285,7 @@ impl<'a> Engine<'a> {
                     2
                 }
                 Output::CancelTimer(_) => 3,
-                Output::CancelEffect(_) => unreachable!("format 1 refuses it"),
+                Output::CancelEffect(_) | Output::WithdrawEffect(_) => unreachable!("format 1 refuses it"),
                 Output::SetTimer { due, .. } => due,
             };
             state.digest = mix(state.digest) ^ digest;

@@ -110,15 +110,19 @@ pub(in crate::actors) fn handled(
         last.index += 1;
         last
     };
-    let mut copy = |output: &Output| match output {
-        Output::Send(to, message) => Emitted::Send(to.clone(), message.clone()),
-        Output::SetTimer { name, due, period, message, .. } => {
-            Emitted::SetTimer { name: name.clone(), due: *due, period: *period, message: message.clone() }
-        }
-        Output::CancelTimer(name) => Emitted::CancelTimer(name.clone()),
-        Output::Effect(name, _) => Emitted::Effect(next_position(), name.clone()),
-        Output::CancelEffect(id) => Emitted::CancelEffect(*id),
-        Output::Event(event) => Emitted::Event(next_position(), event.clone()),
+    let mut copy = |output: &Output| {
+        Some(match output {
+            // The effect stays pending, and ends like any other.
+            Output::WithdrawEffect(_) => return None,
+            Output::Send(to, message) => Emitted::Send(to.clone(), message.clone()),
+            Output::SetTimer { name, due, period, message, .. } => {
+                Emitted::SetTimer { name: name.clone(), due: *due, period: *period, message: message.clone() }
+            }
+            Output::CancelTimer(name) => Emitted::CancelTimer(name.clone()),
+            Output::Effect(name, _) => Emitted::Effect(next_position(), name.clone()),
+            Output::CancelEffect(id) => Emitted::CancelEffect(*id),
+            Output::Event(event) => Emitted::Event(next_position(), event.clone()),
+        })
     };
     with_journal(|journal| {
         let deleted = outputs.deletes.then_some(Emitted::Delete);
@@ -128,7 +132,9 @@ pub(in crate::actors) fn handled(
             to: to.clone(),
             from: from.cloned(),
             source: mem::take(&mut journal.source),
-            emitted: failed.is_none().then(|| outputs.list.iter().map(&mut copy).chain(deleted).collect()),
+            emitted: failed
+                .is_none()
+                .then(|| outputs.list.iter().filter_map(&mut copy).chain(deleted).collect()),
             refusal: None,
             panic: failed.and_then(|it| it.panic.clone()).filter(|text| text != SIMULATED),
             lost_field: outputs.dropped_field.clone(),

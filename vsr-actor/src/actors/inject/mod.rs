@@ -14,7 +14,7 @@ mod twin;
 pub use super::{
     bugs::{Bug, with_bug},
     effects::scheduler::Work,
-    workflows::simulated::{TURN, WorkflowCode},
+    workflows::simulated::{TURN, WorkflowCode, evict_workflows},
 };
 pub use indexes::check_indexes;
 pub use input::{Fork, Input, View, actor_id, describe, encoded, gave_up, hash_of, result_of};

@@ -159,9 +159,10 @@ pub(in crate::actors) struct Catalog {
 impl Catalog {
     pub(in crate::actors) fn add(&mut self, actor_type: &ActorType, version: u32) {
         let declared = (actor_type.reads)();
-        if !declared.indexes.is_empty() {
+        if !declared.indexes.is_empty() || actor_type.retention.is_some() {
+            let edition = version ^ actor_type.retention.map_or(0, |retention| retention.fingerprint());
             let indexes = declared.indexes.iter().map(|it| it.definition.clone()).collect();
-            self.definitions.types.insert(actor_type.name.into(), TypeDefinition { version, indexes });
+            self.definitions.types.insert(actor_type.name.into(), TypeDefinition { edition, indexes });
             let mut bytes = Vec::new();
             append(&self.definitions.types, &mut bytes);
             self.definitions.fingerprint = vsr_core::checksum(&bytes);

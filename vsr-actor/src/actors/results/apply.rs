@@ -33,6 +33,7 @@ impl Cursor {
     pub(in crate::actors) fn begin(head: &mut Head, commit: &Commit, writer: u32) -> Self {
         let previous = head.history.head();
         head.begin(commit);
+        head.result_version = Some(commit.version);
         let actor = ActorId { key: "".into(), type_name: "".into() };
         Self { actor, writer, trace: None, previous }
     }
@@ -64,6 +65,8 @@ impl Cursor {
             Step::BeginEra(era) => head.history.begin_era(self.previous, era),
             Step::Trace(trace) => self.trace = trace,
             Step::CancelEffect(id) => head.effects.cancel(id, &self.actor),
+            Step::BeginFormat6 => head.has_format_6 = true,
+            Step::WithdrawEffect(id) => head.effects.withdraw(id),
             Step::Wait(actor, ref cause) => head.waiting.wait(actor.into(), cause.clone()),
             Step::Park => {
                 head.dequeue().into_iter().for_each(|envelope| head.waiting.park(envelope, head.time))

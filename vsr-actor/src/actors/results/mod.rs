@@ -131,6 +131,9 @@ pub(super) enum Step<'a> {
     Visited(Id<'a>),
     /// The pass over a type has reached this actor with so many more visits, or has ended.
     IndexPass(&'a str, Option<&'a str>, u64),
+    /// From here on, results and snapshots may have what `7e24123` cannot read, such as the next step.
+    BeginFormat6,
+    WithdrawEffect(Position),
 }
 
 /// The record that a write replaces, so that a replica can update its index and its counts without reading it.

@@ -83,8 +83,15 @@ pub struct EffectProgress {
     pub(in crate::actors) unreported: u32,
     /// How often an operator has retried it.
     pub(in crate::actors) retries: u32,
-    /// Whether its own actor has discarded it.
+    /// Whether its own actor has discarded it. If it is still active, that holds only unless it has had an attempt.
     pub(in crate::actors) is_cancelled: bool,
+}
+
+impl EffectProgress {
+    /// Whether no runner has announced or reported an attempt.
+    pub(in crate::actors) fn is_blank(&self) -> bool {
+        self.unreported == 0 && self.last_error.is_none()
+    }
 }
 
 /// The status of a [`PendingEffect`].
@@ -254,7 +261,20 @@ impl EffectTable {
         let includes_active = id.is_some() || self.is_restored;
         let is_wanted =
             |it: &PendingEffect| it.is_failed() || includes_active && it.status == EffectStatus::Active;
-        self.command(id, is_wanted, |it| (it.status, it.progress.retry_at) = (EffectStatus::Discarded, None))
+        self.command(id, is_wanted, |effect| {
+            effect.status = EffectStatus::Discarded;
+            effect.progress.retry_at = None;
+            effect.progress.is_cancelled = false;
+        })
+    }
+
+    /// Asks the runner to end an effect if it knows that there has been no attempt.
+    pub(in crate::actors) fn withdraw(&mut self, id: Position) {
+        self.command(
+            Some(id),
+            |effect| effect.status == EffectStatus::Active,
+            |effect| effect.progress.is_cancelled = true,
+        );
     }
 
     /// Discards an effect for the actor that has requested it.

@@ -31,6 +31,9 @@ pub(in crate::actors) struct Head {
     pub(in crate::actors) disk_limits: DiskLimits,
     /// The active version.
     pub(in crate::actors) version: u32,
+    /// The version that was active at the last result, if there was one.
+    pub(in crate::actors) result_version: Option<u32>,
+    pub(in crate::actors) has_format_6: bool,
     pub(in crate::actors) history: History,
     pub(in crate::actors) last_tick: u64,
     /// The time of the last operation. Format 1 does not store it.
@@ -141,9 +144,17 @@ impl Head {
             Command::FinishEffect { id, type_name } => {
                 return self.finish_effect(*id, type_name, message, writer.unwrap_or(0));
             }
+            Command::FinishUntried { id, type_name } => {
+                if self.effects.pending.get(id).is_some_and(|effect| effect.progress.is_blank()) {
+                    return self.finish_effect(*id, type_name, message, writer.unwrap_or(0));
+                }
+            }
             Command::FailEffect { id, reason } => self.effects.fail(*id, shortened(reason)),
             Command::AnnounceAttempt { id, unreported } => {
-                self.effects.report(*id, |it| it.unreported = *unreported)
+                let is_next = |effect: &PendingEffect| effect.progress.unreported < *unreported;
+                let is_outdated = !self.effects.pending.get(id).is_some_and(|effect| is_next(effect));
+                self.effects.report(*id, |progress| progress.unreported = *unreported);
+                return is_outdated.into();
             }
             Command::ReportAttempt { id, attempts, error, delay } => self.effects.report(*id, |progress| {
                 (progress.attempts, progress.unreported) = (progress.attempts.max(*attempts), 0);

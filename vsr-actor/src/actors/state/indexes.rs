@@ -26,8 +26,8 @@ pub(in crate::actors) struct Definition {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(in crate::actors) struct TypeDefinition {
-    /// The version to which the actors are upgraded before they are indexed.
-    pub(in crate::actors) version: u32,
+    /// Changes with the version to which the actors are upgraded before they are indexed, and with a workflow's retention.
+    pub(in crate::actors) edition: u32,
     pub(in crate::actors) indexes: Vec<Definition>,
 }
 

@@ -1,8 +1,9 @@
 //! The snapshot of the state.
 //!
 //! Format 1 is a header and the tables in bincode. Format 2 appends what only results add, format 3 the limits and
-//! totals of actors on disk, format 4 the counts of workflows, and format 5 the indexes and some times. A
-//! state is written in format 1 until it has applied a result, so that release `34a88bf` can still read it.
+//! totals of actors on disk, format 4 the counts of workflows, and format 5 the indexes and some times. Format 6
+//! has the same tables, but its workflows may have format 2. A state is written in format 1 until it has applied a result, so that
+//! release `34a88bf` can still read it.
 
 use super::{
     DeadLetter, Envelope, Head, State,
@@ -39,7 +40,7 @@ impl State {
     pub(in crate::actors) fn write(&self, to: &mut dyn Write) -> io::Result<()> {
         let mut to = BufWriter::with_capacity(64 << 10, to);
         to.write_all(&MAGIC)?;
-        to.write_all(&[if self.has_results { 5 } else { 1 }])?;
+        to.write_all(&[if self.has_results { 5 + u8::from(self.head.has_format_6) } else { 1 }])?;
         let Head {
             limits, version, history, last_tick, handled, failed, queue, dead_letters, effects, ..
         } = &self.head;
@@ -81,8 +82,8 @@ impl State {
         if magic != MAGIC {
             return Err("the state was not written by `Actors`: check the data directory".into());
         }
-        if !(1..=5).contains(&format) {
-            return Err(format!("the actors have format {format}, but this binary reads 1 to 5: upgrade it"));
+        if !(1..=6).contains(&format) {
+            return Err(format!("the actors have format {format}, but this binary reads 1 to 6: upgrade it"));
         }
         let damaged = |error| format!("the state of the actors is damaged: {error}");
         let mut state = Self { has_results: format >= 2, ..Self::default() };
@@ -100,6 +101,8 @@ impl State {
             ),
             (state.store, queue, letters, effects, state.idempotency_keys, state.events),
         ) = decode_from_std_read(&mut from, standard()).map_err(damaged)?;
+        head.result_version = state.has_results.then_some(head.version);
+        head.has_format_6 = format >= 6;
         let mut appendix: (Additions, Holds, Waiting, Option<Parts>) = Default::default();
         if state.has_results {
             appendix = decode_from_std_read(&mut from, standard()).map_err(damaged)?;

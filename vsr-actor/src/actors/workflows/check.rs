@@ -1,6 +1,6 @@
 //! Replays stored journals with new code, before a deploy.
 
-use super::{replay::Replay, run::Stored};
+use super::{replay::Replay, runner::NO_CODE, stored::Stored};
 use crate::actors::{ActorId, ActorTypes, Actors, Effects};
 
 /// The result of [`Effects::check_workflows`].
@@ -13,6 +13,8 @@ pub struct WorkflowCheck {
     pub stuck: Vec<(ActorId, String)>,
     /// The number of those that are stuck already, and would stay so.
     pub still_stuck: u64,
+    /// What the check cannot prove about the workflows that would continue, such as that a changed message is harmless.
+    pub warnings: Vec<(ActorId, String)>,
 }
 
 impl Effects {
@@ -35,14 +37,22 @@ impl Effects {
                 let replayed = match (stored, self.workflows.get(name.as_str())) {
                     (Some(Err(failure)), _) => Err(failure.to_string()),
                     (Some(Ok(stored)), code) if stored.progress.is_unfinished() => match code {
-                        Some(code) => Replay::of(code, VERSION, &actor, &stored).map(drop),
-                        None => Err("it has no code: register that with `Effects::workflow`".into()),
+                        Some(code) => {
+                            Replay::of(code, VERSION, &actor, &stored).map(|replay| replay.warnings())
+                        }
+                        None => Err(NO_CODE.into()),
                     },
                     _ => continue,
                 };
+
                 check.replayed += 1;
-                check.still_stuck += u64::from(was_stuck && replayed.is_err());
-                check.stuck.extend(replayed.err().filter(|_| !was_stuck).map(|reason| (actor, reason)));
+                match replayed {
+                    Ok(warnings) => {
+                        check.warnings.extend(warnings.into_iter().map(|warning| (actor.clone(), warning)))
+                    }
+                    Err(_) if was_stuck => check.still_stuck += 1,
+                    Err(reason) => check.stuck.push((actor, reason)),
+                }
             }
         }
         check

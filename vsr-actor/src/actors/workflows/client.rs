@@ -25,7 +25,7 @@ impl<W: Workflow> WorkflowRef<W> {
     ///
     /// # Errors
     /// [`Failure::WorkflowKeyReused`] if it was started with another input. The key stays taken until the
-    /// [retention](Workflow::RETENTION) has passed.
+    /// [retention](Workflow::KEY_RETENTION) has passed.
     pub async fn start(&self, input: W) -> Result<bool, ActorError> {
         self.0.request(WorkflowMessage::Start(input)).await
     }
@@ -44,8 +44,8 @@ impl<W: Workflow> WorkflowRef<W> {
         Self(self.0.with_idempotency_key(key))
     }
 
-    /// Asks the workflow to stop and to undo its work. Returns `false` if it has ended or was cancelled before. It may
-    /// still complete, so read its [result](Self::result).
+    /// Asks the workflow to stop and to undo its work. Returns `false` if it has ended, has committed or was cancelled
+    /// before. It may still complete, so read its [result](Self::result).
     ///
     /// # Errors
     /// [`Failure::NoWorkflow`].
@@ -116,10 +116,26 @@ impl ActorSystem {
     pub async fn workflow_timeline(&self, name: &str, key: &str) -> Result<Option<Timeline>, ActorError> {
         let overview = self.overview(name, key).await?;
         let stored = overview.actor.map(|actor| actor.state.decode()).transpose()?;
-        Ok(stored.and_then(|stored| Timeline::of(key, &stored, &overview.effects.first)))
+        let Some(mut timeline) = stored.and_then(|stored| Timeline::of(key, &stored)) else {
+            return Ok(None);
+        };
+
+        // The overview has only the first effects.
+        let mut effects = overview.effects.first;
+        while let Some(last) = effects.last().map(|effect| effect.id) {
+            timeline.add_attempts(&effects);
+            let Some(next) =
+                timeline.entries.iter().filter_map(|entry| entry.effect).filter(|id| *id > last).min()
+            else {
+                break;
+            };
+            effects = self.effects(Some(next.previous())).await?;
+        }
+        Ok(Some(timeline))
     }
 
-    /// Like [`WorkflowRef::cancel`].
+    /// Like [`WorkflowRef::cancel`]. It also gives up the steps that make the workflow stuck, such as one whose result
+    /// cannot be stored, although they may have succeeded.
     pub async fn cancel_workflow(&self, name: &str, key: &str) -> Result<bool, ActorError> {
         self.command_workflow(name, key, WorkflowMessage::Cancel).await
     }
@@ -144,7 +160,13 @@ impl ActorSystem {
         // An actor type may have a message with the same name.
         let to = ActorId { key: key.into(), type_name: name.into() };
         check_key(key)?;
-        self.connection.read(Read::Workflow(to.clone())).await?;
+        let message = match (message, self.connection.read(Read::Workflow(to.clone())).await?) {
+            (WorkflowMessage::Cancel, ReadAnswer::Workflow(Some(info), _)) if info.is_blocked => {
+                WorkflowMessage::Abandon
+            }
+            (message, _) => message,
+        };
+
         let call = Command::Call { to, idempotency: None };
         Ok(decode(&self.connection.execute(call, Bytes::from_owner(encoded(&message).0)).await?)?)
     }

@@ -1,70 +1,80 @@
 //! What a workflow's code can do.
 
 use super::{
-    Run, Workflow, WorkflowError, WorkflowMessage,
+    Pending, Run, Workflow, WorkflowError, WorkflowMessage,
     journal::{Kind, MILLISECOND},
-    messages::{Command, Waiter},
-    operations::{Live, StepCode},
+    messages::{Command, Parent, TURN, Waiter, encoded},
+    pending::{Convert, decoded},
+    replay::{LoadedWorkflow, Signature, StepCode, Ticket, UndoCode},
 };
 use crate::{
     actors::{
-        Actor, ActorId, Attempt, EffectError, Encoded, Failure,
-        limits::check_key,
-        value::{Loss, decode_whole, encoded_checked},
-        workflows::TURN,
+        Actor, ActorId, Attempt, EffectError, Encoded, Failure, limits::check_key, summary::content_hash,
+        value::encoded_checked,
     },
+    codec,
     util::random::mix,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use smol_str::{SmolStr, format_smolstr};
 use std::{
+    any::{TypeId, type_name},
     fmt,
     marker::PhantomData,
-    pin::Pin,
+    mem::discriminant,
     sync::Arc,
-    task::{Context, Poll},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 /// The durable operations of one workflow. Each starts when it is created, and not when it is awaited.
 ///
-/// After a cancellation, sleeps and waits for a signal end with [`Cancelled`](WorkflowError::Cancelled), and so does
-/// each new operation outside of undo actions. Calls and steps in flight finish, so that the code knows what to undo.
+/// After a cancellation, sleeps, waits for a signal and steps that have not begun end with
+/// [`Cancelled`](WorkflowError::Cancelled), and so does each new operation outside of undo actions. Calls and the other
+/// steps finish, so that the code knows what to undo.
 ///
 /// # Panics
 /// Only the workflow's own future may use the context, apart from [`key`](Self::key) and [`version`](Self::version).
 /// The other methods panic inside a step or a spawned task.
 pub struct WorkflowContext<W> {
-    pub(super) live: Arc<Live>,
-    pub(super) workflow: PhantomData<fn(W)>,
+    workflow: Arc<LoadedWorkflow>,
+    input: PhantomData<fn(W)>,
+}
+
+impl<W> WorkflowContext<W> {
+    pub(super) fn new(workflow: Arc<LoadedWorkflow>) -> Self {
+        Self { workflow, input: PhantomData }
+    }
+
+    pub(super) fn workflow(&self) -> &Arc<LoadedWorkflow> {
+        self.workflow.heir.get().unwrap_or(&self.workflow)
+    }
 }
 
 impl<W: Workflow> WorkflowContext<W> {
     /// Returns the workflow's key.
     #[must_use]
     pub fn key(&self) -> &str {
-        self.live.actor.key()
+        self.workflow.origin.actor.key()
     }
 
     /// Returns the version that was active when this workflow started. Guard a change of the code with it, so that
     /// running workflows keep their path.
     #[must_use]
     pub fn version(&self) -> u32 {
-        self.live.version
+        self.workflow.version
     }
 
     /// Returns the replicated time, in whole milliseconds, of the start, outcome or signal that the code has seen last.
     #[must_use]
     pub fn now(&self) -> SystemTime {
-        UNIX_EPOCH + Duration::from_millis(self.live.lock_for_code().now)
+        UNIX_EPOCH + Duration::from_millis(self.workflow().lock_for_code().time())
     }
 
     /// Returns the next random number, which is the same in every replay. Do not use it for secrets.
     #[must_use]
     pub fn random(&self) -> u64 {
-        let mut operations = self.live.lock_for_code();
-        operations.random_numbers += 1;
-        mix(self.live.run ^ mix(operations.random_numbers))
+        let index = self.workflow().lock_for_code().next_random();
+        mix(self.workflow.seed.unwrap_or(self.workflow.origin.run) ^ mix(index))
     }
 
     /// Runs `code` until it succeeds, and records its first result. This is the place for I/O.
@@ -72,10 +82,11 @@ impl<W: Workflow> WorkflowContext<W> {
     /// A step is an [effect](crate::actors::Effects) with this name. So it runs at least once, is retried after an
     /// error unless that is [final](crate::actors::Retry::never), and has its own
     /// [settings](crate::actors::Effects::step_config). Pass [`Attempt::key`] to the receiver. It is the same in all
-    /// attempts, and follows from the workflow, the name, and the number of earlier steps with that name.
+    /// attempts, and follows from the workflow, the name, and the number of earlier steps with that name. In a loop
+    /// or in parallel branches, use [`step_with`](Self::step_with).
     ///
     /// A step that is dropped, as by `select!`, is not tried again. Its outcome is then unknown, as it is after
-    /// [`GaveUp`](WorkflowError::GaveUp). If that can happen, register its undo action first.
+    /// [`GaveUp`](WorkflowError::GaveUp). An [action that is tied to it](Pending::undo) runs in both cases.
     ///
     /// # Panics
     /// If the name is `workflow-turn`.
@@ -88,42 +99,79 @@ impl<W: Workflow> WorkflowContext<W> {
         T: Serialize + DeserializeOwned,
         F: Future<Output = Result<T, EffectError>> + Send + 'static,
     {
-        assert!(name != TURN, "the name {TURN:?} is reserved: give the step another");
-        let code: StepCode = Arc::new(move |attempt| {
-            let running = code.clone()(attempt);
-            Box::pin(async move { Ok(encoded_checked(&running.await?).map_err(Into::into)) })
-        });
-        Pending::start(
-            &self.live,
-            (Kind::Step, SmolStr::new_static(name)),
-            Command::Step,
-            Some(code),
-            decoded,
-        )
+        let ticket = self.prepare_step::<T>(name, None, erased(code));
+        Pending::start(self.workflow(), &ticket, Command::Step(ticket.number), decoded)
+    }
+
+    /// Like [`step`](Self::step), with an input that `code` receives in each attempt.
+    ///
+    /// The input is recorded, and a replay that arrives at another one makes the workflow stuck. The step's key follows
+    /// from its input and not from its place, so it stays the same if a restored group reaches the steps in another
+    /// order. A second step with the same name and input gets a key of its own.
+    ///
+    /// # Panics
+    /// If the name is `workflow-turn`.
+    pub fn step_with<I, T, F>(
+        &self,
+        name: &'static str,
+        input: I,
+        code: impl FnOnce(I, Attempt) -> F + Clone + Send + Sync + 'static,
+    ) -> Pending<T>
+    where
+        I: Serialize + DeserializeOwned + Clone + Send + Sync + 'static,
+        T: Serialize + DeserializeOwned,
+        F: Future<Output = Result<T, EffectError>> + Send + 'static,
+    {
+        let encoded = encoded_checked(&input);
+        let mut ticket =
+            self.prepare_step::<T>(name, content_hash(&input), erased(move |attempt| code(input, attempt)));
+        let command = match encoded {
+            Ok(encoded) => {
+                ticket.input = Some((encoded, |recorded| content_hash(&recorded.decode::<I>().ok()?)));
+                Command::Step(ticket.number)
+            }
+            Err(failure) => Command::Refused(failure),
+        };
+        Pending::start(self.workflow(), &ticket, command, decoded)
     }
 
     /// Sends a message to an actor exactly once, and returns its reply. If the handler fails, the error is
     /// [`Refused`](WorkflowError::Refused), and the actor is unchanged.
     ///
-    /// A call that is dropped still runs, but the code behind it does not. So for parallel branches that register undo
-    /// actions, use `join!` and not `try_join!`.
+    /// A call that is dropped still runs.
     pub fn call<A: Actor>(&self, key: impl AsRef<str>, message: A::Message) -> Pending<A::Reply> {
-        self.message(Kind::Call, ActorId::of::<A>(key.as_ref()), encoded_checked(&message), decoded)
+        let to = ActorId::of::<A>(key.as_ref());
+        let mut ticket = self.prepare_message(Kind::Call, &to, content_hash(&message));
+        ticket.stand_in = stand_in::<A::Reply>;
+        Pending::start(self.workflow(), &ticket, sending(to, encoded_checked(&message)), decoded)
     }
 
     /// Sends a message to an actor exactly once. It completes when the message is queued.
     pub fn send<A: Actor>(&self, key: impl AsRef<str>, message: A::Message) -> Pending<()> {
-        self.message(Kind::Send, ActorId::of::<A>(key.as_ref()), encoded_checked(&message), |_, _| ())
+        let to = ActorId::of::<A>(key.as_ref());
+        let ticket = self.prepare_message(Kind::Send, &to, content_hash(&message));
+        Pending::start(self.workflow(), &ticket, sending(to, encoded_checked(&message)), |_, _| ())
     }
 
     /// Starts another workflow, and returns its result. If the key is taken by one with the same input, this awaits
     /// that one.
     ///
-    /// The child is cancelled if this workflow is cancelled or fails. Otherwise it runs on, even if it is not awaited.
+    /// If this workflow is cancelled or fails, it cancels a child that it has started and that no other workflow awaits.
+    /// Otherwise the child runs on, even if it is not awaited. A child that was cancelled from elsewhere returns
+    /// [`ChildCancelled`](WorkflowError::ChildCancelled).
     pub fn child<C: Workflow>(&self, key: impl AsRef<str>, input: C) -> Pending<C::Output> {
-        let parent = Waiter { run: self.live.run, id: self.live.lock_for_code().next_id };
-        let start = encoded_checked(&WorkflowMessage::StartChild(input, parent));
-        self.message(Kind::Child, ActorId::of::<Run<C>>(key.as_ref()), start, decoded)
+        let to = ActorId::of::<Run<C>>(key.as_ref());
+        let mut ticket = self.prepare_message(Kind::Child, &to, None);
+        ticket.stand_in = stand_in::<C::Output>;
+        let waiter = Waiter { run: self.workflow.origin.run, id: ticket.id };
+        let start = match self.workflow.seed {
+            Some(seed) => {
+                let seed = mix(mix(seed ^ super::stored::seed_of(&to)) ^ ticket.number);
+                WorkflowMessage::StartFor(input, Parent { waiter, seed, accepts_undone: false })
+            }
+            None => WorkflowMessage::StartChild(input, waiter),
+        };
+        Pending::start(self.workflow(), &ticket, sending(to, encoded_checked(&start)), decoded)
     }
 
     /// Waits for at least this long. A sleeping workflow takes no memory.
@@ -141,16 +189,20 @@ impl<W: Workflow> WorkflowContext<W> {
     ///
     /// Signals are queued until the code asks for them. Dropping the operation loses none.
     pub fn signal(&self, timeout: Duration) -> Pending<Option<W::Signal>> {
-        let convert = |signal: Encoded, live: &Live| (!signal.is_empty()).then(|| decoded(signal, live));
+        let convert = |signal: Encoded, workflow: &LoadedWorkflow| {
+            (!signal.is_empty()).then(|| decoded(signal, workflow))
+        };
         self.timer(Kind::Signal, Command::Sleep(milliseconds(timeout)), convert)
     }
 
-    /// Registers an action that runs if the workflow returns an error, as after a cancellation.
+    /// Registers an action that runs if the workflow returns an error, as after a cancellation. To undo one operation,
+    /// prefer [`Pending::undo`].
     ///
     /// The actions run one at a time, the last one first, once no step, call or child is in flight. A cancellation does
     /// not affect them. If one fails, the others still run, and the workflow ends as
-    /// [`UndoFailed`](WorkflowError::UndoFailed). An operator's retry runs the failed actions again, and their steps
-    /// keep their keys. A call would be repeated, so give each its own action.
+    /// [`UndoFailed`](WorkflowError::UndoFailed). An action also fails if its value is an actor's `Err` reply. An
+    /// operator's retry resumes the failed actions: messages that have succeeded are not sent again, and steps keep their
+    /// keys.
     ///
     /// # Panics
     /// Inside an undo action.
@@ -158,110 +210,110 @@ impl<W: Workflow> WorkflowContext<W> {
     where
         F: Future<Output = Result<T, WorkflowError>> + Send + 'static,
     {
-        let is_undoing = self.live.lock_for_code().undoing.is_some();
+        self.register(None, move |cx, _| action(cx));
+    }
+
+    /// Marks the point of no return, as right after a parcel has left.
+    ///
+    /// It drops all undo actions that were registered so far, in every branch. Later cancellations are refused, and one
+    /// that has already arrived is lifted, although operations that have ended with `Cancelled` keep that outcome. A
+    /// later error runs only the later undo actions.
+    ///
+    /// It is an operation in the journal, so adding it to running workflows needs a [guard](Self::version).
+    ///
+    /// # Panics
+    /// Inside an undo action.
+    pub fn commit(&self) {
+        let is_undoing = self.workflow().lock_for_code().is_undoing();
+        assert!(!is_undoing, "an undo action has called `commit`: only the workflow's function may");
+        // The actions may own operations, so they must outlive the lock.
+        let actions = self.workflow().lock().commit();
+        drop(actions);
+    }
+
+    pub(super) fn register<A, T, F>(&self, tied_to: Option<u32>, action: A)
+    where
+        A: FnOnce(Self, Option<Encoded>) -> F + Clone + Send + 'static,
+        F: Future<Output = Result<T, WorkflowError>> + Send + 'static,
+    {
+        let is_undoing = self.workflow().lock_for_code().is_undoing();
         assert!(!is_undoing, "an undo action has registered another: register both before the failure");
-        let cx = self.clone();
-        self.live.lock().undo_actions.push(Box::new(move || {
-            let running = action.clone()(cx.clone());
-            Box::pin(async move { running.await.map(drop) })
-        }));
+        self.workflow().lock().register(UndoCode {
+            run: Box::new(move |workflow, value| {
+                let running = action.clone()(Self::new(workflow), value);
+                Box::pin(async move { running.await.map(|value| is_err(&value)) })
+            }),
+            closure: TypeId::of::<A>(),
+            value_type: type_name::<T>(),
+            tied_to,
+        });
     }
 
-    fn timer<T>(&self, kind: Kind, command: Command, convert: fn(Encoded, &Live) -> T) -> Pending<T> {
-        Pending::start(&self.live, (kind, SmolStr::default()), |_| command, None, convert)
+    fn timer<T>(&self, kind: Kind, command: Command, convert: Convert<T>) -> Pending<T> {
+        let ticket = self.workflow().lock_for_code().prepare(Signature::unnamed(kind));
+        Pending::start(self.workflow(), &ticket, command, convert)
     }
 
-    fn message<T>(
+    fn prepare_step<T: Serialize + DeserializeOwned>(
         &self,
-        kind: Kind,
-        to: ActorId,
-        message: Result<Encoded, Failure>,
-        convert: fn(Encoded, &Live) -> T,
-    ) -> Pending<T> {
-        let has_key = check_key(to.key());
-        let name = format_smolstr!("{} {}", to.type_name(), if has_key.is_ok() { to.key() } else { "" });
-        let command =
-            has_key.and(message).map_or_else(Command::Refused, |message| Command::Send(to, message));
-        Pending::start(&self.live, (kind, name), |_| command, None, convert)
+        name: &'static str,
+        hash: Option<u64>,
+        code: StepCode,
+    ) -> Ticket {
+        assert!(name != TURN, "the name {TURN:?} is reserved: give the step another");
+        let signature = Signature { kind: Kind::Step, name: SmolStr::new_static(name), hash };
+        let mut ticket = self.workflow().lock_for_code().prepare(signature);
+        ticket.code = Some(code);
+        ticket.stand_in = stand_in::<T>;
+        ticket
     }
+
+    fn prepare_message(&self, kind: Kind, to: &ActorId, hash: Option<u64>) -> Ticket {
+        let key = if check_key(to.key()).is_ok() { to.key() } else { "" };
+        let name = format_smolstr!("{} {key}", to.type_name());
+        self.workflow().lock_for_code().prepare(Signature { kind, name, hash })
+    }
+}
+
+fn erased<T, F>(code: impl FnOnce(Attempt) -> F + Clone + Send + Sync + 'static) -> StepCode
+where
+    T: Serialize + DeserializeOwned,
+    F: Future<Output = Result<T, EffectError>> + Send + 'static,
+{
+    Arc::new(move |attempt| {
+        let running = code.clone()(attempt);
+        Box::pin(async move { Ok(encoded_checked(&running.await?).map_err(Into::into)) })
+    })
+}
+
+fn stand_in<T: Serialize + DeserializeOwned>() -> Option<Encoded> {
+    // No sample can be made of a type that takes anything, such as a JSON value.
+    encoded_checked(&codec::sample::<T>().or_else(|| encoded(&()).decode().ok())?).ok()
+}
+
+/// Returns whether a value is an `Err`, or `None` if it is no `Result`. The type has no bound that would tell.
+fn is_err<T>(value: &T) -> Option<bool> {
+    let variant = || format!("{:?}", discriminant(value));
+    let is_result = type_name::<T>().split('<').next() == type_name::<Result<(), ()>>().split('<').next();
+    is_result.then(|| variant() == format!("{:?}", discriminant(&Err::<(), ()>(()))))
+}
+
+fn sending(to: ActorId, message: Result<Encoded, Failure>) -> Command {
+    check_key(to.key()).and(message).map_or_else(Command::Refused, |message| Command::Send(to, message))
 }
 
 fn milliseconds(time: Duration) -> u64 {
     time.as_nanos().div_ceil(MILLISECOND.into()).try_into().unwrap_or(u64::MAX)
 }
 
-/// A value of another type makes the workflow stuck, so that a rollback can resume it.
-pub(super) fn decoded<T: Serialize + DeserializeOwned>(value: Encoded, live: &Live) -> T {
-    match decode_whole(&value) {
-        Ok((_, Some(Loss { field, .. }))) if !live.may_drop_fields => panic!(
-            "a value in the journal has the field `{field}`, which this binary does not know: give it a serde alias \
-             if it was renamed, or raise the version of `Actors` to drop it"
-        ),
-        Ok((value, _)) => value,
-        Err(error) => panic!("a value in the journal has another type: {error}"),
-    }
-}
-
-/// A durable operation that has started. Dropping it ends a sleep, a wait, or the retries of a step.
-#[must_use = "only awaiting an operation shows whether it has failed, and dropping a step gives it up"]
-pub struct Pending<T> {
-    live: Arc<Live>,
-    /// `None` once it has completed.
-    id: Option<u32>,
-    convert: fn(Encoded, &Live) -> T,
-}
-
-impl<T> Pending<T> {
-    pub(super) fn start(
-        live: &Arc<Live>,
-        (kind, name): (Kind, SmolStr),
-        command: impl FnOnce(u64) -> Command,
-        code: Option<StepCode>,
-        convert: fn(Encoded, &Live) -> T,
-    ) -> Self {
-        // A closure may own operations, so the last reference must not be dropped under the lock.
-        let id = Some(live.lock_for_code().start((kind, name), command, code.clone()));
-        Self { live: live.clone(), id, convert }
-    }
-}
-
-impl<T> Future for Pending<T> {
-    type Output = Result<T, WorkflowError>;
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let id = self.id.expect("an operation was polled after it had completed");
-        let mut operations = self.live.lock_for_code();
-        let Some(outcome) = operations.outcomes.remove(&id) else {
-            operations.wakers.insert(id, context.waker().clone());
-            return Poll::Pending;
-        };
-        operations.signal_numbers.remove(&id);
-        drop(operations);
-        self.id = None;
-        Poll::Ready(outcome.map(|value| (self.convert)(value, &self.live)))
-    }
-}
-
-impl<T> Drop for Pending<T> {
-    fn drop(&mut self) {
-        self.id.into_iter().for_each(|id| self.live.lock().abandon(id));
-    }
-}
-
 impl<W> Clone for WorkflowContext<W> {
     fn clone(&self) -> Self {
-        Self { live: self.live.clone(), workflow: PhantomData }
+        Self::new(self.workflow.clone())
     }
 }
 
 impl<W> fmt::Debug for WorkflowContext<W> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("WorkflowContext").field(&self.live.actor).finish()
-    }
-}
-
-impl<T> fmt::Debug for Pending<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Pending").field(&self.id).finish()
+        f.debug_tuple("WorkflowContext").field(&self.workflow.origin.actor).finish()
     }
 }

@@ -29,9 +29,32 @@ pub(super) enum Entry {
     Cancel,
     /// From here on, only undo actions and the end are issued.
     Full,
+    // Only journals of format 2 have the rest.
+    /// Precedes the start, and so marks the format. The keys of steps and the random numbers follow from it.
+    Seed(u64),
+    /// Precedes `Issued`, unless it has only defaults.
+    Details(Details),
+    /// Precedes `Done` for a step that may run only once, and for a call of an undo action that has changed nothing.
+    Repeatable(u32, bool),
+    /// A signal that counts as if it had come before the `Done` of this wait, on which the code has not acted yet.
+    LateSignal(u32, Encoded),
+    /// After the end, a signal that the code has never taken.
+    UnreadSignal(Encoded),
 }
 
-/// What a replay compares. The values of an operation may change.
+/// What a replay of format 2 compares beside the label.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Details {
+    /// The number from which the key of a step or the seed of a child is made.
+    pub(super) number: u64,
+    /// The hash of a message, or of the input.
+    pub(super) hash: Option<u64>,
+    /// How many the code has drawn so far.
+    pub(super) random_numbers: u64,
+    pub(super) input: Option<Encoded>,
+}
+
+/// What every replay compares.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Label {
     /// Operations are numbered in the order in which the code creates them.
@@ -42,7 +65,7 @@ pub(super) struct Label {
     pub(super) is_undo: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum Kind {
     Step,
     Call,
@@ -51,6 +74,9 @@ pub(super) enum Kind {
     Sleep,
     Signal,
     End,
+    Commit,
+    /// A message of the library to a child.
+    Notice,
 }
 
 /// The attempts at a step.
@@ -71,7 +97,22 @@ impl Kind {
             Self::Sleep => "sleep",
             Self::Signal => "wait for a signal",
             Self::End => "end",
+            Self::Commit => "commit",
+            Self::Notice => "notice to a child",
         }
+    }
+
+    pub(super) fn is_message(self) -> bool {
+        matches!(self, Self::Call | Self::Send | Self::Child)
+    }
+
+    pub(super) fn has_effect(self) -> bool {
+        self.is_message() || self == Self::Step
+    }
+
+    /// Whether it only records something, so that it is never refused.
+    pub(super) fn is_bookkeeping(self) -> bool {
+        matches!(self, Self::End | Self::Commit | Self::Notice)
     }
 
     pub(super) fn is_timer(self) -> bool {
@@ -82,7 +123,7 @@ impl Kind {
 impl Label {
     /// Whether a full journal still takes this operation.
     pub(super) fn uses_reserve(&self) -> bool {
-        self.is_undo || self.kind == Kind::End
+        self.is_undo || self.kind.is_bookkeeping()
     }
 }
 

@@ -1,11 +1,13 @@
 //! The messages and effects of a workflow's actor.
+//!
+//! A workflow of format 1 uses none of the optional fields and later variants, because `7e24123` may have to read them.
 
 use super::{
     Workflow, WorkflowError,
-    journal::{Attempts, Label, Outcome},
+    journal::{Attempts, Details, Label, Outcome},
 };
 use crate::actors::{ActorId, Encoded, Failure, value::encode};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::IgnoredAny};
 
 /// The name of the effect that polls a workflow's future. Each step is an effect with its own name.
 pub(in crate::actors) const TURN: &str = "workflow-turn";
@@ -30,6 +32,29 @@ pub enum WorkflowMessage<W: Workflow> {
     StartChild(W, Waiter),
     #[doc(hidden)]
     Internal(Internal),
+    #[doc(hidden)]
+    StartFor(W, Parent),
+    /// An operator's cancellation, which also gives up the steps that make the workflow stuck.
+    #[doc(hidden)]
+    Abandon,
+}
+
+/// A workflow of format 2 that starts or awaits a child.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Parent {
+    pub(super) waiter: Waiter,
+    /// The seed for a new child.
+    pub(super) seed: u64,
+    /// Whether an operator has accepted a result that another parent may have undone.
+    pub(super) accepts_undone: bool,
+}
+
+/// The messages that the library sends to a workflow of any type.
+#[derive(Deserialize)]
+pub(super) enum LibraryMessage {
+    StartChild(IgnoredAny, IgnoredAny),
+    StartFor(IgnoredAny, Parent),
+    Internal(Control),
 }
 
 /// An operation that waits for an outcome.
@@ -60,6 +85,50 @@ pub(super) enum Control {
     Replied(Waiter),
     CancelChild(Waiter),
     Wake,
+    /// Like `Done`, for a step that may run only once.
+    DoneOnce(Waiter, Outcome, Attempts),
+    /// Like `StepStuck`, for a step that has had no attempt.
+    UntriedStepStuck(Waiter, String),
+    /// Like `Replied`, if the actor has neither changed nor emitted anything.
+    RepliedUnchanged(Waiter),
+    /// This operation cannot go on by itself.
+    Blocked(Waiter, Obstacle),
+    /// A reply for which the journal had no room. It is a dead letter until there is.
+    Overflow(Waiter, Outcome),
+    /// A child has refused its start.
+    NotStarted(Waiter, Failure),
+    /// The parent with this run undoes its work, which may include that of the receiver.
+    Undone {
+        by: u64,
+    },
+    /// Becomes a dead letter with this reason.
+    Undelivered(String),
+}
+
+/// Stands for the number of an operation if the turn itself is blocked.
+pub(super) const TURN_ID: u32 = u32::MAX;
+
+/// Why an operation is blocked. It is stored, so a new variant comes last.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) enum Obstacle {
+    /// The effect of a step or a turn is gone, for this reason.
+    NoEffect(String),
+    /// A step has succeeded with a result that cannot be encoded.
+    Unencodable(String),
+    /// A step has succeeded with a result of this size, which is too large for a message.
+    LargeResult(u64),
+    /// The same, if it is too large for the rest of the journal.
+    NoRoom(u64),
+    /// See [`Control::Overflow`].
+    DeadLetter,
+    /// Another parent has undone its work after this child. The message asks for the result anyway.
+    UndoneChild(Encoded),
+    /// Too many parents await this child. The message asks again.
+    CrowdedChild(Encoded),
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -67,6 +136,33 @@ pub(super) struct Decision {
     pub(super) stops: Vec<u32>,
     pub(super) starts: Vec<(Label, Command)>,
     pub(super) has_more: bool,
+    /// The length of the journal that the code has seen.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) seen: u64,
+    /// By the numbers of the starts, in their order.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) details: Vec<(u32, Details)>,
+    /// Whether the code may see an error if a start is impossible. Otherwise the workflow becomes stuck.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) accepts_refusal: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) leftovers: Leftovers,
+}
+
+impl Decision {
+    pub(super) fn ends(&self) -> bool {
+        matches!(self.starts.last(), Some((_, Command::End(_))))
+    }
+}
+
+/// What the code has not dealt with at its end.
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Leftovers {
+    /// It has taken this many of the first signals, apart from the skipped ones.
+    pub(super) signals_read: usize,
+    pub(super) signals_skipped: Vec<usize>,
+    /// Describes the calls and children that it has never awaited, and that were refused.
+    pub(super) refused: Option<String>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -82,6 +178,9 @@ pub(super) enum Command {
     End(Outcome),
     /// Ends the workflow until an operator retries it.
     AwaitOperator(WorkflowError),
+    /// The same, if the operator must decide whether a retry is right.
+    AskOperator(WorkflowError),
+    Commit,
 }
 
 /// Asks for the next [`Decision`].
@@ -98,6 +197,11 @@ pub(super) struct Turn {
     pub(super) places: u64,
     /// The size of the largest value.
     pub(super) bytes_max: u64,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) is_format_2: bool,
+    /// Whether the journal had no room for the first start of the last decision.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) lacks_room: bool,
 }
 
 /// Asks for an attempt at a step.
@@ -106,6 +210,11 @@ pub(super) struct Step {
     pub(super) operation: Waiter,
     pub(super) key: String,
     pub(super) bytes_max: u64,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) is_format_2: bool,
+    /// Whether an earlier effect of this step may have had an attempt.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) is_repeat: bool,
 }
 
 /// Stands for any workflow in a message without an input or a signal, because only the names of variants are stored.

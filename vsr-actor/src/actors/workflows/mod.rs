@@ -17,8 +17,9 @@
 //! }
 //!
 //! async fn top_up(input: TopUp, cx: WorkflowContext<TopUp>) -> Result<u64, WorkflowError> {
-//!     cx.step("charge", async |attempt| Ok(println!("charging with the key {}", attempt.key))).await?;
-//!     cx.undo(|cx| cx.step("refund", async |_| Ok(println!("refunding"))));
+//!     cx.step_with("charge", input.cents, async |cents, attempt| Ok(println!("{cents} with the key {}", attempt.key)))
+//!         .undo(&cx, |cx, _| cx.step("refund", async |_| Ok(println!("refunding"))))
+//!         .await?;
 //!     if cx.signal(Duration::from_secs(86_400)).await? != Some(true) {
 //!         return Err("not approved".into());
 //!     }
@@ -41,23 +42,24 @@
 //! # Rules for the code
 //! Given the same results, the function must start the same operations in the same order. So it takes time and
 //! randomness from its context, does all I/O in [steps](WorkflowContext::step), and awaits nothing else. `join_all`,
-//! `FuturesUnordered` and `select!` work. Give `select!` the keyword `biased` if a branch is an async block, or an
-//! operation that was created earlier.
+//! `FuturesUnordered` and `select!` work. Give `select!` the keyword `biased` if a branch is an async block.
 //!
-//! A workflow that breaks a rule, panics, or no longer matches its journal becomes [stuck](WorkflowStatus::Stuck).
-//! Nothing else is affected, and it continues by itself once its code matches again.
+//! A workflow that breaks a rule, panics, reaches a limit or no longer matches its journal becomes
+//! [stuck](WorkflowStatus::Stuck). Nothing is undone, and it continues once the cause is gone.
 
 mod check;
 mod client;
 mod context;
 mod journal;
 mod keeper;
+mod maintenance;
 mod messages;
-mod operations;
+mod pending;
 mod replay;
 mod run;
 mod runner;
 mod status;
+mod stored;
 mod test_workflow;
 mod timeline;
 
@@ -65,8 +67,9 @@ mod timeline;
 pub use super::Retry;
 pub use check::WorkflowCheck;
 pub use client::WorkflowRef;
-pub use context::{Pending, WorkflowContext};
+pub use context::WorkflowContext;
 pub use messages::WorkflowMessage;
+pub use pending::Pending;
 pub use run::Run;
 pub use status::{WorkflowCounts, WorkflowInfo, WorkflowStatus};
 pub use test_workflow::TestWorkflow;
@@ -75,10 +78,12 @@ pub use timeline::{Timeline, TimelineEntry};
 #[cfg(feature = "inject")]
 pub(super) mod simulated;
 pub(super) use {
+    maintenance::{awaits, parking_message, waiting_workflow, wake_for_retention},
     messages::TURN,
     replay::Code,
-    runner::{Replays, WorkflowFunction},
+    runner::{MissingCode, Replays, WorkflowFunction},
     status::{read_page, read_status},
+    stored::Retention,
 };
 
 use super::{Failure, reads::Reads, state::head::shortened};
@@ -104,11 +109,34 @@ pub trait Workflow: Serialize + DeserializeOwned + Send + 'static {
     /// How long after its end the result is kept, and the key stays taken. `Duration::MAX` keeps both forever.
     const RETENTION: Duration = Duration::from_secs(24 * 3600);
 
+    /// How long after its end the key stays taken, if that is longer than [`RETENTION`](Self::RETENTION). Only the key and
+    /// a fingerprint of the input are kept that long, so that a late repeat of the start does nothing.
+    const KEY_RETENTION: Duration = Duration::ZERO;
+
+    /// Whether a key is never used again for other work, as holds for order numbers.
+    ///
+    /// The keys of steps and the random numbers then follow from the workflow's type and key alone. So the receivers
+    /// recognise a workflow that is started again after a restore has lost it. Deleting a workflow gives its key new ones.
+    const UNIQUE_KEYS: bool = false;
+
     /// What callers can [send](WorkflowRef::signal) to a running workflow.
     type Signal: Serialize + DeserializeOwned + Send + 'static;
 
     /// The result of a workflow that completes.
     type Output: Serialize + DeserializeOwned + Send + 'static;
+
+    /// Returns the version that an input needs, like [`Actor::introduced_in`](super::Actor::introduced_in). Its start then
+    /// waits for that version. Without this, an older primary refuses an input with a field that it does not know.
+    fn introduced_in(input: &Self) -> u32 {
+        let _ = input;
+        0
+    }
+
+    /// The same for a signal.
+    fn signal_introduced_in(signal: &Self::Signal) -> u32 {
+        let _ = signal;
+        0
+    }
 
     /// Declares [indexes and queries](super::reads) of [`Run<Self>`], which has the input, the status and the result.
     fn reads() -> Reads<Run<Self>> {
@@ -125,7 +153,7 @@ pub enum WorkflowError {
     /// The application's own reason, which is made from a string. Its first 1000 characters are kept.
     #[error("{0}")]
     Failed(String),
-    /// A caller or the parent has cancelled the workflow.
+    /// A caller or the parent has cancelled this workflow.
     #[error("the workflow was cancelled")]
     Cancelled,
     /// A step will not be tried again. An attempt may still have reached its receiver.
@@ -136,16 +164,33 @@ pub enum WorkflowError {
         /// The error of the last attempt, or a note that the step was discarded.
         reason: String,
     },
-    /// An actor has failed to handle a message, or a value cannot be stored.
+    /// An actor has failed to handle a message, or a child has refused its start.
     #[error(transparent)]
     Refused(#[from] Failure),
-    /// The journal has used up its share of [`state_bytes_max`](super::ActorLimits::state_bytes_max).
+    /// The journal has used up its share of [`state_bytes_max`](super::ActorLimits::state_bytes_max). Only code
+    /// that handles this error receives it. A workflow that would pass it on becomes stuck instead.
     #[error("the workflow's journal is full: move parts into child workflows, or raise state_bytes_max")]
     JournalFull,
     /// An undo action has failed, so something is left half done. The workflow is kept until an operator retries or
     /// deletes it.
     #[error("an undo action has failed: {0}")]
     UndoFailed(String),
+    /// A child was cancelled, but this workflow was not.
+    #[error("the child {key:?} was cancelled")]
+    #[non_exhaustive]
+    ChildCancelled {
+        /// The key of the child.
+        key: String,
+    },
+    /// A child has ended with `UndoFailed` or `JournalFull`. Its other errors reach the parent unchanged.
+    #[error("the child {key:?} has failed: {reason}")]
+    #[non_exhaustive]
+    ChildFailed {
+        /// The key of the child.
+        key: String,
+        /// The text of its error.
+        reason: String,
+    },
 }
 
 impl From<String> for WorkflowError {
@@ -162,9 +207,19 @@ impl From<&str> for WorkflowError {
 
 impl WorkflowError {
     fn shortened(mut self) -> Self {
-        if let Self::Failed(text) | Self::UndoFailed(text) | Self::GaveUp { reason: text, .. } = &mut self {
+        if let Some(text) = self.text_mut() {
             text.truncate(shortened(text).len());
         }
         self
+    }
+
+    fn text_mut(&mut self) -> Option<&mut String> {
+        match self {
+            Self::Failed(text)
+            | Self::UndoFailed(text)
+            | Self::GaveUp { reason: text, .. }
+            | Self::ChildFailed { reason: text, .. } => Some(text),
+            _ => None,
+        }
     }
 }

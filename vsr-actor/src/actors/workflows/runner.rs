@@ -3,18 +3,20 @@
 use super::{
     WorkflowError,
     journal::{Attempts, Outcome},
-    messages::{Command, Control, Decision, Step, TURN, Turn},
+    maintenance::parking_message,
+    messages::{Control, Decision, Obstacle, Step, TURN, Turn},
     replay::{Code, Replay},
-    run::Stored,
+    stored::Stored,
 };
 use crate::{
     ErrorChain,
     actors::{
-        ActorError, ActorId, Attempt, EffectStatus, Encoded, GaveUp, PendingEffect,
+        ActorError, ActorId, Attempt, EffectStatus, GaveUp, PendingEffect,
         connection::wrong_answer,
         effects::{
             function::{self, Function, Unfinished},
             job::Shared,
+            scheduler::Job,
         },
         limits::at_most,
         read::{Read, ReadAnswer},
@@ -28,12 +30,18 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-/// The memory for the futures of one runner. Each counts as its journal and `FUTURE_BYTES`.
+/// The memory for the futures of one runner. Each counts as `FUTURE_BYTES`, and a multiple of its journal.
 const CACHE_BYTES: usize = 64 << 20;
 const FUTURE_BYTES: usize = 4096;
+const JOURNAL_FACTOR: usize = 4;
 
 /// The characters that a journal keeps of the error of an attempt that was repeated.
 const ERROR_CHARS: usize = 150;
+
+const NO_SECOND_RUN: &str = "it may run only once, and the result of that attempt is lost. Ask its receiver, and then cancel \
+    the workflow to give the step up, or delete the workflow";
+
+pub(super) const NO_CODE: &str = "it has no code: register that with `Effects::workflow`";
 
 type SharedReplay = Arc<tokio::sync::Mutex<Replay>>;
 
@@ -73,14 +81,20 @@ impl Replays {
     fn get(&self, code: &Code, actor: &ActorId, run: u64, length: usize) -> SharedReplay {
         // Declared first, so that the application's destructors run after the lock is released.
         let (mut evicted, mut cache) = (Vec::new(), self.lock());
+        #[cfg(feature = "inject")]
+        if super::simulated::EVICTS.get() {
+            evicted.push(cache.remove(run));
+        }
         let (bytes, replay) = cache
             .remove(run)
             .unwrap_or_else(|| (0, Arc::new(Replay::new(code, self.deployed, actor, run).into())));
         while let Some((_, &oldest)) = cache.by_use.first_key_value().filter(|_| cache.bytes > CACHE_BYTES) {
             evicted.push(cache.remove(oldest));
         }
-        let (used, bytes) =
-            (cache.by_use.last_key_value().map_or(0, |(used, _)| used + 1), bytes.max(FUTURE_BYTES + length));
+        let (used, bytes) = (
+            cache.by_use.last_key_value().map_or(0, |(used, _)| used + 1),
+            bytes.max(FUTURE_BYTES + JOURNAL_FACTOR * length),
+        );
         cache.by_use.insert(used, run);
         cache.by_run.insert(run, (used, bytes, replay.clone()));
         cache.bytes += bytes;
@@ -88,8 +102,11 @@ impl Replays {
     }
 }
 
-/// The function of all effects of one type of workflow.
-pub(in crate::actors) struct WorkflowFunction(pub(in crate::actors) Code);
+/// The function of the turns and steps of one type of workflow.
+pub(in crate::actors) struct WorkflowFunction {
+    pub(in crate::actors) code: Code,
+    pub(in crate::actors) at_most_once: bool,
+}
 
 impl WorkflowFunction {
     /// Returns `None` if the workflow has ended.
@@ -99,9 +116,9 @@ impl WorkflowFunction {
         actor: &ActorId,
         turn: Turn,
     ) -> Result<Option<Control>, Unfinished> {
-        let replay = shared.replays.get(&self.0, actor, turn.run, turn.from as usize + turn.entries.len());
+        let replay = shared.replays.get(&self.code, actor, turn.run, turn.from as usize + turn.entries.len());
         let mut replay = replay.lock().await;
-        let fed = match replay.length.checked_sub(turn.from as usize) {
+        let fed = match replay.length().checked_sub(turn.from as usize) {
             Some(seen) => replay.feed(turn.entries.get(seen..).unwrap_or_default()),
             None => {
                 let Some(fed) = catch_up(shared, actor, turn.run, &mut replay).await? else {
@@ -111,7 +128,7 @@ impl WorkflowFunction {
             }
         };
         let decision = fed.map(|()| replay.decision(&turn));
-        if decision.as_ref().map_or(true, |it| matches!(it.starts.last(), Some((_, Command::End(_))))) {
+        if decision.as_ref().map_or(true, Decision::ends) {
             shared.replays.lock().remove(turn.run);
         }
         Ok(Some(turn.decided(decision)))
@@ -120,25 +137,45 @@ impl WorkflowFunction {
     async fn step(
         &self,
         shared: &Shared,
-        effect: &PendingEffect,
+        job: &Job,
         step: Step,
         attempt: Attempt,
     ) -> Result<Option<Control>, Unfinished> {
-        let (operation, name) = (step.operation, effect.name());
-        let replay = shared.replays.get(&self.0, &effect.actor, operation.run, 0);
+        let effect = &job.effect;
+        let name = effect.name();
+        let operation = step.operation;
+        let runs_once = self.at_most_once && step.is_format_2;
+        if runs_once && step.is_repeat {
+            return Ok(Some(Control::Blocked(operation, Obstacle::NoEffect(NO_SECOND_RUN.into()))));
+        }
+
+        let replay = shared.replays.get(&self.code, &effect.actor, operation.run, 0);
         let mut replay = replay.lock().await;
         if replay.step(operation.id, name).is_none()
             && let Some(Err(reason)) = catch_up(shared, &effect.actor, operation.run, &mut replay).await?
         {
-            return Ok(Some(Control::StepStuck(operation, shortened(&reason).into())));
+            let is_untried = runs_once || step.is_format_2 && !step.is_repeat && job.is_untried;
+            let stuck = if is_untried { Control::UntriedStepStuck } else { Control::StepStuck };
+            return Ok(Some(stuck(operation, shortened(&reason).into())));
         }
         let Some(code) = replay.step(operation.id, name) else { return Ok(None) };
         drop(replay);
+
         let error =
             effect.progress.last_error.as_ref().map(|error| error.chars().take(ERROR_CHARS).collect());
         let attempts = Attempts { count: attempt.number, error };
         let outcome = code(Attempt { key: step.key.clone(), ..attempt }).await.map_err(Unfinished::Failed)?;
-        Ok(Some(step.done(outcome, attempts)))
+        Ok(Some(marked(step.done(outcome, attempts), runs_once)))
+    }
+}
+
+/// Tells the workflow if the step that has ended may not run again.
+fn marked(control: Control, runs_once: bool) -> Control {
+    match control {
+        Control::Done(operation, outcome, attempts) if runs_once => {
+            Control::DoneOnce(operation, outcome, attempts)
+        }
+        control => control,
     }
 }
 
@@ -159,7 +196,7 @@ async fn catch_up(
         .await
         .map_err(|error| Unfinished::Unable(format!("cannot read the journal: {}", ErrorChain(&error))))?;
     let stored = stored.filter(|it| it.progress.run == run && it.progress.is_unfinished());
-    Ok(stored.map(|it| replay.feed(it.journal.get(replay.length..).unwrap_or_default())))
+    Ok(stored.map(|it| replay.feed(it.journal.get(replay.length()..).unwrap_or_default())))
 }
 
 impl Turn {
@@ -173,12 +210,19 @@ impl Turn {
 }
 
 impl Step {
-    /// A result that is too large becomes an error, because another attempt would have the same.
+    /// A result that cannot be stored blocks the step, or in format 1 becomes its error.
     pub(super) fn done(&self, outcome: Outcome, attempts: Attempts) -> Control {
-        let fits = |value: Encoded| {
-            Ok(at_most("message_bytes_max", value.len() as u64, self.bytes_max).map(|()| value)?)
+        let size = outcome.as_ref().map_or(0, |value| value.len() as u64);
+        let obstacle = match (at_most("message_bytes_max", size, self.bytes_max), outcome) {
+            (Err(_), _) if self.is_format_2 => Obstacle::LargeResult(size),
+            (_, Err(WorkflowError::Refused(failure))) if self.is_format_2 => {
+                Obstacle::Unencodable(shortened(&failure.to_string()).into())
+            }
+            (fits, outcome) => {
+                return Control::Done(self.operation, fits.map_err(Into::into).and(outcome), attempts);
+            }
         };
-        Control::Done(self.operation, outcome.and_then(fits), attempts)
+        Control::Blocked(self.operation, obstacle)
     }
 }
 
@@ -201,21 +245,50 @@ impl Function for WorkflowFunction {
     async fn run(
         &self,
         shared: &Shared,
-        effect: &PendingEffect,
+        job: &Job,
         _: u32,
         attempt: Attempt,
     ) -> Result<function::Outcome, Unfinished> {
+        let effect = &job.effect;
         let unreadable = |error: crate::PayloadError| Unfinished::Unable(error.to_string());
         let control = if effect.name() == TURN {
             self.turn(shared, &effect.actor, effect.effect.decode().map_err(unreadable)?).await?
         } else {
-            self.step(shared, effect, effect.effect.decode().map_err(unreadable)?, attempt).await?
+            self.step(shared, job, effect.effect.decode().map_err(unreadable)?, attempt).await?
         };
         Ok(Ok(control.map(bytes_of)))
     }
 
     fn give_up(&self, effect: &PendingEffect, gave_up: GaveUp) -> function::Outcome {
-        given_up(effect, gave_up).map(|control| Some(bytes_of(control))).map_err(|error| error.to_string())
+        let runs_once =
+            self.at_most_once && effect.effect.decode::<Step>().is_ok_and(|step| step.is_format_2);
+        given_up(effect, gave_up)
+            .map(|control| Some(bytes_of(marked(control, runs_once))))
+            .map_err(|error| error.to_string())
+    }
+
+    fn withdrawn(&self, effect: &PendingEffect) -> Option<Bytes> {
+        let step = effect.effect.decode::<Step>().ok().filter(|step| step.is_format_2 && !step.is_repeat)?;
+        Some(bytes_of(step.done(Err(WorkflowError::Cancelled), Attempts::default())))
+    }
+
+    fn parked(&self, effect: &PendingEffect, reason: &str) -> Option<Bytes> {
+        parking_message(effect, reason).map(|message| Bytes::from_owner(message.0))
+    }
+}
+
+/// Takes the turns of a type of workflow whose code is not registered, and makes each of them stuck.
+pub(in crate::actors) struct MissingCode;
+
+#[async_trait]
+impl Function for MissingCode {
+    async fn run(&self, _: &Shared, job: &Job, _: u32, _: Attempt) -> Result<function::Outcome, Unfinished> {
+        Ok(self.give_up(&job.effect, GaveUp::new(NO_CODE)))
+    }
+
+    fn give_up(&self, effect: &PendingEffect, GaveUp { reason }: GaveUp) -> function::Outcome {
+        let turn: Turn = effect.effect.decode().map_err(|error| error.to_string())?;
+        Ok(Some(bytes_of(turn.decided(Err(reason)))))
     }
 }
 
@@ -227,7 +300,9 @@ mod tests {
     #[test]
     fn the_future_that_was_used_longest_ago_makes_room() {
         let (replays, code) = (Replays::new(0), Code::new(async |_: Untyped, _| Ok(())));
-        let get = |run| replays.get(&code, &ActorId::of::<Run<Untyped>>(""), run, CACHE_BYTES / 10);
+        let get = |run| {
+            replays.get(&code, &ActorId::of::<Run<Untyped>>(""), run, CACHE_BYTES / JOURNAL_FACTOR / 10)
+        };
         let (used, unused) = (get(0), get(1));
         for run in 2..100 {
             get(run);

@@ -6,8 +6,8 @@ use super::{
     journal::Attempts,
     messages::{Control, Step, Turn, Untyped, encoded},
     replay::{Code, Replay},
-    run::Stored,
     runner::given_up,
+    stored::Stored,
 };
 use crate::actors::{
     ActorId, Encoded, GaveUp, PendingEffect,
@@ -15,6 +15,15 @@ use crate::actors::{
 };
 
 pub const TURN: &str = super::TURN;
+
+thread_local! {
+    pub(super) static EVICTS: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
+}
+
+/// Makes the runners on this thread drop a workflow's future before each use, as a full cache does.
+pub fn evict_workflows(evicts: bool) {
+    EVICTS.set(evicts);
+}
 
 /// The function of one type of workflow, and the version of its binary.
 pub struct WorkflowCode(Code, u32);

@@ -1,10 +1,10 @@
 //! The status of workflows, without their journals.
 
-use super::{WorkflowError, journal::MILLISECOND, run::Stored};
+use super::{WorkflowError, journal::MILLISECOND, messages::Obstacle, stored::Stored};
 use crate::{
     actors::{
         ActorId, Encoded, Failure,
-        state::{State, layers, record::ActorRecord},
+        state::{State, layers, record::ActorRecord, scans},
         value::decode,
     },
     encoding::on_disk::Reading,
@@ -23,8 +23,8 @@ const PAGE: usize = 250;
 pub enum WorkflowStatus {
     /// It works, waits, or runs its undo actions.
     Running,
-    /// Its code cannot continue its journal. It is tried again after 5 s, and then less often, down to every 10
-    /// minutes.
+    /// Its code cannot continue its journal, it has reached a limit, or an operation needs an operator. The first two are
+    /// checked again after 5 s, and then less often, down to every 10 minutes.
     Stuck,
     /// It has ended, but an undo action has failed. It waits for an operator.
     UndoFailed,
@@ -103,10 +103,22 @@ pub struct WorkflowInfo {
     pub error: Option<WorkflowError>,
     /// Its output, if it has completed. A list leaves this out.
     pub output: Option<Encoded>,
+    /// Whether it has passed its [point of no return](super::WorkflowContext::commit).
+    #[serde(default)]
+    pub committed: bool,
+    /// The number of signals that it has accepted, but has not taken before its end. Its timeline has their values.
+    #[serde(default)]
+    pub unread_signals: u64,
+    /// Whether a retry would accept a risk, which `stuck` or `error` describes.
+    #[serde(default)]
+    pub needs_decision: bool,
+    /// Whether a step makes it stuck that an operator's cancellation would give up.
+    #[serde(default)]
+    pub(super) is_blocked: bool,
 }
 
 impl WorkflowInfo {
-    pub(super) fn of(key: &str, Stored { progress, .. }: &Stored) -> Option<Self> {
+    pub(super) fn of(key: &str, Stored { progress, safeguards, .. }: &Stored) -> Option<Self> {
         let outcome = progress.end.as_ref().map(|(_, outcome)| outcome.clone());
         Some(Self {
             key: key.into(),
@@ -117,6 +129,11 @@ impl WorkflowInfo {
             stuck: progress.stuck.as_ref().map(|stuck| stuck.reason.clone()),
             error: outcome.clone().and_then(Result::err),
             output: outcome.and_then(Result::ok),
+            committed: safeguards.is_committed,
+            unread_signals: safeguards.unread_signals,
+            needs_decision: safeguards.has_question
+                || safeguards.blocked.values().any(Obstacle::needs_decision),
+            is_blocked: !safeguards.blocked.is_empty(),
         })
     }
 
@@ -141,18 +158,31 @@ pub(in crate::actors) fn read_status(
 pub(in crate::actors) fn read_page(
     state: &State,
     type_name: SmolStr,
-    after: Option<SmolStr>,
+    mut after: Option<SmolStr>,
 ) -> Reading<Result<Vec<WorkflowInfo>, Failure>> {
-    let (keys, store, below) =
-        (state.actor_keys(type_name.clone(), after, PAGE), state.store.clone(), state.below.clone());
+    let store = state.store.clone();
+    let below = state.below.clone();
     Reading::later(move || {
         let mut page = Vec::new();
-        for key in keys.wait()? {
-            let actor = ActorId { key, type_name: type_name.clone() };
-            let info =
-                WorkflowInfo::in_record(actor.key(), layers::record(&store, below.as_ref(), &actor).wait()?);
-            page.extend(info.map(|info| info.map(|info| WorkflowInfo { output: None, ..info })).transpose());
+        // An empty page means the end, but a key that is kept without its workflow is not listed.
+        loop {
+            let (keys, has_more) =
+                scans::actor_keys(&store, below.as_ref(), (type_name.clone(), after), (PAGE, usize::MAX))
+                    .wait()?;
+            after = keys.last().cloned();
+            for key in keys {
+                let actor = ActorId { key, type_name: type_name.clone() };
+                let info = WorkflowInfo::in_record(
+                    actor.key(),
+                    layers::record(&store, below.as_ref(), &actor).wait()?,
+                );
+                page.extend(
+                    info.map(|info| info.map(|info| WorkflowInfo { output: None, ..info })).transpose(),
+                );
+            }
+            if !page.is_empty() || !has_more {
+                return Ok(page.into_iter().collect());
+            }
         }
-        Ok(page.into_iter().collect())
     })
 }

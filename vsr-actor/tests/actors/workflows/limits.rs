@@ -3,13 +3,8 @@
 use super::*;
 use futures_util::future::join_all;
 
-fn limit_of(error: WorkflowError) -> String {
-    let WorkflowError::Refused(Failure::TooLarge { limit, .. }) = error else { panic!("{error}") };
-    limit
-}
-
 #[tokio::test(start_paused = true)]
-async fn a_full_journal_refuses_new_operations_and_keeps_room_to_undo_all_earlier_ones() {
+async fn a_full_journal_makes_a_workflow_stuck_and_keeps_room_to_undo_it_after_a_cancellation() {
     let group = Group::start(async |input, cx, _| {
         let add = |key: &'static str| cx.call::<Counter>(key, 1);
         loop {
@@ -21,7 +16,10 @@ async fn a_full_journal_refuses_new_operations_and_keeps_room_to_undo_all_earlie
     .await;
     group.system.limit(|it| it.state_bytes_max = 100_000).await;
     for batch in [1, 5000] {
-        assert_eq!(group.result(batch).await, Err(WorkflowError::JournalFull));
+        let flow = group.begin(&batch.to_string(), batch).await;
+        assert!(group.stuck(&batch.to_string()).await.contains("raise state_bytes_max"));
+        flow.cancel().await.unwrap();
+        assert_eq!(ended(&flow).await, Err(WorkflowError::Cancelled));
         let count = async |key| group.system.actor::<Counter>(key).request(0).await.unwrap();
         assert!(count("done").await > 100 && count("done").await == count("undone").await);
     }
@@ -43,26 +41,108 @@ async fn thousands_of_operations_are_started_in_batches() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_value_that_is_too_large_is_an_error_and_the_workflow_is_undone() {
+async fn a_value_that_is_too_large_makes_the_workflow_stuck_until_the_limit_is_raised() {
     let group = Group::start(async |input, cx, world| {
         world.undo(&cx, "undo");
         let large = |bytes| cx.step("large", async move |_| Ok("x".repeat(bytes)));
         match input {
             0 => large(70_000).await,
             1 => Ok("x".repeat(70_000)),
-            2 => cx.call::<Probe>("ada", vec![Note(u64::MAX); 9000]).await.and(done()),
+            2 => cx.send::<Probe>("ada", vec![Note(u64::MAX); 9000]).await.and(done()),
             3 => cx.call::<Probe>("x".repeat(2000), vec![]).await.and(done()),
-            _ => join_all([60_000; 20].map(large)).await.into_iter().collect(),
+            _ => join_all([60_000; 20].map(large)).await.into_iter().collect::<Ended>().and(done()),
         }
     })
     .await;
-    for (input, limit) in
-        (0..).zip(["message_bytes_max", "message_bytes_max", "message_bytes_max", "KEY_BYTES_MAX"])
-    {
-        assert_eq!(limit_of(group.result(input).await.unwrap_err()), limit);
+    let mut flows = Vec::new();
+    for (input, limit) in (0..).zip([
+        "message_bytes_max",
+        "message_bytes_max",
+        "message_bytes_max",
+        "KEY_BYTES_MAX",
+        "state_bytes_max",
+    ]) {
+        flows.push(group.begin(&input.to_string(), input).await);
+        let reason = group.stuck(&input.to_string()).await;
+        assert!(reason.contains(limit), "{reason}");
     }
-    assert_eq!(group.result(4).await, Err(WorkflowError::JournalFull));
-    assert_eq!((group.world.names().len(), group.system.stats().await.unwrap().failures_total), (5, 0));
+
+    let with_long_key = flows.remove(3);
+    group
+        .system
+        .limit(|limits| (limits.message_bytes_max, limits.state_bytes_max) = (1 << 18, 1 << 22))
+        .await;
+    for flow in flows {
+        ended(&flow).await.unwrap();
+    }
+    assert_eq!((group.world.names().len(), group.system.stats().await.unwrap().failures_total), (0, 0));
+
+    with_long_key.cancel().await.unwrap();
+    assert_eq!(ended(&with_long_key).await, Err(WorkflowError::Cancelled));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_an_operator_can_cancel_a_step_whose_result_is_too_large() {
+    let group = Group::start(async |_, cx, world| {
+        world.undo(&cx, "refund");
+        tokio::select! {
+            label = cx.step("ship", async |_| Ok("x".repeat(70_000))) => label,
+            _ = cx.sleep(10 * SECOND) => Err("too slow".into()),
+        }
+    })
+    .await;
+    let flow = group.begin("key", 0).await;
+    sleep(60 * SECOND).await;
+    flow.cancel().await.unwrap();
+    sleep(60 * SECOND).await;
+    assert!(group.stuck("key").await.contains("has succeeded") && group.world.names().is_empty());
+
+    assert_eq!(group.system.cancel_workflow("flow", "key").await, Ok(true));
+    ended(&flow).await.unwrap_err();
+    assert_eq!(group.world.names(), ["refund"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_code_that_handles_a_full_journal_receives_the_error() {
+    let group = Group::start(async |input, cx, _| {
+        for _ in 0..500 {
+            match (input, cx.step("track", async |_| Ok(())).await) {
+                (0, Err(WorkflowError::JournalFull)) | (1, Err(_)) => return Ok("wound down".into()),
+                (2, Err(WorkflowError::JournalFull)) => return Err("too long".into()),
+                (3, Err(error)) => return Err(format!("tracking has failed: {error}").into()),
+                _ => {}
+            }
+        }
+        done()
+    })
+    .await;
+    group.system.limit(|limits| limits.state_bytes_max = 4000).await;
+    for (input, expected) in
+        (0..).zip([Ok("wound down".into()), Ok("wound down".into()), Err("too long".into())])
+    {
+        assert_eq!(group.result(input).await, expected);
+    }
+    for (input, key) in [(3, "passes it on"), (4, "ignores it")] {
+        group.begin(key, input).await;
+        assert!(group.stuck(key).await.contains("journal is full"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_result_for_which_there_is_no_room_is_a_dead_letter_that_outlasts_a_discard() {
+    let group = Group::start(async |input, cx, _| match input {
+        0 => Ok("x".repeat(20_000)),
+        _ => Ok(cx.child("child", Flow(0)).await?.len().to_string()),
+    })
+    .await;
+    group.system.limit(|limits| limits.state_bytes_max = 4000).await;
+    let flow = group.begin("key", 1).await;
+    assert!(group.stuck("key").await.contains("retry the dead letters"));
+    assert_eq!(group.system.discard_dead_letters(None).await, Ok(0));
+
+    group.system.limit(|limits| limits.state_bytes_max = 100_000).await;
+    assert_eq!(group.system.retry_dead_letters(None).await, Ok(1));
+    assert_eq!(ended(&flow).await, Ok("20000".into()));
 }
 
 #[tokio::test(start_paused = true)]

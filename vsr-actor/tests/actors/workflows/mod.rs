@@ -1,10 +1,23 @@
 //! Workflows in a group. Each test brings its own code for one type.
 
 mod calls;
+mod cancellation;
+mod children;
 mod code;
+mod commit;
+mod deploys;
+mod dropped;
+mod journal;
+mod keys;
 mod limits;
+mod operators;
+mod order;
+mod refunds;
+mod settings;
+mod signals;
 mod stored;
 mod undo;
+mod upgrades;
 
 use super::*;
 use std::{marker::Send, sync::Mutex};
@@ -128,6 +141,11 @@ async fn ended(flow: &WorkflowRef<Flow>) -> Ended {
 
 fn done() -> Ended {
     Ok("done".into())
+}
+
+#[track_caller]
+fn assert_contains(text: &str, part: &str) {
+    assert!(text.contains(part), "{part:?} is missing from {text:?}");
 }
 
 /// Makes enough calls for every replica to take a snapshot.

@@ -5,7 +5,8 @@ use crate::common::Directory;
 use std::path::Path;
 use vsr_actor::{FileLog, Handle, ReplicaBuilder, ReplicaId, vsr_core::ClusterId};
 
-const BACKUP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/workflows_v1.backup");
+const BACKUP_2: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/workflows_v2.backup");
+const BACKUP_1: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/workflows_v1.backup");
 const ID: ReplicaId = ReplicaId(0);
 
 /// Leaves every kind of operation in the journal, and ends in a child and a step that wait.
@@ -23,13 +24,22 @@ async fn code(input: u64, cx: Cx, world: World) -> Ended {
     Ok(format!("{signal} {} {}", child?, random % 1000))
 }
 
-async fn restored(directory: &Directory, world: &World) -> (Handle<Flows>, ActorSystem) {
+/// Adds the operations of format 2.
+async fn code_2(input: u64, cx: Cx, world: World) -> Ended {
+    let key = async |_, attempt: vsr_actor::actors::Attempt| Ok(attempt.key);
+    cx.step_with("quote", (7, "pen".to_owned()), key).await?;
+    cx.commit();
+    let output = code(input, cx.clone(), world).await?;
+    Ok(format!("{output} {}", cx.step_with("quote", (8, "ink".to_owned()), key).await?))
+}
+
+async fn restored(directory: &Directory, backup: &str, effects: Effects) -> (Handle<Flows>, ActorSystem) {
     let (log, mut config) = (FileLog::new(&directory.0), patient());
     config.cluster = ClusterId(9);
-    log.force_from(BACKUP, ID, config.cluster, Flows::default()).await.unwrap();
+    log.force_from(backup, ID, config.cluster, Flows::default()).await.unwrap();
     let replica =
         ReplicaBuilder::new(ID, [ID], Flows::default()).config(config).storage(log).start().await.unwrap();
-    tokio::spawn(world.effects(code).run(replica.clone()));
+    tokio::spawn(effects.run(replica.clone()));
     let system = ActorSystem::new(replica.client());
     (replica, system)
 }
@@ -37,19 +47,19 @@ async fn restored(directory: &Directory, world: &World) -> (Handle<Flows>, Actor
 #[tokio::test(start_paused = true)]
 #[ignore = "writes the fixture for a new format"]
 async fn write_the_fixture() {
-    assert!(!Path::new(BACKUP).exists(), "a released fixture must not change");
-    let group = Group::start(code).await;
+    assert!(!Path::new(BACKUP_2).exists(), "a released fixture must not change");
+    let group = Group::start(code_2).await;
     group.system.hold_effects(Some("charge")).await.unwrap();
     group.begin("parent", 1).await.signal("hello".into()).await.unwrap();
     sleep(10 * SECOND).await;
-    group.cluster.handle(ID).unwrap().backup(BACKUP, |_| ()).await.unwrap();
+    group.cluster.handle(ID).unwrap().backup(BACKUP_2, |_| ()).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_backup_of_format_1_continues_and_each_restore_gives_its_steps_the_same_keys() {
     for _ in 0..2 {
         let (directory, world) = (Directory::new(), World::default());
-        let (replica, system) = restored(&directory, &world).await;
+        let (replica, system) = restored(&directory, BACKUP_1, world.effects(code)).await;
         system.workflow::<Flow>("child").signal("again".into()).await.unwrap();
         sleep(10 * SECOND).await;
         assert!(world.names().is_empty() && system.stats().await.unwrap().workflows["flow"].running == 2);
@@ -60,6 +70,52 @@ async fn a_backup_of_format_1_continues_and_each_restore_gives_its_steps_the_sam
             ["hello again 60", "9cb40cf02b679eae-0", "718cd9722afa4b9a-0"]
         );
         assert_eq!(system.actor::<Counter>("sum").request(0).await, Ok(1));
+        replica.shutdown().await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backup_of_format_2_continues_with_its_keys() {
+    let directory = Directory::new();
+    let world = World::default();
+    let (replica, system) = restored(&directory, BACKUP_2, world.effects(code_2)).await;
+    system.workflow::<Flow>("child").signal("again".into()).await.unwrap();
+    system.resume_effects().await.unwrap();
+
+    let output = ended(&system.workflow("parent")).await.unwrap();
+    assert_eq!(
+        [output, world.keys("ship").concat()],
+        [
+            "hello again c420899ddfdb3c87-90669026df46040c 526 e568e613563050f0-90669026df46040c",
+            "2bfb1ec2587effac-0"
+        ]
+    );
+    replica.shutdown().await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_existing_group_writes_format_2_only_under_a_new_version() {
+    let format_of = async |system: &ActorSystem, key| {
+        system.workflow(key).start(Flow(0)).await.unwrap();
+        // It is the first element of an array.
+        system.inspect("flow", key).await.unwrap().unwrap().state[1]
+    };
+    let directory = Directory::new();
+    let (replica, system) = restored(&directory, BACKUP_1, World::default().effects(code)).await;
+    assert_eq!(format_of(&system, "before").await, 1);
+    replica.shutdown().await.unwrap();
+
+    for (holds_version, key, format) in [(true, "held", 1), (false, "active", 2), (false, "restarted", 2)] {
+        let mut config = patient();
+        config.cluster = ClusterId(9);
+        config.hold_version = holds_version;
+        let next = Actors::<(Probe, Counter, Run<Flow>), 1>::default();
+        let replica =
+            ReplicaBuilder::new(ID, [ID], next).config(config).data_dir(&directory.0).start().await.unwrap();
+        sleep(10 * SECOND).await;
+
+        let system = ActorSystem::new(replica.client());
+        assert_eq!([format_of(&system, "before").await, format_of(&system, key).await], [1, format]);
         replica.shutdown().await.unwrap();
     }
 }

@@ -35,6 +35,9 @@ const CAN_LOG_RESULTS: u128 = 1 << 33;
 /// The bit of such a binary whose next start would still execute logged requests.
 const REPLAYS_REQUESTS: u128 = 1 << 34;
 
+/// The bit of such a binary whose release is later than `7e24123`, and so reads more kinds of results.
+const READS_LATER_RESULTS: u128 = 1 << 35;
+
 /// The version that executes the operations after `since`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Activation {
@@ -85,7 +88,7 @@ impl Replica {
     fn own_flags(&self) -> u128 {
         let flag = |flag, is_set| if is_set { flag } else { 0 };
         flag(HOLDS, self.config.holds_version)
-            | flag(CAN_LOG_RESULTS, self.config.can_log_results)
+            | flag(CAN_LOG_RESULTS | READS_LATER_RESULTS, self.config.can_log_results)
             | flag(REPLAYS_REQUESTS, self.replays_requests())
     }
 
@@ -99,7 +102,8 @@ impl Replica {
 
     /// Records another replica's version report.
     pub(crate) fn on_build(&mut self, id: ReplicaId, said: Hash) {
-        let (version, flags) = (said.0 as u32, said.0 & (HOLDS | CAN_LOG_RESULTS | REPLAYS_REQUESTS));
+        let (version, flags) =
+            (said.0 as u32, said.0 & (HOLDS | CAN_LOG_RESULTS | REPLAYS_REQUESTS | READS_LATER_RESULTS));
         let build = Build { id, version, flags, heard: self.now.monotonic };
         let known = self.gossip.builds.iter_mut().find(|it| it.id == id);
         let is_news = known.as_ref().is_none_or(|known| (known.version, known.flags) != (version, flags));
@@ -136,6 +140,13 @@ impl Replica {
     #[must_use]
     pub fn members_replaying(&self) -> Vec<ReplicaId> {
         self.members_with(REPLAYS_REQUESTS)
+    }
+
+    /// See [`Work::has_older_member`](crate::Work::has_older_member).
+    pub(crate) fn has_older_member(&self) -> bool {
+        // A lower version cannot return, so its report is out of date.
+        let mut builds = self.gossip.builds.iter().filter(|build| build.version >= self.version());
+        builds.any(|build| !build.has(READS_LATER_RESULTS) && self.config.members.contains(&build.id))
     }
 
     fn members_with(&self, flag: u128) -> Vec<ReplicaId> {

@@ -1,21 +1,26 @@
 //! Runs one workflow in a unit test.
 
+mod interruptions;
+
 use super::{
     Run, Timeline, Workflow, WorkflowContext, WorkflowError, WorkflowMessage, WorkflowStatus,
-    journal::{Attempts, MILLISECOND, Outcome, no_value},
-    messages::{Control, Internal, Step, TURN, Turn, Untyped},
+    journal::{Attempts, Label, MILLISECOND, Outcome, no_value},
+    messages::{Control, LibraryMessage, Parent, Step, TURN, Turn},
     replay::{Code, Replay},
 };
 use crate::actors::{
     Actor, ActorId, Attempt, Encoded, Failure, TestActor, ask::Extra, limits::nanoseconds,
     value::encoded_checked,
 };
+use interruptions::{Fault, Interruption};
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt,
     time::{Duration, SystemTime},
 };
+
+const INTERRUPTED: &str = "the test has interrupted it";
 
 type StepMock = Box<dyn FnMut(Attempt) -> Result<Encoded, String>>;
 type CallMock = Box<dyn FnMut(&str, Encoded) -> Encoded>;
@@ -26,7 +31,8 @@ type ChildMock = Box<dyn FnMut(&str, Encoded) -> Option<Control>>;
 /// One workflow without a cluster or a runtime, with mocks in place of its steps, actors and children.
 ///
 /// Each method runs the workflow as far as it gets. An operation without a mock stays in flight until it gets one, and
-/// time stands still until you [advance](Self::advance) it. Each turn replays the whole journal, as after a failover.
+/// time stands still until you [advance](Self::advance) it. The whole journal is replayed after each outcome, as
+/// after a failover at every await.
 ///
 /// ```
 /// use std::time::Duration;
@@ -59,6 +65,10 @@ pub struct TestWorkflow<W> {
     steps: BTreeMap<&'static str, StepMock>,
     calls: BTreeMap<&'static str, CallMock>,
     children: BTreeMap<&'static str, ChildMock>,
+    interruption: Option<Interruption>,
+    /// The operations outside of undo actions, which the end removes from a long journal.
+    issued: BTreeMap<u32, Label>,
+    warnings: BTreeSet<String>,
 }
 
 impl<W: Workflow> TestWorkflow<W> {
@@ -83,8 +93,25 @@ impl<W: Workflow> TestWorkflow<W> {
     where
         F: Future<Output = Result<W::Output, WorkflowError>> + Send + 'static,
     {
-        let (steps, calls, children) = Default::default();
-        let mut test = Self { actor, code: Code::new(code), steps, calls, children };
+        Self::start_with(actor, input, Code::new(code), None)
+    }
+
+    fn start_with(
+        actor: TestActor<Run<W>>,
+        input: W,
+        code: Code,
+        interruption: Option<Interruption>,
+    ) -> Self {
+        let mut test = Self {
+            actor,
+            code,
+            steps: BTreeMap::new(),
+            calls: BTreeMap::new(),
+            children: BTreeMap::new(),
+            interruption,
+            issued: BTreeMap::new(),
+            warnings: BTreeSet::new(),
+        };
         expect(test.request(WorkflowMessage::Start(input)));
         test
     }
@@ -129,7 +156,10 @@ impl<W: Workflow> TestWorkflow<W> {
         mut mock: impl FnMut(&str, C) -> Result<C::Output, WorkflowError> + 'static,
     ) -> &mut Self {
         let child = move |key: &str, message| {
-            let WorkflowMessage::<C>::StartChild(input, parent) = decoded(message) else { return None };
+            let WorkflowMessage::<C>::StartFor(input, Parent { waiter: parent, .. }) = decoded(message)
+            else {
+                return None;
+            };
             let outcome: Outcome = mock(key, input).map(|output| expect(encoded_checked(&output)));
             Some(Control::Done(parent, outcome, Attempts::default()))
         };
@@ -145,7 +175,7 @@ impl<W: Workflow> TestWorkflow<W> {
         self.request(WorkflowMessage::Signal(signal))
     }
 
-    /// Cancels the workflow.
+    /// Cancels the workflow. Its steps in flight count as begun, so they still finish.
     pub fn cancel(&mut self) {
         expect(self.request(WorkflowMessage::Cancel));
     }
@@ -188,13 +218,20 @@ impl<W: Workflow> TestWorkflow<W> {
     /// Returns what the workflow has done so far, and why it is stuck if it is.
     #[must_use]
     pub fn timeline(&self) -> Timeline {
-        Timeline::of(self.actor.id.key(), &self.actor.state().stored, &[]).expect("it was started")
+        Timeline::of(self.actor.id.key(), &self.actor.state().stored).expect("it was started")
     }
 
     /// Returns the lines of the timeline as text, such as `call product lamp` or `undo: step refund`.
     #[must_use]
     pub fn operations(&self) -> Vec<String> {
         self.timeline().entries.iter().map(ToString::to_string).collect()
+    }
+
+    /// Returns what [`Effects::check_workflows`](crate::actors::Effects::check_workflows) could not prove in any replay
+    /// so far, such as a step that repeats without an input, or a message that differs between replays.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<String> {
+        self.warnings.iter().cloned().collect()
     }
 
     fn request(&mut self, message: WorkflowMessage<W>) -> Result<(), Failure> {
@@ -210,59 +247,74 @@ impl<W: Workflow> TestWorkflow<W> {
             if !message.is_empty() {
                 expect(self.actor.deliver(from.as_ref(), &message));
             }
+            self.cancel_if_due();
         }
         self
     }
 
-    /// Ends the oldest effect that can end, and returns its message.
+    /// Ends the turn, or else the oldest step that can end, and returns its message.
     fn next_effect(&mut self) -> Option<Control> {
-        let can_end =
-            |name: &str, is_cancelled| name == TURN || is_cancelled || self.steps.contains_key(name);
-        let (&id, _) = self.actor.effects.iter().find(|(_, it)| can_end(&it.name, it.is_cancelled))?;
+        let effects = &self.actor.effects;
+        let turn = effects.iter().find(|(_, effect)| effect.name == TURN);
+        let step = || {
+            effects
+                .iter()
+                .find(|(_, effect)| effect.is_cancelled || self.steps.contains_key(effect.name.as_str()))
+        };
+        let (&id, _) = turn.or_else(step)?;
         let requested = self.actor.effects.remove(&id)?;
         if requested.name == TURN {
-            let (turn, stored) = (decoded::<Turn>(requested.effect), self.actor.state().stored);
-            return Some(
-                turn.decided(
-                    Replay::of(&self.code, self.actor.deployed, &self.actor.id, &stored)
-                        .map(|it| it.decision(&turn)),
-                ),
-            );
+            return Some(self.take_turn(&decoded(requested.effect)));
         }
+
         let step: Step = decoded(requested.effect);
-        let result = match self.steps.get_mut(requested.name.as_str()).filter(|_| !requested.is_cancelled) {
-            Some(mock) => mock(Attempt::new::<Run<W>>(self.actor.id.key(), step.key.clone())),
-            None => Err("its actor has cancelled it".into()),
+        let fault = self.fault_at(step.operation.id);
+        let attempt = Attempt::new::<Run<W>>(self.actor.id.key(), step.key.clone());
+        let result = match (self.steps.get_mut(requested.name.as_str()), fault) {
+            (_, Some(Fault::Failure)) => Err(INTERRUPTED.into()),
+            (Some(mock), Some(Fault::LostAnswer)) => mock(attempt).and(Err(INTERRUPTED.into())),
+            // A step with a mock has had its attempt before the code could drop it.
+            (Some(mock), _) => mock(attempt),
+            (None, _) => Err("its actor has cancelled it".into()),
         };
+        let attempts =
+            Attempts { count: self.steps.contains_key(requested.name.as_str()).into(), error: None };
         let gave_up = |reason| WorkflowError::GaveUp { step: requested.name.into(), reason };
-        Some(
-            step.done(
-                result.map_err(gave_up),
-                Attempts { count: (!requested.is_cancelled).into(), error: None },
-            ),
-        )
+        Some(step.done(result.map_err(gave_up), attempts))
+    }
+
+    fn take_turn(&mut self, turn: &Turn) -> Control {
+        let replay = Replay::of(&self.code, self.actor.deployed, &self.actor.id, &self.actor.state().stored);
+        self.warnings.extend(replay.iter().flat_map(Replay::warnings));
+
+        let decision = replay.map(|replay| replay.decision(turn));
+        let labels = decision.iter().flat_map(|decision| &decision.starts).map(|(label, _)| label);
+        self.issued
+            .extend(labels.filter(|label| !label.uses_reserve()).map(|label| (label.id, label.clone())));
+        turn.decided(decision)
     }
 
     /// Delivers the oldest message that can be answered, and returns the answer, which may be empty.
     fn next_message(&mut self) -> Option<(Option<ActorId>, Encoded)> {
         let cancelled_child = |message: &Encoded| match message.decode() {
-            Ok(WorkflowMessage::<Untyped>::Internal(Internal(Control::CancelChild(parent)))) => Some(parent),
+            Ok(LibraryMessage::Internal(Control::CancelChild(parent))) => Some(parent),
             _ => None,
         };
-        let has_mock = |name| self.calls.contains_key(name) || self.children.contains_key(name);
-        let index = self
-            .actor
-            .sent
-            .iter()
-            .position(|(to, it)| has_mock(to.type_name()) || cancelled_child(it).is_some())?;
+        let has_mock = |name: &str| self.calls.contains_key(name) || self.children.contains_key(name);
+        let can_end = |(to, message): &(ActorId, Encoded)| {
+            has_mock(to.type_name()) || cancelled_child(message).is_some()
+        };
+        let index = self.actor.sent.iter().position(can_end)?;
         let (to, message) = self.actor.sent.remove(index);
-        let child = self.children.get_mut(to.type_name()).and_then(|mock| mock(to.key(), message.clone()));
+
         let cancelled = cancelled_child(&message)
             .map(|parent| Control::Done(parent, Err(WorkflowError::Cancelled), Attempts::default()));
-        let answer = child.or(cancelled).map(Control::into_message).or_else(|| {
+        let control = cancelled
+            .or_else(|| self.failure_for(&message))
+            .or_else(|| self.children.get_mut(to.type_name())?(to.key(), message.clone()));
+        let answer = control.map(Control::into_message).or_else(|| {
             let reply = self.calls.get_mut(to.type_name())?(to.key(), message.clone());
-            let Some(Extra::Ask(then)) = Extra::split(&message).0 else { return None };
-            Some(Extra::Answer(Ok(reply)).with(&then))
+            Some(Extra::Answer(Ok(reply)).with(Extra::split(&message).0?.then(true)?))
         });
         Some((Some(to), answer.unwrap_or_else(no_value)))
     }

@@ -1,0 +1,151 @@
+//! The messages between parents and children. Several parents may await one child, but only one has started it.
+
+use super::Keeper;
+use crate::actors::{
+    ActorId, Encoded, Failure,
+    limits::at_most,
+    workflows::{
+        WorkflowError,
+        journal::{Attempts, Outcome},
+        messages::{Control, Obstacle, Parent, Waiter},
+    },
+};
+use std::fmt::Display;
+
+/// The most workflows that await one child.
+const PARENTS_MAX: u64 = 100;
+
+/// The sender of a start.
+#[derive(Clone, Copy)]
+pub(in crate::actors::workflows) enum Starter {
+    Caller,
+    /// A parent whose journal has format 1.
+    Format1(Waiter),
+    Parent(Parent),
+}
+
+impl Starter {
+    pub(super) fn waiter(self) -> Option<Waiter> {
+        match self {
+            Self::Caller => None,
+            Self::Format1(waiter) | Self::Parent(Parent { waiter, .. }) => Some(waiter),
+        }
+    }
+}
+
+/// The child's side.
+impl Keeper<'_, '_> {
+    /// Answers a parent, or lets it wait. Returns the error for any other sender.
+    pub(super) fn admit(
+        &mut self,
+        starter: Starter,
+        input: &Encoded,
+        accepted: Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let Some((sender, waiter)) = self.call.sender.cloned().zip(starter.waiter()) else { return accepted };
+        let is_undone = self.safeguards.undone_by.is_some_and(|run| run != waiter.run);
+
+        match (accepted.and(self.check_parent(&sender)), starter) {
+            (Err(Failure::TooLarge { .. }), Starter::Parent(parent)) => {
+                let start = (self.rules.start_for)(input, parent)?;
+                self.send(sender, Control::Blocked(waiter, Obstacle::CrowdedChild(start)));
+            }
+            (Err(failure), Starter::Parent(_)) => self.send(sender, Control::NotStarted(waiter, failure)),
+            (Err(failure), _) => self.tell((sender, waiter), Err(failure.into())),
+            (Ok(()), Starter::Parent(parent)) if is_undone && !parent.accepts_undone => {
+                let start = (self.rules.start_for)(input, Parent { accepts_undone: true, ..parent })?;
+                self.send(sender, Control::Blocked(waiter, Obstacle::UndoneChild(start)));
+            }
+            (Ok(()), _) => match self.progress.end.clone() {
+                Some((_, outcome)) => self.tell((sender, waiter), outcome),
+                None => self.progress.parents.push((sender, waiter)),
+            },
+        }
+        Ok(())
+    }
+
+    fn check_parent(&self, parent: &ActorId) -> Result<(), Failure> {
+        if self.safeguards.key_kept_since.is_some() {
+            return Err(Failure::NoWorkflow);
+        }
+        if parent == self.call.actor && self.is_format_2() {
+            return Err(Failure::OwnChild);
+        }
+        at_most(
+            "the number of parents",
+            self.progress.parents.len() as u64 + 1,
+            self.within_outputs(PARENTS_MAX),
+        )
+    }
+
+    /// A parent no longer wants the result. That cancels a child that is its own alone.
+    pub(super) fn release(&mut self, parent: Waiter) {
+        let parents = &mut self.progress.parents;
+        let Some(index) = parents.iter().position(|(_, waiter)| *waiter == parent) else { return };
+        let is_sole_owner = self.safeguards.owner == Some(parent.run)
+            && parents.iter().all(|(_, waiter)| waiter.run == parent.run);
+
+        // The parent of a committed child must learn what that has done.
+        if is_sole_owner || self.safeguards.is_committed || self.safeguards.seed.is_none() {
+            self.cancel();
+        } else {
+            let detached = parents.remove(index);
+            if self.safeguards.owner == Some(parent.run) {
+                // The owner's wish takes effect when the last parent leaves.
+                self.safeguards.owner = parents.first().map(|(_, waiter)| waiter.run);
+            }
+            self.tell(detached, Err(WorkflowError::Cancelled));
+        }
+    }
+
+    pub(super) fn mark_undone(&mut self, parent: u64) {
+        if !matches!(self.progress.end, Some((_, Ok(_)))) {
+            return;
+        }
+        self.safeguards.undone_by = Some(parent);
+
+        let later = self.safeguards.children.len().saturating_sub(self.within_outputs(PARENTS_MAX) as usize);
+        let itself = (later > 0).then(|| self.call.actor.clone());
+        for receiver in self.safeguards.children.split_off(later).into_iter().chain(itself) {
+            self.send(receiver, Control::Undone { by: parent });
+        }
+    }
+
+    pub(super) fn tell(&mut self, (parent, waiter): (ActorId, Waiter), outcome: Outcome) {
+        self.send(parent, Control::Done(waiter, outcome, Attempts::default()));
+    }
+}
+
+/// The parent's side.
+impl Keeper<'_, '_> {
+    /// Replaces the errors that would seem to describe the parent.
+    pub(super) fn error_of_child(&self, key: String, error: WorkflowError) -> WorkflowError {
+        match error {
+            WorkflowError::Cancelled if !self.progress.is_cancelled || self.safeguards.is_undoing => {
+                WorkflowError::ChildCancelled { key }
+            }
+            WorkflowError::UndoFailed(_) | WorkflowError::JournalFull => {
+                WorkflowError::ChildFailed { key, reason: error.to_string() }
+            }
+            _ => error,
+        }
+    }
+
+    /// Fails if the code can no longer learn of the refusal, which then becomes a dead letter.
+    pub(super) fn not_started(
+        &mut self,
+        Waiter { run, id }: Waiter,
+        failure: Failure,
+    ) -> Result<(), Failure> {
+        if run != self.progress.run || self.open(id).is_none() {
+            return Err(self.unnoticed_child(failure));
+        }
+        self.replied(id, Some(Err(failure)));
+        Ok(())
+    }
+
+    pub(super) fn unnoticed_child(&self, cause: impl Display) -> Failure {
+        let child = self.call.sender.map(ToString::to_string).unwrap_or_default();
+        Failure::Unnoticed { reason: format!("the child {child} has not started: {cause}") }
+    }
+}

@@ -1,0 +1,266 @@
+//! Starts and stops the operations that a turn has decided on.
+
+use super::{
+    Keeper,
+    room::{OUTCOME_BYTES, Share},
+};
+use crate::actors::{
+    ActorId, Encoded,
+    ask::Extra,
+    outputs::Output,
+    workflows::{
+        WorkflowError,
+        journal::{Attempts, Details, Entry, Kind, Label, MILLISECOND, Outcome, no_value},
+        messages::{Command, Control, Decision, Step, encoded},
+        stored::{Drain, Open},
+    },
+};
+use std::mem;
+
+const NO_ROOM: &str = "its journal is full: raise state_bytes_max, or cancel the workflow to undo its work";
+const NO_ROOM_TO_UNDO: &str = "its journal has no room for the next undo action: raise state_bytes_max";
+
+impl Keeper<'_, '_> {
+    pub(super) fn end_turn(&mut self, decision: Result<Decision, String>) {
+        if !mem::take(&mut self.progress.is_in_turn) || self.progress.end.is_some() {
+            return;
+        }
+        let is_outdated = decision.as_ref().is_ok_and(|decision| decision.seen < self.safeguards.must_see);
+        if is_outdated || !self.safeguards.blocked.is_empty() {
+            self.progress.needs_turn = true;
+            return;
+        }
+
+        match decision.and_then(|decision| self.carry_out(decision)) {
+            Ok(()) => self.progress.stuck = None,
+            Err(reason) => self.get_stuck(&reason),
+        }
+    }
+
+    /// Returns why the workflow is stuck, if an operation cannot start.
+    fn carry_out(&mut self, mut decision: Decision) -> Result<(), String> {
+        self.safeguards.drain.take_if(|drain| drain.ended_at.is_some_and(|length| length <= decision.seen));
+        for id in &decision.stops {
+            self.stop(*id);
+        }
+        if self.progress.stuck.is_some() {
+            for id in self.open_ids() {
+                self.request_step(id);
+            }
+        }
+
+        let awaits_replies = !(decision.ends() && self.is_format_2());
+        let mut details = mem::take(&mut decision.details).into_iter().peekable();
+        for (label, command) in mem::take(&mut decision.starts) {
+            let details = details.next_if(|(id, _)| *id == label.id).map(|(_, details)| details);
+            let input_bytes =
+                details.as_ref().and_then(|details| details.input.as_ref()).map_or(0, |input| input.len());
+            if !self.has_room_for(&label, input_bytes) {
+                return self.run_out_of_room(&label, decision.accepts_refusal);
+            }
+
+            let command = self.checked(command);
+            if let Command::Refused(failure) = &command
+                && self.is_format_2()
+            {
+                if decision.accepts_refusal && self.progress.is_cancelled && !label.uses_reserve() {
+                    self.feed(&Entry::Full);
+                    return Ok(());
+                }
+                return Err(format!("`{label}` cannot be recorded: {failure}"));
+            }
+
+            self.note_issued(&label, details, input_bytes);
+            let id = label.id;
+            if let Some(outcome) = self.issue(label, command, &decision, awaits_replies) {
+                self.feed(&Entry::Done(id, outcome, Attempts::default()));
+            }
+        }
+        self.progress.needs_turn |= decision.has_more;
+        Ok(())
+    }
+
+    fn has_room_for(&self, label: &Label, input_bytes: usize) -> bool {
+        let bytes = label.name.len() + input_bytes;
+        match label.kind {
+            Kind::End => true,
+            _ if label.uses_reserve() => self.has_room(bytes + 2 * OUTCOME_BYTES, Share::Undo),
+            // These are the last messages of a function that has wound down.
+            _ if self.progress.is_full && self.is_format_2() => self.has_room(bytes, Share::Undo),
+            _ => self.has_room(bytes, Share::Operations),
+        }
+    }
+
+    fn run_out_of_room(&mut self, label: &Label, accepts_refusal: bool) -> Result<(), String> {
+        if label.uses_reserve() {
+            return Err(if label.is_undo { NO_ROOM_TO_UNDO } else { NO_ROOM }.into());
+        }
+
+        // The code's consent holds only for the journal that it has seen.
+        let has_consent = accepts_refusal && (self.safeguards.lacks_room || self.progress.is_cancelled);
+        if has_consent || !self.is_format_2() {
+            self.progress.is_full = !self.is_format_2() || !self.progress.is_cancelled;
+            self.feed(&Entry::Full);
+        } else if self.in_flight() > 0 {
+            // Their outcomes free the room that is set aside for them, and cause the next turn.
+        } else if mem::replace(&mut self.safeguards.lacks_room, true) {
+            return Err(NO_ROOM.into());
+        } else {
+            self.progress.needs_turn = true;
+        }
+        Ok(())
+    }
+
+    fn checked(&self, command: Command) -> Command {
+        match &command {
+            Command::Send(to, message) => {
+                self.call.check_message(to, message).map_or_else(Command::Refused, |()| command.clone())
+            }
+            _ => command,
+        }
+    }
+
+    fn note_issued(&mut self, label: &Label, details: Option<Details>, input_bytes: usize) {
+        if let Some(details) = details {
+            self.append_uncounted(&Entry::Details(details), input_bytes);
+        }
+        self.append(&Entry::Issued(label.clone()));
+        self.safeguards.lacks_room = false;
+        self.safeguards.is_undoing |= label.is_undo && self.is_format_2();
+    }
+
+    /// Returns the operation's outcome if it has one at once.
+    fn issue(
+        &mut self,
+        label: Label,
+        command: Command,
+        decision: &Decision,
+        awaits_replies: bool,
+    ) -> Option<Outcome> {
+        let id = label.id;
+        match command {
+            Command::Refused(failure) => return Some(Err(failure.into())),
+            Command::Send(to, message) => return self.issue_message(&label, to, message, awaits_replies),
+            Command::Step(number) => {
+                self.progress
+                    .open
+                    .push((id, Open::Step { name: label.name, number, effect: None, is_stopped: false }));
+                self.request_step(id);
+            }
+            Command::Sleep(delay) => {
+                if delay == 0 && label.kind == Kind::Signal && self.is_format_2() {
+                    self.safeguards.drain = Some(Drain { id, ended_at: None });
+                }
+                // The current millisecond has begun already.
+                let now = self.call.commit.timestamp.div_ceil(MILLISECOND);
+                self.progress.open.push((id, Open::Timer(now.saturating_add(delay))));
+            }
+            Command::SleepUntil(time) => self.progress.open.push((id, Open::Timer(time))),
+            Command::Commit => {
+                self.safeguards.is_committed = true;
+                self.progress.is_cancelled = false;
+            }
+            Command::End(outcome) => self.end_for_good(outcome, &decision.leftovers),
+            Command::AwaitOperator(error) => self.await_operator(id, error),
+            Command::AskOperator(error) => {
+                self.safeguards.has_question = true;
+                self.await_operator(id, error);
+            }
+        }
+        None
+    }
+
+    fn issue_message(
+        &mut self,
+        label: &Label,
+        to: ActorId,
+        message: Encoded,
+        awaits_reply: bool,
+    ) -> Option<Outcome> {
+        let waiter = self.waiter(label.id);
+        let message = match label.kind {
+            Kind::Call if self.safeguards.is_undoing => {
+                let changed = Control::Replied(waiter).into_message();
+                Extra::AskIfChanged { changed, unchanged: Control::RepliedUnchanged(waiter).into_message() }
+                    .with(&message)
+            }
+            // Without a question, a failure becomes a dead letter and not an answer that nobody reads.
+            Kind::Call if awaits_reply => Extra::Ask(Control::Replied(waiter).into_message()).with(&message),
+            _ => message,
+        };
+        self.call.emit(|_| Ok(Output::Send(to.clone(), message)));
+
+        match label.kind {
+            Kind::Call => self.progress.open.push((label.id, Open::Call)),
+            Kind::Child => self.progress.open.push((label.id, Open::Child(to))),
+            Kind::Send => return Some(Ok(no_value())),
+            _ => {}
+        }
+        None
+    }
+
+    /// Requests the effect of an operation, if that is a step and has none.
+    pub(super) fn request_step(&mut self, id: u32) {
+        let operation = self.waiter(id);
+        let is_format_2 = self.is_format_2();
+        let found = self.progress.open.iter_mut().rfind(|(open, _)| *open == id);
+        let Some((_, Open::Step { name, number, effect: effect @ None, is_stopped })) = found else { return };
+        if *is_stopped && !self.safeguards.succeeded.contains(&id) {
+            let error = WorkflowError::GaveUp {
+                step: name.to_string(),
+                reason: "the workflow has dropped it".into(),
+            };
+            return self.done(id, Err(error));
+        }
+
+        // A restored copy of the workflow may take another path, and give the number to another step.
+        let seed = self.safeguards.seed.unwrap_or(operation.run);
+        let step = encoded(&Step {
+            operation,
+            key: format!("{:016x}-{number:x}", seed ^ vsr_core::checksum(name.as_bytes())),
+            bytes_max: self.call.limits.message_bytes_max,
+            is_format_2,
+            is_repeat: self.safeguards.repeats.contains(&id),
+        });
+        *effect = Some(self.call.emit_numbered(|_| Ok(Output::Effect(name.clone(), step))));
+    }
+
+    fn stop(&mut self, id: u32) {
+        let waiter = self.waiter(id);
+        let has_succeeded = self.safeguards.succeeded.contains(&id);
+        match self.open(id) {
+            Some(Open::Step { effect, is_stopped, .. }) => {
+                *is_stopped = true;
+                if let Some(effect) = effect.filter(|_| !has_succeeded) {
+                    self.call.emit(|_| Ok(Output::CancelEffect(effect)));
+                }
+            }
+            Some(Open::Child(child)) => {
+                let child = child.clone();
+                self.send(child, Control::CancelChild(waiter));
+            }
+            Some(Open::Timer(_)) => self.progress.open.retain(|(open, _)| *open != id),
+            _ => return,
+        }
+        self.append(&Entry::Stopped(id));
+    }
+
+    /// Ends the operations that have not begun. For a step with an effect, only the runner can tell.
+    pub(super) fn withdraw_untried(&mut self) {
+        for id in self.open_ids() {
+            let is_repeat = self.safeguards.repeats.contains(&id);
+            let is_turned_away =
+                self.safeguards.blocked.get(&id).is_some_and(|obstacle| obstacle.is_of_child());
+            match self.open(id) {
+                Some(&mut Open::Step { effect: Some(effect), is_stopped: false, .. }) if !is_repeat => {
+                    self.call.emit(|_| Ok(Output::WithdrawEffect(effect)));
+                }
+                Some(Open::Step { effect: None, .. }) if !is_repeat => {
+                    self.done(id, Err(WorkflowError::Cancelled))
+                }
+                Some(Open::Child(_)) if is_turned_away => self.done(id, Err(WorkflowError::Cancelled)),
+                _ => {}
+            }
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! The end of a workflow, and what remains of it.
+
+use super::Keeper;
+use crate::{
+    actors::{
+        outputs::Output,
+        value::append,
+        workflows::{
+            WorkflowError,
+            journal::{Entry, Outcome, entries, no_value},
+            messages::{Control, Leftovers},
+            stored::{Open, Progress, Safeguards},
+        },
+    },
+    observe::count_unread_signals,
+};
+use std::mem::take;
+
+/// The entries that stay after the end, for the timeline.
+const KEPT_ENTRIES: usize = 200;
+
+impl Keeper<'_, '_> {
+    fn end(&mut self, outcome: Outcome) {
+        for (id, open) in take(&mut self.progress.open) {
+            if let Open::Step { effect: Some(effect), is_stopped, .. } = open
+                && (!is_stopped || self.safeguards.succeeded.contains(&id))
+            {
+                self.call.emit(|_| Ok(Output::CancelEffect(effect)));
+            }
+        }
+        for parent in take(&mut self.progress.parents) {
+            self.tell(parent, outcome.clone());
+        }
+
+        let event = (self.rules.event)(&outcome);
+        self.call.emit_numbered(|_| event.map(Output::Event));
+        self.progress.end = Some((self.now, outcome));
+    }
+
+    pub(super) fn end_for_good(&mut self, outcome: Outcome, leftovers: &Leftovers) {
+        self.end(outcome);
+        if let Some(reason) = &leftovers.refused {
+            self.send(self.call.actor.clone(), Control::Undelivered(reason.clone()));
+        }
+
+        let mut entries: Vec<_> = entries(self.journal)
+            .flatten()
+            .filter(|(_, entry)| !matches!(entry, Entry::Details(_)))
+            .collect();
+        if self.is_format_2() {
+            self.safeguards.unread_signals = mark_unread(&mut entries, leftovers);
+        }
+        if self.safeguards.unread_signals > 0 {
+            count_unread_signals(self.safeguards.unread_signals);
+        }
+        *self.journal = outline(entries);
+    }
+
+    /// Ends the workflow until an operator retries it, which completes the operation `id`.
+    pub(super) fn await_operator(&mut self, id: u32, error: WorkflowError) {
+        tracing::warn!(target: "vsr::actors", actor = %self.call.actor, %error, "a workflow waits for an operator");
+        // The code has stopped these timers, and waits for the journal to confirm that.
+        let timers = take(&mut self.progress.open);
+        self.end(Err(error));
+        self.progress.open = timers;
+        self.progress.open.push((id, Open::Operator));
+    }
+
+    pub(super) fn delete(&mut self) {
+        if self.progress.run != 0 && self.progress.end.is_none() {
+            self.end(Err("an operator has deleted the workflow".into()));
+        }
+        // The next workflow with this key is new work, so its steps need other keys.
+        self.safeguards.deletions += u64::from(self.rules.has_unique_keys && self.call.has_format_6);
+        self.forget();
+    }
+
+    /// Removes the result, and the key unless that is kept for longer.
+    pub(super) fn expire(&mut self) {
+        let keeps_key = self.is_format_2() && self.rules.retention.key > self.rules.retention.result;
+        let ended_at = self.progress.end.as_ref().map(|(time, _)| *time);
+        let fingerprint = self.progress.input_fingerprint;
+        self.forget();
+
+        if keeps_key {
+            self.progress.input_fingerprint = fingerprint;
+            self.safeguards.key_kept_since = ended_at;
+        }
+    }
+
+    fn forget(&mut self) {
+        *self.progress = Progress { wake_at: self.progress.wake_at, ..Progress::default() };
+        *self.safeguards = Safeguards { deletions: self.safeguards.deletions, ..Safeguards::default() };
+        self.journal.clear();
+    }
+}
+
+/// Marks the signals that the code has not taken, and returns their number.
+fn mark_unread(entries: &mut [(u64, Entry)], leftovers: &Leftovers) -> u64 {
+    let mut index = 0;
+    let mut unread = 0;
+    for (_, entry) in entries {
+        let (Entry::Signal(signal) | Entry::LateSignal(_, signal)) = entry else { continue };
+        if index >= leftovers.signals_read || leftovers.signals_skipped.contains(&index) {
+            *entry = Entry::UnreadSignal(signal.clone());
+            unread += 1;
+        }
+        index += 1;
+    }
+    unread
+}
+
+/// Returns a journal with the start, the unread signals, and the latest entries without their values.
+fn outline(entries: Vec<(u64, Entry)>) -> Vec<u8> {
+    let first_kept = entries.len().saturating_sub(KEPT_ENTRIES);
+    let mut journal = Vec::new();
+    for (index, (time, mut entry)) in entries.into_iter().enumerate() {
+        if let Entry::Signal(value) | Entry::LateSignal(_, value) | Entry::Done(_, Ok(value), _) = &mut entry
+        {
+            *value = no_value();
+        }
+        if index >= first_kept || matches!(entry, Entry::Start { .. } | Entry::UnreadSignal(_)) {
+            append(&(time, entry), &mut journal);
+        }
+    }
+    journal
+}

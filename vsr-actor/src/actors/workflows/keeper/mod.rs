@@ -1,0 +1,260 @@
+//! Handles the messages of a workflow's actor: appends to its journal, and carries out what its code has decided.
+
+mod blocked;
+mod children;
+mod decisions;
+mod ending;
+mod outcomes;
+mod room;
+mod schedule;
+mod signals;
+
+pub(super) use children::Starter;
+
+use super::{
+    journal::{Attempts, Entry, MILLISECOND, Outcome, no_value},
+    messages::{Control, Parent, Waiter},
+    stored::{Open, Progress, Retention, Safeguards, Stored, seed_of},
+};
+use crate::{
+    actors::{
+        ActorId, Encoded, Failure,
+        outputs::Output,
+        types::{Call, Compare},
+        value::append,
+    },
+    util::random::mix,
+};
+
+/// An actor's answer to a call.
+type Answer = Result<Encoded, Failure>;
+
+pub(super) enum Input {
+    Start(Encoded, Starter),
+    Signal(Encoded),
+    Cancel,
+    Abandon,
+    Retry,
+    Delete,
+    Control(Control, Option<Answer>),
+}
+
+/// What depends on the type of the workflow.
+pub(super) struct Rules {
+    pub(super) retention: Retention,
+    pub(super) has_unique_keys: bool,
+    pub(super) compare: Compare,
+    pub(super) event: fn(&Outcome) -> Result<Encoded, Failure>,
+    /// Makes the message that starts a child with this input.
+    pub(super) start_for: fn(&Encoded, Parent) -> Result<Encoded, Failure>,
+}
+
+pub(super) struct Keeper<'a, 'b> {
+    progress: &'a mut Progress,
+    safeguards: &'a mut Safeguards,
+    journal: &'a mut Vec<u8>,
+    call: &'a mut Call<'b>,
+    rules: Rules,
+    /// In milliseconds since the Unix epoch.
+    now: u64,
+}
+
+impl<'a, 'b> Keeper<'a, 'b> {
+    /// Returns whether the workflow has changed. A failure drops all changes, as that of any handler does.
+    pub(super) fn handle(
+        Stored { progress, safeguards, journal }: &'a mut Stored,
+        call: &'a mut Call<'b>,
+        rules: Rules,
+        input: Result<Input, Failure>,
+    ) -> bool {
+        let before = progress.status();
+        let now = call.commit.timestamp / MILLISECOND;
+        let input = call.writer.ok_or_else(|| Failure::needs_format_2("a workflow")).and(input);
+        let mut keeper = Self { progress, safeguards, journal, call, rules, now };
+        let handled = input.and_then(|input| keeper.take(input));
+        keeper.schedule();
+
+        let after = keeper.progress.status();
+        let outputs = &mut *keeper.call.outputs;
+        outputs.status = (before != after).then_some((before, after));
+        outputs.trace = keeper.safeguards.trace.or(outputs.trace);
+        outputs.limits_own_size = keeper.safeguards.seed.is_some() && before.is_some();
+        handled.unwrap_or_else(|failure| {
+            outputs.failure = Some(failure);
+            false
+        })
+    }
+
+    fn take(&mut self, input: Input) -> Result<bool, Failure> {
+        let has_only_key = self.safeguards.key_kept_since.is_some();
+        match input {
+            Input::Start(input, starter) => self.start(&input, starter),
+            Input::Control(control, answer) => self.control(control, answer).map(|()| true),
+            Input::Delete if self.progress.run != 0 || has_only_key => {
+                self.delete();
+                Ok(true)
+            }
+            Input::Delete => Err(Failure::NoWorkflow),
+            _ if self.progress.run == 0 => Err(Failure::NoWorkflow),
+            Input::Signal(signal) => self.signal(signal).map(|()| true),
+            Input::Cancel => Ok(self.cancel()),
+            Input::Abandon => Ok(self.cancel() | self.give_up_blocked_steps()),
+            Input::Retry => Ok(self.retry()),
+        }
+    }
+
+    fn is_format_2(&self) -> bool {
+        self.safeguards.seed.is_some()
+    }
+
+    fn start(&mut self, input: &Encoded, starter: Starter) -> Result<bool, Failure> {
+        let is_new = self.progress.run == 0 && self.safeguards.key_kept_since.is_none();
+        let (fingerprint, is_repeat) =
+            (self.rules.compare)(input, (!is_new).then_some(self.progress.input_fingerprint))?;
+        if is_new {
+            self.begin(input.clone(), fingerprint, starter);
+        }
+
+        let accepted = if is_new || is_repeat { Ok(()) } else { Err(Failure::WorkflowKeyReused) };
+        self.admit(starter, input, accepted).map(|()| is_new)
+    }
+
+    fn begin(&mut self, input: Encoded, input_fingerprint: u64, starter: Starter) {
+        let run = self.call.random() | 1;
+        let version = self.call.commit.version;
+        *self.progress =
+            Progress { run, version, started_at: self.now, input_fingerprint, ..Progress::default() };
+
+        if self.call.has_format_6 {
+            // A restored group draws another run, so the seed comes from elsewhere if it can.
+            let seed = match starter {
+                _ if self.rules.has_unique_keys => {
+                    mix(mix(seed_of(self.call.actor)) ^ self.safeguards.deletions)
+                }
+                Starter::Parent(parent) => parent.seed,
+                _ => run,
+            };
+            self.safeguards.seed = Some(seed);
+            self.safeguards.trace = self.call.outputs.trace;
+            self.safeguards.owner = starter.waiter().map(|waiter| waiter.run);
+            self.append_uncounted(&Entry::Seed(seed), 0);
+        }
+        self.feed(&Entry::Start { input, version, time: self.now });
+    }
+
+    fn cancel(&mut self) -> bool {
+        if self.progress.end.is_some() || self.progress.is_cancelled || self.safeguards.is_committed {
+            return false;
+        }
+
+        self.progress.is_cancelled = true;
+        self.feed(&Entry::Cancel);
+        if self.is_format_2() && !self.safeguards.is_undoing {
+            self.outdate_turn();
+            self.withdraw_untried();
+        }
+        true
+    }
+
+    fn retry(&mut self) -> bool {
+        if !self.progress.is_unfinished() {
+            return false;
+        }
+
+        // An operator may have removed the last turn, or the message of the timer.
+        self.progress.is_in_turn = false;
+        self.progress.needs_turn = true;
+        self.progress.wake_at = None;
+
+        self.progress.end = None;
+        self.safeguards.has_question = false;
+        self.unblock(true);
+        if let Some(&(id, _)) = self.progress.open.iter().find(|(_, open)| matches!(open, Open::Operator)) {
+            self.done(id, Ok(no_value()));
+        }
+        true
+    }
+
+    fn control(&mut self, control: Control, answer: Option<Answer>) -> Result<(), Failure> {
+        let own = self.progress.run;
+        match control {
+            Control::Decided { run, turn, decision } if (run, turn) == (own, self.progress.turn) => {
+                self.end_turn(decision)
+            }
+            Control::Done(Waiter { run, id }, outcome, attempts) if run == own => {
+                self.finish(id, outcome, attempts)
+            }
+            Control::DoneOnce(Waiter { run, id }, outcome, attempts) if run == own => {
+                self.note_repeatable(id, false);
+                self.keep_for_good(id, outcome, attempts);
+            }
+            Control::Replied(Waiter { run, id }) if run == own => self.replied(id, answer),
+            Control::RepliedUnchanged(Waiter { run, id }) if run == own => {
+                self.note_repeatable(id, true);
+                self.replied(id, answer);
+            }
+            Control::Overflow(Waiter { run, id }, outcome) if run == own => {
+                self.take_overflow(id, outcome)?
+            }
+            Control::StepStuck(Waiter { run, id }, reason) if run == own => {
+                self.step_stuck(id, &reason, true)
+            }
+            Control::UntriedStepStuck(Waiter { run, id }, reason) if run == own => {
+                self.step_stuck(id, &reason, false)
+            }
+            Control::Blocked(waiter, obstacle) => self.take_obstacle(waiter, obstacle)?,
+            Control::NotStarted(waiter, failure) => self.not_started(waiter, failure)?,
+            Control::CancelChild(parent) => self.release(parent),
+            Control::Undone { by } => self.mark_undone(by),
+            Control::Undelivered(reason) => return Err(Failure::Unnoticed { reason }),
+            Control::Wake => self.wake(),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn open(&mut self, id: u32) -> Option<&mut Open> {
+        self.progress.open.iter_mut().rfind(|(open, _)| *open == id).map(|(_, open)| open)
+    }
+
+    fn open_ids(&self) -> Vec<u32> {
+        self.progress.open.iter().map(|(id, _)| *id).collect()
+    }
+
+    fn waiter(&self, id: u32) -> Waiter {
+        Waiter { run: self.progress.run, id }
+    }
+
+    /// Ends an operation with an outcome that has come from no attempt.
+    fn done(&mut self, id: u32, outcome: Outcome) {
+        self.record(id, outcome, Attempts::default());
+    }
+
+    fn send(&mut self, to: ActorId, control: Control) {
+        self.call.emit(|_| Ok(Output::Send(to, control.into_message())));
+    }
+
+    fn append(&mut self, entry: &Entry) {
+        append(&(self.now - self.progress.started_at, entry), self.journal);
+    }
+
+    /// Appends an entry of which only the application's `value_bytes` count towards the limits.
+    fn append_uncounted(&mut self, entry: &Entry, value_bytes: usize) {
+        let before = self.journal.len();
+        self.append(entry);
+        self.safeguards.uncounted_bytes += (self.journal.len() - before - value_bytes) as u64;
+    }
+
+    /// Appends an entry that the code must see.
+    fn feed(&mut self, entry: &Entry) {
+        self.append(entry);
+        self.progress.needs_turn = true;
+    }
+
+    /// Makes the code decide again, with the last entry, if a turn is in flight.
+    fn outdate_turn(&mut self) {
+        if self.is_format_2() {
+            self.safeguards.must_see = self.journal.len() as u64;
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! Records the outcomes of operations. In format 2, a limit never turns a success into an error.
+
+use super::{
+    Answer, Keeper,
+    room::{OUTCOME_BYTES, Share},
+};
+use crate::actors::{
+    Failure,
+    workflows::{
+        WorkflowError,
+        journal::{Attempts, Entry, Outcome},
+        messages::{Control, Obstacle},
+        stored::Open,
+    },
+};
+
+/// The characters of an error that a crowded journal keeps.
+const SHORT_ERROR_CHARS: usize = 150;
+
+fn size_of(outcome: &Outcome) -> usize {
+    outcome.as_ref().map_or_else(|error| error.to_string().len(), |value| value.len())
+}
+
+impl Keeper<'_, '_> {
+    /// Takes the outcome of a step or a child.
+    pub(super) fn finish(&mut self, id: u32, outcome: Outcome, attempts: Attempts) {
+        if !self.is_format_2() {
+            return self.record(id, outcome, attempts);
+        }
+
+        let is_cancelled = self.progress.is_cancelled;
+        let fits = outcome.as_ref().map_or(true, |value| self.has_room_for_result(value.len()));
+        match (self.open(id), outcome) {
+            // The step was withdrawn, but a commit has lifted the cancellation since.
+            (Some(Open::Step { effect, is_stopped: false, .. }), Err(WorkflowError::Cancelled))
+                if !is_cancelled =>
+            {
+                *effect = None;
+                self.request_step(id);
+            }
+            (Some(Open::Step { .. }), Ok(value)) if !fits => {
+                self.block(id, Obstacle::NoRoom(value.len() as u64))
+            }
+            (Some(Open::Child(child)), Err(error)) => {
+                let key = child.key().to_owned();
+                self.done(id, Err(self.error_of_child(key, error)));
+            }
+            (Some(Open::Child(child)), outcome) => {
+                let child = child.clone();
+                self.safeguards.children.extend(self.safeguards.owner.map(|_| child));
+                self.keep_for_good(id, outcome, attempts);
+            }
+            (_, outcome) => self.keep_for_good(id, outcome, attempts),
+        }
+    }
+
+    pub(super) fn replied(&mut self, id: u32, answer: Option<Answer>) {
+        match answer {
+            Some(Ok(reply)) => self.keep_for_good(id, Ok(reply), Attempts::default()),
+            Some(Err(failure)) => {
+                self.done(id, Err(failure.into()));
+                // The code may be about to end without knowing of it.
+                self.outdate_turn();
+            }
+            None => {}
+        }
+    }
+
+    /// Keeps an outcome that cannot be had again: in the journal, or else as a dead letter.
+    pub(super) fn keep_for_good(&mut self, id: u32, outcome: Outcome, attempts: Attempts) {
+        if self.takes_reply(id, &outcome) {
+            return self.record(id, outcome, attempts);
+        }
+        self.block(id, Obstacle::DeadLetter);
+        self.send(self.call.actor.clone(), Control::Overflow(self.waiter(id), outcome));
+    }
+
+    pub(super) fn take_overflow(&mut self, id: u32, outcome: Outcome) -> Result<(), Failure> {
+        if !self.takes_reply(id, &outcome) {
+            let size = (self.journal.len() + size_of(&outcome)) as u64;
+            return Err(Failure::TooLarge {
+                limit: "state_bytes_max".into(),
+                size,
+                max: self.call.limits.state_bytes_max,
+            });
+        }
+        self.done(id, outcome);
+        Ok(())
+    }
+
+    fn takes_reply(&mut self, id: u32, outcome: &Outcome) -> bool {
+        let size = outcome.as_ref().map_or(0, |value| value.len());
+        size <= OUTCOME_BYTES
+            || !self.is_format_2()
+            || self.open(id).is_none()
+            || self.has_room(size, Share::Replies)
+    }
+
+    /// Only the retry of an undo action repeats operations.
+    pub(super) fn note_repeatable(&mut self, id: u32, is_repeatable: bool) {
+        if self.safeguards.is_undoing && self.open(id).is_some() {
+            self.append_uncounted(&Entry::Repeatable(id, is_repeatable), 0);
+        }
+    }
+
+    /// Ends an operation, unless it has ended before.
+    pub(super) fn record(&mut self, id: u32, mut outcome: Outcome, mut attempts: Attempts) {
+        let Some(index) = self.progress.open.iter().position(|(open, _)| *open == id) else { return };
+        self.progress.open.remove(index);
+        self.safeguards.blocked.remove(&id);
+        self.safeguards.repeats.remove(&id);
+        self.safeguards.succeeded.remove(&id);
+
+        let size = size_of(&outcome);
+        if !self.has_room(size + OUTCOME_BYTES, Share::Outcomes) {
+            attempts.error = None;
+            if !self.is_format_2() && size > OUTCOME_BYTES {
+                outcome = Err(WorkflowError::JournalFull);
+            } else if let Some(text) = outcome.as_mut().err().and_then(WorkflowError::text_mut) {
+                *text = text.chars().take(SHORT_ERROR_CHARS).collect();
+            }
+        }
+        self.feed(&Entry::Done(id, outcome, attempts));
+
+        if let Some(drain) = self.safeguards.drain.as_mut().filter(|drain| drain.id == id) {
+            drain.ended_at = Some(self.journal.len() as u64);
+        }
+    }
+}

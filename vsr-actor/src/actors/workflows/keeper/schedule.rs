@@ -1,0 +1,110 @@
+//! Requests turns, and keeps the actor's only timer at the next time at which something is due.
+
+use super::{Keeper, room::IN_FLIGHT_MAX};
+use crate::actors::{
+    Encoded,
+    outputs::Output,
+    workflows::{
+        journal::{MILLISECOND, no_value},
+        messages::{Control, TURN, Turn, encoded},
+        stored::{Open, Safeguards},
+    },
+};
+use std::mem;
+
+/// The most operations that one turn starts or stops.
+const BATCH_MAX: u64 = 128;
+
+/// A turn carries the whole journal up to the first size, and the new entries up to the second.
+const WHOLE_BYTES: usize = 512;
+const NEW_BYTES: usize = 4096;
+
+impl Keeper<'_, '_> {
+    pub(super) fn wake(&mut self) {
+        self.progress.wake_at = None;
+        self.end_due_timers();
+
+        let retry_at = self.progress.stuck.as_mut().map(|stuck| &mut stuck.retry_at);
+        if retry_at.is_some_and(|time| time.take_if(|time| *time <= self.now).is_some()) {
+            self.progress.needs_turn = true;
+            self.unblock(false);
+        }
+        if self.expires_at().is_some_and(|time| time <= self.now) {
+            self.expire();
+        }
+    }
+
+    pub(super) fn end_due_timers(&mut self) {
+        let mut due: Vec<_> = self.timers().filter(|(due, _)| *due <= self.now).collect();
+        due.sort_unstable();
+        for (_, id) in due {
+            self.done(id, Ok(no_value()));
+        }
+    }
+
+    /// Requests the next turn and sets the timer, if they are needed.
+    pub(super) fn schedule(&mut self) {
+        if self.progress.run == 0 && *self.safeguards == Safeguards::default() {
+            self.call.outputs.deletes = true;
+            return;
+        }
+        let is_free = !self.progress.is_in_turn && self.safeguards.blocked.is_empty();
+        if is_free && mem::take(&mut self.progress.needs_turn) && self.progress.end.is_none() {
+            self.request_turn();
+        }
+
+        let retry_at = self.progress.stuck.as_ref().and_then(|stuck| stuck.retry_at);
+        let timers = self.timers().map(|(due, _)| due);
+        let wake_at = timers.chain(retry_at).chain(self.expires_at()).min();
+        if mem::replace(&mut self.progress.wake_at, wake_at) == wake_at {
+            return;
+        }
+
+        let name = "wake".into();
+        let note = self.call.writer.unwrap_or_default().into();
+        // A time beyond the end of the clock never comes.
+        self.call.emit(|_| match wake_at.and_then(|time| time.checked_mul(MILLISECOND)) {
+            Some(due) => {
+                Ok(Output::SetTimer { name, due, period: 0, note, message: Control::Wake.into_message() })
+            }
+            None => Ok(Output::CancelTimer(name)),
+        });
+    }
+
+    fn request_turn(&mut self) {
+        let length = self.journal.len();
+        let from = match self.progress.turn_length as usize {
+            _ if length <= WHOLE_BYTES => 0,
+            seen if length - seen <= NEW_BYTES => seen,
+            _ => length,
+        };
+        self.progress.turn += 1;
+        self.progress.turn_length = length as u64;
+        self.progress.is_in_turn = true;
+
+        let turn = encoded(&Turn {
+            run: self.progress.run,
+            turn: self.progress.turn,
+            from: from as u64,
+            entries: Encoded(self.journal[from..].into()),
+            batch: self.within_outputs(BATCH_MAX),
+            places: self.within_outputs(IN_FLIGHT_MAX).saturating_sub(self.in_flight()),
+            bytes_max: self.call.limits.message_bytes_max,
+            is_format_2: self.is_format_2(),
+            lacks_room: self.safeguards.lacks_room,
+        });
+        self.call.emit_numbered(|_| Ok(Output::Effect(TURN.into(), turn)));
+    }
+
+    /// There are none while a limit holds back the result of an operation that was in time.
+    fn timers(&self) -> impl Iterator<Item = (u64, u32)> {
+        self.progress.open.iter().filter_map(|(id, open)| match open {
+            Open::Timer(due) if self.safeguards.succeeded.is_empty() => Some((*due, *id)),
+            _ => None,
+        })
+    }
+
+    fn expires_at(&self) -> Option<u64> {
+        self.rules.retention.expiry(self.progress, self.safeguards)
+    }
+}

@@ -1,0 +1,33 @@
+//! Accepts signals.
+
+use super::{Keeper, room::Share};
+use crate::actors::{Encoded, Failure, workflows::journal::Entry};
+
+/// What a signal and its wait add to the journal.
+const SIGNAL_BYTES: usize = 48;
+
+impl Keeper<'_, '_> {
+    pub(super) fn signal(&mut self, signal: Encoded) -> Result<(), Failure> {
+        if self.progress.end.is_some() {
+            return Err(Failure::WorkflowEnded);
+        }
+        self.progress.signal_bytes += (signal.len() + SIGNAL_BYTES) as u64;
+        let has_room = !self.progress.is_full && self.has_room(signal.len(), Share::Operations);
+        if !has_room || self.progress.signal_bytes > self.bytes_of(Share::Signals) {
+            return Err(Failure::TooManySignals);
+        }
+
+        // After an outage, the actor's timer may wait behind thousands of others.
+        self.end_due_timers();
+
+        // Code that has found no signal may be about to return. Nothing depends on that yet, so it finds this one.
+        match self.safeguards.drain.take_if(|drain| drain.ended_at.is_some()) {
+            Some(drain) => {
+                self.feed(&Entry::LateSignal(drain.id, signal));
+                self.outdate_turn();
+            }
+            None => self.feed(&Entry::Signal(signal)),
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,120 @@
+//! The future of one operation.
+
+use super::{
+    Workflow, WorkflowContext, WorkflowError,
+    messages::Command,
+    replay::{LoadedWorkflow, Ticket},
+};
+use crate::actors::{
+    Encoded,
+    value::{Loss, decode_whole},
+};
+use serde::{Serialize, de::DeserializeOwned};
+use std::{
+    any::type_name,
+    fmt,
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll},
+};
+
+/// Makes an operation's value from its bytes in the journal.
+pub(super) type Convert<T> = fn(Encoded, &LoadedWorkflow) -> T;
+
+/// A value of another type makes the workflow stuck, so that a rollback can resume it.
+pub(super) fn decoded<T: Serialize + DeserializeOwned>(value: Encoded, workflow: &LoadedWorkflow) -> T {
+    let may_drop_fields = workflow.origin.deployed > workflow.version;
+    match decode_whole(&value) {
+        Ok((_, Some(Loss { field, .. }))) if !may_drop_fields => panic!(
+            "a value in the journal has the field `{field}`, which this binary does not know: give it a serde alias \
+             if it was renamed, or raise the version of `Actors` to drop it"
+        ),
+        Ok((value, _)) => value,
+        Err(error) => panic!("a value in the journal has another type: {error}"),
+    }
+}
+
+/// A durable operation that has started. Dropping it ends a sleep, a wait, or the retries of a step.
+#[must_use = "only awaiting an operation shows whether it has failed, and dropping a step gives it up"]
+pub struct Pending<T> {
+    workflow: Arc<LoadedWorkflow>,
+    id: u32,
+    has_completed: bool,
+    convert: Convert<T>,
+}
+
+impl<T> Pending<T> {
+    pub(super) fn start(
+        workflow: &Arc<LoadedWorkflow>,
+        ticket: &Ticket,
+        command: Command,
+        convert: Convert<T>,
+    ) -> Self {
+        workflow.lock().start(ticket, command, type_name::<T>());
+        Self { workflow: workflow.clone(), id: ticket.id, has_completed: false, convert }
+    }
+
+    /// Ties an [undo action](WorkflowContext::undo) to this step, message or child. If the workflow fails, the action
+    /// runs if the operation may have taken effect, even if the code has dropped it.
+    ///
+    /// The action receives the operation's value. That is `None` for a step that was given up or dropped without a
+    /// result, which may or may not have reached its receiver. The action does not run if the operation never began, if
+    /// an actor has failed or replied with `Err`, or if a child has failed. A `send` has no reply, and counts as a success.
+    ///
+    /// ```
+    /// # use vsr_actor::actors::{prelude::*, workflows::*};
+    /// # async fn charge(_: u64, _: Attempt) -> Result<(), EffectError> { Ok(()) }
+    /// # async fn refund(_: u64, _: Attempt) -> Result<(), EffectError> { Ok(()) }
+    /// # async fn pay<W: Workflow>(cx: WorkflowContext<W>, cents: u64) -> Result<(), WorkflowError> {
+    /// cx.step_with("charge", cents, charge).undo(&cx, move |cx, _| cx.step_with("refund", cents, refund)).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Panics
+    /// Inside an undo action.
+    pub fn undo<W: Workflow, U, F>(
+        self,
+        cx: &WorkflowContext<W>,
+        action: impl FnOnce(WorkflowContext<W>, Option<T>) -> F + Clone + Send + 'static,
+    ) -> Self
+    where
+        T: 'static,
+        F: Future<Output = Result<U, WorkflowError>> + Send + 'static,
+    {
+        let convert = self.convert;
+        cx.register(Some(self.id), move |cx, value| {
+            let value = value.map(|value| convert(value, cx.workflow()));
+            action(cx, value)
+        });
+        self
+    }
+}
+
+impl<T> Future for Pending<T> {
+    type Output = Result<T, WorkflowError>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        assert!(!self.has_completed, "an operation was polled after it had completed");
+        let Some(outcome) = self.workflow.lock_for_code().poll(self.id, context.waker()) else {
+            return Poll::Pending;
+        };
+
+        self.has_completed = true;
+        Poll::Ready(outcome.map(|value| (self.convert)(value, &self.workflow)))
+    }
+}
+
+impl<T> Drop for Pending<T> {
+    fn drop(&mut self) {
+        if !self.has_completed {
+            self.workflow.lock().abandon(self.id);
+        }
+    }
+}
+
+impl<T> fmt::Debug for Pending<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Pending").field(&self.id).finish()
+    }
+}

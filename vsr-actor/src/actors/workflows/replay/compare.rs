@@ -1,0 +1,128 @@
+//! Compares what the code does with what the journal has recorded.
+
+use super::{
+    history::Signature,
+    operations::{Operations, Start},
+};
+use crate::actors::workflows::journal::{Details, Kind, Label};
+use std::collections::{BTreeMap, BTreeSet};
+
+const ADVICE: &str = "roll back, and guard the change with `cx.version()`. If the code has not changed, it is not \
+    deterministic";
+
+/// The messages that the code now sends with other values, each with the hash that the journal has.
+///
+/// A deploy may change a message. But the same is seen if operations were inserted or reordered, so the old values must
+/// not turn up in another place.
+#[derive(Default)]
+pub(super) struct ChangedMessages(Vec<(u32, Option<u64>)>);
+
+/// Matches an entry with the next operation that the code has created. `details` is `None` in format 1.
+pub(super) fn issue(
+    operations: &mut Operations,
+    recorded: &Label,
+    details: Option<Details>,
+    changed: &mut ChangedMessages,
+) -> Result<(), String> {
+    let id = recorded.id;
+    let differs = |how: String| format!("operation {id} was `{recorded}`, but the code now {how}: {ADVICE}");
+    let start = operations.starts.pop_front().ok_or_else(|| differs("does nothing".into()))?;
+    if start.label != *recorded {
+        return Err(differs(format!("does `{}`", start.label)));
+    }
+    if let Some(operation) = operations.open.get_mut(&id) {
+        operation.is_issued = true;
+    }
+
+    let Some(details) = details else { return Ok(()) };
+    compare_details(&start, &details).map_err(|how| differs(how.into()))?;
+    if let Some(record) = operations.history.get_mut(&id) {
+        record.number = details.number;
+    }
+    if recorded.kind.is_message() && start.details.hash != details.hash {
+        changed.0.push((id, details.hash));
+    }
+    Ok(())
+}
+
+fn compare_details(start: &Start, recorded: &Details) -> Result<(), &'static str> {
+    let own = &start.details;
+    if own.random_numbers != recorded.random_numbers {
+        return Err("calls `cx.random()` more or less often before it, which changes the later numbers");
+    }
+
+    match (start.rehash, &recorded.input) {
+        (Some(rehash), Some(input)) if own.hash == recorded.hash || own.hash == rehash(input) => Ok(()),
+        (None, None) if own.number == recorded.number => Ok(()),
+        (None, None) => {
+            Err("gives it another key, because an undo action was added or removed before its own")
+        }
+        _ => Err("gives it another input"),
+    }
+}
+
+impl ChangedMessages {
+    /// Fails if going on would repeat a message, or act on the reply to another one.
+    pub(super) fn check(&self, operations: &Operations) -> Result<(), String> {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+
+        // The outcomes that each message has in the journal, and those that the code has received for it.
+        let mut messages = BTreeMap::<_, (Vec<_>, Vec<_>)>::new();
+        for (id, hash) in &self.0 {
+            let record = &operations.history[id];
+            let outcome = record.outcome.as_ref().map(|outcome| outcome.as_deref().ok());
+            let sent = Signature { hash: *hash, ..record.signature.clone() };
+            messages.entry((record.is_undo, sent)).or_default().0.push(outcome);
+            messages.entry((record.is_undo, record.signature.clone())).or_default().1.push(outcome);
+        }
+
+        for record in operations.starts.iter().filter_map(|start| operations.history.get(&start.label.id)) {
+            let signature = &record.signature;
+            if messages
+                .get(&(record.is_undo, signature.clone()))
+                .is_some_and(|(sent, known)| sent.len() > known.len())
+            {
+                return Err(format!(
+                    "{signature} would repeat a message that was sent in the place of another: {ADVICE}"
+                ));
+            }
+        }
+
+        let moved = messages.iter().find(|(_, (sent, known))| !sent.is_empty() && !known.is_empty());
+        let is_reordered = messages.values().all(|(sent, known)| sent.len() == known.len());
+        let is_harmless = messages.values().all(|(sent, known)| sent == known);
+        match moved {
+            Some(((_, signature), _)) if !is_harmless && (is_reordered || operations.is_undoing()) => {
+                Err(format!("the messages of {signature} now come in another order: {ADVICE}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns what a replay that matches its journal still cannot prove.
+    pub(super) fn warnings(&self, operations: &Operations) -> BTreeSet<String> {
+        let mut warnings = BTreeSet::new();
+        if operations.is_format_1 {
+            warnings.insert(
+                "its journal has format 1, so its messages, inputs and keys cannot be compared".into(),
+            );
+        }
+        for (id, _) in &self.0 {
+            let signature = &operations.history[id].signature;
+            warnings.insert(format!(
+                "{signature} was sent with another message than the code now has: check that the later operations and \
+                 the undo actions fit the old one"
+            ));
+        }
+        for ((_, signature), count) in &operations.counts {
+            if *count > 1 && signature.kind == Kind::Step && signature.hash.is_none() {
+                warnings.insert(format!(
+                    "{signature} repeats, and only its order tells one from another: use `step_with`"
+                ));
+            }
+        }
+        warnings
+    }
+}

@@ -1,0 +1,141 @@
+//! Turns what the code has started and stopped into the next decision.
+
+use super::{
+    Replay,
+    operations::{Operations, Start},
+};
+use crate::actors::{
+    Failure,
+    limits::at_most,
+    workflows::{
+        WorkflowError,
+        journal::{Kind, Outcome},
+        messages::{Command, Decision, Leftovers, Turn},
+    },
+};
+
+/// The bytes that a command adds to a decision beside its value and its name.
+const COMMAND_BYTES: u64 = 128;
+
+/// How the function ends in a trial in which all new operations are refused.
+#[derive(PartialEq)]
+struct Reaction {
+    /// `None` if it waits for an earlier operation.
+    returned: Option<Outcome>,
+    refusals: u32,
+}
+
+impl Replay {
+    /// Returns the next of the starts and stops that the journal lacks. They stay here until it has them.
+    pub(in crate::actors::workflows) fn decision(&self, turn: &Turn) -> Decision {
+        let Some(operations) = self.started.as_ref().map(|(workflow, _)| workflow.lock()) else {
+            return Decision::default();
+        };
+
+        let mut decision = Decision::default();
+        add_starts(&mut decision, &operations, turn);
+        add_stops(&mut decision, &operations, turn);
+        if operations.is_format_1 {
+            return decision;
+        }
+
+        decision.seen = self.length() as u64;
+        if decision.ends() {
+            decision.leftovers = self.leftovers(&operations);
+        }
+        let is_running = operations.returned.is_none();
+        let is_cancelled = operations.is_cancelled && !matches!(operations.returned, Some(Ok(_)));
+        drop(operations);
+        decision.accepts_refusal =
+            is_cancelled || turn.lacks_room && is_running && self.handles_full_journal();
+        decision
+    }
+
+    fn leftovers(&self, operations: &Operations) -> Leftovers {
+        let is_unread = |arrival| {
+            operations.signals.contains_key(arrival)
+                || operations.assigned_signals.values().any(|other| other == arrival)
+        };
+        let signals_read =
+            self.signals.iter().rposition(|arrival| !is_unread(arrival)).map_or(0, |last| last + 1);
+        let signals_skipped = (0..signals_read).filter(|index| is_unread(&self.signals[*index])).collect();
+
+        let has_succeeded = matches!(operations.returned, Some(Ok(_)));
+        let unawaited =
+            operations.history.values().filter(|record| has_succeeded && record.first_polled_at.is_none());
+        let refused: Vec<_> = unawaited
+            .filter_map(|record| match &record.outcome {
+                Some(Err(WorkflowError::Refused(failure))) => {
+                    Some(format!("{}: {failure}", record.signature))
+                }
+                _ => None,
+            })
+            .collect();
+        let refused = refused.first().map(|first| format!("{first} ({} in all)", refused.len()));
+        Leftovers { signals_read, signals_skipped, refused }
+    }
+
+    /// Returns whether the code winds down on purpose when the journal is full. Other code would take the limit for a
+    /// failure of its business, so it never sees the error.
+    fn handles_full_journal(&self) -> bool {
+        let Some(reaction) = self.reaction_to(WorkflowError::JournalFull) else { return false };
+        let text = WorkflowError::JournalFull.to_string();
+        let quotes_it = |error: String| error.contains("JournalFull") || error.contains(&text);
+        match &reaction.returned {
+            Some(Ok(_)) if reaction.refusals <= 1 => true,
+            Some(Err(error)) if quotes_it(error.to_string()) => false,
+            // Code that looks for this variant treats other errors differently, even one with the same text.
+            _ => [text.into(), Failure::Panicked.into()]
+                .into_iter()
+                .all(|other| self.reaction_to(other).as_ref() != Some(&reaction)),
+        }
+    }
+
+    fn reaction_to(&self, error: WorkflowError) -> Option<Reaction> {
+        let mut trial = Self::trial(&self.origin, u64::MAX);
+        let copy = trial.play_all().ok()?;
+        crate::util::panics::caught(|| trial.refuse_all(&copy, error)).ok()?.ok()?;
+
+        let operations = copy.lock();
+        Some(Reaction { returned: operations.returned.clone(), refusals: operations.refusals })
+    }
+}
+
+fn add_starts(decision: &mut Decision, operations: &Operations, turn: &Turn) {
+    let mut places = 0..turn.places;
+    let mut bytes = 0;
+    for Start { label, command, details, .. } in &operations.starts {
+        let needs_place = label.kind.has_effect() && (label.kind != Kind::Child || operations.is_format_1);
+        if needs_place && places.next().is_none() {
+            // The others follow once an operation in flight has ended.
+            return;
+        }
+
+        let size = match command {
+            Command::Send(_, value) | Command::End(Ok(value)) => value.len(),
+            _ => details.input.as_ref().filter(|_| !operations.is_format_1).map_or(0, |input| input.len()),
+        } as u64;
+        let fits = at_most("message_bytes_max", size, turn.bytes_max);
+        bytes +=
+            COMMAND_BYTES + 2 * label.name.len() as u64 + if fits.is_ok() { size } else { COMMAND_BYTES };
+        decision.has_more = decision.starts.len() as u64 == turn.batch
+            || bytes > turn.bytes_max && !decision.starts.is_empty();
+        if decision.has_more {
+            return;
+        }
+
+        if !operations.is_format_1 && fits.is_ok() && *details != Default::default() {
+            decision.details.push((label.id, details.clone()));
+        }
+        decision.starts.push((label.clone(), fits.map_or_else(Command::Refused, |()| command.clone())));
+    }
+}
+
+fn add_stops(decision: &mut Decision, operations: &Operations, turn: &Turn) {
+    let is_issued = |id: &u32| operations.open.get(id).is_some_and(|operation| operation.is_issued);
+    let mut stops = operations.stops.iter().copied().filter(is_issued);
+    decision.stops = stops.by_ref().take(turn.batch as usize).collect();
+
+    let stops_a_start = decision.starts.iter().any(|(label, _)| operations.stops.contains(&label.id));
+    decision.has_more |= stops.next().is_some() || stops_a_start;
+}

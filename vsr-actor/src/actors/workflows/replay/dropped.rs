@@ -1,0 +1,312 @@
+//! Finds the undo actions of dropped branches.
+//!
+//! `try_join!` and `select!` drop a branch whose operation may still succeed. The `cx.undo` behind it then never runs.
+//! So a workflow that has failed is replayed once more, as a trial, up to a moment at which that branch still waited.
+//! The branch gets its outcome there, and the actions that it registers are collected. A trial starts no operation.
+
+use super::{
+    Replay,
+    history::{Moment, Record, Signature},
+    operations::{LoadedWorkflow, Operations},
+    undo::UndoAction,
+};
+use crate::{actors::workflows::journal::Outcome, util::panics::caught};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    task::{Context, Waker},
+    thread,
+};
+
+#[derive(Default)]
+pub(super) struct Findings {
+    pub(super) actions: Vec<MissedAction>,
+    /// A dropped operation behind which the code commits.
+    pub(super) missed_commit: Option<Signature>,
+}
+
+pub(super) struct MissedAction {
+    pub(super) action: UndoAction,
+    /// The operation that was dropped.
+    pub(super) operation: Signature,
+    /// The first moment at which the trial and the real run differ.
+    since: Moment,
+    /// Whether the real run has done nothing since then that could stand in for the action.
+    pub(super) is_certain: bool,
+    /// Whether the step has no result. The trial has made one up, so the action must not run.
+    pub(super) is_unknown: bool,
+    /// Whether the function has gone on after that moment.
+    has_gone_on: bool,
+}
+
+/// Dropped operations with their numbers.
+type Dropped = Vec<(u32, Record)>;
+
+/// # Panics
+/// If a trial does not match the journal, because the code is not deterministic.
+pub(super) fn search(workflow: &Arc<LoadedWorkflow>) -> Findings {
+    let dropped = workflow.lock().dropped_with_effect();
+    let mut search = Search { workflow, findings: Findings::default() };
+    let (polled, unpolled): (Dropped, Dropped) =
+        dropped.into_iter().partition(|(_, record)| record.first_polled_at.is_some());
+    search.complete_behind_failures(&unpolled);
+
+    let (never_waited, waited): (Dropped, Dropped) =
+        polled.into_iter().partition(|(_, record)| record.first_polled_at == record.dropped_at);
+    for (id, record) in never_waited {
+        search.complete_at_first_poll(id, &record);
+    }
+
+    // A stream is not polled while the body of its loop waits, so the moment before the drop may be too late.
+    let unheard = search.complete_at(waited, |record| record.dropped_at.map(|moment| moment - 1));
+    search.complete_at(unheard, |record| record.first_polled_at);
+    search.findings
+}
+
+impl Operations {
+    fn dropped_with_effect(&self) -> Dropped {
+        let is_missed = |record: &Record| {
+            record.dropped_at.is_some()
+                && (record.has_succeeded() || record.is_unknown() && !self.has_action_before(record))
+                && !record.has_tied_action
+        };
+        let records = self
+            .history
+            .range(self.committed_before..)
+            .filter(|(_, record)| !self.is_format_1 && is_missed(record));
+        records.map(|(id, record)| (*id, record.clone())).collect()
+    }
+
+    /// Returns whether an action was registered just before an operation, beside one for the operation before that.
+    fn has_action_before(&self, record: &Record) -> bool {
+        let before = self
+            .undo_actions
+            .iter()
+            .filter(|action| action.registered_at == record.created_at && action.code.tied_to.is_none());
+        let needs_one = |id| self.history.get(&id).is_some_and(|earlier| !earlier.has_tied_action);
+        before.enumerate().any(|(index, action)| index > 0 || !action.follows.is_some_and(needs_one))
+    }
+}
+
+/// Returns the outcome with which a trial goes on.
+fn success(record: &Record) -> Option<Outcome> {
+    if record.has_succeeded() { record.outcome.clone() } else { (record.stand_in)().map(Ok) }
+}
+
+struct Search<'a> {
+    workflow: &'a Arc<LoadedWorkflow>,
+    findings: Findings,
+}
+
+impl Search<'_> {
+    /// Gives each operation its outcome at a moment. Returns those that the code did not await then.
+    fn complete_at(&mut self, dropped: Dropped, moment_of: fn(&Record) -> Option<Moment>) -> Dropped {
+        let mut by_moment = BTreeMap::<_, Dropped>::new();
+        for (id, record) in dropped {
+            by_moment.entry(moment_of(&record).unwrap_or_default()).or_default().push((id, record));
+        }
+
+        let mut unheard = Vec::new();
+        for (moment, mut left) in by_moment {
+            // One outcome can end the other branches, which then need a trial of their own.
+            while !left.is_empty() && self.complete_in_one_trial(moment, &mut left) {}
+            unheard.append(&mut left);
+        }
+        unheard
+    }
+
+    /// Removes the operations whose outcomes the code takes, and returns whether there were any.
+    fn complete_in_one_trial(&mut self, moment: Moment, dropped: &mut Dropped) -> bool {
+        let mut trial = Replay::trial(&self.workflow.origin, moment);
+        let copy = trial.play_all().unwrap_or_else(|reason| panic!("{reason}"));
+        let before = dropped.len();
+        dropped.retain(|(id, record)| {
+            let known_actions = copy.lock().undo_actions.len();
+            let is_taken = success(record).is_some_and(|outcome| trial.offer(*id, outcome));
+            self.collect(&copy, known_actions, (*id, record), moment + 1);
+            !is_taken
+        });
+        self.inherit(trial, &copy);
+        dropped.len() < before
+    }
+
+    /// For code that starts several operations and awaits them in turn, so that a failure keeps it from the later ones.
+    fn complete_behind_failures(&mut self, unpolled: &Dropped) {
+        let moments: BTreeSet<_> = unpolled.iter().filter_map(|(_, record)| record.dropped_at).collect();
+        let history = self.workflow.lock().history.clone();
+        for moment in moments {
+            let mut failed = history
+                .iter()
+                .filter(|(_, record)| record.taken_at == Some(moment) && !record.has_succeeded());
+            let Some(first) = failed.next() else { continue };
+            let later = history
+                .iter()
+                .filter(|(_, record)| record.dropped_at == Some(moment) && record.created_at < moment);
+
+            let mut trial = Replay::trial(&self.workflow.origin, moment - 1);
+            let copy = trial.play_all().unwrap_or_else(|reason| panic!("{reason}"));
+            let found_before = self.findings.actions.len();
+            for (id, record) in [first].into_iter().chain(later) {
+                let known_actions = copy.lock().undo_actions.len();
+                // Unless each operation has an action of its own, none can be told apart from those of the failed ones.
+                if !success(record).is_some_and(|outcome| trial.offer(*id, outcome))
+                    || copy.lock().undo_actions.len() <= known_actions
+                {
+                    break;
+                }
+                if unpolled.iter().any(|(missed, _)| missed == id) {
+                    self.collect(&copy, known_actions, (*id, record), moment);
+                }
+            }
+
+            // The path to these actions was made up.
+            for missed in &mut self.findings.actions[found_before..] {
+                missed.is_certain = false;
+            }
+            self.inherit(trial, &copy);
+        }
+    }
+
+    /// For a branch that was dropped in the poll that began it, because another one failed at once.
+    fn complete_at_first_poll(&mut self, id: u32, record: &Record) {
+        let moment = record.dropped_at.unwrap_or_default();
+        let mut trial = Replay::trial(&self.workflow.origin, moment);
+        trial.planted = success(record).map(|outcome| (id, outcome));
+        let Some(Ok(copy)) = trial.planted.is_some().then(|| trial.play_all()) else { return };
+
+        let known_actions = copy.lock().actions_before_planted;
+        self.collect(&copy, known_actions, (id, record), moment);
+        self.inherit(trial, &copy);
+    }
+
+    /// Takes the actions that the trial has registered behind its first `known_actions`.
+    fn collect(
+        &mut self,
+        copy: &Arc<LoadedWorkflow>,
+        known_actions: usize,
+        (id, record): (u32, &Record),
+        since: Moment,
+    ) {
+        let mut operations = copy.lock();
+        if operations.committed_before > id {
+            self.findings.missed_commit.get_or_insert(record.signature.clone());
+        }
+        let known_actions = known_actions.min(operations.undo_actions.len());
+        let actions = operations.undo_actions.split_off(known_actions);
+        let next = operations
+            .history
+            .range(id + 1..)
+            .map(|(_, next)| next)
+            .find(|next| next.created_at == operations.moment);
+        let next = next.map(|next| next.signature.clone());
+        drop(operations);
+
+        // A tied action belongs to an operation that only the trial has.
+        for mut action in actions.into_iter().filter(|action| action.code.tied_to.is_none()) {
+            action.first_operation = first_operation(copy, &mut action);
+            // So may one that precedes a message to its own receiver.
+            let is_for = |operation: &Signature| {
+                operation.kind.is_message()
+                    && action.first_operation.as_ref().is_some_and(|first| first.name == operation.name)
+            };
+            let may_be_for_next = next.as_ref().is_some_and(is_for) && !is_for(&record.signature);
+            self.add(action, (id, record), since, may_be_for_next);
+        }
+    }
+
+    fn add(
+        &mut self,
+        mut action: UndoAction,
+        (id, record): (u32, &Record),
+        since: Moment,
+        is_doubtful: bool,
+    ) {
+        let real = self.workflow.lock();
+        let has_acted = real
+            .history
+            .range(id + 1..)
+            .any(|(_, later)| later.created_at >= since && later.outcome.is_some());
+        let has_registered = real.undo_actions.iter().any(|later| later.registered_at >= since);
+
+        action.index = real.undo_actions.len() + self.findings.actions.len();
+        self.findings.actions.push(MissedAction {
+            action,
+            operation: record.signature.clone(),
+            since,
+            is_certain: !(is_doubtful || has_acted || has_registered || record.is_unknown()),
+            is_unknown: record.is_unknown(),
+            has_gone_on: real.moment > since,
+        });
+    }
+
+    fn inherit(&self, trial: Replay, copy: &LoadedWorkflow) {
+        drop(trial);
+        _ = copy.heir.set(self.workflow.clone());
+    }
+}
+
+/// Starts an action in a trial, to see what it does.
+fn first_operation(copy: &Arc<LoadedWorkflow>, action: &mut UndoAction) -> Option<Signature> {
+    let first_id = copy.lock().next_id;
+    copy.lock().poller = Some(thread::current().id());
+    _ = caught(|| {
+        (action.code.run)(copy.clone(), None).as_mut().poll(&mut Context::from_waker(Waker::noop()))
+    });
+    copy.lock().history.range(first_id..).next().map(|(_, record)| record.signature.clone())
+}
+
+/// Returns the missed actions whose work the real run has not done, either in its function or in its own `actions`.
+pub(super) fn without_substitute(
+    workflow: &LoadedWorkflow,
+    mut missed: Vec<MissedAction>,
+    actions: &[UndoAction],
+) -> Vec<MissedAction> {
+    if missed.is_empty() {
+        return missed;
+    }
+
+    let history = workflow.lock().history.clone();
+    let mut operations: Vec<_> =
+        history.values().filter(|record| !record.is_undo && record.has_succeeded()).collect();
+    let mut actions: Vec<_> = actions.iter().collect();
+    // Each substitute counts for one missed action.
+    missed.retain(|missed| {
+        let is_same_operation = |record: &&Record| {
+            record.created_at >= missed.since
+                && missed.action.first_operation.as_ref() == Some(&record.signature)
+        };
+        let is_same_action = |action: &&UndoAction| {
+            missed.is_replaced_by(action, action.follows.and_then(|id| history.get(&id)))
+        };
+        !remove_first(&mut operations, is_same_operation) && !remove_first(&mut actions, is_same_action)
+    });
+    missed
+}
+
+fn remove_first<T>(items: &mut Vec<T>, is_chosen: impl Fn(&T) -> bool) -> bool {
+    items.iter().position(is_chosen).map(|index| items.remove(index)).is_some()
+}
+
+impl MissedAction {
+    /// `cause` is the step, message or child behind which the real run has registered `action`.
+    fn is_replaced_by(&self, action: &UndoAction, cause: Option<&Record>) -> bool {
+        let is_alike = action.code.tied_to.is_none() && action.first_operation == self.action.first_operation;
+        if !is_alike || action.registered_at < self.since {
+            return false;
+        }
+
+        let has_values = action.first_operation.as_ref().is_some_and(|first| first.hash.is_some());
+        let is_same_work = has_values || action.code.closure == self.action.code.closure;
+        match cause.filter(|cause| cause.has_succeeded()) {
+            // It follows the timeout itself.
+            None => action.registered_at == self.since,
+            // Behind an equal operation or in a parallel branch, it has work of its own to undo.
+            Some(cause) => {
+                let has_won_race = action.registered_at == self.since && self.has_gone_on;
+                is_same_work
+                    && cause.signature != self.operation
+                    && (cause.created_at >= self.since || has_won_race)
+            }
+        }
+    }
+}

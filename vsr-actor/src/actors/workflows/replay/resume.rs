@@ -1,0 +1,100 @@
+//! Lets a retried undo action continue where it has failed.
+//!
+//! The action's code runs again from its start. Each of its operations is matched with one of the earlier run, whose
+//! key it takes. If repeating that one would double its work, it returns the earlier outcome instead.
+
+use super::history::{Record, Signature};
+use crate::actors::workflows::journal::Kind;
+
+#[derive(Default)]
+pub(super) struct EarlierRun {
+    operations: Vec<Earlier>,
+    /// What `cx.now()` has returned, and how often the current run has called it.
+    times: Vec<u64>,
+    pub(super) times_read: usize,
+    /// How many random numbers the current run has drawn.
+    pub(super) random_numbers: u64,
+}
+
+struct Earlier {
+    record: Record,
+    /// Whether its outcome stands.
+    is_kept: bool,
+    is_claimed: bool,
+}
+
+/// Whether an operation has done work that another run would double.
+fn is_final(record: &Record) -> bool {
+    record.has_succeeded() && !record.is_repeatable
+}
+
+/// Whether a retry must arrive at the same values for an operation.
+fn is_binding(record: &Record) -> bool {
+    is_final(record) || record.signature.kind == Kind::Step && record.signature.hash.is_some()
+}
+
+impl EarlierRun {
+    /// Returns what the next retry must know, after a run that has created these operations.
+    pub(super) fn followed_by(mut self, records: &[Record]) -> Self {
+        let last_binding = records.iter().rposition(is_binding);
+        self.times.truncate(last_binding.map_or(0, |index| records[index].times_read));
+
+        // The steps before it may have supplied its values, so their results stay too. But if no operation has failed,
+        // only other results can make the action succeed.
+        let last_failure = records.iter().rposition(|record| !record.has_succeeded());
+        let fixed = last_failure.and(last_binding).unwrap_or(0);
+        // The code has got over an earlier failure with other work, such as a voucher in the place of a refund.
+        let fallback = records[..last_failure.unwrap_or(0)].iter().rfind(|record| record.has_succeeded());
+        let is_handled =
+            |failed: &Record| fallback.is_some_and(|fallback| fallback.created_at > failed.created_at);
+
+        let latest = records.iter().enumerate().map(|(index, record)| Earlier {
+            is_kept: if record.has_succeeded() {
+                index < fixed || is_final(record)
+            } else {
+                is_handled(record)
+            },
+            is_claimed: false,
+            record: record.clone(),
+        });
+        // This run may have failed before it reached all that an earlier one did.
+        let not_reached = self.operations.into_iter().filter(|earlier| !earlier.is_claimed);
+        Self { operations: latest.chain(not_reached).collect(), times: self.times, ..Self::default() }
+    }
+
+    /// Returns the time for `cx.now()`.
+    pub(super) fn time(&mut self, now: u64) -> u64 {
+        if self.times_read == self.times.len() {
+            self.times.push(now);
+        }
+        self.times_read += 1;
+        self.times[self.times_read - 1]
+    }
+
+    /// Returns the operation that a new one repeats, and whether its outcome stands.
+    pub(super) fn claim(&mut self, signature: &Signature) -> Option<(Record, bool)> {
+        let is_equal = |earlier: &Earlier| !earlier.is_claimed && earlier.record.signature == *signature;
+        let index = self.operations.iter().position(is_equal).or_else(|| self.in_place_of(signature))?;
+        let earlier = &mut self.operations[index];
+        earlier.is_claimed = true;
+        Some((earlier.record.clone(), earlier.is_kept))
+    }
+
+    /// Finds an operation that had other values. Its place identifies it only until a failure is tried again, because
+    /// the code may take another path from there.
+    fn in_place_of(&self, signature: &Signature) -> Option<usize> {
+        let index = self.operations.iter().position(|earlier| !earlier.is_claimed)?;
+        let is_on_same_path =
+            self.operations[..index].iter().all(|earlier| earlier.is_kept || earlier.record.has_succeeded());
+        let other = &self.operations[index].record.signature;
+        (is_on_same_path && other.has_name_of(signature) && other.hash.is_some() == signature.hash.is_some())
+            .then_some(index)
+    }
+
+    /// Returns a step that may run only once, and that a retry would run again.
+    pub(super) fn risky_step(&self) -> Option<&Signature> {
+        let mut repeated =
+            self.operations.iter().filter(|earlier| !earlier.is_kept).map(|earlier| &earlier.record);
+        repeated.find(|record| record.is_unknown() && !record.is_repeatable).map(|record| &record.signature)
+    }
+}

@@ -1,0 +1,275 @@
+//! The end of a workflow: its output, or its undo actions and its error.
+
+use super::{
+    dropped::{self, MissedAction},
+    history::{Moment, Record, Signature},
+    operations::{Boxed, LoadedWorkflow, Operations},
+    resume::EarlierRun,
+};
+use crate::actors::{
+    Encoded, Failure,
+    workflows::{
+        Pending, WorkflowError,
+        journal::{Kind, Outcome},
+        messages::{Command, Control},
+    },
+};
+use std::{any::TypeId, future::poll_fn, mem, sync::Arc, task::Poll};
+
+/// What the function has returned. The inner error means that its output cannot be stored.
+pub(super) type Returned = Result<Result<Encoded, Failure>, WorkflowError>;
+
+/// Starts an action. One that is tied to an operation receives its value, if that is known. It returns whether its
+/// own value is an `Err`, if that is a `Result`.
+type ActionCode =
+    Box<dyn FnMut(Arc<LoadedWorkflow>, Option<Encoded>) -> Boxed<Result<Option<bool>, WorkflowError>> + Send>;
+
+/// An undo action as the application has written it.
+pub(in crate::actors::workflows) struct UndoCode {
+    pub(in crate::actors::workflows) run: ActionCode,
+    /// Identifies its place in the source.
+    pub(in crate::actors::workflows) closure: TypeId,
+    /// The name of the Rust type of its value.
+    pub(in crate::actors::workflows) value_type: &'static str,
+    pub(in crate::actors::workflows) tied_to: Option<u32>,
+}
+
+pub(in crate::actors::workflows) struct UndoAction {
+    pub(super) code: UndoCode,
+    /// Part of the keys of its steps.
+    pub(super) index: usize,
+    pub(super) registered_at: Moment,
+    /// The operation that it undoes, or else the one that the code had just awaited.
+    pub(super) follows: Option<u32>,
+    /// Its first step or message, once it has run.
+    pub(super) first_operation: Option<Signature>,
+    earlier_run: EarlierRun,
+    failure: Option<WorkflowError>,
+}
+
+impl Operations {
+    pub(in crate::actors::workflows) fn register(&mut self, code: UndoCode) {
+        if let Some(record) = code.tied_to.and_then(|id| self.history.get_mut(&id)) {
+            record.has_tied_action = true;
+        }
+        self.undo_actions.push(UndoAction {
+            index: self.undo_actions.len(),
+            registered_at: self.moment,
+            follows: code.tied_to.or(self.last_taken),
+            first_operation: None,
+            earlier_run: EarlierRun::default(),
+            failure: None,
+            code,
+        });
+    }
+
+    /// Returns whether an action must run, which a tied one need not if its operation has had no effect.
+    fn needs(&self, action: &UndoAction) -> bool {
+        let Some(record) = action.code.tied_to.and_then(|id| self.history.get(&id)) else { return true };
+        // In format 1, a step that has run can end with other errors too.
+        record.has_succeeded()
+            || record.is_unknown()
+            || record.signature.kind == Kind::Step && self.is_format_1
+    }
+
+    /// Tells the completed children whose work these actions may undo, so that no later parent relies on it.
+    fn mark_children(&mut self, actions: &[UndoAction], run: u64) {
+        // An action behind an earlier operation is that operation's.
+        let has_own_work =
+            |action: &UndoAction| action.follows.is_some_and(|id| self.history.contains_key(&id));
+        let may_undo = |child: &Record| {
+            actions.iter().any(|action| {
+                action.code.tied_to.is_none()
+                    && (action.registered_at >= child.created_at || !has_own_work(action))
+            })
+        };
+        let records = self.history.range(self.committed_before..).map(|(_, record)| record);
+        let undone = records.filter(|record| {
+            record.child.is_some()
+                && !record.is_undo
+                && record.has_succeeded()
+                && (record.has_tied_action || may_undo(record))
+        });
+        let children: Vec<_> = undone.filter_map(|record| record.child.clone()).collect();
+        for child in children {
+            self.note(Kind::Notice, Command::Send(child, Control::Undone { by: run }.into_message()));
+        }
+    }
+}
+
+/// Ends the workflow, after its undo actions if the function has failed.
+pub(super) async fn finish(workflow: &Arc<LoadedWorkflow>, returned: Returned) {
+    let error = match returned {
+        Ok(Err(failure)) if workflow.seed.is_none() => failure.into(),
+        Ok(output) => {
+            workflow.lock().send_withheld(u32::MAX);
+            let command = output.map_or_else(Command::Refused, |output| Command::End(Ok(output)));
+            end(workflow, command).await.expect_err("an accepted end has no outcome")
+        }
+        Err(error) => error.shortened(),
+    };
+
+    let committed_before = workflow.lock().committed_before;
+    workflow.lock().stop_children();
+    workflow.lock().send_withheld(committed_before);
+    idle(workflow).await;
+    // Boxed, so that the future of a workflow that succeeds stays small.
+    Box::pin(Undoing { workflow, error: &error }.undo_all()).await;
+    _ = end(workflow, Command::End(Err(error))).await;
+}
+
+/// The end completes only if an operator retries the workflow, or if format 1 refuses its value.
+fn end(workflow: &Arc<LoadedWorkflow>, command: Command) -> Pending<()> {
+    let ticket = workflow.lock().prepare(Signature::unnamed(Kind::End));
+    Pending::start(workflow, &ticket, command, |_, _| ())
+}
+
+/// Waits until no step, call or child is in flight.
+fn idle(workflow: &LoadedWorkflow) -> impl Future<Output = ()> {
+    poll_fn(|context| {
+        let mut operations = workflow.lock();
+        operations.idle_waker = (!operations.is_idle()).then(|| context.waker().clone());
+        if operations.idle_waker.is_some() { Poll::Pending } else { Poll::Ready(()) }
+    })
+}
+
+struct Undoing<'a> {
+    workflow: &'a Arc<LoadedWorkflow>,
+    /// The error of the function.
+    error: &'a WorkflowError,
+}
+
+impl Undoing<'_> {
+    async fn undo_all(self) {
+        let findings = dropped::search(self.workflow);
+        if let Some(operation) = findings.missed_commit {
+            self.ask_operator(format!(
+                "nothing is undone yet, because the code has dropped {operation}, which may have succeeded, and `commit` would \
+                 have followed. Retry the workflow to undo it anyway, or delete it to keep its work"
+            ))
+            .await;
+        }
+
+        let mut actions = mem::take(&mut self.workflow.lock().undo_actions);
+        let (certain, doubtful): (Vec<_>, Vec<_>) =
+            findings.actions.into_iter().partition(|missed| missed.is_certain);
+        actions.extend(certain.into_iter().map(|missed| missed.action));
+        actions.retain(|action| self.workflow.lock().needs(action));
+        self.run_until_done(&mut actions).await;
+
+        let left = dropped::without_substitute(self.workflow, doubtful, &actions);
+        let (unknown, left): (Vec<_>, Vec<_>) = left.into_iter().partition(|missed| missed.is_unknown);
+        if let Some(operation) = unknown.first().map(|missed| missed.operation.clone()) {
+            self.ask_operator(format!(
+                "the code has dropped {operation} without a result, so its undo action was never registered ({} in all). \
+                 Undo it by hand if it has reached its receiver, and then retry the workflow",
+                unknown.len()
+            ))
+            .await;
+        }
+        if let Some(MissedAction { operation, .. }) = left.first() {
+            self.ask_operator(format!(
+                "{operation} has succeeded after the code dropped it, so its undo action was never registered ({} in all). \
+                 Retry the workflow to run that, or delete it if the code has undone the work in another way",
+                left.len()
+            ))
+            .await;
+            self.run_until_done(&mut Vec::from_iter(left.into_iter().map(|missed| missed.action))).await;
+        }
+    }
+
+    /// Runs the actions, the last one first, and those that fail again after each retry by an operator.
+    async fn run_until_done(&self, actions: &mut [UndoAction]) {
+        if self.workflow.seed.is_some() {
+            self.workflow.lock().mark_children(actions, self.workflow.origin.run);
+        }
+        for action in actions.iter_mut().rev() {
+            self.run(action).await;
+        }
+
+        while let Some(failure) = actions.iter_mut().rev().find_map(|action| action.failure.clone()) {
+            let risky = actions
+                .iter()
+                .find_map(|action| action.failure.as_ref().and(action.earlier_run.risky_step()))
+                .cloned();
+            match risky {
+                Some(step) => {
+                    self.ask_operator(format!(
+                        "a retry runs {step} again, which may have reached its receiver: {failure}"
+                    ))
+                    .await
+                }
+                None => {
+                    _ = end(self.workflow, Command::AwaitOperator(self.undo_failed(failure.to_string())))
+                        .await
+                }
+            }
+
+            for action in actions.iter_mut().rev() {
+                if action.failure.is_some() {
+                    self.run(action).await;
+                }
+            }
+        }
+    }
+
+    async fn run(&self, action: &mut UndoAction) {
+        let (first_id, value) = self.begin(action);
+        let result = (action.code.run)(self.workflow.clone(), value).await;
+        idle(self.workflow).await;
+
+        let is_err = result.clone().unwrap_or_default();
+        action.failure = result.err();
+        let mut operations = self.workflow.lock();
+        if operations.is_format_1 {
+            return;
+        }
+        let records: Vec<_> =
+            operations.history.range(first_id..).map(|(_, record)| record.clone()).collect();
+        action.failure =
+            action.failure.take().or_else(|| overlooked_failure(&records, action.code.value_type, is_err));
+        action.first_operation = records.first().map(|record| record.signature.clone());
+        if let Some((_, earlier_run)) = &mut operations.undoing {
+            action.earlier_run = mem::take(earlier_run).followed_by(&records);
+        }
+    }
+
+    /// Returns the number of the action's first operation, and the value of the operation that it is tied to.
+    fn begin(&self, action: &mut UndoAction) -> (u32, Option<Encoded>) {
+        let mut operations = self.workflow.lock();
+        operations.undoing = Some((action.index, mem::take(&mut action.earlier_run)));
+        if operations.is_format_1 {
+            // A retry starts over, and so gives its steps the same keys.
+            operations.counts.clear();
+        }
+
+        let tied = action.code.tied_to.and_then(|id| operations.history.get(&id));
+        (operations.next_id, tied.and_then(|record| record.outcome.clone()).and_then(Outcome::ok))
+    }
+
+    async fn ask_operator(&self, question: String) {
+        _ = end(self.workflow, Command::AskOperator(self.undo_failed(question))).await;
+    }
+
+    fn undo_failed(&self, failure: String) -> WorkflowError {
+        WorkflowError::UndoFailed(format!("{failure}. It followed: {}", self.error)).shortened()
+    }
+}
+
+/// Finds the failure of an action that has returned `Ok`: its value is an actor's `Err` reply or holds one, or it has
+/// never awaited an operation that has failed.
+fn overlooked_failure(records: &[Record], value_type: &str, is_err: Option<bool>) -> Option<WorkflowError> {
+    records.iter().rev().find_map(|record| {
+        let is_in_value = is_err.unwrap_or(value_type.contains(record.value_type));
+        let is_unawaited = record.first_polled_at.is_none();
+        match (&record.outcome, record.refusal()) {
+            (_, Some(error)) if is_in_value || is_unawaited => {
+                Some(format!("{} has replied with the error {error}", record.signature).into())
+            }
+            (Some(Err(error)), _) if is_unawaited && record.signature.kind != Kind::Step => {
+                Some(error.clone())
+            }
+            _ => None,
+        }
+    })
+}

@@ -1,0 +1,212 @@
+//! The stored form of a workflow.
+
+use super::{
+    WorkflowError, WorkflowStatus,
+    journal::{MILLISECOND, Outcome},
+    messages::{Obstacle, Waiter},
+};
+use crate::{
+    TraceContext,
+    actors::{ActorId, Encoded, Position, state::record::as_bytes, value::append},
+    util::random::mix,
+};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
+use smol_str::SmolStr;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+use vsr_core::checksum;
+
+#[derive(Default)]
+pub(super) struct Stored {
+    pub(super) progress: Progress,
+    pub(super) safeguards: Safeguards,
+    /// After the end, it has only the start, the unread signals, and the latest entries without their values.
+    pub(super) journal: Vec<u8>,
+}
+
+/// Times are in milliseconds since the Unix epoch.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Progress {
+    /// See [`Waiter::run`]. It is 0 before the start.
+    pub(super) run: u64,
+    pub(super) version: u32,
+    pub(super) started_at: u64,
+    pub(super) input_fingerprint: u64,
+    /// The number of the last turn, and the length of the journal at its start.
+    pub(super) turn: u64,
+    pub(super) turn_length: u64,
+    pub(super) is_in_turn: bool,
+    pub(super) needs_turn: bool,
+    pub(super) is_cancelled: bool,
+    pub(super) is_full: bool,
+    pub(super) signal_bytes: u64,
+    /// The operations without an outcome.
+    pub(super) open: Vec<(u32, Open)>,
+    pub(super) parents: Vec<(ActorId, Waiter)>,
+    /// The time of the actor's only timer.
+    pub(super) wake_at: Option<u64>,
+    pub(super) stuck: Option<Stuck>,
+    pub(super) end: Option<(u64, Outcome)>,
+}
+
+/// What format 2 adds to the progress. A workflow of format 1 leaves all of it at the defaults.
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Safeguards {
+    /// The same as in the journal.
+    pub(super) seed: Option<u64>,
+    /// The trace of the start.
+    pub(super) trace: Option<TraceContext>,
+    pub(super) is_committed: bool,
+    pub(super) is_undoing: bool,
+    /// Whether the code has asked an operator to decide about a retry.
+    pub(super) has_question: bool,
+
+    /// A decision is outdated unless the code has seen this much of the journal.
+    pub(super) must_see: u64,
+    /// The bytes of the journal that only serve comparisons, and do not count towards its limits.
+    pub(super) uncounted_bytes: u64,
+    pub(super) lacks_room: bool,
+
+    /// The workflow takes no turn while an operation is blocked.
+    pub(super) blocked: BTreeMap<u32, Obstacle>,
+    /// The open steps that may have had an attempt under an earlier effect.
+    pub(super) repeats: BTreeSet<u32>,
+    /// Those of them that are known to have succeeded. No timeout or cancellation overtakes their results.
+    pub(super) succeeded: BTreeSet<u32>,
+
+    pub(super) drain: Option<Drain>,
+    pub(super) unread_signals: u64,
+
+    /// The run of the parent that has started it, and of one that has undone its work since.
+    pub(super) owner: Option<u64>,
+    pub(super) undone_by: Option<u64>,
+    /// The completed children of a child, whose work is undone with its own.
+    pub(super) children: Vec<ActorId>,
+
+    /// The end of a workflow of which only the key and the input's fingerprint are left.
+    pub(super) key_kept_since: Option<u64>,
+    /// How often an operator has freed a key from which seeds are made.
+    pub(super) deletions: u64,
+}
+
+/// The last wait for a signal with a timeout of zero, until the code has acted on its outcome.
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub(super) struct Drain {
+    pub(super) id: u32,
+    /// The length of the journal with its timeout.
+    pub(super) ended_at: Option<u64>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Open {
+    Timer(u64),
+    Call,
+    /// It has no effect while the workflow is stuck.
+    Step {
+        name: SmolStr,
+        number: u64,
+        effect: Option<Position>,
+        is_stopped: bool,
+    },
+    Child(ActorId),
+    Operator,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Stuck {
+    pub(super) since: u64,
+    pub(super) reason: String,
+    pub(super) retry_at: Option<u64>,
+}
+
+impl Progress {
+    pub(super) fn status(&self) -> Option<WorkflowStatus> {
+        Some(match &self.end {
+            _ if self.run == 0 => return None,
+            None if self.stuck.is_some() => WorkflowStatus::Stuck,
+            None => WorkflowStatus::Running,
+            Some(_) if !self.open.is_empty() => WorkflowStatus::UndoFailed,
+            Some((_, Ok(_))) => WorkflowStatus::Completed,
+            Some((_, Err(WorkflowError::Cancelled))) => WorkflowStatus::Cancelled,
+            Some((_, Err(_))) => WorkflowStatus::Failed,
+        })
+    }
+
+    /// Whether its code may run again.
+    pub(super) fn is_unfinished(&self) -> bool {
+        self.run != 0 && (self.end.is_none() || !self.open.is_empty())
+    }
+}
+
+/// How long the workflows of one type are kept after their end.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Retention {
+    pub(super) result: Duration,
+    pub(super) key: Duration,
+}
+
+impl Retention {
+    pub(in crate::actors) fn fingerprint(self) -> u32 {
+        let mut bytes = Vec::new();
+        append(&self, &mut bytes);
+        checksum(&bytes) as u32
+    }
+
+    /// Returns when the result or the remaining key is removed, unless that is never.
+    pub(super) fn expiry(self, progress: &Progress, safeguards: &Safeguards) -> Option<u64> {
+        let (ended_at, kept_for) = match (&progress.end, safeguards.key_kept_since) {
+            (Some(_), _) if progress.is_unfinished() => return None,
+            // Format 1 cannot store a key alone.
+            (Some((ended_at, _)), _) if safeguards.seed.is_none() => (*ended_at, self.result.max(self.key)),
+            (Some((ended_at, _)), _) => (*ended_at, self.result),
+            (None, ended_at) => (ended_at?, self.key),
+        };
+        let time = (ended_at + 1).checked_add(kept_for.as_millis().try_into().ok()?)?;
+        time.checked_mul(MILLISECOND).map(|_| time)
+    }
+}
+
+/// Returns a seed that follows from the type and the key of a workflow.
+pub(super) fn seed_of(workflow: &ActorId) -> u64 {
+    mix(checksum(workflow.type_name().as_bytes())) ^ checksum(workflow.key().as_bytes())
+}
+
+/// The journal comes first, so that a patch keeps it in place.
+impl Serialize for Stored {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        #[derive(Serialize)]
+        #[serde(transparent)]
+        struct Raw<'a>(#[serde(serialize_with = "as_bytes")] &'a [u8]);
+
+        let mut progress = Vec::with_capacity(128);
+        append(&self.progress, &mut progress);
+        let format: u8 = if self.safeguards == Safeguards::default() { 1 } else { 2 };
+        if format == 2 {
+            append(&self.safeguards, &mut progress);
+        }
+        (format, Raw(&self.journal), Raw(&progress)).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Stored {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let (format, journal, progress): (u8, Encoded, Encoded) = Deserialize::deserialize(deserializer)?;
+        if !matches!(format, 1 | 2) {
+            return Err(D::Error::custom(format!(
+                "the workflow has format {format}, but this binary reads 1 and 2"
+            )));
+        }
+
+        let config = bincode::config::standard();
+        let decoded = if format == 1 {
+            bincode::serde::decode_from_slice(&progress, config)
+                .map(|(progress, _)| (progress, Safeguards::default()))
+        } else {
+            bincode::serde::decode_from_slice(&progress, config).map(|(both, _)| both)
+        };
+        let (progress, safeguards) = decoded.map_err(D::Error::custom)?;
+        Ok(Self { progress, safeguards, journal: journal.to_vec() })
+    }
+}

@@ -1,0 +1,69 @@
+//! The point of no return, and the test that finds a missing one.
+
+use super::*;
+use std::{cell::Cell, rc::Rc};
+
+async fn order(input: u64, cx: Cx, world: World) -> Ended {
+    world.undo(&cx, "refund");
+    world.step(&cx, "ship", 1).await?;
+    cx.commit();
+    world.undo(&cx, "apologise");
+    world.step(&cx, "invoice", 1).await?;
+    if input == 0 { done() } else { Err("no address".into()) }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_commit_lifts_an_earlier_cancellation_and_refuses_a_later_one() {
+    let group = Group::start(order).await;
+    let flow = group.begin("key", 0).await;
+    sleep(SECOND / 2).await;
+    assert_eq!(flow.cancel().await, Ok(true));
+    sleep(SECOND).await;
+    assert_eq!(flow.cancel().await, Ok(false));
+
+    assert_eq!(ended(&flow).await, done());
+    assert!(flow.status().await.unwrap().unwrap().committed);
+    assert_eq!(group.operations("key").await, ["step ship", "cancellation", "commit", "step invoice"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_error_after_a_commit_runs_only_the_later_actions() {
+    let group = Group::start(order).await;
+    assert_eq!(group.result(1).await, Err("no address".into()));
+    assert_eq!(group.world.names(), ["ship", "invoice", "apologise"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancelled_parent_receives_the_result_of_its_committed_child() {
+    let group = Group::start(async |input, cx, world| match input {
+        0 => order(0, cx, world).await,
+        _ => cx.child("child", Flow(0)).await,
+    })
+    .await;
+    let parent = group.begin("parent", 1).await;
+    sleep(SECOND * 3 / 2).await;
+    assert_eq!(parent.cancel().await, Ok(true));
+    assert_eq!(ended(&parent).await, done());
+}
+
+#[test]
+#[should_panic = "with a cancellation at operation 0, `step ship`: shipped and refunded"]
+fn interrupting_each_operation_finds_a_missing_commit() {
+    let careless = async |_, cx: Cx| {
+        cx.undo(|cx| cx.step("refund", async |_| Ok(())));
+        cx.step("ship", async |_| Ok(())).await?;
+        cx.sleep(SECOND).await.and(done())
+    };
+    TestWorkflow::interrupt_each("key", Flow(0), careless, |test| {
+        let steps = Rc::new(Cell::new(0));
+        for name in ["ship", "refund"] {
+            let steps = steps.clone();
+            test.on_step(name, move |_| {
+                steps.set(steps.get() + 1);
+                Ok(())
+            });
+        }
+        test.advance(SECOND);
+        assert!(steps.get() == 1, "shipped and refunded");
+    });
+}

@@ -1,0 +1,108 @@
+//! The undo actions of operations that lose against a timeout.
+
+use super::*;
+
+/// Returns whether a charge of a second has ended within half of that.
+async fn is_charged_in_time(cx: &Cx, world: &World) -> bool {
+    tokio::select! { _ = world.step(cx, "charge", 1) => true, _ = cx.sleep(SECOND / 2) => false }
+}
+
+#[tokio::test(start_paused = true)]
+async fn code_that_undoes_a_dropped_step_itself_is_neither_doubled_nor_stopped() {
+    let group = Group::start(async |input, cx, world| {
+        if is_charged_in_time(&cx, &world).await || input == 0 {
+            world.undo(&cx, "refund");
+        } else {
+            world.step(&cx, "refund", 1).await?;
+        }
+        Err("sold out".into())
+    })
+    .await;
+    for input in 0..2 {
+        assert_eq!(group.result(input).await, Err("sold out".into()));
+    }
+    assert_eq!(group.world.names(), ["charge", "refund", "charge", "refund"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_operator_decides_if_the_code_has_done_something_else_or_would_have_committed() {
+    let group = Group::start(async |input, cx, world| {
+        if input == 1 {
+            world.undo(&cx, "refund");
+        }
+        if !is_charged_in_time(&cx, &world).await {
+            return world.step(&cx, "mail", 1).await.and(Err("too slow".into()));
+        }
+        // The action uses the function's context, and not its own.
+        cx.clone().undo({
+            let cx = cx.clone();
+            move |_| world.step(&cx, "refund", 1)
+        });
+        if input == 1 {
+            cx.commit();
+        }
+        done()
+    })
+    .await;
+
+    for (input, question) in
+        [(0, "its undo action was never registered"), (1, "`commit` would have followed")]
+    {
+        let flow = group.begin(&input.to_string(), input).await;
+        let error = ended(&flow).await.unwrap_err().to_string();
+        assert!(error.contains(question) && flow.status().await.unwrap().unwrap().needs_decision, "{error}");
+        assert_eq!(group.world.keys("refund").len() as u64, input);
+
+        group.system.retry_workflow("flow", &input.to_string()).await.unwrap();
+        assert_eq!(ended(&flow).await, Err("too slow".into()));
+        assert_eq!(group.world.keys("refund").len() as u64, input + 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_branch_is_undone_although_another_has_failed_in_its_first_poll() {
+    let group = Group::start(async |_, cx, world| {
+        let debit = async {
+            cx.call::<Counter>("debits", 1).await?;
+            world.undo(&cx, "credit");
+            done()
+        };
+        tokio::try_join!(debit, async { Ended::Err("invalid".into()) }).and(done())
+    })
+    .await;
+    assert_eq!(group.result(0).await, Err("invalid".into()));
+    assert_eq!(group.world.names(), ["credit"]);
+}
+
+#[test]
+fn a_tied_action_gets_the_value_and_skips_an_operation_that_never_began() {
+    let mut test = TestWorkflow::start("key", Flow(0), async |_, cx: Cx| {
+        for name in ["succeeds", "given up", "cancelled"] {
+            let charge = cx.step(name, async |_| Ok(0));
+            _ = charge.undo(&cx, |cx, receipt| cx.send::<Counter>(format!("{receipt:?}"), 1)).await;
+        }
+        Err(WorkflowError::Cancelled)
+    });
+    test.on_step("succeeds", |_| Ok(7)).cancel();
+    test.on_step::<u64>("given up", |_| Err("no answer".into()));
+    assert_eq!(test.operations()[3..], ["undo: send counter None", "undo: send counter Some(7)"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retry_repeats_a_call_that_has_changed_nothing_but_no_message_with_a_new_value() {
+    let group = Group::start(async |_, cx, _| {
+        cx.undo(async |cx: Cx| {
+            cx.call::<Probe>("refunds", vec![Note(cx.random())]).await?;
+            if cx.call::<Probe>("is open", vec![]).await? == 0 { Err("closed".into()) } else { Ok(()) }
+        });
+        Err("sold out".into())
+    })
+    .await;
+    let flow = group.begin("key", 0).await;
+    assert!(matches!(ended(&flow).await, Err(WorkflowError::UndoFailed(_))));
+
+    group.system.actor::<Probe>("is open").request(vec![Note(1)]).await.unwrap();
+    group.system.retry_workflow("flow", "key").await.unwrap();
+    assert_eq!(ended(&flow).await, Err("sold out".into()));
+    assert_eq!(group.system.notes("refunds").await.len(), 1);
+}

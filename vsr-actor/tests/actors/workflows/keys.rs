@@ -1,0 +1,116 @@
+//! The keys of steps and of workflows, and steps whose receivers have none.
+
+use super::*;
+
+async fn pay(cx: Cx, payees: [u8; 3]) -> Ended {
+    let mut keys = Vec::new();
+    for payee in payees {
+        keys.push((payee, cx.step_with("pay", payee, async |_, _| Ok(String::new())).await?));
+    }
+    keys.sort();
+    assert_ne!(keys[0], keys[1], "a second payment to one payee has a key of its own");
+    Ok(format!("{keys:?}"))
+}
+
+/// Two runs with the same start stand for the original group and a restored one.
+#[test]
+fn the_key_of_a_step_follows_its_input_and_not_its_place() {
+    let keys = |payees| {
+        let mut test = TestWorkflow::start("key", Flow(0), move |_, cx| pay(cx, payees));
+        test.on_step("pay", |attempt| Ok(attempt.key));
+        assert_eq!(test.warnings(), [""; 0]);
+        test.result().unwrap().unwrap()
+    };
+    assert_eq!(keys([1, 1, 2]), keys([2, 1, 1]));
+}
+
+#[test]
+fn another_input_makes_a_workflow_stuck() {
+    let mut test = TestWorkflow::start("key", Flow(0), |_, cx| pay(cx, [1, 1, 2]));
+    test.deploy(|_, cx| pay(cx, [2, 1, 1]));
+    assert!(test.timeline().info.stuck.unwrap().contains("now gives it another input"));
+    assert_eq!(test.timeline().entries[0].input.as_ref().unwrap().decode(), Ok(1));
+}
+
+#[derive(Serialize, Deserialize)]
+struct Invoice(u64);
+
+impl Workflow for Invoice {
+    const NAME: &str = "invoice";
+    const RETENTION: Duration = Duration::from_secs(60);
+    const KEY_RETENTION: Duration = HOUR;
+    const UNIQUE_KEYS: bool = true;
+    type Signal = ();
+    /// The key of its step.
+    type Output = String;
+}
+
+async fn invoices() -> (Cluster<Actors<Run<Invoice>>>, ActorSystem) {
+    let cluster = Cluster::builder(1, Actors::default).config(patient()).start().await.unwrap();
+    let code = Effects::new().workflow(|_: Invoice, cx| cx.step("charge", async |attempt| Ok(attempt.key)));
+    tokio::spawn(code.run_in(&cluster));
+    let system = ActorSystem::new(cluster.client());
+    (cluster, system)
+}
+
+async fn charge(system: &ActorSystem, key: &str) -> String {
+    let invoice = system.workflow(key);
+    assert_eq!(invoice.start(Invoice(1)).await, Ok(true));
+    invoice.result().await.unwrap().unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_key_stays_taken_after_its_result_has_expired() {
+    let (_cluster, system) = invoices().await;
+    // Kept keys fill the first page of the list.
+    for key in 0..300 {
+        charge(&system, &key.to_string()).await;
+    }
+    sleep(HOUR / 2).await;
+    let invoice = system.workflow("17");
+    assert_eq!(invoice.start(Invoice(1)).await, Ok(false));
+    assert_eq!(invoice.start(Invoice(2)).await, Err(Failure::WorkflowKeyReused.into()));
+    assert_eq!(invoice.status().await, Ok(None));
+
+    for key in 300..320 {
+        charge(&system, &key.to_string()).await;
+        assert_eq!(system.workflows("invoice", None).await.unwrap().len(), 1);
+        sleep(61 * SECOND).await;
+    }
+    sleep(HOUR).await;
+    assert_eq!(system.stats().await.unwrap().actors["invoice"], 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_unique_key_gives_the_same_step_keys_in_another_group_but_not_after_a_deletion() {
+    let (_lost_cluster, lost) = invoices().await;
+    let (_cluster, restored) = invoices().await;
+    let first = charge(&lost, "17").await;
+    assert_ne!(charge(&restored, "18").await, first);
+    assert_eq!(charge(&restored, "17").await, first);
+
+    restored.delete_workflow("invoice", "17").await.unwrap();
+    assert_ne!(charge(&restored, "17").await, first);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_step_runs_at_most_once_through_failovers_and_the_retry_of_its_undo_action() {
+    let mut group = Group::start(async |_, _, _| done()).await;
+    let effects = group.world.effects(async |_, cx, world| {
+        let wire = world.step(&cx, "wire", 1);
+        cx.undo(async move |cx: Cx| world.step(&cx, "wire", 1).await.and(Ended::Err("no mail".into())));
+        wire.await.and(done())
+    });
+    let effects = effects.step_config::<Flow>("wire", EffectConfig::new().at_most_once());
+    group.deploy(effects.clone());
+    let flow = group.begin("key", 0).await;
+    sleep(SECOND / 2).await;
+    group.deploy(effects);
+
+    for _ in 0..2 {
+        let error = ended(&flow).await.unwrap_err().to_string();
+        assert!(error.contains("its only attempt was cut off"), "{error}");
+        assert_eq!(group.world.names(), ["wire", "wire"]);
+        group.system.retry_workflow("flow", "key").await.unwrap();
+    }
+}
