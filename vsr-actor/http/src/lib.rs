@@ -33,10 +33,12 @@ mod problem;
 mod reads;
 mod request;
 mod route;
+mod shutdown;
 mod workflows;
 
 pub use access::Access;
 pub use problem::Problem;
+pub use shutdown::Shutdown;
 
 use access::Authorize;
 use axum::{

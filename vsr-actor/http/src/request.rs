@@ -141,6 +141,7 @@ pub(crate) struct Call {
     pub(crate) caller: String,
     pub(crate) values: Values,
     pub(crate) body: Bytes,
+    pub(crate) shutdown: Option<crate::Shutdown>,
 }
 
 impl Call {

@@ -117,8 +117,17 @@ impl Route {
         };
         let trace = access.headers.get("traceparent").and_then(|value| value.to_str().ok()?.parse().ok());
         let system = trace.map_or_else(|| shared.system.clone(), |trace| shared.system.with_trace(trace));
-        (self.answer)(Call { system, authorize: shared.authorize.clone(), access, caller, values, body })
-            .await
+        let shutdown = parts.extensions.remove();
+        (self.answer)(Call {
+            system,
+            authorize: shared.authorize.clone(),
+            access,
+            caller,
+            values,
+            body,
+            shutdown,
+        })
+        .await
     }
 }
 

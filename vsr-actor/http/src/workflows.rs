@@ -6,6 +6,7 @@ use crate::{
     events::{rfc3339, streams},
     request::{Call, IDEMPOTENCY_KEY, KEY, Kind, Parameter},
     route::{Answer, Route, json, ok},
+    shutdown,
 };
 use axum::http::StatusCode;
 use schemars::JsonSchema;
@@ -27,7 +28,8 @@ const MISSING: &str = "No workflow has this key.";
 
 #[derive(Serialize, JsonSchema)]
 struct Accepted {
-    /// False if the workflow was started before, or for a cancellation if it has ended or was cancelled before.
+    /// False if the workflow was started before, or for a cancellation if it has ended, has committed or was cancelled
+    /// before.
     changed: bool,
 }
 
@@ -38,6 +40,9 @@ struct WorkflowStatus {
     /// In RFC 3339.
     started_at: String,
     ended_at: Option<String>,
+    /// Present and true once it can no longer be cancelled.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    committed: bool,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -114,9 +119,13 @@ async fn signal<W: Workflow>(call: Call) -> Answer {
 
 async fn result<W: Workflow>(call: Call) -> Answer {
     let wait = Duration::from_secs(call.values.number(WAIT)? as u64);
-    if let Ok(result) = tokio::time::timeout(wait, call.system.workflow::<W>(call.key()).result()).await {
-        return ok(&result?.map_err(failed)?);
+    let workflow = call.system.workflow::<W>(call.key());
+    tokio::select! {
+        biased;
+        result = workflow.result() => return ok(&result?.map_err(failed)?),
+        _ = tokio::time::timeout(wait, shutdown::begun(call.shutdown.clone())) => {}
     }
+
     match info::<W>(&call).await? {
         WorkflowInfo { output: Some(output), .. } => {
             ok(&output.decode::<W::Output>().map_err(ActorError::from)?)
@@ -137,6 +146,7 @@ fn status_of(info: &WorkflowInfo) -> WorkflowStatus {
         status: info.status.to_string(),
         started_at: time(info.started_at),
         ended_at: info.ended_at.map(time),
+        committed: info.committed,
     }
 }
 

@@ -122,3 +122,20 @@ fn an_operator_finds_and_queries_orders() {
         assert!(!has_succeeded && output.contains(expected), "{line}: {output}");
     }
 }
+
+#[test]
+fn an_operator_is_told_which_orders_a_discard_fails_and_finds_their_unread_signals() {
+    let (shop, _server) = Shop::small();
+    shop.ok(&format!("actors send order a {START_DESK}"));
+    shop.runtime.block_on(shop.connect().hold_effects(Some("ship"))).unwrap();
+    for verdict in [true, false] {
+        shop.ok(&format!(r#"actors send order a {{"Signal":{verdict}}}"#));
+    }
+    shop.await_output("workflows show order a", "step ship pending");
+
+    let output = shop.ok("effects discard --type ship");
+    assert!(output.contains("run their undo actions (1 in all): order a."), "{output}");
+    shop.await_output("workflows list order --unread", "a failed");
+    shop.await_output("workflows show order a", "unread signal done 0s - false");
+    assert_eq!(shop.ok("workflows list order --committed --json"), "");
+}

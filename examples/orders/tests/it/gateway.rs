@@ -220,3 +220,20 @@ fn a_page_of_another_site_follows_events_through_nginx_and_resumes_them() {
         json!([["ada/1", 250], ["ada/2", 250]])
     );
 }
+
+#[test]
+fn a_stop_answers_a_long_poll() {
+    use std::io::{Read, Write};
+
+    let (shop, mut server) = Shop::small();
+    assert_eq!(status(&shop, "", "POST /order/start?key=17", &PEN.replace("pen", "desk")), 200);
+    let mut poll = TcpStream::connect(("127.0.0.1", shop.ports(0)[3])).unwrap();
+    poll.write_all(b"GET /order/result?key=17&wait=60 HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
+    // The server takes its connections in order.
+    assert_eq!(status(&shop, "", "GET /order/status?key=17", ""), 200);
+    server.stop();
+
+    let mut answer = String::new();
+    poll.read_to_string(&mut answer).unwrap();
+    assert!(answer.starts_with("HTTP/1.1 202"), "{answer}");
+}

@@ -145,7 +145,8 @@ enum DeadLettersAction {
     List(Format),
     /// Queues dead letters for delivery. One that fails again gets a new id.
     Retry(LetterIds),
-    /// Deletes dead letters permanently. Neither the sender nor the receiver is notified.
+    /// Deletes dead letters permanently. Neither the sender nor the receiver is notified. One for which a workflow waits
+    /// is delivered again instead.
     Discard(LetterIds),
 }
 
@@ -214,7 +215,8 @@ enum EffectsAction {
     ///
     /// Their actors receive the message that the effect's type has for a failure, if any.
     Discard(EffectIds),
-    /// Removes effects without a message to their actors, such as those of a type that no longer exists.
+    /// Removes effects without a message to their actors, such as those of a type that no longer exists. A workflow
+    /// that waits for one becomes stuck.
     Delete {
         /// The ids of effects. The command stops at the first one that does not exist.
         #[arg(value_name = "ID", value_parser = effect_id, required = true)]
@@ -274,7 +276,7 @@ fn each<I>(ids: Vec<I>, all: bool, request: fn(Option<I>) -> Request) -> Vec<Req
 /// Sends the requests in order, and prints all pages of their answers.
 pub(super) fn send(program: &Program, client: &AdminClient, requests: Vec<Request>) -> ExitCode {
     process::run(program, Level::WARN, async {
-        let mut last_note = None;
+        let mut notes = Vec::new();
         for request in requests {
             let mut page = Some(request);
             while let Some(request) = page.take() {
@@ -284,7 +286,7 @@ pub(super) fn send(program: &Program, client: &AdminClient, requests: Vec<Reques
                 })?;
                 let is_value = matches!(request, Request::Show { .. } | Request::Send(_) | Request::Query(_));
                 let output = if is_value { json::indented(&output) + "\n" } else { output };
-                last_note = note;
+                notes.extend(note.filter(|note| !notes.contains(note)));
                 page = match io::stdout().write_all(output.as_bytes()) {
                     Ok(()) => next,
                     // The reader, such as `head`, wants no more pages. Further changes are still made.
@@ -293,7 +295,7 @@ pub(super) fn send(program: &Program, client: &AdminClient, requests: Vec<Reques
                 };
             }
         }
-        if let Some(note) = last_note {
+        for note in notes {
             eprintln!("{note}");
         }
         Ok(())

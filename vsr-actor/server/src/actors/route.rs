@@ -15,7 +15,7 @@ use std::error::Error;
 use tokio::task::JoinSet;
 use vsr_actor::{
     ErrorChain,
-    actors::{ActorLimits, ActorSystem, DiskLimits, EffectStatus, Position, Stats},
+    actors::{ActorLimits, ActorSystem, DiskLimits, EffectStatus, PendingEffect, Position, Stats},
 };
 
 pub(super) const PATH: &str = "/actors";
@@ -129,7 +129,8 @@ pub(super) async fn answer(program: Program, group: Group, body: String) -> Resu
 }
 
 async fn execute(group: &Group, request: Request) -> Outcome {
-    const NO_LETTER: &str = "does not exist: see `dead-letters list`. One that fails again gets a new id";
+    const NO_LETTER: &str = "does not exist: see `dead-letters list`. One that fails again gets a new id, and \
+        one for which a workflow waits is delivered again instead of being discarded";
     const NOT_FAILED: &str = "does not exist or has not failed, or it was discarded: see `effects list`";
     const NOT_PENDING: &str = "has ended or does not exist: see `effects list`";
     let system = &group.system;
@@ -203,40 +204,48 @@ async fn execute(group: &Group, request: Request) -> Outcome {
         Request::ChangeEffects { name, discards, after, count } => {
             after.map_or_else(|| group.check_effect_type(&stats, &name), |_| Ok(()))?;
             let head = after.map_or(stats.position, |(_, head)| head);
-            let (ids, last) =
+            let (effects, last) =
                 change_page(system, &name, discards, (after.map(|(last, _)| last), head)).await?;
-            let (count, after) = (count + ids.len() as u64, last.map(|last| (last, head)));
+            let steps = workflows::discards::note(&stats, &effects).filter(|_| discards);
+            let (count, after) = (count + effects.len() as u64, last.map(|last| (last, head)));
             // A discard cannot be undone, so the operator needs to know what it has hit.
-            let output: String =
-                ids.iter().filter(|_| discards).map(|id| format!("discarded effect {id}\n")).collect();
+            let output: String = effects
+                .iter()
+                .filter(|_| discards)
+                .map(|effect| format!("discarded effect {}\n", effect.id))
+                .collect();
             if after.is_some() {
                 let next = Some(Request::ChangeEffects { name, discards, after, count });
-                return Ok(Answer { output, note: None, next });
+                return Ok(Answer { output, note: steps, next });
             }
             let warning =
                 "This includes effects that had not failed. An attempt in flight may still succeed.";
             let note = (discards && count > 0).then(|| warning.into()).or(held);
             let verb = if discards { "discarded" } else { "queued" };
-            (output + &changed(verb, "effect", None::<u64>, count, "")?, note)
+            (output + &changed(verb, "effect", None::<u64>, count, "")?, joined(steps, note))
         }
         Request::RetryEffects(id) => {
             (changed("queued", "effect", id, system.retry_effects(id).await?, NOT_FAILED)?, held)
         }
         Request::DiscardEffects(id) => {
-            (changed("discarded", "effect", id, system.discard_effects(id).await?, NOT_PENDING)?, held)
+            let steps = workflows::discards::before_discard(system, &stats, id).await?;
+            (
+                changed("discarded", "effect", id, system.discard_effects(id).await?, NOT_PENDING)?,
+                joined(steps, held),
+            )
         }
     };
     Ok(Answer { output, note, next: None })
 }
 
-/// Changes the effects of one type on the page behind `after`. Returns their ids, and the end of the page unless
+/// Changes the effects of one type on the page behind `after`. Returns them, and the end of the page unless
 /// it has reached `head`: a busy group always has another page.
 async fn change_page(
     system: &ActorSystem,
     name: &str,
     discards: bool,
     (after, head): (Option<Position>, Position),
-) -> Outcome<(Vec<Position>, Option<Position>)> {
+) -> Outcome<(Vec<PendingEffect>, Option<Position>)> {
     let page = if discards { system.effects(after).await? } else { system.failing_effects(after).await? };
     let chosen =
         page.iter().filter(|it| it.name() == name && it.status != EffectStatus::Discarded && it.id <= head);
@@ -251,7 +260,12 @@ async fn change_page(
     let results = chosen.map(|effect| change(effect.id)).collect::<JoinSet<_>>().join_all().await;
     let mut ids = results.into_iter().flatten().collect::<Result<Vec<_>, _>>()?;
     ids.sort_unstable();
-    Ok((ids, page.last().map(|it| it.id).filter(|last| *last < head)))
+    let changed = page.iter().filter(|effect| ids.binary_search(&effect.id).is_ok()).cloned().collect();
+    Ok((changed, page.last().map(|it| it.id).filter(|last| *last < head)))
+}
+
+fn joined(first: Option<String>, second: Option<String>) -> Option<String> {
+    first.into_iter().chain(second).reduce(|first, second| format!("{first} {second}"))
 }
 
 /// Describes a change. An id that matched nothing is an error.

@@ -1,7 +1,7 @@
 //! The connections of the gateway: their number, their timeouts and their end.
 
 use crate::tls::{Tls, refuse};
-use axum::{Router, http::StatusCode};
+use axum::{Extension, Router, http::StatusCode};
 use hyper::server::conn::http1;
 use hyper_util::{
     rt::{TokioIo, TokioTimer},
@@ -17,13 +17,13 @@ use tokio::{
 };
 use tokio_io_timeout::TimeoutWriter;
 use tracing::{debug, warn};
-use vsr_gateway::Problem;
+use vsr_gateway::{Problem, Shutdown};
 
 /// How long a connection may be idle, take for its headers, or leave an answer unread.
 const TIMEOUT: Duration = Duration::from_secs(30);
 const HEADER_BYTES_MAX: usize = 32 << 10;
 
-/// The time for requests in flight at a shutdown. Streams and long polls are cut off then.
+/// The time for requests in flight at a shutdown. Streams are cut off then.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How many connections beyond the limit are told so at once. Further ones wait to be accepted.
@@ -43,6 +43,7 @@ pub(super) async fn serve(
     places: usize,
     mut stop: Stop,
 ) {
+    let router = router.layer(Extension(Shutdown::new(stop.clone())));
     let (mut open, mut refused, mut is_failing) = (JoinSet::new(), JoinSet::new(), false);
     loop {
         let accepted = tokio::select! {

@@ -1,5 +1,6 @@
 //! The command `workflows`.
 
+pub(super) mod discards;
 pub(super) mod route;
 
 use super::{
@@ -18,10 +19,10 @@ use crate::{
 };
 use clap::{Args, Subcommand};
 use route::{Change, Filter, Request};
-use std::{path::PathBuf, process::ExitCode};
+use std::{collections::BTreeMap, path::PathBuf, process::ExitCode};
 use vsr_actor::{
     Backup,
-    actors::{Actor, ActorTypes, Actors, VisitActor},
+    actors::{Actor, ActorId, ActorTypes, Actors, VisitActor},
 };
 
 /// Lists, shows, cancels or retries workflows, or checks new code against a backup.
@@ -48,6 +49,12 @@ enum Action<S: Args> {
         /// Lists only the unfinished workflows that started under this version or an earlier one.
         #[arg(long, requires = "name")]
         version: Option<u32>,
+        /// Lists only the workflows that have passed their point of no return.
+        #[arg(long, requires = "name")]
+        committed: bool,
+        /// Lists only the workflows that have ended without reading all their signals.
+        #[arg(long, requires = "name")]
+        unread: bool,
         #[command(flatten)]
         format: Format,
     },
@@ -58,7 +65,7 @@ enum Action<S: Args> {
         #[command(flatten)]
         format: Format,
     },
-    /// Asks a workflow to stop and to undo its work. Steps in flight finish first.
+    /// Asks a workflow to stop and to undo its work. Steps that have begun finish first, unless they make it stuck.
     Cancel(One),
     /// Continues a stuck workflow now, or runs its failed undo actions again.
     Retry {
@@ -71,7 +78,7 @@ enum Action<S: Args> {
         /// Reads KEY as a JSON string, such as '"line\nbreak"'.
         #[arg(long)]
         quoted: bool,
-        /// Selects all workflows of the type that are stuck, or whose undo action has failed.
+        /// Selects all workflows of the type that are stuck, or whose undo action has failed, unless they need a decision.
         #[arg(long, conflicts_with = "key")]
         all: bool,
     },
@@ -122,9 +129,19 @@ pub(super) fn command<T: ActorTypes, const VERSION: u32, S: Layer + 'static>(
         let request = match action {
             Action::Check { file, own } => return check::<T, VERSION, S>(app, make.as_ref(), own, file),
             Action::List { name: None, format: Format { json }, .. } => Some(Request::Counts { json }),
-            Action::List { name: Some(name), status, version, format: Format { json } } => {
-                Some(Request::List { name, after: None, filter: Filter { status, version }, json })
-            }
+            Action::List {
+                name: Some(name),
+                status,
+                version,
+                committed,
+                unread,
+                format: Format { json },
+            } => Some(Request::List {
+                name,
+                after: None,
+                filter: Filter { status, version, committed, unread },
+                json,
+            }),
             Action::Show { workflow: One { name, key, quoted }, format: Format { json } } => {
                 unquoted(key, quoted).map(|key| Request::Show { name, key, json })
             }
@@ -162,6 +179,7 @@ fn check<T: ActorTypes, const VERSION: u32, S: Layer>(
                 json::harmless(reason)
             ));
         }
+        print_warnings(&check.warnings);
         if check.still_stuck > 0 {
             print(&format!("stuck already, and not resumed by this binary: {}\n", check.still_stuck));
         }
@@ -176,4 +194,22 @@ fn check<T: ActorTypes, const VERSION: u32, S: Layer>(
             .into()),
         }
     })
+}
+
+/// Prints each warning once, because the workflows of one type often share theirs.
+fn print_warnings(warnings: &[(ActorId, String)]) {
+    let mut keys = BTreeMap::<_, Vec<_>>::new();
+    for (workflow, warning) in warnings {
+        keys.entry((workflow.type_name(), warning)).or_default().push(workflow.key());
+    }
+
+    for ((name, warning), keys) in keys {
+        let others = if keys.len() > 1 { format!(" and {} more", keys.len() - 1) } else { String::new() };
+        eprintln!(
+            "warning: {} {}{others}: {}",
+            json::word(name),
+            json::word(keys[0]),
+            json::harmless(warning)
+        );
+    }
 }

@@ -52,6 +52,10 @@ pub(in crate::actors) struct Filter {
     /// Empty for any.
     pub(super) status: Vec<String>,
     pub(super) version: Option<u32>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) committed: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) unread: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -73,6 +77,8 @@ impl Filter {
         let is_unfinished = info.ended_at.is_none() || needs_retry(info);
         (self.status.is_empty() || self.status.contains(&info.status.to_string()))
             && self.version.is_none_or(|version| is_unfinished && info.version <= version)
+            && (info.committed || !self.committed)
+            && (info.unread_signals > 0 || !self.unread)
     }
 }
 
@@ -121,9 +127,9 @@ pub(in crate::actors) async fn answer(system: &ActorSystem, stats: &Stats, reque
             let timeline = system.workflow_timeline(&name, &key).await?.ok_or(Failure::NoWorkflow)?;
             let is_failing = timeline.entries.iter().any(|it| it.effect.is_some() && it.error.is_some());
             note = match (&change, timeline.info.status) {
-                (Change::Cancel, WorkflowStatus::Stuck) => {
-                    Some("It is stuck, and undoes its work once its code matches again.")
-                }
+                (Change::Cancel, WorkflowStatus::Stuck) => Some(
+                    "It was stuck. If its code does not match its journal, it undoes its work once that is fixed.",
+                ),
                 (Change::Cancel, _) if is_failing => Some(
                     "It waits for a step that is being retried. If that cannot succeed, `workflows show` has its effect for `effects discard`.",
                 ),
@@ -140,7 +146,10 @@ pub(in crate::actors) async fn answer(system: &ActorSystem, stats: &Stats, reque
                 Change::Delete => (system.delete_workflow(&name, &key).await.map(|()| true)?, "deleted"),
             };
             if !is_changed {
-                return Err("the workflow has ended, or was cancelled before: see `workflows show`".into());
+                return Err(
+                    "the workflow has ended, has committed, or was cancelled before: see `workflows show`"
+                        .into(),
+                );
             }
             (format!("{verb} {} {}\n", json::word(&name), json::word(&key)), None)
         }
@@ -150,13 +159,24 @@ pub(in crate::actors) async fn answer(system: &ActorSystem, stats: &Stats, reque
                 let (system, name, key) = (system.clone(), name.clone(), info.key.clone());
                 async move { system.retry_workflow(&name, &key).await }
             };
-            for retried in
-                page.iter().filter(|it| needs_retry(it)).map(retry).collect::<JoinSet<_>>().join_all().await
+            let skipped = page.iter().filter(|info| info.needs_decision);
+            let skipped: String = skipped
+                .map(|info| {
+                    format!("skipped {}: read its reason, and retry it by its key\n", json::word(&info.key))
+                })
+                .collect();
+            for retried in page
+                .iter()
+                .filter(|info| needs_retry(info) && !info.needs_decision)
+                .map(retry)
+                .collect::<JoinSet<_>>()
+                .join_all()
+                .await
             {
                 count += usize::from(retried?);
             }
             match page.pop() {
-                Some(last) => (String::new(), Some(Request::RetryAll { name, after: Some(last.key), count })),
+                Some(last) => (skipped, Some(Request::RetryAll { name, after: Some(last.key), count })),
                 None => (format!("retried {count} workflow{}\n", if count == 1 { "" } else { "s" }), None),
             }
         }
@@ -194,6 +214,8 @@ fn summary(name: &str, info: &WorkflowInfo, more: Vec<(&str, String)>) -> Row {
         ("started_at", json_time(Some(info.started_at))),
         ("ended_at", json_time(info.ended_at)),
         ("reason", or_null(reason(info))),
+        ("committed", info.committed.to_string()),
+        ("unread_signals", info.unread_signals.to_string()),
     ];
     let reason = reason(info).as_deref().map_or("-".into(), short);
     Row {
@@ -207,6 +229,7 @@ fn entry(it: &TimelineEntry) -> Row {
         (it.to_string(), it.value.as_ref().map(json::value), it.error.as_deref().map(json::string));
     let status = match it.ended_at {
         None => "pending",
+        Some(_) if it.is_dropped => "dropped",
         Some(_) if it.has_failed => "failed",
         Some(_) => "done",
     };
@@ -235,6 +258,7 @@ fn entry(it: &TimelineEntry) -> Row {
             ("value", or_null(value)),
             ("error", or_null(error)),
             ("effect", or_null(it.effect.map(|id| json::string(&id.to_string())))),
+            ("input", or_null(it.input.as_ref().map(json::value))),
         ]),
     }
 }
@@ -260,6 +284,8 @@ fn show(name: &str, Timeline { info, input, entries, .. }: &Timeline, as_json: b
         ("ended", info.ended_at.map(time)),
         ("input", input),
         ("output", output),
+        ("committed", info.committed.then(|| "yes".into())),
+        ("unread", (info.unread_signals > 0).then(|| format!("{} of its signals", info.unread_signals))),
     ];
     let facts: Vec<_> = facts.into_iter().filter_map(|(name, text)| Some(vec![name.into(), text?])).collect();
     let header =

@@ -1,0 +1,24 @@
+//! Tells the requests that wait that their server is about to stop.
+
+use tokio::sync::watch;
+
+/// Ends the long polls of a router with status 202 when its server stops, so that their callers ask another one. Add it
+/// with `router.layer(axum::Extension(shutdown))`.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Shutdown(watch::Receiver<bool>);
+
+impl Shutdown {
+    /// The stop begins when the value becomes `true`, or when its sender is dropped.
+    #[must_use]
+    pub fn new(is_stopping: watch::Receiver<bool>) -> Self {
+        Self(is_stopping)
+    }
+}
+
+pub(crate) async fn begun(shutdown: Option<Shutdown>) {
+    match shutdown {
+        Some(Shutdown(mut receiver)) => _ = receiver.wait_for(|is_stopping| *is_stopping).await,
+        None => std::future::pending().await,
+    }
+}
