@@ -1,0 +1,312 @@
+//! Runs some programs in a real group, in virtual time, under the troubles that a seed draws.
+
+use crate::{
+    bank::{Bank, Instruction, Ledger},
+    code::{Job, effects},
+    program::Program,
+};
+use std::{sync::Arc, time::Duration};
+use tokio::{
+    task::AbortHandle,
+    time::{Instant, sleep},
+};
+use vsr_actor::{
+    Config, FileLog, Handle, ReplicaBuilder, ReplicaId,
+    actors::{ActorLimits, inject::evict_workflows, prelude::*, workflows::*},
+    vsr_core::ClusterId,
+};
+use vsr_test_support::{Directory, Random};
+
+pub(crate) const PROGRAMS: usize = 8;
+pub(crate) const SECOND: Duration = Duration::from_secs(1);
+
+type Machine = Actors<(Ledger, Run<Job>)>;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Trouble {
+    Cancellation,
+    Signal,
+    Retry,
+    Eviction,
+    Outage,
+    Failover,
+    SmallLimits,
+    Hold,
+    /// An operator retries, discards or deletes an effect, or retries or discards the dead letters.
+    Command,
+    Deletion,
+    Deploy,
+    Restore,
+}
+
+/// What was done to one workflow.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Treatment {
+    pub(crate) cancelled_at: Option<Instant>,
+    pub(crate) signals: u64,
+    /// An operator has given up one of its steps.
+    pub(crate) has_lost_step: bool,
+    pub(crate) is_deleted: bool,
+    /// `workflows check` has said before a deploy that one of its messages would change.
+    pub(crate) was_warned_of: bool,
+    /// It has asked an operator to undo a step by hand.
+    pub(crate) has_asked_for_help: bool,
+}
+
+pub(crate) struct Group {
+    pub(crate) programs: Arc<[Program]>,
+    pub(crate) treatments: Vec<Treatment>,
+    pub(crate) troubles: Vec<(Trouble, Instant)>,
+    pub(crate) system: ActorSystem,
+    pub(crate) bank: Bank,
+    random: Random,
+    release: usize,
+    runner: AbortHandle,
+    cluster: Cluster<Machine>,
+    restored: Option<(Handle<Machine>, Directory)>,
+}
+
+fn config() -> Config {
+    let mut config = Config::default();
+    config.idle_heartbeat_interval = Some(100 * SECOND);
+    config
+}
+
+impl Group {
+    /// Returns the group once its troubles are over, and an operator has done all that it asks for.
+    pub(crate) async fn run(seed: u64) -> Self {
+        use Trouble::*;
+
+        let mut random = Random(seed);
+        let rare = [Retry, Eviction, Outage, Failover, SmallLimits, Hold, Command, Deletion, Deploy];
+        let mut troubles = vec![Cancellation, Signal];
+        troubles.extend(rare.into_iter().filter(|_| random.below(3) == 0));
+
+        let mut group = Self::start(random, if troubles.contains(&Failover) { 3 } else { 1 }).await;
+        for _ in 0..group.random.below(16) {
+            // Without a pause, a trouble meets the turns that the last one has caused.
+            let pause = group.random.pick(&[1, 3000, 3000]);
+            sleep(group.random.millis(pause)).await;
+            let trouble = group.random.pick(&troubles);
+            group.cause(trouble).await;
+        }
+        if !group.had(Deploy) && group.random.below(5) == 0 {
+            group.cause(Restore).await;
+        }
+        group.heal().await;
+        group
+    }
+
+    async fn start(mut random: Random, replicas: usize) -> Self {
+        evict_workflows(false);
+        let programs = (0..PROGRAMS).map(|_| Program::draw(&mut random)).collect();
+        let builder =
+            Cluster::builder(replicas, Machine::default).config(config()).seed(random.below(1 << 32));
+        let cluster = builder.start().await.unwrap();
+        let bank = Bank::default();
+        let runner = tokio::spawn(effects(&programs, 0, &bank).run_in(&cluster)).abort_handle();
+
+        let system = ActorSystem::new(cluster.client()).with_deadline(1000 * SECOND);
+        for index in 0..PROGRAMS {
+            system.workflow(index.to_string()).start(Job::Order(index)).await.unwrap();
+        }
+        let treatments = vec![Treatment::default(); PROGRAMS];
+        Self {
+            programs,
+            treatments,
+            troubles: Vec::new(),
+            system,
+            bank,
+            random,
+            release: 0,
+            runner,
+            cluster,
+            restored: None,
+        }
+    }
+
+    pub(crate) fn had(&self, trouble: Trouble) -> bool {
+        self.troubles.iter().any(|(caused, _)| *caused == trouble)
+    }
+
+    async fn cause(&mut self, trouble: Trouble) {
+        self.troubles.push((trouble, Instant::now()));
+        let index = self.random.below(PROGRAMS as u64) as usize;
+        let key = index.to_string();
+        let workflow = self.system.workflow::<Job>(&key);
+        let begins = self.random.below(3) > 0;
+        match trouble {
+            Trouble::Cancellation => self.cancel(index, begins).await,
+            Trouble::Signal => self.treatments[index].signals += u64::from(workflow.signal(()).await.is_ok()),
+            Trouble::Retry => self.retry(&key).await,
+            Trouble::Eviction => evict_workflows(begins),
+            Trouble::Outage => self.set_outage(begins).await,
+            Trouble::Failover => self.fail_over().await,
+            Trouble::SmallLimits => self.lower_limits().await,
+            Trouble::Hold if begins => self
+                .system
+                .hold_effects(self.random.pick(&[None, Some("charge"), Some("workflow-turn")]))
+                .await
+                .unwrap(),
+            Trouble::Hold => self.system.resume_effects().await.unwrap(),
+            Trouble::Command => self.command().await,
+            // Only one, because nothing is promised for it.
+            Trouble::Deletion => {
+                self.treatments[0].is_deleted |= self.system.delete_workflow(Job::NAME, "0").await.is_ok()
+            }
+            Trouble::Deploy => self.deploy().await,
+            Trouble::Restore => self.restore().await,
+        }
+    }
+
+    async fn cancel(&mut self, index: usize, is_customer: bool) {
+        let key = index.to_string();
+        let workflow = self.system.workflow::<Job>(&key);
+        let is_stuck = workflow.status().await.unwrap().is_some_and(|info| info.stuck.is_some());
+        let accepted = if is_customer {
+            workflow.cancel().await
+        } else {
+            self.system.cancel_workflow(Job::NAME, &key).await
+        };
+        if accepted == Ok(true) {
+            self.treatments[index].cancelled_at.get_or_insert(Instant::now());
+            self.treatments[index].has_lost_step |= is_stuck && !is_customer;
+        }
+    }
+
+    async fn retry(&mut self, key: &str) {
+        let Some(info) = self.system.workflow::<Job>(key).status().await.unwrap() else { return };
+        if info.error.is_some_and(|error| error.to_string().contains("by hand")) {
+            self.treatments[key.parse::<usize>().unwrap()].has_asked_for_help = true;
+        }
+        self.system.retry_workflow(Job::NAME, key).await.unwrap();
+    }
+
+    async fn set_outage(&self, is_closed: bool) {
+        self.bank.books().is_closed = is_closed;
+        for index in 0..PROGRAMS {
+            self.system
+                .actor::<Ledger>(index.to_string())
+                .request(Instruction::Freeze(is_closed))
+                .await
+                .unwrap()
+                .unwrap();
+        }
+    }
+
+    async fn lower_limits(&mut self) {
+        let mut limits = ActorLimits::default();
+        limits.state_bytes_max = self.random.pick(&[1500, 4000, 10_000]);
+        limits.message_bytes_max = self.random.pick(&[2000, 64_000]);
+        limits.outputs_max = self.random.pick(&[8, 4096]);
+        self.system.set_limits(limits).await.unwrap();
+    }
+
+    async fn command(&mut self) {
+        let effects = self.system.effects(None).await.unwrap();
+        let effect = effects.get(self.random.below(effects.len().max(1) as u64) as usize);
+        match (self.random.below(5), effect) {
+            (0, Some(effect)) => _ = self.system.retry_effects(Some(effect.id)).await.unwrap(),
+            (choice @ (1 | 2), Some(effect)) => {
+                if let Ok(index) = effect.actor.key()[..1].parse::<usize>() {
+                    self.treatments[index].has_lost_step = true;
+                }
+                match choice {
+                    1 => _ = self.system.discard_effects(Some(effect.id)).await.unwrap(),
+                    _ => _ = self.system.delete_effect(effect.id).await.unwrap(),
+                }
+            }
+            (3, _) => _ = self.system.retry_dead_letters(None).await.unwrap(),
+            _ => _ = self.system.discard_dead_letters(None).await.unwrap(),
+        }
+    }
+
+    fn effects(&self) -> Effects {
+        effects(&self.programs, self.release, &self.bank)
+    }
+
+    async fn fail_over(&mut self) {
+        self.runner.abort();
+        let primary = self.cluster.primary().await.unwrap();
+        self.cluster.crash(primary).await.unwrap();
+        self.cluster.restart(primary).await.unwrap();
+        self.runner = tokio::spawn(self.effects().run_in(&self.cluster)).abort_handle();
+        self.system.stats().await.unwrap();
+        sleep(SECOND).await;
+    }
+
+    /// Switches to the other release, whatever the check says.
+    async fn deploy(&mut self) {
+        self.runner.abort();
+        sleep(SECOND / 10).await;
+        self.release = 1 - self.release;
+
+        let effects = self.effects();
+        let check = self
+            .cluster
+            .client()
+            .read_linearizable(move |actors| effects.check_workflows(actors))
+            .await
+            .unwrap();
+        for (workflow, _) in check.warnings.iter().filter(|(_, text)| text.contains("another message")) {
+            self.treatments[workflow.key().parse::<usize>().unwrap()].was_warned_of = true;
+        }
+        self.runner = tokio::spawn(self.effects().run_in(&self.cluster)).abort_handle();
+    }
+
+    /// Loses the group some seconds after a backup.
+    async fn restore(&mut self) {
+        let directory = Directory::default();
+        let backup = directory.join("backup");
+        let primary = self.cluster.primary().await.unwrap();
+        self.cluster.handle(primary).unwrap().backup(&backup, |_| ()).await.unwrap();
+        sleep(self.random.millis(8000)).await;
+        self.runner.abort();
+
+        let id = ReplicaId(0);
+        let log = FileLog::new(directory.join("data"));
+        let mut config = config();
+        config.cluster = ClusterId(9);
+        log.force_from(backup, id, config.cluster, Machine::default()).await.unwrap();
+        let replica = ReplicaBuilder::new(id, [id], Machine::default())
+            .config(config)
+            .storage(log)
+            .start()
+            .await
+            .unwrap();
+        tokio::spawn(self.effects().run(replica.clone()));
+        self.system = ActorSystem::new(replica.client());
+        self.restored = Some((replica, directory));
+    }
+
+    async fn heal(&mut self) {
+        sleep(self.random.millis(20_000)).await;
+        self.system.set_limits(ActorLimits::default()).await.unwrap();
+        self.system.resume_effects().await.unwrap();
+        self.set_outage(false).await;
+
+        for round in 1..=16 {
+            self.system.retry_dead_letters(None).await.unwrap();
+            let mut unfinished = self.system.workflows(Job::NAME, None).await.unwrap();
+            unfinished.retain(|info| info.ended_at.is_none() || info.status == WorkflowStatus::UndoFailed);
+            if unfinished.is_empty() {
+                return;
+            }
+
+            if self.had(Trouble::Deploy) && round % 4 == 0 {
+                self.cause(Trouble::Deploy).await;
+            }
+            for info in unfinished.iter().filter(|info| info.status != WorkflowStatus::Running) {
+                self.retry(&info.key).await;
+            }
+            sleep(20 * SECOND).await;
+        }
+    }
+
+    pub(crate) async fn stop(self) {
+        if let Some((replica, _)) = &self.restored {
+            replica.shutdown().await.unwrap();
+        }
+        self.cluster.shutdown().await.unwrap();
+    }
+}

@@ -1,0 +1,174 @@
+//! Compares how a workflow has ended with what the bank and the ledger have seen.
+
+use crate::{
+    bank::{Booking, Ledger},
+    code::{Job, TOO_SLOW},
+    group::{Group, SECOND, Treatment, Trouble},
+    program::{Node, Payment, Program, Undo, Via},
+};
+use tokio::time::Instant;
+use vsr_actor::actors::workflows::{WorkflowError, WorkflowInfo, WorkflowStatus};
+
+/// The rule that a workflow has broken.
+type Verdict = Result<(), &'static str>;
+
+fn require(holds: bool, fault: &'static str) -> Verdict {
+    if holds { Ok(()) } else { Err(fault) }
+}
+
+pub(crate) struct Case<'a> {
+    group: &'a Group,
+    pub(crate) program: &'a Program,
+    pub(crate) treatment: &'a Treatment,
+    pub(crate) info: WorkflowInfo,
+    /// Those of the bank have their times.
+    pub(crate) bookings: Vec<(Booking, Option<Instant>)>,
+}
+
+impl<'a> Case<'a> {
+    /// Returns `None` for a workflow that an operator has deleted.
+    pub(crate) async fn of(group: &'a Group, index: usize) -> Option<Self> {
+        let key = index.to_string();
+        let treatment = Some(&group.treatments[index]).filter(|treatment| !treatment.is_deleted)?;
+        let info = group.system.workflow::<Job>(&key).status().await.unwrap().unwrap();
+        let (ledger, _) = group.system.actor::<Ledger>(&key).state().await.unwrap();
+
+        let books = group.bank.books();
+        let requests = books.requests.values().filter(|(order, ..)| *order == key);
+        let mut bookings: Vec<_> = requests.map(|(_, booking, time)| (*booking, Some(*time))).collect();
+        bookings.extend(ledger.bookings.into_iter().map(|booking| (booking, None)));
+        Some(Self { group, program: &group.programs[index], treatment, info, bookings })
+    }
+
+    pub(crate) fn judge(&self) -> Verdict {
+        let charges = self.bookings.iter().filter(|(booking, _)| !matches!(booking, Booking::Refund(_)));
+        let doubled =
+            if self.group.had(Trouble::Restore) { "charged twice after a restore" } else { "charged twice" };
+        charges.into_iter().try_for_each(|(booking, _)| require(self.count(*booking) == 1, doubled))?;
+
+        match self.info.status {
+            WorkflowStatus::Running => return Err("waits for nothing"),
+            // It may have taken a path of each release.
+            WorkflowStatus::Stuck if self.was_changed() => return Ok(()),
+            WorkflowStatus::Stuck | WorkflowStatus::UndoFailed => return Err("cannot be continued"),
+            _ if self.treatment.was_warned_of => {
+                return require(self.was_changed(), "warned of without a change");
+            }
+            _ => {}
+        }
+        self.check_ending()?;
+        self.check_cancellation()?;
+        self.check_payments()
+    }
+
+    fn count(&self, wanted: Booking) -> usize {
+        self.bookings.iter().filter(|(booking, _)| *booking == wanted).count()
+    }
+
+    fn was_changed(&self) -> bool {
+        self.group.had(Trouble::Deploy) && self.program.releases[0] != self.program.releases[1]
+    }
+
+    fn had_any(&self, troubles: &[Trouble]) -> bool {
+        troubles.iter().any(|trouble| self.group.had(*trouble))
+    }
+
+    fn check_ending(&self) -> Verdict {
+        use Trouble::*;
+
+        match &self.info.error {
+            Some(WorkflowError::Cancelled) => {
+                require(self.treatment.cancelled_at.is_some(), "cancelled by nobody")
+            }
+            Some(WorkflowError::JournalFull | WorkflowError::Refused(_)) if self.group.had(SmallLimits) => {
+                Err("failed because of a limit")
+            }
+            Some(WorkflowError::Failed(reason)) if reason == TOO_SLOW => {
+                let is_slow = |node: &&Node| matches!(node, Node::Timeout(payment, limit) if 2 * payment.seconds >= *limit);
+                let was_delayed = self.had_any(&[Failover, SmallLimits, Hold, Command, Deploy, Restore]);
+                require(
+                    was_delayed || self.program.leaves(0).iter().any(is_slow),
+                    "the later outcome has won",
+                )
+            }
+            Some(_) => Ok(()),
+            None => {
+                let read: u64 = self.info.output.as_ref().unwrap().decode().unwrap();
+                require(read + self.info.unread_signals == self.treatment.signals, "a signal is lost")?;
+                require(self.count(Booking::Tip) == usize::from(self.program.tips), "a message is lost")
+            }
+        }
+    }
+
+    fn check_cancellation(&self) -> Verdict {
+        // A new runner cannot know which steps have begun.
+        let is_uncertain =
+            self.had_any(&[Trouble::Failover, Trouble::Deploy, Trouble::Restore, Trouble::Command]);
+        let Some(cancelled_at) =
+            self.treatment.cancelled_at.filter(|_| !is_uncertain && !self.info.committed)
+        else {
+            return Ok(());
+        };
+        let steps =
+            self.program.leaves(0).into_iter().filter_map(Node::payment).filter(|payment| payment.is_step());
+        let last_charge = steps.filter_map(|payment| self.charged_at(payment)).max();
+        require(last_charge.is_none_or(|time| time <= cancelled_at), "a step began after the cancellation")
+    }
+
+    fn charged_at(&self, payment: Payment) -> Option<Instant> {
+        self.bookings.iter().find(|(booking, _)| *booking == Booking::Charge(payment.item))?.1
+    }
+
+    fn check_payments(&self) -> Verdict {
+        let is_shipped = self.count(Booking::Shipment) == 1;
+        let is_excused = self.treatment.has_lost_step || self.group.had(Trouble::Restore);
+        require(
+            !is_shipped || self.info.committed || self.info.error.is_none() || is_excused,
+            "shipped, but not paid for",
+        )?;
+
+        let releases = [0, usize::from(self.was_changed())].map(|release| self.program.leaves(release));
+        for leaves in &releases {
+            let committed =
+                leaves.iter().position(|node| **node == Node::Ship).filter(|_| self.info.committed);
+            for (index, node) in leaves.iter().enumerate() {
+                let Some(payment) = node.payment() else { continue };
+                let must_stand = self.info.error.is_none() || committed.is_some_and(|ship| index < ship);
+                self.check_payment(payment, must_stand, releases.iter().all(|leaves| leaves.contains(node)))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn check_payment(&self, payment: Payment, must_stand: bool, is_in_both_releases: bool) -> Verdict {
+        let charges = self.count(Booking::Charge(payment.item));
+        let refunds = self.count(Booking::Refund(payment.item));
+        require(charges == 1 || !must_stand || !is_in_both_releases, "a payment is lost")?;
+
+        let is_in_ledger = matches!(payment.via, Via::Call | Via::Send);
+        if self.group.had(Trouble::Restore) && !is_in_ledger {
+            // The lost group may have taken another path, which the restored one cannot know. Only keys are promised.
+            return require(refunds <= 1 || payment.via != Via::StepWith, "refunded twice after a restore");
+        }
+
+        require(refunds <= 1, "refunded twice")?;
+        require(refunds == 0 || !must_stand && (charges == 1 || !is_in_ledger), "refunded without a cause")?;
+        require(
+            must_stand || refunds >= charges || self.has_unknown_outcome(payment),
+            "charged, and not refunded",
+        )
+    }
+
+    /// The code cannot get behind a step whose answer never came, so that needs a tied action or an operator.
+    fn has_unknown_outcome(&self, payment: Payment) -> bool {
+        let Some(began) = self.charged_at(payment) else { return false };
+        let in_flight = began..=began + SECOND * (payment.seconds as u32 + 1);
+        let cuts_off = |(trouble, time): &(Trouble, Instant)| {
+            matches!(trouble, Trouble::Failover | Trouble::Deploy) && in_flight.contains(time)
+        };
+        let is_untied = payment.is_step() && matches!(payment.undo, Undo::After | Undo::AfterWithMail);
+        is_untied
+            && (self.treatment.has_lost_step
+                || self.treatment.has_asked_for_help && self.group.troubles.iter().any(cuts_off))
+    }
+}

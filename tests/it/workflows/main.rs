@@ -1,0 +1,75 @@
+//! Generates the code of workflows, runs it through failures, limits, deploys and commands, and asks the bank what has
+//! happened: each workflow must end with its work done once, or undone once.
+//!
+//! `VSR_SEED` sets the first seed, and `VSR_SEEDS` their number. Each seed has eight programs.
+
+mod bank;
+mod code;
+mod group;
+mod judge;
+mod program;
+
+use group::{Group, PROGRAMS};
+use judge::Case;
+use std::collections::BTreeMap;
+
+#[derive(Default)]
+struct Report {
+    /// How often each trouble and each status has occurred.
+    situations: BTreeMap<String, u64>,
+    /// The seeds that have broken each rule.
+    faults: BTreeMap<&'static str, Vec<u64>>,
+}
+
+fn variable(name: &str) -> Option<u64> {
+    std::env::var(name).ok().map(|value| value.parse().expect("it is a number"))
+}
+
+#[tokio::main(flavor = "current_thread", start_paused = true)]
+async fn run(seed: u64, report: &mut Report) {
+    let group = Group::run(seed).await;
+    let troubles: Vec<_> = group.troubles.iter().map(|(trouble, _)| format!("{trouble:?}")).collect();
+    let mut situations = troubles.clone();
+    for index in 0..PROGRAMS {
+        let Some(case) = Case::of(&group, index).await else { continue };
+        situations.push(case.info.status.to_string());
+        let Err(fault) = case.judge() else { continue };
+
+        let seeds = report.faults.entry(fault).or_default();
+        seeds.push(seed);
+        if seeds.len() == 1 {
+            println!("seed {seed}, order {index}: {fault}, after {troubles:?}");
+            describe(&group, &case).await;
+        }
+    }
+
+    for situation in situations {
+        *report.situations.entry(situation).or_default() += 1;
+    }
+    group.stop().await;
+}
+
+async fn describe(group: &Group, case: &Case<'_>) {
+    let bookings: Vec<_> = case.bookings.iter().map(|(booking, _)| booking).collect();
+    println!("{:?}\n{:?}\n{:?}\n{bookings:?}", case.program, case.treatment, case.info);
+    for entry in group.system.workflow_timeline("job", &case.info.key).await.unwrap().unwrap().entries {
+        let [began, ended] = [Some(entry.started_at), entry.ended_at]
+            .map(|time| Some((time? - case.info.started_at) / 1_000_000));
+        println!("  {began:?} to {ended:?} ms: {entry} {}", entry.error.as_deref().unwrap_or_default());
+    }
+}
+
+#[test]
+fn generated_programs_do_their_work_once_or_undo_it_once() {
+    let seeds = variable("VSR_SEEDS").unwrap_or(100);
+    let mut report = Report::default();
+    for seed in (variable("VSR_SEED").unwrap_or(0)..).take(seeds as usize) {
+        run(seed, &mut report);
+    }
+
+    println!("{} programs: {:?}", seeds * PROGRAMS as u64, report.situations);
+    assert!(report.faults.is_empty(), "{:?}", report.faults);
+    for situation in ["completed", "failed", "cancelled", "Failover", "SmallLimits", "Deploy", "Restore"] {
+        assert!(seeds < 100 || report.situations.contains_key(situation), "{situation} has not occurred");
+    }
+}
